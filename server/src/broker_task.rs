@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_broker::{Broker, ConnId, Input, Limits, Output, RelayAccess};
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, NodeId};
 use tokio::sync::mpsc;
@@ -27,7 +28,6 @@ use crate::clock::{self, UnixMs, WALL_INTERVAL};
 use crate::config::AccessLimits;
 use crate::limits::{Key, Verdict};
 use crate::metrics::instruments::Meetings;
-use crate::rate_limit::TokenBucket;
 use crate::service::{CERTIFICATE_LIFETIME_S, Service, ServiceError};
 use crate::stun_channel::{StunChannels, StunObservation};
 

@@ -49,7 +49,6 @@ mod page;
 mod proxy_protocol;
 mod raft;
 mod random;
-mod rate_limit;
 mod relay;
 mod reload_handle;
 mod restore;

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use ed25519_dalek::SigningKey;
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::meet::{GuestMessage, Half, IntroducerMessage, MAX_HALF_CANDIDATES, Meeting};
+use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::{CertificateText, ClientMessage, Introduction, Refusal, ServerMessage};
 use meetpoint_proto::{
     Certificate, ClusterName, ClusterNetwork, Code, EffectiveNetwork, NodeId, PublicKey, TicketId,
@@ -29,7 +30,7 @@ const MAX_GUESTS: usize = 256;
 /// Messages of one guest within [`RATE_WINDOW`]. An introduction takes two.
 const MAX_MESSAGES: u32 = 64;
 /// Connect requests of one guest within [`RATE_WINDOW`]. Each may make two nodes punch.
-const MAX_ASKED: u32 = 16;
+const MAX_CONNECT_REQUESTS: u32 = 16;
 const RATE_WINDOW: Duration = Duration::from_secs(60);
 
 /// The limits of the broker.
@@ -118,13 +119,18 @@ struct Guest {
     observed: SocketAddr,
 }
 
-/// Counts of one guest's messages in the present window. They are kept when the connection ends, so that a new
-/// connection gets no new budget.
+/// One guest's rate limits. They are kept when the connection ends, so that a new connection gets no new budget.
 #[derive(Debug)]
-struct Spent {
-    window: Instant,
-    messages: u32,
-    asked: u32,
+struct GuestRates {
+    messages: FixedWindow,
+    connect_requests: FixedWindow,
+}
+
+impl GuestRates {
+    const UNUSED: Self = Self {
+        messages: FixedWindow::new(MAX_MESSAGES, RATE_WINDOW),
+        connect_requests: FixedWindow::new(MAX_CONNECT_REQUESTS, RATE_WINDOW),
+    };
 }
 
 /// A peer introducer. The module says what it does.
@@ -134,7 +140,7 @@ pub struct Introducer {
     born: Instant,
     broker: Broker,
     guests: BTreeMap<NodeId, Guest>,
-    spent: BTreeMap<NodeId, Spent>,
+    rates: BTreeMap<NodeId, GuestRates>,
     peers: BTreeMap<ConnId, NodeId>,
     next_conn: u64,
     /// The two nodes of each running ticket, and whether each has sent its half.
@@ -155,7 +161,7 @@ impl Introducer {
             born: now,
             broker,
             guests: BTreeMap::new(),
-            spent: BTreeMap::new(),
+            rates: BTreeMap::new(),
             peers: BTreeMap::new(),
             next_conn: 0,
             tickets: BTreeMap::new(),
@@ -212,7 +218,7 @@ impl Introducer {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
         let observed = addr::unmap(observed);
-        self.spent.retain(|_, spent| now < spent.window + RATE_WINDOW);
+        self.rates.retain(|_, rates| rates.messages.is_open(now));
         self.guests.insert(peer, Guest { conn, observed });
         self.peers.insert(conn, peer);
     }
@@ -230,14 +236,12 @@ impl Introducer {
 
     fn message(&mut self, now: Instant, peer: NodeId, message: GuestMessage) {
         let Some(conn) = self.guests.get(&peer).map(|guest| guest.conn) else { return };
-        let spent = self.spent.entry(peer).or_insert(Spent { window: now, messages: 0, asked: 0 });
-        if now >= spent.window + RATE_WINDOW {
-            *spent = Spent { window: now, messages: 0, asked: 0 };
-        }
-        spent.messages += 1;
-        spent.asked += u32::from(matches!(message, GuestMessage::Connect { .. }));
-        let (is_loud, asks_too_much) = (spent.messages > MAX_MESSAGES, spent.asked > MAX_ASKED);
-        if is_loud {
+        let rates = self.rates.entry(peer).or_insert(GuestRates::UNUSED);
+        // Both windows begin with the same message, so they also end together.
+        rates.connect_requests.advance(now);
+        let is_connect = matches!(message, GuestMessage::Connect { .. });
+        let asks_too_much = is_connect && rates.connect_requests.take(now).is_err();
+        if rates.messages.take(now).is_err() {
             self.counters.limited += 1;
             return self.close(now, peer);
         }

@@ -14,7 +14,7 @@
 //! * [`directory`][]: which node has which block.
 //! * [`explain`][]: why two nodes are connected as they are, in a sentence.
 //! * [`text`][]: text as people type and save it; [`shown`][]: what messages show of it; [`number`][]: numbers as other languages write them.
-//! * [`timers`][]: deadlines in order, for the pure machines.
+//! * [`timers`][]: deadlines in order, for the pure machines; [`rate`][]: rate limiters.
 //! * [`code`][]: the stable reason codes, each with a hint for people.
 //!
 //! It has no IO, no storage, and no decision that only one side takes.
@@ -30,6 +30,7 @@ pub mod meet;
 pub mod name;
 pub mod network;
 pub mod number;
+pub mod rate;
 pub mod rules;
 pub mod secret;
 pub mod seed;

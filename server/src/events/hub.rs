@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use axum::body::Bytes;
 use meetpoint_proto::ClusterName;
+use meetpoint_proto::rate::TokenBucket;
 use serde::Serialize;
 use tokio::sync::watch;
 
 use super::{Event, GapReason, Kind, Sender};
 use crate::clock::UnixMs;
 use crate::metrics::instruments::StreamLag;
-use crate::rate_limit::TokenBucket;
 
 /// Events that are kept. Some thousand nodes may rejoin at once, with two events each, while a reader has lost its connection for a
 /// moment.

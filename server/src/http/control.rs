@@ -23,6 +23,7 @@ use futures_util::{SinkExt, StreamExt};
 use meetpoint_broker::ConnId;
 use meetpoint_proto::Code;
 use meetpoint_proto::addr;
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::{ChannelBinding, PROOF_HEADER};
 use meetpoint_proto::wire::{DecodeError, MAX_FRAME_BYTES, Refusal, ServerMessage, decode_client, encode};
 use tokio::sync::mpsc;
@@ -34,7 +35,6 @@ use super::frames::{is_too_long, words};
 use super::problem::{Problem, ProblemCode};
 use crate::broker_channel::{BrokerHandle, Connection, Outgoing, Via};
 use crate::limits::ConnectionPermit;
-use crate::rate_limit::TokenBucket;
 
 /// Memory a connection takes for reading at first; most messages have a few hundred bytes.
 const READ_BUFFER_BYTES: usize = 1024;

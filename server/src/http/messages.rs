@@ -18,6 +18,7 @@ use axum::extract::{ConnectInfo, FromRequestParts, State};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::{ClusterName, NodeId};
 use serde::Serialize;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -32,7 +33,6 @@ use super::frames::{self, End, is_too_long, send};
 use super::path_alias::ClusterPlace;
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
-use crate::rate_limit::TokenBucket;
 
 /// The longest message: as long as a body of REST.
 const MAX_MESSAGE_BYTES: usize = super::MAX_BODY_BYTES;

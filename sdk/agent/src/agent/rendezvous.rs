@@ -14,6 +14,7 @@ use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::meet::{
     AgreementSecret, GuestMessage, HALF_LIFETIME_MS, Half, IntroducerMessage, MAX_HALF_CANDIDATES, Meeting,
 };
+use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::{Candidate, CandidateKind, CertificateText, Introduction};
 use meetpoint_proto::{
     ClusterName, EffectiveNetwork, Evidence, NetworkClass, NodeId, PublicKey, Signature, TicketId,
@@ -72,13 +73,6 @@ struct Given {
     until: Instant,
 }
 
-/// How many of something there were in the present window.
-#[derive(Debug, Clone, Copy)]
-struct Spent {
-    window: Instant,
-    count: u32,
-}
-
 /// This node's introducers, and the introductions that it has asked them for.
 #[derive(Debug, Default)]
 pub(super) struct Rendezvous {
@@ -89,8 +83,8 @@ pub(super) struct Rendezvous {
     own_class: Option<(NetworkClass, Evidence)>,
     observed: Option<SocketAddr>,
     given: BTreeMap<TicketId, Given>,
-    by_introducer: BTreeMap<NodeId, Spent>,
-    by_peer: BTreeMap<NodeId, Spent>,
+    by_introducer: BTreeMap<NodeId, FixedWindow>,
+    by_peer: BTreeMap<NodeId, FixedWindow>,
 }
 
 impl Rendezvous {
@@ -122,12 +116,10 @@ impl Rendezvous {
     }
 }
 
-/// Counts one more; false if there have been too many. Entries of earlier windows are forgotten.
-fn spend(table: &mut BTreeMap<NodeId, Spent>, now: Instant, who: NodeId, most: u32) -> bool {
-    table.retain(|_, spent| now < spent.window + RATE_WINDOW);
-    let spent = table.entry(who).or_insert(Spent { window: now, count: 0 });
-    spent.count += 1;
-    spent.count <= most
+/// Counts a half for `node`. Returns `false` if it has had `max` in its window. Drops the entries whose window has ended.
+fn spend(table: &mut BTreeMap<NodeId, FixedWindow>, now: Instant, node: NodeId, max: u32) -> bool {
+    table.retain(|_, window| window.is_open(now));
+    table.entry(node).or_insert(FixedWindow::new(max, RATE_WINDOW)).take(now).is_ok()
 }
 
 impl Agent {

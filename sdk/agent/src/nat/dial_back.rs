@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::id::DialBackNonce;
+use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::ClientMessage;
 
 use crate::env::Env;
@@ -18,10 +19,16 @@ const MAX_DIAL_BACKS: u32 = 8;
 const RATE_WINDOW: Duration = Duration::from_secs(10);
 
 /// Passes dial-backs on to the server, each once and not too many.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct DialBacks {
-    spent: Option<(Instant, u32)>,
+    rate: FixedWindow,
     seen: VecDeque<DialBackNonce>,
+}
+
+impl Default for DialBacks {
+    fn default() -> Self {
+        Self { rate: FixedWindow::new(MAX_DIAL_BACKS, RATE_WINDOW), seen: VecDeque::new() }
+    }
 }
 
 impl DialBacks {
@@ -29,12 +36,10 @@ impl DialBacks {
         let Some(nonce) = datagram.dial_back_nonce().filter(|nonce| !self.seen.contains(nonce)) else {
             return;
         };
-        let (start, count) = self.spent.filter(|(start, _)| now < *start + RATE_WINDOW).unwrap_or((now, 0));
-        if count >= MAX_DIAL_BACKS {
+        if self.rate.take(now).is_err() {
             env.counters.dial_backs_refused += 1;
             return;
         }
-        self.spent = Some((start, count + 1));
         self.seen.push_back(nonce);
         if self.seen.len() > MAX_DIAL_BACKS as usize {
             self.seen.pop_front();

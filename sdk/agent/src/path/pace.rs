@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::rate::FixedWindow;
+
 /// Shortest time between two checks to one address. RFC 8445, section 14.2 has 50 ms between any two of a checklist
 /// by default and allows 5 ms.
 pub(super) const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -17,17 +19,17 @@ const MAX_PER_WINDOW: u32 = 48;
 /// Addresses remembered; the one that was quiet for longest is forgotten first.
 const MAX_TARGETS: usize = 4_096;
 
+/// The checks that were sent to one address.
 #[derive(Debug)]
-struct Spent {
-    last: Instant,
-    window: Instant,
-    count: u32,
+struct Target {
+    last_check: Instant,
+    checks: FixedWindow,
 }
 
 /// Limits the rate of checks to each address.
 #[derive(Debug, Default)]
 pub(super) struct Pacer {
-    targets: BTreeMap<SocketAddr, Spent>,
+    targets: BTreeMap<SocketAddr, Target>,
     by_age: BTreeSet<(Instant, SocketAddr)>,
 }
 
@@ -37,27 +39,23 @@ impl Pacer {
     /// # Errors
     /// When to ask again.
     pub(super) fn take(&mut self, now: Instant, to: SocketAddr) -> Result<(), Instant> {
-        if let Some(spent) = self.targets.get_mut(&to) {
-            if now >= spent.window + RATE_WINDOW {
-                spent.window = now;
-                spent.count = 0;
+        if let Some(target) = self.targets.get_mut(&to) {
+            target.checks.advance(now);
+            if now < target.last_check + MIN_CHECK_INTERVAL {
+                return Err(target.last_check + MIN_CHECK_INTERVAL);
             }
-            if now < spent.last + MIN_CHECK_INTERVAL {
-                return Err(spent.last + MIN_CHECK_INTERVAL);
-            }
-            if spent.count >= MAX_PER_WINDOW {
-                return Err(spent.window + RATE_WINDOW);
-            }
-            self.by_age.remove(&(spent.last, to));
-            spent.last = now;
-            spent.count += 1;
+            target.checks.take(now)?;
+            self.by_age.remove(&(target.last_check, to));
+            target.last_check = now;
         } else {
             if self.targets.len() >= MAX_TARGETS
                 && let Some((_, oldest)) = self.by_age.pop_first()
             {
                 self.targets.remove(&oldest);
             }
-            self.targets.insert(to, Spent { last: now, window: now, count: 1 });
+            let mut checks = FixedWindow::new(MAX_PER_WINDOW, RATE_WINDOW);
+            checks.take(now)?;
+            self.targets.insert(to, Target { last_check: now, checks });
         }
         self.by_age.insert((now, to));
         Ok(())

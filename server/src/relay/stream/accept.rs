@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_turn::ListenerId;
 use rustls::{AlertDescription, ServerConfig};
 use socket2::{SockRef, TcpKeepalive};
@@ -23,7 +24,6 @@ use super::connection::{self, Origin};
 use super::limiter::{Bounds, StreamLimiter, StreamPermit};
 use crate::listen::TLS_HANDSHAKE;
 use crate::proxy_protocol;
-use crate::rate_limit::TokenBucket;
 use crate::relay::udp::Inboxes;
 use crate::trusted_proxies::TrustedProxies;
 

@@ -4,13 +4,13 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_turn::{Counters, LoginFault, Quota};
 use tokio::time::sleep;
 use tracing::warn;
 
 use super::inspect::RelayHandle;
 use crate::metrics::MachineState;
-use crate::rate_limit::TokenBucket;
 
 /// How often the counters are read.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
