@@ -4,13 +4,14 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::io::{self, BufRead as _, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 
 /// Lines of standard output that may wait to be asked for. Beyond that the child waits, as on any full pipe.
 const STDOUT_QUEUE_LINES: usize = 10_000;
@@ -161,7 +162,7 @@ impl Process {
         if let (Some(out), Some(err)) = pipes {
             read_lines(format!("{name} stdout"), out, move |line| lines.send(line).is_ok()).map_err(start)?;
             let keep = move |line| {
-                stderr.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+                stderr.lock().push(line);
                 true
             };
             process.stderr_reader = Some(read_lines(format!("{name} stderr"), err, keep).map_err(start)?);
@@ -178,7 +179,7 @@ impl Process {
     /// The last lines of what the child wrote, to explain a failure.
     #[must_use]
     pub fn output(&self) -> Output {
-        let stderr = self.stderr.lock().unwrap_or_else(PoisonError::into_inner).lines();
+        let stderr = self.stderr.lock().lines();
         Output { stdout: self.taken.lines(), stderr }
     }
 

@@ -14,11 +14,12 @@ use std::fmt;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_agent::ServerRank;
 use meetpoint_proto::id::Fingerprint;
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -160,7 +161,8 @@ pub struct Seeds {
     label: String,
     events: mpsc::Sender<SourceEvent>,
     /// The servers that were reported, with their weights.
-    known: Mutex<BTreeSet<(FoundSeed, u16)>>,
+    /// Wrapped so that `Seeds` is `RefUnwindSafe`, which is part of its released interface.
+    known: AssertUnwindSafe<Mutex<BTreeSet<(FoundSeed, u16)>>>,
     egress: Arc<Egress>,
     /// No panic can leave it half changed.
     has_server: AssertUnwindSafe<watch::Receiver<bool>>,
@@ -174,7 +176,7 @@ impl Seeds {
 
     async fn tell_weighted(&self, seed: FoundSeed, weight: u16) {
         let is_new = {
-            let mut known = lock(&self.known);
+            let mut known = self.known.lock();
             known.len() < MAX_SEEDS_PER_SOURCE && known.insert((seed.clone(), weight))
         };
         if is_new {
@@ -187,7 +189,7 @@ impl Seeds {
     #[cfg(any(feature = "dns", feature = "directories"))]
     pub(crate) async fn replace(&self, seeds: Vec<(FoundSeed, u16)>) {
         let mut withdrawn = BTreeSet::new();
-        lock(&self.known).retain(|known| {
+        self.known.lock().retain(|known| {
             if !seeds.iter().any(|(seed, _)| seed.address == known.0.address) {
                 withdrawn.insert(known.0.address.clone());
             }
@@ -263,10 +265,6 @@ pub(crate) enum SeedChange {
 /// The last failure of each source, by its label.
 type Failures = Arc<Mutex<BTreeMap<String, String>>>;
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The running sources of a node. They end when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Sources {
@@ -287,7 +285,13 @@ impl Sources {
             let source = Arc::clone(source);
             let (events, egress) = (sender.clone(), Arc::clone(egress));
             let has_server = AssertUnwindSafe(has_server.subscribe());
-            let seeds = Seeds { label: source.label(), events, known: Mutex::default(), egress, has_server };
+            let seeds = Seeds {
+                label: source.label(),
+                events,
+                known: AssertUnwindSafe::default(),
+                egress,
+                has_server,
+            };
             tasks.spawn(ask(source, seeds, Arc::clone(&failures)));
         }
         Self { _tasks: tasks, events, failures, has_server }
@@ -305,7 +309,7 @@ impl Sources {
 
     /// The failures, as texts.
     pub(crate) fn failures(&self) -> Vec<String> {
-        lock(&self.failures).iter().map(|(label, error)| format!("{label}: {error}")).collect()
+        self.failures.lock().iter().map(|(label, error)| format!("{label}: {error}")).collect()
     }
 }
 
@@ -318,7 +322,7 @@ async fn ask(source: Arc<dyn SeedSource>, seeds: Seeds, failures: Failures) {
             wait = RETRY_DELAY_RANGE.0;
         }
         let error = error.to_string();
-        let known = lock(&failures).insert(seeds.label.clone(), error.clone());
+        let known = failures.lock().insert(seeds.label.clone(), error.clone());
         if known.as_ref() == Some(&error) {
             tracing::debug!(source = %seeds.label, error, "no servers from there");
         } else {
@@ -343,7 +347,7 @@ mod tests {
         {
             let (events, _) = mpsc::channel(1);
             let has_server = watch::Sender::new(at_first);
-            let (known, egress) = (Mutex::default(), Arc::default());
+            let (known, egress) = (AssertUnwindSafe::default(), Arc::default());
             let watched = AssertUnwindSafe(has_server.subscribe());
             let seeds = Seeds { label: String::new(), events, known, egress, has_server: watched };
             let start = Instant::now();

@@ -7,11 +7,12 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_proto::seed::Host;
 use meetpoint_turn::RelayIp;
+use parking_lot::Mutex;
 use tokio::net::lookup_host;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -122,7 +123,7 @@ impl AddressWatch {
 
     /// What is wrong with the addresses now.
     pub(crate) fn faults(&self) -> Vec<Warning> {
-        self.lock_faults().values().cloned().collect()
+        self.0.faults.lock().values().cloned().collect()
     }
 
     /// True if relayed addresses can be opened on all their IP addresses.
@@ -132,7 +133,7 @@ impl AddressWatch {
 
     /// Notes that something is wrong, or that it is not any more, and logs each change once.
     pub(crate) fn set_fault(&self, code: &'static str, fault: Option<Warning>) {
-        let mut faults = self.lock_faults();
+        let mut faults = self.0.faults.lock();
         match fault {
             Some(fault) if faults.get(code) == Some(&fault) => {}
             Some(fault) => {
@@ -145,10 +146,6 @@ impl AddressWatch {
                 }
             }
         }
-    }
-
-    fn lock_faults(&self) -> MutexGuard<'_, BTreeMap<&'static str, Warning>> {
-        self.0.faults.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Follows the addresses until it is dropped.

@@ -9,9 +9,10 @@
 //! replaced without one.
 
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use meetpoint_proto::id::Fingerprint;
+use parking_lot::RwLock;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
@@ -360,11 +361,11 @@ impl ApiTokens {
     }
 
     fn held(&self, role: Role) -> Held {
-        self.slot(role).read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.slot(role).read().clone()
     }
 
     fn set(&self, role: Role, change: impl FnOnce(Held) -> Held) {
-        let mut held = self.slot(role).write().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.slot(role).write();
         *held = change(held.clone());
     }
 }

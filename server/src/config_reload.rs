@@ -7,9 +7,10 @@
 //! because of it.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use meetpoint_turn::RelayPolicy;
+use parking_lot::Mutex;
 use serde_json::json;
 use thiserror::Error;
 use tracing::error;
@@ -161,18 +162,14 @@ impl ConfigReloader {
 
     /// Sets how the configuration is read again.
     pub(crate) fn set_source(&self, source: ConfigSource) {
-        self.state().settings.clone_from(&source.first);
-        *self.source.lock().unwrap_or_else(PoisonError::into_inner) = Some(source);
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().settings.clone_from(&source.first);
+        *self.source.lock() = Some(source);
     }
 
     /// Has the relay refuse new allocations from now on.
     pub(crate) async fn stop_allocations(&self, machines: &RelayHandle) {
         let policy = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if let Some(policy) = &mut state.policy {
                 policy.is_draining = true;
             }
@@ -197,7 +194,8 @@ impl ConfigReloader {
         let fresh = checked.map_err(|_| ConfigReloadError::Broken)??;
         let mut changes = Changes::default();
         if let Some(fresh) = &fresh {
-            (changes.changed, changes.needs_restart) = differences(&self.state().settings, &fresh.settings);
+            (changes.changed, changes.needs_restart) =
+                differences(&self.state.lock().settings, &fresh.settings);
         }
         let detail = json!({ "changed": &changes.changed, "needs_restart": &changes.needs_restart });
         self.service.note(now, actor, Action::Reload, "configuration".to_owned(), detail).await?;
@@ -219,7 +217,7 @@ impl ConfigReloader {
 
     /// Reads and checks everything that a reload could refuse.
     fn check(&self) -> Result<Option<ReloadedConfig>, ConfigReloadError> {
-        let fresh = match &*self.source.lock().unwrap_or_else(PoisonError::into_inner) {
+        let fresh = match &*self.source.lock() {
             Some(source) => Some((source.read)().map_err(ConfigReloadError::Config)?),
             None => None,
         };
@@ -230,7 +228,7 @@ impl ConfigReloader {
 
     /// The flag's parser has accepted the level before, so an error here is unexpected.
     fn set_log_level(&self, settings: &[Setting]) {
-        let source = self.source.lock().unwrap_or_else(PoisonError::into_inner);
+        let source = self.source.lock();
         if let (Some(source), Some(level)) = (&*source, log_level(settings))
             && let Err(error) = (source.set_log_level)(level)
         {
@@ -242,7 +240,7 @@ impl ConfigReloader {
         let ReloadedConfig { config, settings } = fresh;
         self.set_log_level(&settings);
         let next = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.settings = settings_in_use(&state.settings, settings);
             let is_draining = state.policy.as_ref().is_some_and(|policy| policy.is_draining);
             // Whether the server relays at all is fixed at its start.

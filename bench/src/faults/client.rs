@@ -6,12 +6,12 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError, RwLock, RwLockWriteGuard};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use meetpoint_tests::binary::request;
 use meetpoint_tests::sim::dice::Dice;
+use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
 use serde_json::{Value as Json, json};
 
 use super::RECOVERY;
@@ -83,7 +83,7 @@ impl Clients {
     pub(super) fn run(&self, server: SocketAddr, role: Role, mut dice: Dice) {
         let mut patience = FIRST_ANSWER_TIMEOUT;
         while !self.has_ended.load(Ordering::Relaxed) {
-            let turn = self.gate.read().unwrap_or_else(PoisonError::into_inner);
+            let turn = self.gate.read();
             let (asked, register) = (Instant::now(), dice.below(REGISTERS as u64) as usize);
             let at = Place { server, register, patience };
             self.note(register, || match role {
@@ -105,12 +105,12 @@ impl Clients {
 
     /// Waits for the operations under way, and keeps clients from others while the guard lives.
     pub(super) fn pause(&self) -> RwLockWriteGuard<'_, ()> {
-        self.gate.write().unwrap_or_else(PoisonError::into_inner)
+        self.gate.write()
     }
 
     /// All that clients know so far.
     pub(super) fn learnt(&self) -> Learnt {
-        self.learnt.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.learnt.lock().clone()
     }
 
     /// Waits until one more write is acknowledged. False if there is none.
@@ -126,7 +126,7 @@ impl Clients {
     }
 
     fn acknowledged(&self) -> usize {
-        self.learnt.lock().unwrap_or_else(PoisonError::into_inner).acknowledged.len()
+        self.learnt.lock().acknowledged.len()
     }
 
     /// Reads all registers at each server. False if one does not answer.
@@ -145,7 +145,7 @@ impl Clients {
         let act = operate();
         let (at, answered) = (Instant::now(), self.began.elapsed());
         let Some(act) = act else { return false };
-        let mut learnt = self.learnt.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut learnt = self.learnt.lock();
         learnt.histories[register].push(Operation { asked, answered, act });
         match act {
             Act::Put(value) => learnt.acknowledged.push(Acknowledged { at, value: Some(value) }),

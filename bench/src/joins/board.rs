@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use meetpoint_proto::wire::Refusal;
+use parking_lot::Mutex;
 
 use crate::histogram::Histogram;
 
@@ -65,6 +65,6 @@ impl Board {
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut Seen) -> T) -> T {
-        work(&mut self.seen.lock().unwrap_or_else(PoisonError::into_inner))
+        work(&mut self.seen.lock())
     }
 }

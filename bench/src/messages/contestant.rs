@@ -48,7 +48,7 @@ pub(super) enum Contestant {
 /// A server that ends with this.
 pub(super) struct Running {
     id: u32,
-    _server: Box<std::sync::Mutex<Server>>,
+    _server: Box<parking_lot::Mutex<Server>>,
 }
 
 type Stream = (SendStream, RecvStream);
@@ -70,7 +70,7 @@ impl Contestant {
         let server = Server::on_loopback_by(&program(None)?, &data.path().join("data"), &[]);
         let join = |name| Node::builder(&server.url()).name(name).join_token(server.join_token()).start();
         let nodes = [join("ada").await.map_err(failed)?, join("bea").await.map_err(failed)?];
-        let server = Running { id: server.process.id(), _server: Box::new(std::sync::Mutex::new(server)) };
+        let server = Running { id: server.process.id(), _server: Box::new(parking_lot::Mutex::new(server)) };
         if name == "Meetpoint" {
             let [from, to] = nodes.map(Cluster::start);
             let (from, to) = (from.map_err(failed)?, to.map_err(failed)?);

@@ -9,7 +9,6 @@ use std::fs::{File, read};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -17,6 +16,7 @@ use clap::Args;
 use meetpoint::Node;
 use meetpoint_cluster::{Cluster, Config, Message, State};
 use meetpoint_tests::binary::Server;
+use parking_lot::Mutex;
 
 use crate::BenchError;
 use crate::meter::Meter;
@@ -197,6 +197,6 @@ pub fn member(args: &MemberArgs) -> Result<(), BenchError> {
 
 /// By one call, so that a killed process leaves whole notes.
 fn write(notes: &Mutex<File>, name: &[u8]) {
-    let mut file = notes.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    let mut file = notes.lock();
     file.write_all(name).expect("the notes can be written");
 }

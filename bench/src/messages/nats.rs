@@ -2,11 +2,12 @@
 //! clients.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -69,7 +70,7 @@ impl Client {
     pub(super) async fn request(&self, subject: &str, payload: &Bytes) -> Result<(), BenchError> {
         let id = self.last.fetch_add(1, Ordering::Relaxed);
         let (done, answer) = oneshot::channel();
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).insert(id, done);
+        self.waiting.lock().insert(id, done);
         let mut command = format!("PUB {subject} {}.{id} {}\r\n", self.inbox(), payload.len()).into_bytes();
         command.extend_from_slice(payload);
         command.extend_from_slice(b"\r\n");
@@ -107,8 +108,7 @@ async fn receive(mut stream: OwnedReadHalf, waiting: Waiting, commands: mpsc::Un
                 ["MSG", _, "2", reply, _] => drop(commands.send(format!("PUB {reply} 0\r\n\r\n").into())),
                 ["MSG", subject, "1", _] => {
                     let id = subject.rsplit('.').next().and_then(|id| id.parse().ok());
-                    let done =
-                        id.and_then(|id| waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id));
+                    let done = id.and_then(|id| waiting.lock().remove(&id));
                     done.map(|done| done.send(()));
                 }
                 ["PING"] => drop(commands.send(Bytes::from_static(b"PONG\r\n"))),

@@ -1,9 +1,10 @@
 //! Calls that come at a steady rate, whether the earlier ones are answered or not, as those of many independent users do.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_cluster::{Call, Cluster};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep_until;
 
@@ -59,19 +60,19 @@ pub(super) async fn run<T>(
         number += 1;
         if calls.len() >= MAX_WAITING {
             let sample = Sample { at: due - begun, took: Duration::ZERO, is_answered: false };
-            samples.lock().unwrap_or_else(PoisonError::into_inner).push(sample);
+            samples.lock().push(sample);
             continue;
         }
         let (caller, samples) = (caller.clone(), samples.clone());
         calls.spawn(async move {
             let is_answered = caller.call().await;
             let sample = Sample { at: due - begun, took: due.elapsed(), is_answered };
-            samples.lock().unwrap_or_else(PoisonError::into_inner).push(sample);
+            samples.lock().push(sample);
         });
         while calls.try_join_next().is_some() {}
     };
     while calls.join_next().await.is_some() {}
-    let samples = samples.lock().unwrap_or_else(PoisonError::into_inner);
+    let samples = samples.lock();
     (samples.clone(), outcome)
 }
 

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint::Node;
@@ -11,6 +11,7 @@ use meetpoint_cluster::Cluster;
 use meetpoint_tests::binary::Server;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
@@ -65,22 +66,18 @@ impl Staff {
         Ok(staff)
     }
 
-    fn workers(&self) -> MutexGuard<'_, Vec<Worker>> {
-        self.workers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn start(&self, name: String, skill: Skill) -> Result<(), BenchError> {
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
         let port = port.map_err(BenchError::io("a free port"))?.port();
         let worker = self.spawn(name, port, skill)?;
-        self.workers().push(worker);
+        self.workers.lock().push(worker);
         Ok(())
     }
 
     fn spawn(&self, name: String, port: u16, skill: Skill) -> Result<Worker, BenchError> {
         let own = std::env::current_exe().map_err(BenchError::io("this program"))?;
         let (url, token) = {
-            let server = self.server.lock().unwrap_or_else(PoisonError::into_inner);
+            let server = self.server.lock();
             (server.url(), server.join_token())
         };
         let numbers = [usize::from(port), skill.slots, skill.work.as_micros() as usize]
@@ -117,16 +114,16 @@ impl Staff {
     }
 
     pub(super) fn names(&self) -> Vec<String> {
-        self.workers().iter().map(|worker| worker.name.clone()).collect()
+        self.workers.lock().iter().map(|worker| worker.name.clone()).collect()
     }
 
     pub(super) fn ports(&self) -> Vec<u16> {
-        self.workers().iter().map(|worker| worker.port).collect()
+        self.workers.lock().iter().map(|worker| worker.port).collect()
     }
 
     /// Sends a signal to the first worker, or to that of this name.
     pub(super) fn signal(&self, name: &str, signal: Signal) -> Result<(), BenchError> {
-        let workers = self.workers();
+        let workers = self.workers.lock();
         let worker =
             workers.iter().find(|worker| worker.name == name).ok_or_else(|| failed("no such worker"))?;
         kill(Pid::from_raw(worker.process.id() as i32), signal).map_err(failed)
@@ -136,14 +133,14 @@ impl Staff {
     pub(super) async fn supervise(&self) -> Result<(), BenchError> {
         loop {
             let ended: Vec<Worker> = {
-                let mut workers = self.workers();
+                let mut workers = self.workers.lock();
                 let has_ended =
                     |worker: &mut Worker| worker.process.try_wait().is_ok_and(|status| status.is_some());
                 workers.extract_if(.., has_ended).collect()
             };
             for worker in ended {
                 let again = self.spawn(worker.name.clone(), worker.port, worker.skill)?;
-                self.workers().push(again);
+                self.workers.lock().push(again);
             }
             sleep(Duration::from_millis(50)).await;
         }

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
 use meetpoint::Node;
 use meetpoint_cluster::{Cluster, Participant, TransactionId};
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -148,7 +149,7 @@ impl Notes {
 
     /// By one call, so that a killed process leaves whole lines.
     fn write(&self, what: &str, id: TransactionId) {
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut file = self.file.lock();
         file.write_all(format!("{what} {id}\n").as_bytes()).expect("the notes can be written");
     }
 }

@@ -15,11 +15,12 @@ mod status;
 mod transactions;
 mod watch;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use meetpoint::{Directory, Node};
 use meetpoint_cluster_machine::Config;
 use meetpoint_proto::ClusterSecret;
+use parking_lot::Mutex;
 
 use crate::core::{self, Core};
 use crate::driver::NewFounder;
@@ -32,7 +33,6 @@ use crate::secrets::{Secrets, parse_secrets};
 use crate::seeds;
 use crate::services::Services;
 use crate::sessions::Keeper;
-use crate::shared::lock;
 use crate::transactions::Transactions;
 
 pub use nodes::{AddError, RemoveError};
@@ -212,11 +212,11 @@ impl Cluster {
     /// For [`Cluster::add_node`].
     pub(crate) fn remember(&self, secrets: &[ClusterSecret]) {
         let secrets = Secrets(secrets.iter().map(ClusterSecret::reveal).collect());
-        *lock(&self.0.secrets) = secrets;
+        *self.0.secrets.lock() = secrets;
     }
 
     pub(crate) fn secret(&self) -> Option<String> {
-        lock(&self.0.secrets).0.first().cloned()
+        self.0.secrets.lock().0.first().cloned()
     }
 
     /// Ends this member in order. From now on it takes no messages, and `/health` says so. What it has sent, and the requests that it

@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use meetpoint::{Node, NodeId, PathInfo, ProtocolError};
 use meetpoint_cluster_machine::{Config, Input, MAX_DETAILS, Membership, Profile};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{broadcast, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -18,7 +19,7 @@ use crate::event::Event;
 use crate::links::Paths;
 use crate::member::{Member, State};
 use crate::messages::{Gossip, Messenger};
-use crate::shared::{SharedMembership, lock};
+use crate::shared::SharedMembership;
 use crate::tasks::Tasks;
 
 /// The protocol (ALPN) by which members tell each other who is alive.
@@ -116,7 +117,7 @@ impl Core {
 
     /// The membership machine, to look at.
     pub(crate) fn machine(&self) -> MutexGuard<'_, Membership> {
-        lock(&self.machine)
+        self.machine.lock()
     }
 
     /// Events from now on.
@@ -176,12 +177,12 @@ impl Core {
     }
 
     fn address(&self, member: &NodeId) -> Option<SocketAddr> {
-        lock(&self.paths).get(member).map(|path| path.borrow().remote)
+        self.paths.lock().get(member).map(|path| path.borrow().remote)
     }
 
     /// The paths to members to whom there is a connection.
     pub(crate) fn paths(&self) -> HashMap<NodeId, PathInfo> {
-        lock(&self.paths).iter().map(|(peer, path)| (*peer, *path.borrow())).collect()
+        self.paths.lock().iter().map(|(peer, path)| (*peer, *path.borrow())).collect()
     }
 
     /// This member's state, if it is another one than the others see.
@@ -199,7 +200,7 @@ impl Core {
             let mut machine = self.machine();
             let mut details = Details::read(machine.details());
             change(&mut details);
-            let added = lock(&self.feature_metadata);
+            let added = self.feature_metadata.lock();
             details.metadata.extend(added.iter().map(|(key, value)| ((*key).to_owned(), value.clone())));
             drop(added);
             let bytes = postcard::to_allocvec(&details).unwrap_or_default();
@@ -215,7 +216,7 @@ impl Core {
 
     /// Sets what a feature adds to the metadata. The others hear of it by the next [`Core::describe`].
     pub(crate) fn set_feature_metadata(&self, key: &'static str, value: Option<String>) {
-        let mut metadata = lock(&self.feature_metadata);
+        let mut metadata = self.feature_metadata.lock();
         match value {
             Some(value) => metadata.insert(key, value),
             None => metadata.remove(key),

@@ -12,7 +12,7 @@ use crate::event::Event;
 use crate::links::{Arrived, Links, Paths, Side};
 use crate::member::{Member, State};
 use crate::messages::Gossip;
-use crate::shared::{SharedMembership, lock};
+use crate::shared::SharedMembership;
 
 /// Frames and connections that wait for the driver.
 const MAX_ARRIVED: usize = 1_024;
@@ -70,7 +70,7 @@ impl Driver {
         new_founder: Option<NewFounder>,
     ) -> Self {
         let (sender, arrived) = mpsc::channel(MAX_ARRIVED);
-        let own = lock(&machine).id();
+        let own = machine.lock().id();
         let links = Links::new(own, protocol.clone(), TaskTracker::new(), sender);
         Self {
             machine,
@@ -100,11 +100,11 @@ impl Driver {
         let mut tidy = tokio::time::interval(TIDY_INTERVAL);
         loop {
             self.carry_out();
-            if lock(&self.machine).has_left() {
+            if self.machine.lock().has_left() {
                 // The member was removed, or another one has its name.
                 return tokio::time::sleep(GOODBYE_TIMEOUT).await;
             }
-            let due = lock(&self.machine).poll_timeout();
+            let due = self.machine.lock().poll_timeout();
             let timeout = async {
                 match due {
                     Some(due) => tokio::time::sleep_until(due.into()).await,
@@ -130,7 +130,7 @@ impl Driver {
                     },
                     None => return,
                 },
-                () = timeout => lock(&self.machine).handle_timeout(Instant::now()),
+                () = timeout => self.machine.lock().handle_timeout(Instant::now()),
                 _ = tidy.tick() => self.links.tidy(Instant::now()),
             }
         }
@@ -187,7 +187,7 @@ impl Driver {
     fn rejected(&mut self, refusal: Refusal) {
         tracing::warn!(%refusal.code, "the server does not take this member any more: {}", refusal.hint);
         if refusal.code == Code::Removed {
-            let own = lock(&self.machine).id();
+            let own = self.machine.lock().id();
             self.handle(Input::Removed(own));
             return self.carry_out();
         }
@@ -209,7 +209,7 @@ impl Driver {
     }
 
     fn handle(&self, input: Input<'_>) {
-        lock(&self.machine).handle(Instant::now(), input);
+        self.machine.lock().handle(Instant::now(), input);
     }
 
     fn arrived(&mut self, arrived: Arrived) {
@@ -233,7 +233,7 @@ impl Driver {
     /// Does what the machine says.
     fn carry_out(&mut self) {
         let now = Instant::now();
-        let mut machine = lock(&self.machine);
+        let mut machine = self.machine.lock();
         while let Some(output) = machine.poll_output() {
             match output {
                 Output::Send { to, frame } => self.links.send(now, to, frame),

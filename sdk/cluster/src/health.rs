@@ -3,15 +3,15 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use meetpoint::{Detour, NodeId};
 use meetpoint_cluster_machine::{Carried, Link, LinkHealth};
+use parking_lot::Mutex;
 
 use crate::clock::ClockError;
 use crate::core::Core;
-use crate::shared::lock;
 
 /// Time between two measurements.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(5);
@@ -106,11 +106,11 @@ pub(crate) struct Health {
 
 impl Health {
     pub(crate) fn of(&self, member: &NodeId) -> Option<LinkHealth> {
-        lock(&self.links).get(member).and_then(Link::health)
+        self.links.lock().get(member).and_then(Link::health)
     }
 
     pub(crate) fn detour_to(&self, member: &NodeId) -> Option<Detour> {
-        lock(&self.detours).get(member).copied()
+        self.detours.lock().get(member).copied()
     }
 
     /// Times that a path began to lead through a third member.
@@ -119,7 +119,7 @@ impl Health {
     }
 
     fn set_detours(&self, found: HashMap<NodeId, Detour>) {
-        let mut known = lock(&self.detours);
+        let mut known = self.detours.lock();
         let is_new = |(member, detour): &(&NodeId, &Detour)| {
             known.get(member).is_none_or(|known| known.through != detour.through)
         };
@@ -129,7 +129,7 @@ impl Health {
 
     /// All connections that are measured.
     pub(crate) fn all(&self) -> Vec<LinkHealth> {
-        lock(&self.links).values().filter_map(Link::health).collect()
+        self.links.lock().values().filter_map(Link::health).collect()
     }
 
     /// How often somebody has asked for the health, and how often there was a problem.
@@ -159,7 +159,7 @@ impl Health {
             };
             measured.insert(peer, (stats.rtt, carried));
         }
-        let (now, mut links) = (Instant::now(), lock(&self.links));
+        let (now, mut links) = (Instant::now(), self.links.lock());
         links.retain(|peer, _| measured.contains_key(peer));
         for (peer, (round_trip, carried)) in measured {
             links.entry(peer).or_default().measured(now, round_trip, carried);

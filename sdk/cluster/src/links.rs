@@ -1,15 +1,14 @@
 //! Connections to other members: opened when there is a frame to send, closed when no neighbour needs them.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint::{ConnectError, Connection, HandshakeError, NodeId, PathInfo, Protocol};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio_util::task::TaskTracker;
-
-use crate::shared::lock;
 
 /// The paths to members with whom there is a connection.
 pub(crate) type Paths = Arc<Mutex<HashMap<NodeId, watch::Receiver<PathInfo>>>>;
@@ -131,7 +130,7 @@ impl Links {
         self.numbers += 1;
         let number = self.numbers;
         self.read(connection.clone(), number);
-        lock(&self.paths).insert(peer, connection.path());
+        self.paths.lock().insert(peer, connection.path());
         let preferred = if self.own < peer { Side::Ours } else { Side::Theirs };
         match self.links.remove(&peer) {
             Some(former @ Link::Open { side: former_side, heard, .. })
@@ -157,7 +156,7 @@ impl Links {
         if *number == on {
             *heard = now;
         } else if now >= *heard + QUIET_TIMEOUT {
-            lock(&self.paths).insert(peer, from.path());
+            self.paths.lock().insert(peer, from.path());
             (*connection, *number, *heard) = (from, on, now);
         }
     }
@@ -177,14 +176,14 @@ impl Links {
     pub(crate) fn closed(&mut self, peer: NodeId, ended: usize) {
         if matches!(self.links.get(&peer), Some(Link::Open { number, .. }) if *number == ended) {
             self.links.remove(&peer);
-            lock(&self.paths).remove(&peer);
+            self.paths.lock().remove(&peer);
         }
     }
 
     /// Closes what nothing has used for a while, and forgets failures.
     pub(crate) fn tidy(&mut self, now: Instant) {
         let neighbours = &self.neighbours;
-        let mut paths = lock(&self.paths);
+        let mut paths = self.paths.lock();
         self.links.retain(|peer, link| match link {
             Link::Open { connection, used, .. }
                 if !neighbours.contains(peer) && now > *used + IDLE_TIMEOUT =>

@@ -5,9 +5,10 @@
 
 use std::future::pending;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use meetpoint_bindings::{Failure, runtime};
+use parking_lot::{Mutex, MutexGuard};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use tokio::sync::Mutex as Turn;
@@ -49,7 +50,7 @@ impl Arrivals {
 
 impl Inner {
     fn arrived(&self) -> MutexGuard<'_, Option<Make>> {
-        self.arrived.lock().unwrap_or_else(PoisonError::into_inner)
+        self.arrived.lock()
     }
 
     async fn wait(&self) -> Result<bool, Failure> {

@@ -2,11 +2,11 @@
 
 use std::fmt::Display;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Mutex, PoisonError};
 
 use futures_util::FutureExt;
 use meetpoint::Code;
 use meetpoint_bindings::{Failure, Kind, runtime};
+use parking_lot::Mutex;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use tokio::task::AbortHandle;
@@ -87,7 +87,7 @@ struct FutureResult {
 #[pymethods]
 impl FutureResult {
     fn __call__(&self, py: Python<'_>) -> PyResult<()> {
-        let make = self.make.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let make = self.make.lock().take();
         if let Some(make) = make
             && !self.future.call_method0(py, "done")?.is_truthy(py)?
         {

@@ -6,10 +6,10 @@
 
 use std::io;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{Builder, JoinHandle};
 
 use meetpoint_bindings::runtime;
+use parking_lot::{Mutex, MutexGuard};
 use pyo3::prelude::*;
 
 /// A function that needs the interpreter.
@@ -26,7 +26,7 @@ static THREAD: Mutex<Option<PythonThread>> = Mutex::new(None);
 
 /// Locks the thread's handle. The holder must not wait for the interpreter's lock, because others that have that wait for this.
 fn thread() -> MutexGuard<'static, Option<PythonThread>> {
-    THREAD.lock().unwrap_or_else(PoisonError::into_inner)
+    THREAD.lock()
 }
 
 /// Starts the thread, unless it runs.

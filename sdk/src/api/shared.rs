@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use meetpoint_proto::name::{is_same_name, means_node};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, MembershipCertificate, NatBehavior, NodeId};
+use parking_lot::Mutex;
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::connect_history::ConnectHistory;
@@ -121,13 +122,9 @@ impl Shared {
         (Arc::new(Self { state: Mutex::new(state), server: watch::Sender::new(None), unused }), receiver)
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Changes the state by an event and sends it to the readers, under one lock: so a new reader gets each event once.
     pub(crate) fn publish(&self, event: Event) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         match &event {
             Event::Joined { .. } => {
                 state.joined = Some(event.clone());
@@ -161,7 +158,7 @@ impl Shared {
     /// The node has ended: readers come to their end.
     pub(crate) fn end(&self) {
         self.set_server(None);
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.events = None;
         state.peers.clear();
         state.paths.clear();
@@ -173,11 +170,11 @@ impl Shared {
     }
 
     pub(crate) fn set_server_error(&self, error: Option<String>) {
-        self.state().server_error = error;
+        self.state.lock().server_error = error;
     }
 
     pub(crate) fn server_error(&self) -> Option<String> {
-        self.state().server_error.clone()
+        self.state.lock().server_error.clone()
     }
 
     /// The server that the node is present at, now and whenever that changes.
@@ -186,7 +183,7 @@ impl Shared {
     }
 
     pub(crate) fn subscribe(&self) -> Events {
-        let state = self.state();
+        let state = self.state.lock();
         let classified = state.classification.map(Event::Classified);
         let peers = state.peers.values().cloned().map(Event::PeerJoined);
         let present = state.joined.clone().into_iter().chain(classified).chain(peers).collect();
@@ -199,34 +196,34 @@ impl Shared {
     }
 
     pub(crate) fn classification(&self) -> Option<Classification> {
-        self.state().classification
+        self.state.lock().classification
     }
 
     /// The behavior of this node's NAT, once it is known.
     pub(crate) fn behavior(&self) -> Option<NatBehavior> {
-        self.state().behavior
+        self.state.lock().behavior
     }
 
     /// Notes what a present peer has found out about its NAT.
     pub(crate) fn set_peer_behavior(&self, peer: NodeId, behavior: NatBehavior) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.peers.contains_key(&peer) {
             state.peer_behaviors.insert(peer, behavior);
         }
     }
 
     pub(crate) fn peer_behavior(&self, peer: &NodeId) -> Option<NatBehavior> {
-        self.state().peer_behaviors.get(peer).copied()
+        self.state.lock().peer_behaviors.get(peer).copied()
     }
 
     /// The outcomes of the last connects to peers.
     pub(crate) fn with_connect_history<T>(&self, act: impl FnOnce(&mut ConnectHistory) -> T) -> T {
-        act(&mut self.state().history)
+        act(&mut self.state.lock().history)
     }
 
     /// The peer with this name or id, if it is present.
     pub(crate) fn find_peer(&self, word: &str) -> Option<Peer> {
-        let state = self.state();
+        let state = self.state.lock();
         match word.parse() {
             Ok(id) => state.peers.get(&id).cloned(),
             Err(_) => state.named(word).cloned(),
@@ -237,12 +234,12 @@ impl Shared {
     pub(crate) fn spelling(&self, word: &str) -> String {
         match word.parse::<NodeId>() {
             Ok(id) => id.to_string(),
-            Err(_) => self.state().named(word).map_or_else(|| word.to_owned(), |peer| peer.name.clone()),
+            Err(_) => self.state.lock().named(word).map_or_else(|| word.to_owned(), |peer| peer.name.clone()),
         }
     }
 
     pub(crate) fn network(&self) -> Option<(ClusterNetwork, EffectiveNetwork)> {
-        match &self.state().joined {
+        match &self.state.lock().joined {
             Some(Event::Joined { kind, effective, .. }) => Some((*kind, *effective)),
             _ => None,
         }
@@ -250,29 +247,29 @@ impl Shared {
 
     /// The server has made a certificate at this time, by its clock.
     pub(crate) fn set_membership(&self, membership: MembershipCertificate, server_unix_ms: Option<u64>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.membership = Some(membership);
         state.clock_ahead_ms =
             server_unix_ms.map(|server| crate::clock::unix_ms().cast_signed() - server.cast_signed());
     }
 
     pub(crate) fn clock_ahead_ms(&self) -> Option<i64> {
-        self.state().clock_ahead_ms
+        self.state.lock().clock_ahead_ms
     }
 
     pub(crate) fn membership(&self) -> Option<MembershipCertificate> {
-        self.state().membership.clone()
+        self.state.lock().membership.clone()
     }
 
     /// The present peers, sorted by name.
     pub(crate) fn peers(&self) -> Vec<Peer> {
-        let mut peers: Vec<Peer> = self.state().peers.values().cloned().collect();
+        let mut peers: Vec<Peer> = self.state.lock().peers.values().cloned().collect();
         peers.sort_by(|a, b| a.name.cmp(&b.name));
         peers
     }
 
     pub(crate) fn set_path(&self, peer: NodeId, identity: Identity, info: PathInfo) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         match state.paths.get_mut(&peer) {
             Some(known) => {
                 (known.identity, known.is_open) = (identity, true);
@@ -288,7 +285,7 @@ impl Shared {
 
     /// The path is lost. Connections that watch it see the next one.
     pub(crate) fn forget_path(&self, peer: &NodeId) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some(known) = state.paths.get_mut(peer) {
             known.is_open = false;
         }
@@ -297,11 +294,11 @@ impl Shared {
 
     /// To how many peers there is a path.
     pub(crate) fn path_count(&self) -> usize {
-        self.state().paths.values().filter(|known| known.is_open).count()
+        self.state.lock().paths.values().filter(|known| known.is_open).count()
     }
 
     pub(crate) fn path(&self, peer: &NodeId) -> Option<watch::Receiver<PathInfo>> {
-        let state = self.state();
+        let state = self.state.lock();
         state.paths.get(peer).filter(|known| known.is_open).map(|known| known.path.subscribe())
     }
 
@@ -318,12 +315,12 @@ impl Shared {
 
     /// The name and capabilities of a peer that has a path.
     pub(crate) fn identity(&self, peer: &NodeId) -> Option<Identity> {
-        self.state().paths.get(peer).map(|known| known.identity.clone())
+        self.state.lock().paths.get(peer).map(|known| known.identity.clone())
     }
 
     /// Counts one more use of a peer's path.
     pub(crate) fn use_peer(&self, peer: NodeId) -> Arc<PeerUse> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some(held) = state.uses.get(&peer).and_then(Weak::upgrade) {
             return held;
         }
@@ -335,7 +332,7 @@ impl Shared {
 
     /// True if no connection to this peer is left. Forgets it then.
     pub(crate) fn unused(&self, peer: &NodeId) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let unused = state.uses.get(peer).is_none_or(|held| held.strong_count() == 0);
         if unused {
             state.uses.remove(peer);

@@ -1,6 +1,6 @@
 //! Requests to the directory of the server that the node is connected to, with the checks of the control channel.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
@@ -9,6 +9,7 @@ use meetpoint_proto::directory::rarity::RareBlock;
 use meetpoint_proto::directory::{Announcement, Batch, BlockId, Metadata, Signed};
 use meetpoint_proto::url::segment;
 use meetpoint_proto::{ClusterName, NodeId};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -214,7 +215,7 @@ impl Client {
 
     /// The header for all look-ups of a minute: a signature takes both sides longer than the rest.
     fn lookup_authorization(&self) -> Result<String, DirectoryError> {
-        let mut lookups = self.lookups.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lookups = self.lookups.lock();
         let now_ms = unix_ms();
         if let Some((signed_ms, header)) = &*lookups
             && now_ms.abs_diff(*signed_ms) < RENEW_AFTER_MS
@@ -258,13 +259,13 @@ impl Client {
     }
 
     fn take_idle(&self, server: &ServerUrl) -> Option<ServerStream> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         idle.retain(|idle| idle.server == *server && idle.since.elapsed() < IDLE_TIMEOUT);
         idle.pop().map(|idle| idle.stream)
     }
 
     fn keep(&self, server: ServerUrl, stream: ServerStream) {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         if idle.len() < MAX_IDLE {
             idle.push(Idle { server, since: Instant::now(), stream });
         }

@@ -1,10 +1,11 @@
 //! Connections over which a block has come, kept for the next one: a new introduction takes longer than a small block.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_proto::NodeId;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
@@ -27,13 +28,9 @@ struct Kept {
 }
 
 impl Links {
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<NodeId, Kept>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The connection to a node, if its path is direct.
     pub(super) fn get(&self, peer: &NodeId) -> Option<Connection> {
-        let connection = self.kept().get(peer)?.connection.clone();
+        let connection = self.0.lock().get(peer)?.connection.clone();
         let is_direct = connection.path().borrow().kind != PathKind::Relayed;
         is_direct.then_some(connection)
     }
@@ -57,7 +54,7 @@ impl Links {
             links.forget(&peer);
         });
         let new = Kept { connection, _watch: AbortOnDropHandle::new(watch) };
-        let mut kept = self.kept();
+        let mut kept = self.0.lock();
         if kept.len() < MAX_KEPT || kept.contains_key(&peer) {
             kept.insert(peer, new);
         }
@@ -65,6 +62,6 @@ impl Links {
 
     /// Does not give the connection to a node any more. Whoever uses it goes on.
     pub(super) fn forget(&self, peer: &NodeId) {
-        self.kept().remove(peer);
+        self.0.lock().remove(peer);
     }
 }

@@ -8,10 +8,11 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_proto::directory::{BlockId, MAX_BLOCK_ID_LEN};
+use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream, VarInt};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -78,15 +79,11 @@ impl Serving {
     }
 
     pub(super) fn add(&self, id: BlockId, open: Arc<Open>) {
-        self.blocks().insert(id, open);
+        self.blocks.lock().insert(id, open);
     }
 
     pub(super) fn remove(&self, id: &BlockId) {
-        self.blocks().remove(id);
-    }
-
-    fn blocks(&self) -> MutexGuard<'_, BTreeMap<BlockId, Arc<Open>>> {
-        self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.blocks.lock().remove(id);
     }
 
     /// Accepts the protocol from now on.
@@ -96,7 +93,7 @@ impl Serving {
         tasks: &TaskTracker,
         cancel: &CancellationToken,
     ) -> Result<(), ProtocolError> {
-        let mut is_started = self.is_started.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut is_started = self.is_started.lock();
         if !*is_started {
             let protocol = Protocol::new(PROTOCOL, connector.clone())?;
             let accepting = accept(Arc::clone(self), protocol, tasks.clone(), cancel.clone());
@@ -122,7 +119,7 @@ impl Serving {
         let id: BlockId =
             String::from_utf8(id).map_err(io::Error::other)?.parse().map_err(io::Error::other)?;
         let _permit = self.sending.acquire().await.map_err(io::Error::other)?;
-        let open = self.blocks().get(&id).cloned().ok_or(io::ErrorKind::NotFound)?;
+        let open = self.blocks.lock().get(&id).cloned().ok_or(io::ErrorKind::NotFound)?;
         let Content { len, mut reader } = blocking(move || open()).await?;
         send.write_all(&len.to_be_bytes()).await?;
         let mut rest = len;

@@ -1,9 +1,9 @@
 //! The peers that may connect to this node.
 
 use std::collections::HashSet;
-use std::sync::{PoisonError, RwLock};
 
 use meetpoint_proto::NodeId;
+use parking_lot::RwLock;
 
 use crate::socket::paths::MAX_PEERS;
 
@@ -15,7 +15,7 @@ impl PeerAllowlist {
     /// Lets `peer` connect from now on; false if there is no room for one more.
     #[must_use]
     pub(crate) fn admit(&self, peer: NodeId) -> bool {
-        let mut peers = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.0.write();
         if peers.len() >= MAX_PEERS && !peers.contains(&peer) {
             return false;
         }
@@ -25,11 +25,11 @@ impl PeerAllowlist {
 
     /// Lets `peer` no longer connect; connections it has stay.
     pub(crate) fn revoke(&self, peer: &NodeId) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(peer);
+        self.0.write().remove(peer);
     }
 
     /// True if `peer` may connect.
     pub(crate) fn contains(&self, peer: &NodeId) -> bool {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).contains(peer)
+        self.0.read().contains(peer)
     }
 }

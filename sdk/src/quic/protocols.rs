@@ -4,9 +4,10 @@
 //! release, and no connection comes of it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use meetpoint_proto::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 use quinn::crypto::rustls::HandshakeData;
 use quinn::{Connection, Endpoint};
 use thiserror::Error;
@@ -103,7 +104,7 @@ impl Protocols {
 
     /// Every change leaves the table whole, so a poisoned lock (a panic elsewhere) harms nothing.
     fn queues(&self) -> MutexGuard<'_, Queues> {
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock()
     }
 }
 

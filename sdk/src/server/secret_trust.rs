@@ -8,12 +8,11 @@
 //! such proof, and so that a member can come back when its secret has been replaced meanwhile. A server that comes back with
 //! another certificate proves the secret again.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::secret::SecretKey;
 use meetpoint_proto::secret::channel::{ChannelBinding, EXPORTER_LABEL};
 use meetpoint_proto::{ClusterName, ClusterSecret};
+use parking_lot::Mutex;
 use rustls::{ClientConnection, ProtocolVersion};
 
 use super::tls::Pins;
@@ -52,17 +51,17 @@ impl SecretTrust {
     /// Other secrets from now on.
     pub(crate) fn set(&self, secrets: &[ClusterSecret]) {
         let Some(cluster) = &self.cluster else { return };
-        self.state().keys = secrets.iter().map(|secret| secret.key(cluster)).collect();
+        self.state.lock().keys = secrets.iter().map(|secret| secret.key(cluster)).collect();
     }
 
     /// The keys to prove, the newest first. Without any, no server is trusted by its secret.
     pub(crate) fn keys(&self) -> Vec<SecretKey> {
-        self.state().keys.clone()
+        self.state.lock().keys.clone()
     }
 
     /// A server with this certificate has proven the secret.
     pub(crate) fn remember(&self, fingerprint: Fingerprint) {
-        let proven = &mut self.state().proven;
+        let proven = &mut self.state.lock().proven;
         if !proven.contains(&fingerprint) {
             if proven.len() >= MAX_SERVERS {
                 proven.remove(0);
@@ -73,16 +72,12 @@ impl SecretTrust {
 
     /// True if a server with this certificate has proven it.
     pub(crate) fn has_proven(&self, fingerprint: Fingerprint) -> bool {
-        self.state().proven.contains(&fingerprint)
+        self.state.lock().proven.contains(&fingerprint)
     }
 
     /// The certificates of servers that have proven it.
     pub(crate) fn proven(&self) -> Pins {
-        self.state().proven.iter().copied().collect()
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().proven.iter().copied().collect()
     }
 }
 

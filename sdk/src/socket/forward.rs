@@ -5,12 +5,11 @@
 //! kinds are first bytes that neither STUN nor QUIC nor ChannelData use (RFC 7983: 4 to 15). A carrier can't read the
 //! content: that is encrypted and authenticated between the two ends.
 
-use std::sync::Mutex;
-use std::sync::PoisonError;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use meetpoint_agent::TAIL_LEN;
+use parking_lot::Mutex;
 
 use super::paths::SyntheticAddr;
 
@@ -78,7 +77,7 @@ impl Forwarding {
 
     /// Counts one more datagram. False if that is too many.
     pub(crate) fn take(&self, now: Instant) -> bool {
-        let mut lately = self.lately.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lately = self.lately.lock();
         let is_lately = |(since, _): &(Instant, u32)| now < *since + Duration::from_secs(1);
         let (since, count) = lately.filter(is_lately).unwrap_or((now, 0));
         *lately = Some((since, count.saturating_add(1)));

@@ -13,8 +13,9 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
+
+use parking_lot::{RwLock, RwLockReadGuard};
 
 pub(crate) use meetpoint_agent::SyntheticAddr;
 use meetpoint_agent::{Base, CandidatePair, Channel, Socket};
@@ -120,7 +121,7 @@ impl PathTable {
     /// From now on data to `peer` goes by `pair`, and is taken from it and from the peer's former pairs. If another peer had the
     /// pair it loses it: a NAT's mapping belongs to one host at a time, and the newest check tells to which.
     pub(crate) fn set(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
-        self.write().set(peer, normal(pair))?;
+        self.table.write().set(peer, normal(pair))?;
         self.rerouted.notify_waiters();
         Ok(())
     }
@@ -181,7 +182,7 @@ impl PathTable {
 
     /// The server says which process the node of `peer` is.
     pub(crate) fn set_process(&self, peer: &NodeId, process: u32) {
-        let processes = &mut self.write().processes;
+        let processes = &mut self.table.write().processes;
         if processes.len() >= MAX_PEERS && !processes.contains_key(peer) {
             // Connections remember the process that they began with, so they still notice a restart.
             processes.clear();
@@ -219,25 +220,25 @@ impl PathTable {
 
     /// Data by this relayed pair goes in this channel; `None`: there is none any more.
     pub(crate) fn set_channel(&self, pair: CandidatePair, channel: Option<Channel>) {
-        self.write().set_channel(normal(pair), channel);
+        self.table.write().set_channel(normal(pair), channel);
     }
 
     /// Takes data of `peer` from `pair` too, as soon as the peer has a route. Without one QUIC's answer would be lost and repeated
     /// after a second, while the peer repeats its packet after milliseconds. Nothing is sent to `pair`.
     pub(crate) fn hear(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
-        self.write().hear(peer, normal(pair)).map(|_| ())
+        self.table.write().hear(peer, normal(pair)).map(|_| ())
     }
 
     /// Ends a peer's path: nothing is sent to it, nothing heard from it. When it has a path again, data is taken from its former
     /// pairs too: the peer may still have its end of the former path, and answer by that.
     pub(crate) fn remove(&self, peer: &NodeId) {
-        self.write().remove(peer);
+        self.table.write().remove(peer);
         self.rerouted.notify_waiters();
     }
 
     /// The server says that the peer has gone, or that it is there.
     pub(crate) fn set_departure(&self, peer: &NodeId, departure: Option<Departure>) {
-        let mut table = self.write();
+        let mut table = self.table.write();
         let entry = table.peers.get_mut(&SyntheticAddr::of(peer)).filter(|entry| entry.id == *peer);
         if let Some(entry) = entry {
             entry.departure = departure;
@@ -304,11 +305,7 @@ impl PathTable {
 
     /// Every write leaves the table whole, so a poisoned lock (a panic elsewhere) harms nothing.
     fn read(&self) -> RwLockReadGuard<'_, Table> {
-        self.table.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, Table> {
-        self.table.write().unwrap_or_else(PoisonError::into_inner)
+        self.table.read()
     }
 }
 

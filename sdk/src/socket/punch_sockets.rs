@@ -7,12 +7,13 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Instant;
 
 use meetpoint_agent::Socket;
 use meetpoint_proto::{addr, stun};
+use parking_lot::{RwLock, RwLockReadGuard};
 use quinn::udp::Transmit;
 use socket2::SockRef;
 use tokio::net::UdpSocket;
@@ -70,7 +71,7 @@ impl PunchSockets {
 
     /// Opens `count` sockets, each on a fresh port. Returns how many there are: fewer if the system has no more.
     pub(crate) fn open(&self, first: u16, count: u16, ipv6: bool, tasks: &TaskTracker) -> u16 {
-        let mut table = self.write();
+        let mut table = self.table.write();
         for opened in 0..count {
             let number = first.wrapping_add(opened);
             let socket = match fresh_socket(ipv6) {
@@ -90,7 +91,7 @@ impl PunchSockets {
 
     /// Closes all but these.
     pub(crate) fn close_others(&self, keep: &[u16]) {
-        let mut table = self.write();
+        let mut table = self.table.write();
         table.sockets.retain(|number, _| keep.contains(number));
         table.carriers.retain(|_, number| keep.contains(number));
         self.carries.store(!table.carriers.is_empty(), Ordering::Relaxed);
@@ -114,7 +115,7 @@ impl PunchSockets {
 
     /// From now on QUIC's data to `remote` goes by this socket, or by the main one.
     pub(crate) fn carry(&self, remote: SocketAddr, number: Option<u16>) {
-        let (remote, mut table) = (addr::unmap(remote), self.write());
+        let (remote, mut table) = (addr::unmap(remote), self.table.write());
         match number {
             Some(number) => table.carriers.insert(remote, number),
             None => table.carriers.remove(&remote),
@@ -142,11 +143,7 @@ impl PunchSockets {
 
     /// Every write leaves the table whole, so a poisoned lock (a panic elsewhere) harms nothing.
     fn read(&self) -> RwLockReadGuard<'_, Table> {
-        self.table.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, Table> {
-        self.table.write().unwrap_or_else(PoisonError::into_inner)
+        self.table.read()
     }
 }
 

@@ -5,11 +5,11 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::io::IoSliceMut;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use meetpoint_agent::StreamId;
 use meetpoint_stun::{CHANNEL_HEADER_LEN, channel_header};
+use parking_lot::{Mutex, MutexGuard};
 use quinn::udp::RecvMeta;
 use tokio::sync::mpsc;
 
@@ -61,7 +61,7 @@ struct Waiting {
 
 impl Relayed {
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(crate) fn push(&self, sender: SyntheticAddr, packet: &[u8]) {
@@ -106,28 +106,24 @@ impl Relayed {
 pub(crate) struct Streams(Mutex<HashMap<StreamId, mpsc::Sender<Box<[u8]>>>>);
 
 impl Streams {
-    fn all(&self) -> MutexGuard<'_, HashMap<StreamId, mpsc::Sender<Box<[u8]>>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a stream. Its frames come out of the receiver.
     pub(crate) fn open(&self, stream: StreamId) -> mpsc::Receiver<Box<[u8]>> {
         let (sender, frames) = mpsc::channel(FRAME_QUEUE);
-        self.all().insert(stream, sender);
+        self.0.lock().insert(stream, sender);
         frames
     }
 
     /// False if the frame is lost.
     pub(crate) fn send(&self, stream: StreamId, frame: Box<[u8]>) -> bool {
-        self.all().get(&stream).is_some_and(|frames| frames.try_send(frame).is_ok())
+        self.0.lock().get(&stream).is_some_and(|frames| frames.try_send(frame).is_ok())
     }
 
     pub(crate) fn close(&self, stream: StreamId) {
-        self.all().remove(&stream);
+        self.0.lock().remove(&stream);
     }
 
     pub(crate) fn close_all(&self) {
-        self.all().clear();
+        self.0.lock().clear();
     }
 }
 

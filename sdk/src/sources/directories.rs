@@ -4,18 +4,19 @@
 //! the whole list every 15 seconds, so servers that have left are not tried again.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::BASE64;
 use meetpoint_proto::SeedAddr;
 use meetpoint_proto::seed::Host;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use thiserror::Error;
 use tokio::time::sleep;
 
 use super::announcement::seed_name;
-use super::{FoundSeed, Search, SeedSource, Seeds, ServerError, SourceError, lock};
+use super::{FoundSeed, Search, SeedSource, Seeds, ServerError, SourceError};
 use crate::network::http::{self, HttpError};
 use crate::server::stream::{self, OpenError, OpenOptions};
 use crate::server::tls::{Pins, Roots};
@@ -327,7 +328,7 @@ impl Etcd {
 
     async fn post(&self, seeds: &Seeds, path: &str, body: Value) -> Result<Value, DirectoryError> {
         let Some(login) = &self.login else { return self.api.ask(seeds, "POST", path, Some(body)).await };
-        let known = lock(&login.token).clone();
+        let known = login.token.lock().clone();
         if let Some(token) = known {
             let answer = self.api.with_token(&token).ask(seeds, "POST", path, Some(body.clone())).await;
             // A token ends by time, by a restart, or when any user is changed, and each is told by another status.
@@ -338,7 +339,7 @@ impl Etcd {
         let user = json!({ "name": login.user, "password": login.password });
         let answer = self.api.ask(seeds, "POST", "/v3/auth/authenticate", Some(user)).await?;
         let token = answer["token"].as_str().ok_or(DirectoryError::Missing("the token"))?;
-        *lock(&login.token) = Some(token.to_owned());
+        *login.token.lock() = Some(token.to_owned());
         self.api.with_token(token).ask(seeds, "POST", path, Some(body)).await
     }
 }

@@ -9,14 +9,14 @@
 //! its key is one that was pinned (RFC 6125, section 6.4).
 
 use std::fmt;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use meetpoint_proto::seed::Host;
 use meetpoint_srv::{LookUpError, Resolver, Target};
+use parking_lot::Mutex;
 use thiserror::Error;
 
-use super::{FoundSeed, Search, SeedSource, Seeds, ServerError, SourceError, lock};
+use super::{FoundSeed, Search, SeedSource, Seeds, ServerError, SourceError};
 use crate::network::egress::{Blocked, Egress};
 use crate::server::url::ServerUrl;
 
@@ -157,7 +157,7 @@ impl SeedSource for Watched {
 
     fn search<'a>(&'a self, seeds: &'a Seeds) -> Search<'a> {
         Box::pin(async move {
-            let answer = lock(&self.answer).take();
+            let answer = self.answer.lock().take();
             if let Some(named) = answer {
                 seeds.replace(named).await;
                 seeds.pause(self.dns.interval).await;

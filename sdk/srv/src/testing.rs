@@ -2,8 +2,8 @@
 #![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "a test that can't go on ends")]
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig, ResolverOpts};
@@ -11,6 +11,7 @@ use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::op::{Message, OpCode};
 use hickory_resolver::proto::rr::rdata::{A, SRV};
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
+use parking_lot::Mutex;
 use tokio::net::UdpSocket;
 
 use crate::Resolver;
@@ -48,12 +49,12 @@ impl NameServer {
 
     /// Replaces the SRV records.
     pub fn set(&self, targets: &[SrvRecord]) {
-        self.zone.lock().unwrap().targets = targets.to_vec();
+        self.zone.lock().targets = targets.to_vec();
     }
 
     /// Replaces the hosts' addresses.
     pub fn set_addresses(&self, addresses: &[AddressRecord]) {
-        self.zone.lock().unwrap().addresses = addresses.to_vec();
+        self.zone.lock().addresses = addresses.to_vec();
     }
 
     /// How many questions it has got.
@@ -97,12 +98,12 @@ async fn serve(socket: UdpSocket, zone: Arc<Mutex<Zone>>, asked: Arc<AtomicUsize
         let asked = query.name().to_utf8();
         match query.query_type() {
             RecordType::SRV if asked == "_meetpoint._tcp.example.org." => {
-                for (priority, weight, port, target) in &zone.lock().unwrap().targets {
+                for (priority, weight, port, target) in &zone.lock().targets {
                     add(RData::SRV(SRV::new(*priority, *weight, *port, Name::from_utf8(target).unwrap())));
                 }
             }
             RecordType::A => {
-                for (_, ip) in zone.lock().unwrap().addresses.iter().filter(|(host, _)| *host == asked) {
+                for (_, ip) in zone.lock().addresses.iter().filter(|(host, _)| *host == asked) {
                     add(RData::A(A(Ipv4Addr::from(*ip))));
                 }
             }

@@ -2,12 +2,13 @@
 
 use std::io::{Cursor, Read};
 use std::path::Path;
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use meetpoint::Node;
 use meetpoint::directory::{Content, FetchError, Settings};
 use meetpoint_tests::binary::STEP_TIMEOUT;
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::example::store;
@@ -22,7 +23,7 @@ struct Silent(Mutex<mpsc::Receiver<()>>);
 impl Read for &Silent {
     fn read(&mut self, _: &mut [u8]) -> std::io::Result<usize> {
         // An error is the end of the test.
-        let _ = self.0.lock().expect("one reader").recv();
+        let _ = self.0.lock().recv();
         Ok(0)
     }
 }

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use meetpoint::NodeId;
 use meetpoint_proto::directory::{Accepted, Batch, BlockId, Held, Metadata, Rejected, Signed, Update};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
@@ -66,7 +67,7 @@ impl Front {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no test has failed")
+        self.state.lock()
     }
 }
 
@@ -109,7 +110,7 @@ async fn serve(mut stream: TcpStream, server: SocketAddr, state: Arc<Mutex<State
         let answer = if text.starts_with(ANNOUNCE) {
             Some((200, json!({ "until": now_ms() + 90_000 })))
         } else {
-            let mut state = state.lock().expect("no test has failed");
+            let mut state = state.lock();
             state.connections += usize::from(!is_counted);
             is_counted = true;
             state.request(&text, &body)

@@ -3,10 +3,11 @@
 //! A follower first compares its store with a snapshot of this one, range by range, and gets the ranges that differ. Then it gets each commit
 //! since that snapshot, as the bytes that were written. If it falls too far behind, it begins again.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fjall::Snapshot;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::mpsc;
 
 use crate::error::DirectoryError;
@@ -53,7 +54,7 @@ pub struct Comparison {
 impl Followers {
     fn lock(&self) -> MutexGuard<'_, Vec<Follower>> {
         // A panic leaves the list as it was before or after a change.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Nobody begins to follow between a commit and telling it.

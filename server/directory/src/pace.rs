@@ -3,8 +3,9 @@
 //! Most blocks are read from memory within some microseconds, which is less than it takes to have another thread do it. A read that waits for
 //! the disk must not hold up the tasks that serve connections. Nothing tells before a read which of the two it is, so the last ones decide.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// A read from memory takes less, also on a busy machine.
 const SLOW: Duration = Duration::from_micros(500);
@@ -28,7 +29,7 @@ impl Pace {
     }
 
     fn lock<T>(&self, look: impl FnOnce(&mut Option<Instant>) -> T) -> T {
-        look(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        look(&mut self.0.lock())
     }
 }
 

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use fjall::Snapshot;
+use parking_lot::Mutex;
 
 use crate::error::DirectoryError;
 use crate::store::{CopyState, FREE_BYTES, Space, Store};
@@ -61,7 +62,7 @@ impl Replica {
     pub async fn close(&self) -> Result<(), DirectoryError> {
         let copying = Arc::clone(&self.0);
         blocking(move || {
-            drop(copying.lock().unwrap_or_else(PoisonError::into_inner).take());
+            drop(copying.lock().take());
             Ok(())
         })
         .await
@@ -123,7 +124,7 @@ impl Replica {
     ) -> Result<T, DirectoryError> {
         let copying = Arc::clone(&self.0);
         blocking(move || {
-            let mut copying = copying.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut copying = copying.lock();
             work(copying.as_mut().ok_or(DirectoryError::Stopped)?)
         })
         .await

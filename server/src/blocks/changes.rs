@@ -4,12 +4,13 @@
 //! of them is read and told. So a block that changes all the time is told once a second, and what is told last is what is known of it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_directory::RawBatch;
 use meetpoint_proto::ClusterName;
 use meetpoint_proto::directory::{Accepted, BlockId, Metadata, Update};
+use parking_lot::Mutex;
 use tokio::sync::broadcast;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
@@ -65,18 +66,18 @@ impl ChangeFeed {
             listeners: broadcast::Sender::new(MAX_WAITING_CHANGES),
             collected: Collected::default(),
         };
-        self.clusters().entry(cluster.clone()).or_insert_with(new).listeners.subscribe()
+        self.0.lock().entry(cluster.clone()).or_insert_with(new).listeners.subscribe()
     }
 
     /// The updates of a batch, if somebody listens. Those that can't be read are rejected anyway.
     pub(super) fn read(&self, cluster: &ClusterName, batch: &RawBatch) -> Option<Vec<Option<Update>>> {
-        self.clusters().contains_key(cluster).then_some(())?;
+        self.0.lock().contains_key(cluster).then_some(())?;
         Some(batch.updates.iter().map(|update| serde_json::from_str(update.get()).ok()).collect())
     }
 
     /// Collects the updates of a batch that count.
     pub(super) fn note(&self, cluster: &ClusterName, updates: Vec<Option<Update>>, accepted: &Accepted) {
-        let mut clusters = self.clusters();
+        let mut clusters = self.0.lock();
         let Some(followed) = clusters.get_mut(cluster).filter(|_| !accepted.repeated) else { return };
         let rejected: BTreeSet<usize> = accepted.rejected.iter().map(|rejected| rejected.index).collect();
         let counting = updates.into_iter().enumerate().filter(|(index, _)| !rejected.contains(index));
@@ -85,16 +86,12 @@ impl ChangeFeed {
 
     /// Takes what was collected, and forgets clusters that nobody listens to any more.
     fn take(&self) -> Vec<(ClusterName, broadcast::Sender<Arc<BlockChange>>, Collected)> {
-        let mut clusters = self.clusters();
+        let mut clusters = self.0.lock();
         clusters.retain(|_, followed| followed.listeners.receiver_count() > 0);
         let all = clusters.iter_mut().map(|(name, followed)| {
             (name.clone(), followed.listeners.clone(), std::mem::take(&mut followed.collected))
         });
         all.collect()
-    }
-
-    fn clusters(&self) -> MutexGuard<'_, BTreeMap<ClusterName, Followed>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,7 +1,9 @@
 //! The directory of blocks of the server that leads several, for the others to follow.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 
 use super::Blocks;
 
@@ -20,11 +22,11 @@ impl LedBlocks {
 
     /// Sets the directory of the part that leads from now on.
     pub(crate) fn set(&self, blocks: &Arc<Blocks>) {
-        *self.blocks.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(blocks);
+        *self.blocks.lock() = Arc::downgrade(blocks);
     }
 
     /// The directory; `None` if this server does not lead.
     pub(crate) fn get(&self) -> Option<Arc<Blocks>> {
-        self.blocks.lock().unwrap_or_else(PoisonError::into_inner).upgrade()
+        self.blocks.lock().upgrade()
     }
 }

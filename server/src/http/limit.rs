@@ -4,7 +4,6 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::extract::{ConnectInfo, Request, State};
@@ -13,6 +12,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::wire::CONTROL_PATH;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::App;
 use super::extract::bearer;
@@ -66,7 +66,7 @@ impl RestLimiter {
     }
 
     fn state(&self) -> MutexGuard<'_, Counting> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn count(&self, now: Instant, key: Key) -> Verdict {
@@ -106,7 +106,7 @@ impl UnauthenticatedLimiter {
     /// Counts one more of a source, if there may be one more.
     #[expect(clippy::result_large_err, reason = "a handler's answer")]
     pub(super) fn pass(&self, now: Instant, source: IpAddr) -> Result<(), Response> {
-        let mut limiter = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut limiter = self.0.lock();
         match limiter.count(now, Key::source(source)) {
             Verdict::Pass { .. } => Ok(()),
             Verdict::Refuse { wait } => {

@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::{AddressClass, addr};
+use parking_lot::Mutex;
 use tracing::warn;
 
 /// Between two lines in the log: strangers cause them.
@@ -25,7 +25,7 @@ impl PlainHttp {
             return;
         }
         self.is_seen.store(true, Ordering::Relaxed);
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = self.told.lock();
         if told.is_none_or(|at| now.saturating_duration_since(at) >= LOG_INTERVAL) {
             *told = Some(now);
             warn!(

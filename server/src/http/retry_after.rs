@@ -4,8 +4,9 @@
 //! refused several times would wait for half a minute by their own backoff. So each gets a time of its own, at the rate at which
 //! joins are served. The agent keeps to it without counting it as a failure.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// The shortest delay.
 const MIN_DELAY: Duration = Duration::from_secs(1);
@@ -22,7 +23,7 @@ pub(super) struct RetryScheduler(Mutex<Option<Instant>>);
 impl RetryScheduler {
     /// The delay for the next node.
     pub(super) fn next(&self, now: Instant) -> Duration {
-        let mut next = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = self.0.lock();
         let soonest = now + MIN_DELAY;
         let turn = next.map_or(soonest, |next| next.clamp(soonest, now + MAX_DELAY));
         *next = Some(turn + RETRY_SPACING);

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::fmt::Display;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use axum::body::{self, Bytes};
 use axum::extract::rejection::JsonRejection;
@@ -14,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use meetpoint_proto::directory::{MAX_SKEW_MS, Signed, SignedError};
 use meetpoint_proto::{NodeId, number};
+use parking_lot::{Mutex, MutexGuard};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
@@ -184,7 +184,7 @@ impl SignatureCache {
 
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Grant>> {
         // A panic leaves no entry half written.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -15,10 +15,11 @@ mod reload;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::seed::Host;
+use parking_lot::{Mutex, RwLock};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use rustls::ServerConfig;
 use rustls::crypto::ring::default_provider;
@@ -180,12 +181,12 @@ impl Identity {
 
     /// SHA-256 over the SubjectPublicKeyInfo of the certificate in use.
     pub(crate) fn fingerprint(&self) -> Fingerprint {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).fingerprint
+        self.current.read().fingerprint
     }
 
     /// SHA-256 over the certificate in use, as browsers show it: pairs of hexadecimal digits.
     pub(crate) fn certificate_sha256(&self) -> String {
-        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        let current = self.current.read();
         let hash = current.certified.cert.first().map(Sha256::digest).unwrap_or_default();
         hash.iter().map(|byte| format!("{byte:02X}")).collect::<Vec<_>>().join(":")
     }
@@ -193,12 +194,12 @@ impl Identity {
     /// Reads the files again, and uses the new certificate and key if they match.
     pub(crate) fn reload(&self) -> Result<Reloaded, ReloadError> {
         // Stamped before reading: a file that changes meanwhile differs from its stamp at the next check.
-        *self.seen.lock().unwrap_or_else(PoisonError::into_inner) = stamps(&self.files);
+        *self.seen.lock() = stamps(&self.files);
         let next = self.read_again();
         let refusal = next.as_ref().err().map(ToString::to_string);
-        *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = refusal;
+        *self.refused.lock() = refusal;
         let next = next?;
-        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.write();
         let (before, after) = (current.fingerprint, next.fingerprint);
         let reloaded = if before != after {
             Reloaded::Rekeyed { before, after }
@@ -219,17 +220,13 @@ impl Identity {
 
     /// When the certificate ends, in seconds since 1970.
     pub(crate) fn not_after_s(&self) -> Option<u64> {
-        self.current
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .validity
-            .map(|validity| validity.not_after_s)
+        self.current.read().validity.map(|validity| validity.not_after_s)
     }
 
     /// What the operator has to know about the certificate now.
     pub(crate) fn warnings(&self, now: UnixMs) -> Vec<Warning> {
-        let refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        let refused = self.refused.lock().clone();
+        let current = self.current.read();
         let own = current.certified.cert.first();
         let is_for = |host: &&Host| own.is_some_and(|own| certificate::is_for(own, host));
         let stranger = self.host.get().filter(|host| !is_for(host)).cloned();
@@ -261,13 +258,13 @@ impl Identity {
 
     /// True if a file has changed since it was last read.
     fn is_outdated(&self) -> bool {
-        *self.seen.lock().unwrap_or_else(PoisonError::into_inner) != stamps(&self.files)
+        *self.seen.lock() != stamps(&self.files)
     }
 }
 
 impl ResolvesServerCert for Identity {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        let current = self.current.read();
         Some(Arc::clone(&current.certified))
     }
 }

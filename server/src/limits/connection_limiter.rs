@@ -3,8 +3,10 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::Source;
 
@@ -42,7 +44,7 @@ impl ConnectionLimiter {
     /// A permit, unless a limit is reached. Without a source only the limit for all connections counts.
     pub(crate) fn acquire(self: &Arc<Self>, source: Option<IpAddr>) -> Option<ConnectionPermit> {
         let source = source.map(Source::of);
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if state.total >= self.max {
             return None;
         }
@@ -60,7 +62,7 @@ impl ConnectionLimiter {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut state = self.limiter.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.limiter.state.lock();
         state.total -= 1;
         let Some(source) = self.source else { return };
         match state.by_source.get_mut(&source) {
@@ -95,7 +97,7 @@ mod tests {
         places.extend((0..8).filter_map(|_| limiter.acquire(None)));
         assert_eq!(places.len(), 8);
         places.clear();
-        let state = limiter.state.lock().unwrap();
+        let state = limiter.state.lock();
         assert_eq!((state.total, state.by_source.len()), (0, 0));
     }
 }

@@ -2,9 +2,10 @@
 //! machine may need for each of them.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -28,32 +29,28 @@ struct Follower {
 }
 
 impl Followers {
-    fn all(&self) -> MutexGuard<'_, HashMap<u64, Follower>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn note(&self, server: u64, asked: Instant) {
-        self.all().entry(server).or_default().asked = Some(asked);
+        self.0.lock().entry(server).or_default().asked = Some(asked);
     }
 
     /// When the process of a server was started, in milliseconds since 1970. It was reached.
     pub(super) fn note_start(&self, server: u64, started_ms: i64) {
-        let mut all = self.all();
+        let mut all = self.0.lock();
         let follower = all.entry(server).or_default();
         (follower.started_ms, follower.failure) = (Some(started_ms), None);
     }
 
     pub(super) fn note_failure(&self, server: u64, failure: String) {
-        self.all().entry(server).or_default().failure = Some(failure);
+        self.0.lock().entry(server).or_default().failure = Some(failure);
     }
 
     pub(super) fn started_ms(&self, server: u64) -> Option<i64> {
-        self.all().get(&server)?.started_ms
+        self.0.lock().get(&server)?.started_ms
     }
 
     /// Whether a server, with or without a vote, has answered this one lately.
     pub(super) fn answers(&self, server: u64) -> bool {
-        let asked = self.all().get(&server).and_then(|follower| follower.asked);
+        let asked = self.0.lock().get(&server).and_then(|follower| follower.asked);
         asked.is_some_and(|asked| asked.elapsed() < LEADER_LEASE)
     }
 
@@ -70,7 +67,7 @@ impl Followers {
                         info!(name, addr, "a server answers again");
                     }
                 } else if silent.insert(*id) {
-                    let failure = self.all().get(id).and_then(|follower| follower.failure.clone());
+                    let failure = self.0.lock().get(id).and_then(|follower| follower.failure.clone());
                     let reason = failure.unwrap_or_else(|| "no answer in time".to_owned());
                     warn!(name, addr, reason, "a server does not answer");
                 }

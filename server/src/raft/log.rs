@@ -8,13 +8,14 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::type_config::alias::{EntryOf, VoteOf};
 use openraft::{OptionalSend, RaftTypeConfig};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, SqliteSynchronous};
@@ -133,7 +134,7 @@ impl Log {
 
     /// Forgets everything but these notes.
     pub(super) async fn begin_anew(&self, notes: &[Note]) -> io::Result<()> {
-        self.recent().clear();
+        self.recent.lock().clear();
         let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
         for sql in ["DELETE FROM entries", "DELETE FROM notes"] {
             sqlx::query(sql).execute(&mut *tx).await.map_err(failed)?;
@@ -159,16 +160,12 @@ impl Log {
             set(&mut tx, &(CONFIRMED, to_bytes(&confirmed)?)).await?;
         }
         tx.commit().await.map_err(failed)?;
-        let mut recent = self.recent();
+        let mut recent = self.recent.lock();
         recent.extend(entries.into_iter().map(|entry| (entry.log_id().index, entry)));
         while recent.len() > MAX_RECENT {
             recent.pop_first();
         }
         Ok(())
-    }
-
-    fn recent(&self) -> MutexGuard<'_, BTreeMap<u64, EntryOf<Types>>> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn last(&self) -> io::Result<Option<LogId>> {
@@ -208,7 +205,7 @@ impl RaftLogReader<Types> for Log {
             Bound::Unbounded => i64::MAX.unsigned_abs(),
         };
         {
-            let recent = self.recent();
+            let recent = self.recent.lock();
             if recent.first_key_value().is_some_and(|(oldest, _)| *oldest <= first) {
                 return Ok(recent.range(first..end.max(first)).map(|(_, entry)| entry.clone()).collect());
             }
@@ -256,7 +253,7 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
-        self.recent().retain(|place, _| last.is_some_and(|last| *place <= last.index));
+        self.recent.lock().retain(|place, _| last.is_some_and(|last| *place <= last.index));
         match last {
             Some(last) => self.remove("DELETE FROM entries WHERE place > ?", last.index).await,
             None => self.remove("DELETE FROM entries WHERE place >= ?", 0).await,
@@ -264,7 +261,7 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
-        self.recent().retain(|place, _| *place > upto.index);
+        self.recent.lock().retain(|place, _| *place > upto.index);
         let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
         set(&mut tx, &(PURGED, to_bytes(&upto)?)).await?;
         let covered = sqlx::query("DELETE FROM entries WHERE place <= ?").bind(upto.index.cast_signed());

@@ -7,7 +7,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex as StdMutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt as _};
 use openraft::storage::{
@@ -15,6 +15,7 @@ use openraft::storage::{
 };
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::{EntryPayload, OptionalSend};
+use parking_lot::Mutex as SyncMutex;
 use serde::{Deserialize, Serialize};
 use tokio::fs::File;
 use tokio::sync::{Mutex, Notify, oneshot};
@@ -74,24 +75,24 @@ type Waiting = Option<(u64, oneshot::Sender<Agreed>)>;
 
 /// Whoever waits for the server's own change.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Handover(Arc<StdMutex<Waiting>>);
+pub(super) struct Handover(Arc<SyncMutex<Waiting>>);
 
 impl Handover {
     /// Resolves when the change with this number is agreed upon.
     pub(super) fn wait_for(&self, proposal: u64) -> oneshot::Receiver<Agreed> {
         let (sender, agreed) = oneshot::channel();
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((proposal, sender));
+        *self.0.lock() = Some((proposal, sender));
         agreed
     }
 
     fn take(&self, proposal: u64) -> Option<oneshot::Sender<Agreed>> {
-        let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.0.lock();
         waiting.take_if(|(number, _)| *number == proposal).map(|(_, sender)| sender)
     }
 
     /// Nobody waits any more.
     pub(super) fn forget(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.0.lock().take();
     }
 }
 
@@ -103,7 +104,7 @@ pub(crate) struct Machine {
     pub(super) registry: Arc<Mutex<Registry>>,
     pub(super) handover: Handover,
     /// The last change in the registry.
-    newest: Arc<StdMutex<Option<LogId>>>,
+    newest: Arc<SyncMutex<Option<LogId>>>,
     /// Another server has changed the relay's credentials, or files.
     pub(super) changed: Arc<Notify>,
     data: PathBuf,
@@ -124,10 +125,6 @@ impl Machine {
         }
     }
 
-    fn newest(&self) -> MutexGuard<'_, Option<LogId>> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn change(&self, log_id: &LogId, Change { proposal, image }: Change) -> io::Result<()> {
         if !self.is_committed(log_id, proposal).await? {
             self.registry.lock().await.apply(log_id, &image).await.map_err(advise)?;
@@ -135,7 +132,7 @@ impl Machine {
                 self.changed.notify_one();
             }
         }
-        *self.newest() = Some(*log_id);
+        *self.newest.lock() = Some(*log_id);
         Ok(())
     }
 
@@ -159,7 +156,7 @@ impl Machine {
     }
 
     async fn set_unrecorded(&self, unrecorded: &UnrecordedState) -> io::Result<()> {
-        let newest = *self.newest();
+        let newest = *self.newest.lock();
         // Everything before this place counts as applied from now on.
         replica::sync(&self.data.join(files::REGISTRY)).await?;
         self.log.set_notes(&[(UNRECORDED, to_bytes(unrecorded)?), (CHANGED, to_bytes(&newest)?)]).await
@@ -286,7 +283,7 @@ impl RaftStateMachine<Types> for Machine {
     async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), io::Error> {
         let UnrecordedState { last, membership } = self.unrecorded().await?;
         let registry = self.registry.lock().await.applied().await?;
-        *self.newest() = registry;
+        *self.newest.lock() = registry;
         // An older registry gets from the snapshot or the log what it lacks.
         let is_older = registry < self.log.note::<Option<LogId>>(CHANGED).await?.flatten();
         Ok((if is_older { registry } else { registry.max(last) }, membership))
@@ -334,7 +331,7 @@ impl RaftStateMachine<Types> for Machine {
         // If the server is killed before it has the new registry, it takes the snapshot again.
         self.keep(&taken, vec![(UNRECORDED, to_bytes(&unrecorded)?), (CHANGED, to_bytes(&newest)?)]).await?;
         self.registry.lock().await.replace(&snapshot).await?;
-        *self.newest() = newest;
+        *self.newest.lock() = newest;
         self.changed.notify_one();
         Ok(())
     }

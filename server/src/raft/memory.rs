@@ -10,14 +10,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::errors::NetworkError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use openraft::type_config::alias::{LeaderIdOf, VoteOf};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -76,13 +77,9 @@ struct Others {
 }
 
 impl Memory {
-    fn others(&self) -> MutexGuard<'_, Others> {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// What was stored, and the newest entry of the log.
     pub(super) fn load(&self, confirmed: BTreeMap<u64, Confirmed>, newest: Option<LogId>) {
-        *self.others() = Others { confirmed, has_changed: false };
+        *self.others.lock() = Others { confirmed, has_changed: false };
         if let Some(last) = newest {
             self.note(last.leader_id.node_id, &Confirmed { leader: Some(last.leader_id), last: newest });
         }
@@ -90,18 +87,18 @@ impl Memory {
 
     /// What is to be stored, if there is anything new.
     pub(super) fn take_unstored(&self) -> Option<BTreeMap<u64, Confirmed>> {
-        let mut others = self.others();
+        let mut others = self.others.lock();
         std::mem::take(&mut others.has_changed).then(|| others.confirmed.clone())
     }
 
     /// What a server has confirmed to this one.
     fn of(&self, server: u64) -> Confirmed {
-        self.others().confirmed.get(&server).cloned().unwrap_or_default()
+        self.others.lock().confirmed.get(&server).cloned().unwrap_or_default()
     }
 
     /// What [`Self::take_unstored`] gave could not be stored.
     pub(super) fn keep_unstored(&self) {
-        self.others().has_changed = true;
+        self.others.lock().has_changed = true;
     }
 
     /// What this server can tell another one about that.
@@ -113,14 +110,14 @@ impl Memory {
     }
 
     pub(super) fn note(&self, server: u64, confirmed: &Confirmed) {
-        let mut others = self.others();
+        let mut others = self.others.lock();
         let is_new = others.confirmed.entry(server).or_default().raise(confirmed);
         others.has_changed |= is_new;
     }
 
     /// What a leading server tells of its own disk. It is stored when another one leads: until then the newest entry of the log says it.
     pub(super) fn note_leader(&self, rpc: &AppendEntriesRequest<Types>) {
-        let mut others = self.others();
+        let mut others = self.others.lock();
         let known = others.confirmed.entry(rpc.vote.leader_id.node_id).or_default();
         let is_new = known.leader < Some(rpc.vote.leader_id);
         known.raise(&Confirmed::by(rpc));

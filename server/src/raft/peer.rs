@@ -5,7 +5,7 @@ use std::future::Future;
 use std::io;
 use std::path::PathBuf;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures_util::future::select_ok;
@@ -17,6 +17,7 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
 use openraft::{EntryPayload, OptionalSend};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -81,16 +82,12 @@ impl Network {
     }
 
     fn unfinished(&self) -> MutexGuard<'_, HashMap<u64, PendingConnection>> {
-        self.unfinished.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn schemas(&self) -> MutexGuard<'_, HashMap<u64, i64>> {
-        self.schemas.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unfinished.lock()
     }
 
     /// The newest migration that a server knows. `None` if it has not answered yet.
     pub(super) fn schema(&self, server: u64) -> Option<i64> {
-        self.schemas().get(&server).copied()
+        self.schemas.lock().get(&server).copied()
     }
 
     async fn ask(
@@ -174,7 +171,7 @@ impl Network {
     async fn search(&self, server: u64) -> io::Result<Channel> {
         let not_found = || failed("no server of --join is this one");
         {
-            let mut searched = self.searched.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut searched = self.searched.lock();
             if searched.get(&server).is_some_and(|last| last.elapsed() < SEARCH_INTERVAL) {
                 return Err(not_found());
             }
@@ -190,7 +187,7 @@ impl Network {
         match exchange(channel, &Request::For(server)).await? {
             (channel, Response::Here(started_ms)) => {
                 self.followers.note_start(server, started_ms);
-                self.schemas().insert(server, channel.release().schema);
+                self.schemas.lock().insert(server, channel.release().schema);
                 Ok(channel)
             }
             (_, answer) => Err(refused(answer)),

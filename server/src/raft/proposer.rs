@@ -3,12 +3,13 @@
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use futures_util::future::BoxFuture;
 use nix::sys::statvfs::statvfs;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tracing::warn;
@@ -58,7 +59,7 @@ impl Proposer {
 
     /// This server begins to lead.
     pub(super) fn begin(&self) {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.seen.lock().clear();
         self.has_failed.send_replace(false);
     }
 
@@ -90,7 +91,7 @@ impl Proposer {
 impl Replicas for Proposer {
     fn changed_files(&self) -> Vec<(&'static str, Vec<u8>)> {
         let now: Vec<Option<Stamp>> = ENCLOSED_FILES.iter().map(|name| self.stamp(name)).collect();
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         let changed = ENCLOSED_FILES.into_iter().enumerate().filter(|(at, _)| seen.get(*at) != now.get(*at));
         let read = |(_, name): (usize, &'static str)| Some((name, std::fs::read(self.data.join(name)).ok()?));
         let files = changed.filter_map(read).collect();
@@ -105,7 +106,7 @@ impl Replicas for Proposer {
                 return Err(StoreError::NotLeading);
             }
             if !self.has_room() {
-                self.seen.lock().unwrap_or_else(PoisonError::into_inner).clear();
+                self.seen.lock().clear();
                 self.is_full.notify_one();
                 return Err(StoreError::Full);
             }

@@ -6,8 +6,9 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tracing::debug;
 
@@ -29,10 +30,6 @@ struct Inner {
     others: Mutex<HashMap<u64, mpsc::Sender<StunRequest>>>,
     /// Who is told what is observed: the broker here, or the leading server.
     broker: Mutex<Option<mpsc::Sender<StunObservation>>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl StunRouter {
@@ -63,12 +60,12 @@ impl StunRouter {
 
     fn listen(&self) -> mpsc::Receiver<StunObservation> {
         let (broker, observations) = mpsc::channel(STUN_QUEUE);
-        *lock(&self.0.broker) = Some(broker);
+        *self.0.broker.lock() = Some(broker);
         observations
     }
 
     fn tell(&self, seen: StunObservation) {
-        if let Some(broker) = &*lock(&self.0.broker) {
+        if let Some(broker) = &*self.0.broker.lock() {
             // Nodes repeat it.
             let _ = broker.try_send(seen);
         }
@@ -76,14 +73,14 @@ impl StunRouter {
 
     async fn ask(&self, request: StunRequest) {
         if let StunRequest::DialBack { server: Some(server), .. } = request {
-            if let Some(other) = lock(&self.0.others).get(&server) {
+            if let Some(other) = self.0.others.lock().get(&server) {
                 let _ = other.try_send(request);
             }
             return;
         }
         if !matches!(request, StunRequest::DialBack { .. }) {
             // A server that can't follow is dropped, and connects anew.
-            lock(&self.0.others).retain(|_, other| other.try_send(request).is_ok());
+            self.0.others.lock().retain(|_, other| other.try_send(request).is_ok());
         }
         // Sending fails only if the STUN server has ended, and then this server ends too.
         let _ = self.0.own.send(request).await;
@@ -92,7 +89,7 @@ impl StunRouter {
     /// Serves the STUN server of another server.
     pub(super) async fn serve(&self, channel: Channel, server: u64) -> io::Result<()> {
         let (requests, asked) = mpsc::channel(STUN_QUEUE);
-        lock(&self.0.others).insert(server, requests);
+        self.0.others.lock().insert(server, requests);
         exchange(channel, asked, |seen| self.tell(seen)).await
     }
 

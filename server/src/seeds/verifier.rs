@@ -6,12 +6,13 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::{
     AddressClass, ClusterName, ClusterNetwork, Code, EffectiveNetwork, PublicKey, SeedAddr, SeedName, addr,
 };
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
@@ -220,8 +221,7 @@ impl Attempt {
             Ok(ip) => ip,
             Err(checked) => return Outcome::Checked(checked),
         };
-        let asked =
-            self.cooldown.lock().unwrap_or_else(PoisonError::into_inner).ask(Instant::now(), &seed.host, ip);
+        let asked = self.cooldown.lock().ask(Instant::now(), &seed.host, ip);
         if let Err(later) = asked {
             return Outcome::Later(later);
         }

@@ -4,12 +4,13 @@
 //! Only the [publisher](super::publisher) changes them, after the commit of what it tells of. Everybody else reads.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use meetpoint_broker::ClusterConfig;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork};
 use meetpoint_turn::{Secrets, Users};
+use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 
 use super::relay_keys;
@@ -160,9 +161,9 @@ impl Cache {
 }
 
 fn read<T: Clone>(lock: &RwLock<T>) -> T {
-    lock.read().unwrap_or_else(PoisonError::into_inner).clone()
+    lock.read().clone()
 }
 
 fn write<T>(lock: &RwLock<T>, value: T) {
-    *lock.write().unwrap_or_else(PoisonError::into_inner) = value;
+    *lock.write() = value;
 }

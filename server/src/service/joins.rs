@@ -6,11 +6,12 @@
 //! The busier the server, the larger the groups, and the less a join costs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use meetpoint_broker::AdmitRequest;
 use meetpoint_proto::id::TokenId;
+use parking_lot::Mutex;
 use sqlx::SqliteConnection;
 use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant};
@@ -69,7 +70,7 @@ impl Joins {
     }
 
     fn gather(&self, store: &Store, cluster: ClusterId, waiting: Waiting) -> Result<(), StoreError> {
-        let mut lists = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lists = self.0.lock();
         if let Some(list) = lists.by_cluster.get_mut(&cluster) {
             if list.len() >= MAX_WAITING {
                 return Err(StoreError::Busy);
@@ -87,7 +88,7 @@ impl Joins {
     }
 
     fn take(&self, cluster: ClusterId) -> Vec<Waiting> {
-        let mut lists = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lists = self.0.lock();
         lists.taken = Some(Instant::now());
         lists.by_cluster.remove(&cluster).unwrap_or_default()
     }
@@ -283,12 +284,12 @@ mod tests {
                 )
                 .fetch_all(&mut **tx)
                 .await?;
-                *found.lock().unwrap() = (outcomes, rows);
+                *found.lock() = (outcomes, rows);
                 Err(StoreError::Missing("on purpose"))
             })
         });
         assert!(undone.await.is_err());
-        std::mem::take(&mut *seen.lock().unwrap())
+        std::mem::take(&mut *seen.lock())
     }
 
     #[tokio::test]
@@ -331,7 +332,7 @@ mod tests {
                 let outcome = Some(Ok(list.iter().map(|_| Ok(())).collect()));
                 Group { joins, cluster, taken: list, outcome }
             } else {
-                joins.0.lock().unwrap().by_cluster.insert(cluster, list);
+                joins.0.lock().by_cluster.insert(cluster, list);
                 Group { joins, cluster, taken: Vec::new(), outcome: None }
             };
             Box::new(group).answer(Some(StoreError::Full));

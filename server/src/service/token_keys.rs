@@ -4,10 +4,10 @@
 //! transaction that stores the join.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use meetpoint_proto::PublicKey;
 use meetpoint_proto::id::TokenId;
+use parking_lot::Mutex;
 
 use crate::store::clusters::ClusterId;
 use crate::store::{Store, StoreError, tokens};
@@ -42,6 +42,6 @@ impl TokenKeys {
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut BTreeMap<(ClusterId, TokenId), PublicKey>) -> T) -> T {
-        work(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        work(&mut self.0.lock())
     }
 }

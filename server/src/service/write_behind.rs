@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use meetpoint_proto::{ClusterName, Evidence, NetworkClass, NodeId};
+use parking_lot::Mutex;
 use tracing::warn;
 
 use super::Service;
@@ -35,7 +36,7 @@ struct Waiting {
 
 impl WriteBehind {
     fn add(&self, store: &Store, cluster: ClusterId, id: NodeId, change: impl FnOnce(&mut Note)) {
-        let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.0.lock();
         if waiting.notes.len() >= MAX_NOTES && !waiting.notes.contains_key(&(cluster, id)) {
             return warn!(node = %id, "the registry does not keep up; a note about a node was dropped");
         }
@@ -51,7 +52,7 @@ impl WriteBehind {
         store.post::<(), StoreError, _>(move |tx| {
             Box::pin(async move {
                 let notes = {
-                    let mut waiting = waiting.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut waiting = waiting.lock();
                     waiting.is_queued = false;
                     std::mem::take(&mut waiting.notes)
                 };

@@ -12,10 +12,11 @@
 //! If several servers have this registry, a majority of them has to have what a batch leaves behind before its commit
 //! ([`Replicas`]).
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection, SqliteConnection};
 use tokio::sync::{mpsc, oneshot};
@@ -134,7 +135,7 @@ pub(super) struct Writer {
 impl Writer {
     pub(super) fn follow(&self) -> mpsc::Receiver<Commit> {
         let (sender, commits) = mpsc::channel(MAX_WAITING_COMMITS);
-        *self.follower.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender);
+        *self.follower.lock() = Some(sender);
         commits
     }
 
@@ -255,7 +256,7 @@ impl Loop {
             commit.answer();
             return true;
         }
-        let follower = self.follower.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let follower = self.follower.lock().clone();
         match follower {
             Some(follower) => follower.send(commit).await.is_ok(),
             // The server is being put together: what is in the registry is read when that is done.

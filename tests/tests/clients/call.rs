@@ -14,7 +14,7 @@
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -26,6 +26,7 @@ use meetpoint_stun::{
 };
 use meetpoint_tests::lab::{is_installed, skip};
 use meetpoint_turn::{Secret, credentials};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::browser::{BROWSER_TIMEOUT, judge, serve, start};
@@ -87,7 +88,7 @@ impl Proxy {
     fn to_server(&self) {
         let mut buffer = [0; 2048];
         while let Ok((len, source)) = self.front.recv_from(&mut buffer) {
-            let mut clients = self.clients.lock().expect("no panic");
+            let mut clients = self.clients.lock();
             let number = clients.iter().position(|client| *client == source).unwrap_or_else(|| {
                 clients.push(source);
                 clients.len() - 1
@@ -99,7 +100,7 @@ impl Proxy {
     fn to_browser(&self, number: usize) {
         let mut buffer = [0; 2048];
         while let Ok(len) = self.back[number].recv(&mut buffer) {
-            let client = self.clients.lock().expect("no panic")[number];
+            let client = self.clients.lock()[number];
             let shortened = self.shortened(&buffer[..len]);
             let _ = self.front.send_to(shortened.as_deref().unwrap_or(&buffer[..len]), client);
         }

@@ -2,7 +2,8 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 /// Set to write what was measured instead of comparing it.
 const UPDATE: &str = "MEETPOINT_UPDATE";
@@ -70,7 +71,7 @@ impl Table {
     /// If they differ.
     pub(crate) fn hold(&self) {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/conformance.md");
-        let _alone = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = WRITING.lock();
         let document = std::fs::read_to_string(&path).expect("docs/conformance.md");
         let heading = format!("\n## {}\n", self.title);
         let section = format!("\n{}", self.text);

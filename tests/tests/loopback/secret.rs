@@ -1,12 +1,13 @@
 //! Nodes that have nothing but the cluster secret: no join token, no fingerprint, and a server whose certificate nobody knows.
 
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint::{Builder, Event, Fingerprint, Node, ServerUrl};
 use meetpoint_proto::JoinToken;
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
+use parking_lot::Mutex;
 use rcgen::CertifiedKey;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -75,7 +76,7 @@ async fn relay(server: &Server, heard: Arc<Mutex<Vec<u8>>>) -> String {
             tokio::spawn(async move {
                 let mut buffer = [0; 4096];
                 while let Ok(len @ 1..) = from_node.read(&mut buffer).await {
-                    heard.lock().expect("no panic").extend_from_slice(&buffer[..len]);
+                    heard.lock().extend_from_slice(&buffer[..len]);
                     if to_server.write_all(&buffer[..len]).await.is_err() {
                         return;
                     }
@@ -96,7 +97,7 @@ async fn a_relay_in_the_middle_gets_nothing() {
     let url = relay(&server, Arc::clone(&heard)).await;
     let why = refusal(builder(&url, "alice", &secret)).await;
     assert!(why.contains("the cluster secret differs") && why.contains("a proxy that ends TLS"), "{why}");
-    let heard = String::from_utf8_lossy(&heard.lock().expect("no panic")).into_owned();
+    let heard = String::from_utf8_lossy(&heard.lock()).into_owned();
     assert!(heard.starts_with("GET /v1/control ") && heard.contains("meetpoint-secret-proof"), "{heard}");
     assert!(!heard.contains("alice") && !heard.contains("default"), "{heard}");
     server.process.expect_log("the cluster secret differs", STEP_TIMEOUT).expect("the operator is told");

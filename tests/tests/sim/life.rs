@@ -1,11 +1,11 @@
 //! Random histories of a cluster, in which server and nodes must be what the rules' tables say.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use meetpoint_tests::sim::life::{Flaw, Life, LifeReport};
+use parking_lot::Mutex;
 
 /// Names the one life that `replay` plays.
 const SEED_VARIABLE: &str = "MEETPOINT_SIM_SEED";
@@ -49,13 +49,13 @@ fn live(lives: u64, flaw: Flaw, enough: usize) -> (Vec<(u64, String)>, BTreeSet<
     let play = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= lives || found.lock().expect("no panic").len() >= enough {
+            if seed >= lives || found.lock().len() >= enough {
                 return;
             }
             let mut report = Life::new(seed, flaw).run();
-            outcomes.lock().expect("no panic").append(&mut report.outcomes);
+            outcomes.lock().append(&mut report.outcomes);
             if !report.divergences.is_empty() {
-                found.lock().expect("no panic").push((seed, complain(seed, &report)));
+                found.lock().push((seed, complain(seed, &report)));
             }
         }
     };
@@ -63,9 +63,9 @@ fn live(lives: u64, flaw: Flaw, enough: usize) -> (Vec<(u64, String)>, BTreeSet<
         scope.spawn(play);
         scope.spawn(play);
     });
-    let mut found = found.into_inner().expect("no panic");
+    let mut found = found.into_inner();
     found.sort();
-    (found, outcomes.into_inner().expect("no panic"))
+    (found, outcomes.into_inner())
 }
 
 #[test]

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::net::IpAddr;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -19,6 +18,7 @@ use meetpoint_tests::sim::gate::GateKind;
 use meetpoint_tests::sim::nats::Nat;
 use meetpoint_tests::sim::oracle::{self, Verdict};
 use meetpoint_tests::sim::world::{Node, ServerPlace, Weather, World};
+use parking_lot::Mutex;
 
 /// How many cases a cell has; a longer run is one variable away.
 const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
@@ -161,14 +161,14 @@ fn run(sky: Sky) -> Matrix {
                 cell.violations.extend(outcome.violations);
             }
             cell.times.sort();
-            matrix.lock().expect("no panic").insert(pair, cell);
+            matrix.lock().insert(pair, cell);
         }
     };
     std::thread::scope(|scope| {
         scope.spawn(work);
         scope.spawn(work);
     });
-    matrix.into_inner().expect("no panic")
+    matrix.into_inner()
 }
 
 fn verdict(pair: [Nat; 2]) -> Verdict {

@@ -5,7 +5,7 @@
 //! comes after that. One that the script has not taken when it ends waits for the next script.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use axum::extract::Query;
@@ -15,6 +15,7 @@ use axum::routing::{get, post};
 use axum::{Extension, Router};
 use bytes::Bytes;
 use futures_util::stream::unfold;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
@@ -24,7 +25,6 @@ use super::talk::Failure;
 use super::{Here, reply};
 use crate::cluster::{Cluster, Inner};
 use crate::messages::{Held, Mailbox, NameInUse, Received};
-use crate::shared::lock;
 
 /// A script that has ended a moment ago still has its connection, and with it the name.
 const NAME_TIMEOUT: Duration = Duration::from_secs(1);
@@ -139,7 +139,7 @@ impl Table {
 
 impl Messages {
     fn with<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
-        act(&mut lock(&self.0))
+        act(&mut self.0.lock())
     }
 
     fn taken(&self, number: u64) -> Option<()> {

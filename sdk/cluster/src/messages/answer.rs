@@ -1,12 +1,12 @@
 //! Requests: who waits for an answer, here and at other members.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint::NodeId;
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -15,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 use super::frame::Head;
 use super::message::{MAX_PAYLOAD_LEN, Message, NotSent, Priority, RequestError, SendError};
 use super::{Begun, Messenger};
-use crate::shared::lock;
 
 /// Bytes that an answer may have besides the program's payload: a service adds how much its member has to do.
 const MAX_ENVELOPE_LEN: usize = 64;
@@ -39,18 +38,18 @@ impl Waiting {
     pub(super) fn open(&self, peer: NodeId) -> (u64, oneshot::Receiver<Result<Bytes, RequestError>>) {
         let id = self.last.fetch_add(1, Ordering::Relaxed);
         let (done, answer) = oneshot::channel();
-        lock(&self.requests).insert(id, (peer, done));
+        self.requests.lock().insert(id, (peer, done));
         (id, answer)
     }
 
     /// Forgets a request; true if nothing had answered it.
     pub(super) fn close(&self, id: u64) -> bool {
-        lock(&self.requests).remove(&id).is_some()
+        self.requests.lock().remove(&id).is_some()
     }
 
     /// An answer has come. Only the member that was asked can give it.
     pub(super) fn answered(&self, from: NodeId, id: u64, answer: Result<Bytes, RequestError>) {
-        let mut requests = lock(&self.requests);
+        let mut requests = self.requests.lock();
         if requests.get(&id).is_some_and(|(peer, _)| *peer == from)
             && let Some((_, done)) = requests.remove(&id)
         {
@@ -61,12 +60,12 @@ impl Waiting {
 
     /// Nothing will answer any more: this member has ended.
     pub(super) fn clear(&self) {
-        lock(&self.requests).clear();
+        self.requests.lock().clear();
     }
 
     /// A member is gone.
     pub(super) fn lost(&self, member: NodeId) {
-        let mut requests = lock(&self.requests);
+        let mut requests = self.requests.lock();
         for (_, (_, done)) in requests.extract_if(|_, (peer, _)| *peer == member) {
             let _ = done.send(Err(RequestError::MemberLost));
         }
@@ -118,7 +117,7 @@ pub(super) struct Asked(Mutex<HashMap<(NodeId, u64), CancellationToken>>);
 
 impl Asked {
     pub(super) fn cancel(&self, from: NodeId, id: u64) {
-        if let Some(token) = lock(&self.0).get(&(from, id)) {
+        if let Some(token) = self.0.lock().get(&(from, id)) {
             token.cancel();
         }
     }
@@ -145,7 +144,7 @@ impl Answer {
         deadline: Instant,
     ) -> Self {
         let cancelled = CancellationToken::new();
-        lock(&messenger.asked().0).insert((to, id), cancelled.clone());
+        messenger.asked().0.lock().insert((to, id), cancelled.clone());
         let _begun = messenger.begun();
         Self { messenger: messenger.clone(), to, id, priority, deadline, cancelled, is_sent: false, _begun }
     }
@@ -181,7 +180,7 @@ impl Answer {
 
 impl Drop for Answer {
     fn drop(&mut self) {
-        lock(&self.messenger.asked().0).remove(&(self.to, self.id));
+        self.messenger.asked().0.lock().remove(&(self.to, self.id));
         if !self.is_sent {
             self.messenger.post(self.to, self.priority, &Head::Dropped { id: self.id }, Bytes::new());
         }

@@ -5,16 +5,16 @@
 //! needed, used by both members, and closed when no stream has been on it for a while.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use meetpoint::{ConnectError, Connection, ConnectionStats, Node, NodeId, PathInfo, Protocol, ProtocolError};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::message::Priority;
 use super::{Messenger, receiver};
-use crate::shared::lock;
 
 /// The protocols (ALPN) of the two connections.
 const PROTOCOLS: [&str; 2] = ["messages/1", "messages-low/1"];
@@ -52,7 +52,7 @@ impl Connections {
     }
 
     fn slot(&self, peer: NodeId, is_low: bool) -> Slot {
-        lock(&self.slots).entry((peer, is_low)).or_default().clone()
+        self.slots.lock().entry((peer, is_low)).or_default().clone()
     }
 
     /// The connection to a member for messages of this priority, opened if there is none.
@@ -68,12 +68,12 @@ impl Connections {
         if let Some(shared) = slot.as_ref().filter(|shared| shared.connection.close_reason().is_none()) {
             return Ok(shared.clone());
         }
-        lock(&self.missing).entry(peer).or_insert_with(Instant::now);
+        self.missing.lock().entry(peer).or_insert_with(Instant::now);
         let connecting = self.protocols[usize::from(is_low)].connect(peer).await;
         let connection = connecting.inspect_err(|_| {
             messenger.counters().connection_errors.fetch_add(1, Relaxed);
         })?;
-        lock(&self.missing).remove(&peer);
+        self.missing.lock().remove(&peer);
         let shared = Arc::new(Shared { connection, is_low });
         *slot = Some(shared.clone());
         messenger.spawn(accept_streams(messenger.clone(), shared.clone()));
@@ -84,18 +84,18 @@ impl Connections {
     fn open(&self) -> Vec<Arc<Shared>> {
         let is_open = |shared: &Arc<Shared>| shared.connection.close_reason().is_none();
         let open = |slot: &Slot| slot.try_lock().ok()?.as_ref().filter(|shared| is_open(shared)).cloned();
-        lock(&self.slots).values().filter_map(open).collect()
+        self.slots.lock().values().filter_map(open).collect()
     }
 
     /// Members to which no connection can be made, as it seems.
     pub(super) fn missing(&self) -> Vec<NodeId> {
-        let missing = lock(&self.missing);
+        let missing = self.missing.lock();
         missing.iter().filter(|(_, since)| since.elapsed() > CONNECT_TIMEOUT).map(|(peer, _)| *peer).collect()
     }
 
     /// There is something to send to this member, and no connection.
     pub(super) fn is_missing(&self, peer: &NodeId) -> bool {
-        lock(&self.missing).contains_key(peer)
+        self.missing.lock().contains_key(peer)
     }
 
     pub(super) fn active(&self) -> usize {
@@ -116,7 +116,7 @@ impl Connections {
         let protocol = messenger.connections().protocols[usize::from(is_low)].clone();
         while let Some(connection) = protocol.accept().await {
             let shared = Arc::new(Shared { connection, is_low });
-            lock(&messenger.connections().missing).remove(&shared.connection.peer());
+            messenger.connections().missing.lock().remove(&shared.connection.peer());
             let slot = messenger.connections().slot(shared.connection.peer(), is_low);
             // If this member is opening one at this moment, both are used until they are idle.
             if let Ok(mut slot) = slot.try_lock() {
@@ -132,9 +132,9 @@ impl Connections {
     /// Ends what there is to a member that is gone, or was started anew. One that is being opened ends later: who is gone may take long to
     /// be given up, and other members are waited for meanwhile.
     pub(super) fn close(&self, messenger: &Messenger, peer: NodeId) {
-        lock(&self.missing).remove(&peer);
+        self.missing.lock().remove(&peer);
         for is_low in [false, true] {
-            let Some(slot) = lock(&self.slots).remove(&(peer, is_low)) else { continue };
+            let Some(slot) = self.slots.lock().remove(&(peer, is_low)) else { continue };
             messenger.spawn(async move {
                 if let Some(shared) = slot.lock().await.take() {
                     shared.connection.close(0, "the member is gone");

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -12,6 +12,7 @@ use meetpoint::NodeId;
 use meetpoint_cluster_machine::{
     Change, Digest, Gossip as Said, Published, SharedState, TopicOutput, Topics, WriteError,
 };
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, broadcast};
 use tokio::time::{MissedTickBehavior, interval, sleep_until};
@@ -19,7 +20,6 @@ use tokio::time::{MissedTickBehavior, interval, sleep_until};
 use super::Messenger;
 use crate::clock::Clock;
 use crate::reader::CountingReader;
-use crate::shared::lock;
 
 /// The topic of changes to shared state. Programs can't use it, since their topics are not empty.
 const CHANGES: &str = "";
@@ -90,9 +90,9 @@ impl Gossip {
     }
 
     pub(crate) fn set_neighbours(&self, neighbours: &BTreeSet<NodeId>) {
-        lock(&self.topics).set_neighbours(neighbours);
-        let former = std::mem::replace(&mut *lock(&self.neighbours), neighbours.clone());
-        lock(&self.fresh).extend(neighbours.difference(&former));
+        self.topics.lock().set_neighbours(neighbours);
+        let former = std::mem::replace(&mut *self.neighbours.lock(), neighbours.clone());
+        self.fresh.lock().extend(neighbours.difference(&former));
         self.wake.notify_one();
     }
 
@@ -102,7 +102,7 @@ impl Gossip {
         compare.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut turn = 0;
         loop {
-            let due = lock(&self.topics).poll_timeout();
+            let due = self.topics.lock().poll_timeout();
             let timeout = async {
                 match due {
                     Some(due) => sleep_until(due.into()).await,
@@ -110,17 +110,17 @@ impl Gossip {
                 }
             };
             tokio::select! {
-                () = timeout => lock(&self.topics).handle_timeout(Instant::now()),
+                () = timeout => self.topics.lock().handle_timeout(Instant::now()),
                 // The next timeout may be another one, or there is a new neighbour.
                 () = self.wake.notified() => {
-                    let fresh = std::mem::take(&mut *lock(&self.fresh));
+                    let fresh = std::mem::take(&mut *self.fresh.lock());
                     fresh.into_iter().for_each(|neighbour| self.compare(&messenger, neighbour));
                 }
                 _ = compare.tick() => {
                     turn += 1;
-                    *lock(&self.first_changes) = None;
-                    lock(&self.state).tidy(self.clock.unix_ms());
-                    let neighbours = lock(&self.neighbours).clone();
+                    *self.first_changes.lock() = None;
+                    self.state.lock().tidy(self.clock.unix_ms());
+                    let neighbours = self.neighbours.lock().clone();
                     if let Some(neighbour) = neighbours.iter().nth(turn % neighbours.len().max(1)) {
                         self.compare(&messenger, *neighbour);
                     }
@@ -132,7 +132,7 @@ impl Gossip {
 
     /// Compares the shared state with a neighbour's. If there is none, nothing is sent.
     fn compare(&self, messenger: &Messenger, neighbour: NodeId) {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         if !state.is_empty() {
             tell(messenger, neighbour, &Talk::Compare(state.digest().sum()));
         }
@@ -143,18 +143,18 @@ impl Gossip {
         let Ok((talk, _)) = postcard::take_from_bytes::<Talk>(payload) else { return };
         match talk {
             Talk::Topic(said) => {
-                lock(&self.topics).handle(Instant::now(), from, said);
+                self.topics.lock().handle(Instant::now(), from, said);
                 self.carry_out(messenger);
                 self.wake.notify_one();
             }
             Talk::Compare(sum) => {
-                let digest = lock(&self.state).digest();
+                let digest = self.state.lock().digest();
                 if digest.sum() != sum {
                     tell(messenger, from, &Talk::Digest { digest, is_answer: false });
                 }
             }
             Talk::Digest { digest, is_answer } => {
-                let state = lock(&self.state);
+                let state = self.state.lock();
                 let (differing, own) = (state.differing(&digest), state.digest());
                 drop(state);
                 tell_changes(messenger, from, differing);
@@ -168,7 +168,7 @@ impl Gossip {
 
     fn carry_out(&self, messenger: &Messenger) {
         loop {
-            let output = lock(&self.topics).poll_output();
+            let output = self.topics.lock().poll_output();
             match output {
                 Some(TopicOutput::Send { to, gossip }) => tell(messenger, to, &Talk::Topic(gossip)),
                 Some(TopicOutput::Deliver(message)) => self.deliver(message),
@@ -182,49 +182,49 @@ impl Gossip {
             if let Ok(change) = postcard::from_bytes(&payload) {
                 self.changed(change);
             }
-        } else if let Some(subscribers) = lock(&self.subscribers).get(&topic) {
+        } else if let Some(subscribers) = self.subscribers.lock().get(&topic) {
             // The last subscriber may have gone.
             let _ = subscribers.send(TopicMessage { from: id.from, payload });
         }
     }
 
     fn changed(&self, change: Change) {
-        if lock(&self.state).merge(&change) {
-            let _ = lock(&self.changes).send((change.key, change.value));
+        if self.state.lock().merge(&change) {
+            let _ = self.changes.lock().send((change.key, change.value));
         }
     }
 
     pub(crate) fn publish(&self, messenger: &Messenger, topic: &str, payload: Bytes) {
-        if let Some(subscribers) = lock(&self.subscribers).get(topic) {
+        if let Some(subscribers) = self.subscribers.lock().get(topic) {
             let _ = subscribers.send(TopicMessage { from: self.own, payload: payload.clone() });
         }
-        lock(&self.topics).publish(topic, payload);
+        self.topics.lock().publish(topic, payload);
         self.carry_out(messenger);
     }
 
     pub(crate) fn subscribe(&self, topic: &str) -> Subscription {
-        let mut subscribers = lock(&self.subscribers);
+        let mut subscribers = self.subscribers.lock();
         subscribers.retain(|_, subscribers| subscribers.receiver_count() > 0);
         let topic = subscribers.entry(topic.to_owned()).or_insert_with(|| broadcast::Sender::new(MAX_BEHIND));
         Subscription(CountingReader::new(topic.subscribe()))
     }
 
     pub(crate) fn last(&self, topic: &str) -> Option<TopicMessage> {
-        let topics = lock(&self.topics);
+        let topics = self.topics.lock();
         topics.last(topic).map(|last| TopicMessage { from: last.id.from, payload: last.payload.clone() })
     }
 
     /// Nothing follows for subscribers, nor for readers of the shared state.
     pub(crate) fn close(&self) {
-        lock(&self.subscribers).clear();
-        *lock(&self.changes) = broadcast::Sender::new(1);
+        self.subscribers.lock().clear();
+        *self.changes.lock() = broadcast::Sender::new(1);
     }
 
     fn write(&self, messenger: &Messenger, key: &str, value: Option<Bytes>) -> Result<(), WriteError> {
-        let change = lock(&self.state).write(self.clock.unix_ms(), key, value.clone())?;
-        let _ = lock(&self.changes).send((key.to_owned(), value));
+        let change = self.state.lock().write(self.clock.unix_ms(), key, value.clone())?;
+        let _ = self.changes.lock().send((key.to_owned(), value));
         let payload = postcard::to_allocvec(&change).unwrap_or_default();
-        lock(&self.topics).publish(CHANGES, payload.into());
+        self.topics.lock().publish(CHANGES, payload.into());
         self.carry_out(messenger);
         Ok(())
     }
@@ -316,13 +316,13 @@ impl State<'_> {
     /// A value, as this member knows it.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<Bytes> {
-        lock(&self.gossip.state).get(key).cloned()
+        self.gossip.state.lock().get(key).cloned()
     }
 
     /// All keys with their values, in the order of the keys.
     #[must_use]
     pub fn all(&self) -> Vec<(String, Bytes)> {
-        let state = lock(&self.gossip.state);
+        let state = self.gossip.state.lock();
         state.iter().map(|(key, value)| (key.to_owned(), value.clone())).collect()
     }
 
@@ -346,7 +346,7 @@ impl State<'_> {
 
     /// Keeps changes for the first reader: a start ends when others are known, and the member may have their settings by then.
     pub(crate) fn keep_first_changes(&self) {
-        *lock(&self.gossip.first_changes) = Some(lock(&self.gossip.changes).subscribe());
+        *self.gossip.first_changes.lock() = Some(self.gossip.changes.lock().subscribe());
     }
 
     /// Changes from now on, this member's own included. Right after the member's start also those since then.
@@ -358,7 +358,7 @@ impl State<'_> {
     /// Changes from now on, as a channel.
     #[must_use]
     pub fn watch(&self) -> broadcast::Receiver<StateChange> {
-        let first = lock(&self.gossip.first_changes).take();
-        first.unwrap_or_else(|| lock(&self.gossip.changes).subscribe())
+        let first = self.gossip.first_changes.lock().take();
+        first.unwrap_or_else(|| self.gossip.changes.lock().subscribe())
     }
 }

@@ -1,16 +1,16 @@
 //! Where a program takes messages of one name, and how their senders learn that it has.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::Stream;
 use meetpoint_cluster_machine::Inbox;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::message::{Received, Refusal};
 use super::names::{NameInUse, Names, Queue};
-use crate::shared::lock;
 
 /// Messages of one name that wait for the program. A stream that brings one more waits too.
 pub(super) const MAX_WAITING: usize = 1_024;
@@ -56,7 +56,7 @@ impl Receipt {
             // The sender may have stopped waiting.
             Some(Source::Own(done)) => drop(done.send(outcome)),
             Some(Source::Stream { inbox, series, number, outcomes }) => {
-                lock(&inbox).take(series, number);
+                inbox.lock().take(series, number);
                 // If the stream is gone, the next one begins with what was taken.
                 let _ = outcomes.send((number, outcome));
             }

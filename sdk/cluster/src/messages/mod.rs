@@ -30,14 +30,15 @@ mod trace;
 mod transfer;
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint::{ConnectionStats, Node, NodeId, PathInfo, ProtocolError};
 use meetpoint_cluster_machine::{Inbox, Member as Known, Standing};
 use meetpoint_proto::NodeName;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, oneshot};
 use tokio::time::{sleep, timeout};
@@ -46,7 +47,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::event::Event;
 use crate::member::Member;
-use crate::shared::{SharedMembership, lock};
+use crate::shared::SharedMembership;
 use answer::{Answer, Asked, Waiting};
 use connections::Connections;
 use counters::Counters;
@@ -190,7 +191,7 @@ impl Messenger {
 
     pub(crate) fn read_counters(&self) -> MessageCounters {
         let mut counters = self.counters().read();
-        for ((_, lane), sender) in lock(&self.0.senders).iter().filter(|((_, lane), _)| !lane.is_inner) {
+        for ((_, lane), sender) in self.0.senders.lock().iter().filter(|((_, lane), _)| !lane.is_inner) {
             counters.waiting[lane.priority as usize] += sender.waiting();
         }
         counters.active_connections = self.connections().active();
@@ -203,7 +204,7 @@ impl Messenger {
         self.0.mailboxes.close();
         self.0.streams.close();
         self.0.gossip.close();
-        for sender in lock(&self.0.senders).values() {
+        for sender in self.0.senders.lock().values() {
             sender.give_up();
         }
         self.waiting().clear();
@@ -254,11 +255,11 @@ impl Messenger {
     }
 
     fn inbox(&self, peer: NodeId, lane: Lane) -> SharedInbox {
-        lock(&self.0.inboxes).entry((peer, lane)).or_default().clone()
+        self.0.inboxes.lock().entry((peer, lane)).or_default().clone()
     }
 
     fn sender(&self, peer: NodeId, lane: Lane) -> Arc<Sender> {
-        let mut senders = lock(&self.0.senders);
+        let mut senders = self.0.senders.lock();
         if let Some(sender) = senders.get(&(peer, lane)) {
             return sender.clone();
         }
@@ -276,22 +277,22 @@ impl Messenger {
 
     /// Takes back a request that was never sent. False if it was, or has ended.
     fn withdraw(&self, peer: NodeId, priority: Priority, request: u64) -> bool {
-        let sender = lock(&self.0.senders).get(&(peer, Lane { priority, is_inner: false })).cloned();
+        let sender = self.0.senders.lock().get(&(peer, Lane { priority, is_inner: false })).cloned();
         sender.is_some_and(|sender| sender.withdraw(request))
     }
 
     fn has_left(&self, peer: &NodeId) -> bool {
-        lock(&self.0.members).member(peer).is_some_and(|known| known.standing > Standing::Dead)
+        self.0.members.lock().member(peer).is_some_and(|known| known.standing > Standing::Dead)
     }
 
     fn is_gone(&self, peer: &NodeId) -> bool {
-        lock(&self.0.members).member(peer).is_none_or(|known| known.standing > Standing::Suspect)
+        self.0.members.lock().member(peer).is_none_or(|known| known.standing > Standing::Suspect)
     }
 
     /// A member is gone.
     fn lost(&self, member: NodeId) {
         for lane in Lane::all() {
-            let sender = lock(&self.0.senders).remove(&(member, lane));
+            let sender = self.0.senders.lock().remove(&(member, lane));
             if let Some(sender) = sender {
                 sender.give_up();
             }
@@ -303,8 +304,8 @@ impl Messenger {
 
     /// Forgets what came from members that will not be back. Any other one may repeat a message that was taken.
     fn forget_inboxes(&self) {
-        let mut inboxes = lock(&self.0.inboxes);
-        let members = lock(&self.0.members);
+        let mut inboxes = self.0.inboxes.lock();
+        let members = self.0.members.lock();
         let may_return =
             |peer: &NodeId| members.member(peer).is_some_and(|known| known.standing <= Standing::Dead);
         inboxes.retain(|(peer, _), _| may_return(peer));
@@ -323,7 +324,7 @@ impl Messenger {
     /// The living member that a text means. Of two with one name, of which one has crashed, it is the one that answers.
     pub(crate) fn find(&self, member: &str) -> Result<NodeId, NotSent> {
         self.check_running()?;
-        let members = lock(&self.0.members);
+        let members = self.0.members.lock();
         let is_there = |known: &&Known| matches!(known.standing, Standing::Alive | Standing::Suspect);
         let newest = |known: &&Known| {
             let is_so_written = known.profile.name.as_str() == member;
@@ -515,7 +516,7 @@ async fn follow(messenger: Messenger, mut events: broadcast::Receiver<Event>) {
             Err(broadcast::error::RecvError::Lagged(_)) => {
                 // Some of them may have been told in what was missed.
                 let peers: BTreeSet<NodeId> =
-                    lock(&messenger.0.senders).keys().map(|(peer, _)| *peer).collect();
+                    messenger.0.senders.lock().keys().map(|(peer, _)| *peer).collect();
                 for peer in peers.into_iter().filter(|peer| messenger.is_gone(peer)) {
                     messenger.lost(peer);
                 }

@@ -6,16 +6,15 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep_until;
-
-use crate::shared::lock;
 
 /// How long messages wait for a receiver of their name.
 const RECEIVER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -73,7 +72,7 @@ impl<T> Names<T> {
     }
 
     pub(super) fn open(self: &Arc<Self>, name: &str) -> Result<Queue<T>, NameInUse> {
-        let items = match &mut *lock(&self.queues) {
+        let items = match &mut *self.queues.lock() {
             None => Items::none(),
             Some(queues) => match queues.entry(name.to_owned()) {
                 Entry::Occupied(mut known) => match known.get_mut().unclaimed.take() {
@@ -101,7 +100,7 @@ impl<T> Names<T> {
     }
 
     fn queue(&self, name: &str) -> Option<mpsc::Sender<T>> {
-        let mut queues = lock(&self.queues);
+        let mut queues = self.queues.lock();
         let queues = queues.as_mut()?;
         if let Some(known) = queues.get(name) {
             return Some(known.sender.clone());
@@ -121,7 +120,7 @@ impl<T> Names<T> {
     pub(super) async fn is_taken(&self, name: &str) -> bool {
         loop {
             let changed = self.changed.notified();
-            let until = match lock(&self.queues).as_ref() {
+            let until = match self.queues.lock().as_ref() {
                 None => return false,
                 Some(queues) => match queues.get(name) {
                     Some(Named { unclaimed: None, .. }) => return true,
@@ -144,7 +143,7 @@ impl<T> Names<T> {
         loop {
             let changed = self.changed.notified();
             let next = {
-                let queues = lock(&self.queues);
+                let queues = self.queues.lock();
                 let unclaimed = queues.iter().flatten().filter_map(|(_, queue)| queue.unclaimed.as_ref());
                 unclaimed.map(|(_, until)| *until).min()
             };
@@ -161,7 +160,7 @@ impl<T> Names<T> {
     /// Drops what was to wait until then.
     fn drop_until(&self, until: Instant) {
         let is_over = |queue: &Named<T>| queue.unclaimed.as_ref().is_some_and(|(_, at)| *at <= until);
-        let dropped: Vec<Named<T>> = match &mut *lock(&self.queues) {
+        let dropped: Vec<Named<T>> = match &mut *self.queues.lock() {
             Some(queues) => queues.extract_if(|_, queue| is_over(queue)).map(|(_, queue)| queue).collect(),
             None => Vec::new(),
         };
@@ -177,7 +176,7 @@ impl<T> Names<T> {
 
     /// All queues end.
     pub(super) fn close(&self) {
-        let queues = lock(&self.queues).take();
+        let queues = self.queues.lock().take();
         drop(queues);
     }
 }
@@ -217,7 +216,7 @@ impl<T> Drop for Queue<T> {
     fn drop(&mut self) {
         let mut items = Some(std::mem::replace(&mut self.items, Items::none()));
         let until = Instant::now() + RECEIVER_TIMEOUT;
-        if let Some(queues) = &mut *lock(&self.names.queues) {
+        if let Some(queues) = &mut *self.names.queues.lock() {
             if self.names.is_leaving.load(Relaxed) {
                 queues.remove(&self.name);
             } else if let Some(queue) = queues.get_mut(&self.name) {

@@ -1,11 +1,12 @@
 //! One stream of another member's messages: each goes to where the program takes its name, and the sender is told.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint::{Connection, NodeId, RecvStream, SendStream};
 use meetpoint_cluster_machine::Inbox;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::answer::Answer;
@@ -18,7 +19,6 @@ use super::mailbox::{Delivery, Outcomes, Receipt};
 use super::message::{Lane, Priority, Received, Refusal, RequestError};
 use super::trace::Trace;
 use super::{Messenger, transfer};
-use crate::shared::lock;
 
 /// Outcomes told at once.
 const MAX_TOLD: usize = 1_024;
@@ -44,7 +44,7 @@ async fn serve(
     let lane = Lane::of(hello.lane);
     let inbox = messenger.inbox(connection.peer(), lane);
     let (stream, taken) = {
-        let mut inbox = lock(&inbox);
+        let mut inbox = inbox.lock();
         let (stream, taken) = inbox.connected(hello.series);
         (stream, taken.ranges().collect())
     };
@@ -85,7 +85,7 @@ impl From<'_> {
                 frame => frame?,
             };
             let (number, head, payload) = read_message(frame)?;
-            if lock(&self.inbox).receive(self.stream, number) {
+            if self.inbox.lock().receive(self.stream, number) {
                 let receipt = Receipt::new(self.inbox.clone(), self.series, number, self.outcomes.clone());
                 self.take(receipt, head, payload).await;
             }

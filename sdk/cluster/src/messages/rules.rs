@@ -1,14 +1,14 @@
 //! Which members may send messages and requests of which names.
 
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Instant;
 
 use meetpoint::NodeId;
+use parking_lot::Mutex;
 
 use super::Messenger;
 use crate::member::Member;
-use crate::shared::lock;
 
 type Rule = Arc<dyn Fn(&Member) -> bool + Send + Sync>;
 
@@ -18,18 +18,20 @@ pub(super) struct Rules(Mutex<Vec<(String, Rule)>>);
 
 impl fmt::Debug for Rules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(lock(&self.0).iter().map(|(pattern, _)| pattern)).finish()
+        f.debug_list().entries(self.0.lock().iter().map(|(pattern, _)| pattern)).finish()
     }
 }
 
 impl Rules {
     pub(super) fn add(&self, pattern: &str, rule: Rule) {
-        lock(&self.0).push((pattern.to_owned(), rule));
+        self.0.lock().push((pattern.to_owned(), rule));
     }
 
     /// One of the rules for this name has to accept the sender, if there are any.
     pub(super) fn allow(&self, messenger: &Messenger, from: NodeId, name: &str) -> bool {
-        let rules: Vec<Rule> = lock(&self.0)
+        let rules: Vec<Rule> = self
+            .0
+            .lock()
             .iter()
             .filter(|(pattern, _)| fits(pattern, name))
             .map(|(_, rule)| rule.clone())
@@ -37,7 +39,7 @@ impl Rules {
         if rules.is_empty() {
             return true;
         }
-        let members = lock(messenger.members());
+        let members = messenger.members().lock();
         let sender = members.member(&from).map(|known| Member::new(Instant::now(), known));
         drop(members);
         sender.is_some_and(|sender| rules.iter().any(|rule| rule(&sender)))

@@ -1,12 +1,13 @@
 //! Messages of one lane to one member: one stream at a time carries them, and what is lost with it is sent again.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use meetpoint::{Code, ConnectError, NodeId, SendStream};
 use meetpoint_cluster_machine::{Fate, Outbox, Taken};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -14,7 +15,6 @@ use super::connections::Shared;
 use super::frame::{FrameError, Hello, Notice, REVISION, Reader, Welcome, put_message, write};
 use super::message::{Lane, NotSent, SendError};
 use super::{Begun, Messenger};
-use crate::shared::lock;
 
 /// Bytes of messages to one member, of one priority, that it has not taken yet. A program that sends more waits.
 const MAX_WAITING_LEN: usize = 4 << 20;
@@ -92,7 +92,7 @@ impl Sender {
 
     pub(super) fn push(self: &Arc<Self>, messenger: &Messenger, message: Outgoing) {
         messenger.counters().sent(self.lane.priority, message.payload.len());
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.is_over {
             return message.settle(Err(NotSent::Unreachable.into()));
         }
@@ -106,13 +106,13 @@ impl Sender {
 
     /// Takes back a request. False if it was sent already.
     pub(super) fn withdraw(&self, request: u64) -> bool {
-        lock(&self.state).outbox.withdraw(|message| message.request == Some(request)).is_some()
+        self.state.lock().outbox.withdraw(|message| message.request == Some(request)).is_some()
     }
 
     /// The stream is lost, or there was none. Gives the messages that are given up: those that have seen too many losses, and requests if no path
     /// to the member was found, since whoever asks wants to know that soon.
     fn lost(&self, error: &Lost) -> Vec<(Outgoing, Fate)> {
-        let outbox = &mut lock(&self.state).outbox;
+        let outbox = &mut self.state.lock().outbox;
         let mut given_up = outbox.lost(MAX_LOSSES);
         if matches!(error, Lost::Connect(ConnectError::Refused(refusal)) if refusal.code == Code::NoPath) {
             let requests = std::iter::from_fn(|| outbox.withdraw(|message| message.request.is_some()));
@@ -123,12 +123,12 @@ impl Sender {
 
     /// Messages that the other program has not taken yet.
     pub(super) fn waiting(&self) -> usize {
-        lock(&self.state).outbox.len()
+        self.state.lock().outbox.len()
     }
 
     /// The member is gone.
     pub(super) fn give_up(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.is_over = true;
         let given_up = state.outbox.give_up();
         drop(state);
@@ -166,7 +166,7 @@ async fn run(sender: Arc<Sender>, messenger: Messenger) {
                 wait = (wait * 2).min(RETRY_INTERVALS.1);
             }
         }
-        let mut state = lock(&sender.state);
+        let mut state = sender.state.lock();
         if state.outbox.is_empty() {
             state.is_running = false;
             return;
@@ -199,7 +199,7 @@ async fn converse(sender: &Sender, messenger: &Messenger) -> Result<(), Lost> {
     let mut reader = Reader::new(recv);
     let welcome = timeout(WELCOME_TIMEOUT, reader.next_as::<Welcome>());
     let welcome: Welcome = welcome.await.map_err(|_elapsed| Lost::Late)??;
-    let settled = lock(&sender.state).outbox.connected(welcome.process, &Taken::from_ranges(welcome.taken));
+    let settled = sender.state.lock().outbox.connected(welcome.process, &Taken::from_ranges(welcome.taken));
     settle(settled);
     tokio::select! {
         ended = write_messages(sender, &mut send) => ended?,
@@ -216,7 +216,7 @@ async fn write_messages(sender: &Sender, stream: &mut SendStream) -> Result<(), 
     loop {
         let mut long = None;
         {
-            let mut state = lock(&sender.state);
+            let mut state = sender.state.lock();
             while batch.len() < BATCH_LEN && long.is_none() {
                 let Some((number, Outgoing { head, payload, .. })) = state.outbox.next_message() else {
                     break;
@@ -231,7 +231,7 @@ async fn write_messages(sender: &Sender, stream: &mut SendStream) -> Result<(), 
         }
         if batch.is_empty() {
             let woken = timeout(IDLE_TIMEOUT, sender.wake.notified()).await;
-            if woken.is_err() && lock(&sender.state).outbox.is_empty() {
+            if woken.is_err() && sender.state.lock().outbox.is_empty() {
                 return Ok(());
             }
             continue;
@@ -248,14 +248,14 @@ async fn read_notices(sender: &Sender, reader: &mut Reader) -> Result<(), FrameE
         match reader.next_as::<Notice>().await? {
             Notice::Taken(numbers) => {
                 for number in numbers {
-                    let taken = lock(&sender.state).outbox.remove(number);
+                    let taken = sender.state.lock().outbox.remove(number);
                     if let Some(message) = taken {
                         message.settle(Ok(()));
                     }
                 }
             }
             Notice::Refused { number, refusal } => {
-                let refused = lock(&sender.state).outbox.remove(number);
+                let refused = sender.state.lock().outbox.remove(number);
                 if let Some(message) = refused {
                     message.settle(Err(SendError::Refused(refusal)));
                 }

@@ -1,7 +1,7 @@
 //! Calls of services.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -12,7 +12,6 @@ use thiserror::Error;
 use super::{Answer, ServiceCounters, Services, message_name};
 use crate::core::Core;
 use crate::messages::{Message, REQUEST_TIMEOUT, RequestError, SendError, to_bytes};
-use crate::shared::lock;
 
 /// The most members that a call is sent to, one after the other.
 const ATTEMPTS: usize = 4;
@@ -168,13 +167,13 @@ impl Services {
 
     /// How members for calls are picked from now on.
     pub(crate) fn set_strategy(&self, strategy: Strategy) {
-        *self.strategy.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(strategy);
+        *self.strategy.write() = Arc::new(strategy);
     }
 
     /// Where calls went so far.
     pub(crate) fn counters(&self) -> ServiceCounters {
         let Services { counters, offered, .. } = self;
-        let offered = lock(offered);
+        let offered = offered.lock();
         let (hotspots, spread) = offered
             .values()
             .map(|dispatcher| dispatcher.hotspots())

@@ -10,19 +10,19 @@ mod offer;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use meetpoint::NodeId;
 use meetpoint_cluster_machine::{Nearness, Offer, Router, Strategy, Target};
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{broadcast, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::core::Core;
 use crate::event::Event;
 use crate::member::{Member, State};
-use crate::shared::lock;
 
 pub use call::{Call, CallError};
 use offer::Dispatcher;
@@ -91,7 +91,7 @@ pub(crate) struct Services {
 impl Services {
     /// Adds a service of this member, or removes it. The others hear of it by the next [`Core::describe`].
     fn offer(&self, core: &Core, service: &str, dispatcher: Option<Arc<Dispatcher>>) {
-        let mut offered = lock(&self.offered);
+        let mut offered = self.offered.lock();
         match dispatcher {
             Some(dispatcher) => drop(offered.insert(service.to_owned(), dispatcher)),
             None => drop(offered.remove(service)),
@@ -102,7 +102,7 @@ impl Services {
 
     /// Answers calls until callers know that this member leaves: they learn it from the others' news, or by an answer.
     pub(crate) async fn leave(&self, core: &Core) {
-        let offered = std::mem::take(&mut *lock(&self.offered));
+        let offered = std::mem::take(&mut *self.offered.lock());
         if offered.is_empty() {
             return;
         }
@@ -129,7 +129,7 @@ impl Services {
 
     /// So many members share the calls with this key.
     fn shared_by(&self, service: &str, key: &Bytes) -> u8 {
-        let hotspots = self.hotspots.read().unwrap_or_else(PoisonError::into_inner);
+        let hotspots = self.hotspots.read();
         if hotspots.is_empty() {
             return 1;
         }
@@ -139,7 +139,7 @@ impl Services {
 
     /// A member says that so many should share them.
     fn share(&self, service: &str, key: &Bytes, members: u8) {
-        let mut hotspots = self.hotspots.write().unwrap_or_else(PoisonError::into_inner);
+        let mut hotspots = self.hotspots.write();
         let now = Instant::now();
         if hotspots.len() >= MAX_HOTSPOTS {
             hotspots.retain(|_, (_, until)| now < *until);
@@ -152,16 +152,16 @@ impl Services {
     }
 
     fn strategy(&self) -> Arc<Strategy> {
-        self.strategy.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.strategy.read().clone()
     }
 
     /// The members that offer a service, as they were when it was called first or members changed last.
     fn router(&self, core: &Core, service: &str) -> Arc<Router> {
-        if let Some(router) = self.routers.read().unwrap_or_else(PoisonError::into_inner).get(service) {
+        if let Some(router) = self.routers.read().get(service) {
             return router.clone();
         }
         let router = Arc::new(router(&core.members(), core.node.id(), service, None));
-        let mut routers = self.routers.write().unwrap_or_else(PoisonError::into_inner);
+        let mut routers = self.routers.write();
         if routers.len() >= MAX_ROUTERS {
             routers.clear();
         }
@@ -187,10 +187,10 @@ impl Services {
         let is_silent = |member: &&Member| matches!(member.state, State::Suspect | State::Dead);
         let silent = members.iter().filter(is_silent).map(|member| member.id).collect();
         self.silent.send_if_modified(|known| std::mem::replace(known, silent) != *known);
-        let known = self.routers.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let known = self.routers.read().clone();
         for (service, before) in known {
             let now = Arc::new(router(members, own, &service, Some(&before)));
-            self.routers.write().unwrap_or_else(PoisonError::into_inner).insert(service, now);
+            self.routers.write().insert(service, now);
         }
     }
 }

@@ -1,12 +1,13 @@
 //! A service of this member.
 
 use std::fmt::Display;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint_cluster_machine::{Hotspot, Hotspots};
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::{Semaphore, broadcast};
 use tokio::time::timeout_at;
@@ -16,7 +17,6 @@ use crate::core::Core;
 use crate::details::MetadataError;
 use crate::event::Event;
 use crate::messages::{Messenger, NameInUse, Received};
-use crate::shared::lock;
 
 /// A service to be offered, and its limits.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ pub enum OfferError {
 impl Services {
     /// The services that this member offers.
     pub(crate) fn offered(&self) -> Vec<OfferedService> {
-        lock(&self.offered).values().map(|dispatcher| dispatcher.look()).collect()
+        self.offered.lock().values().map(|dispatcher| dispatcher.look()).collect()
     }
 
     /// Offers a service: has its calls handled as long as this member runs.
@@ -193,7 +193,7 @@ impl Dispatcher {
 
     /// How many members should share the calls with this key.
     fn members_for(&self, key: &Bytes, shared_by: u8) -> u8 {
-        let hotspots = &mut lock(&self.hotspots);
+        let hotspots = &mut self.hotspots.lock();
         let Some(hotspot) = hotspots.count(Instant::now(), key, shared_by) else { return 1 };
         let Hotspot { calls_per_second, members, is_news } = hotspot;
         if is_news {

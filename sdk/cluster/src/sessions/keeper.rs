@@ -4,7 +4,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -13,6 +13,7 @@ use meetpoint_cluster_machine::{
     Host, Presence, SessionAnswer, SessionCounters, SessionMessage, SessionOutput, SessionWish,
     Sessions as Machine,
 };
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, OnceCell, broadcast, oneshot, watch};
 use tokio::time::{sleep, sleep_until, timeout};
@@ -23,7 +24,6 @@ use crate::details::MetadataError;
 use crate::event::Event;
 use crate::member::{Member, State};
 use crate::messages::{Message, Messenger, Received};
-use crate::shared::lock;
 
 /// Time after its last use until a session is forgotten, unless the program sets another one.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60 * 60);
@@ -108,16 +108,16 @@ impl Keeper {
     }
 
     pub(crate) fn set_idle(&self, idle: Duration) {
-        lock(&self.machine).set_idle(idle);
+        self.machine.lock().set_idle(idle);
     }
 
     pub(crate) fn counters(&self) -> SessionCounters {
-        lock(&self.machine).counters()
+        self.machine.lock().counters()
     }
 
     /// All sessions are where they belong.
     pub(crate) fn is_settled(&self) -> bool {
-        lock(&self.machine).is_settled()
+        self.machine.lock().is_settled()
     }
 
     /// Begins to keep sessions, at their first use.
@@ -138,14 +138,14 @@ impl Keeper {
         let others = core.node.peers().into_iter().map(|peer| peer.id).collect();
         let keepers = self.greet(others, false).await;
         let known = async {
-            let is_known = |id: &NodeId| lock(self.messenger.members()).member(id).is_some();
+            let is_known = |id: &NodeId| self.messenger.members().lock().member(id).is_some();
             while !keepers.iter().all(is_known) {
                 sleep(POLL_INTERVAL).await;
             }
         };
         let _ = timeout(GREETING_TIMEOUT, known).await;
         for keeper in keepers {
-            lock(&self.greeted).entry(keeper).or_insert(false);
+            self.greeted.lock().entry(keeper).or_insert(false);
         }
         self.see_members();
         self.is_ready.store(true, Relaxed);
@@ -162,7 +162,7 @@ impl Keeper {
     }
 
     fn is_keeping(&self) -> bool {
-        !lock(&self.told).is_empty()
+        !self.told.lock().is_empty()
     }
 
     /// Another member uses sessions: this one keeps some of them. It has none yet, and knows from the others' metadata who has.
@@ -185,7 +185,7 @@ impl Keeper {
     }
 
     fn set_told(&self, core: &Core, what: &'static str) -> &'static str {
-        let mut told = lock(&self.told);
+        let mut told = self.told.lock();
         core.set_feature_metadata(METADATA, (!what.is_empty()).then(|| what.to_owned()));
         std::mem::replace(&mut *told, what)
     }
@@ -196,11 +196,11 @@ impl Keeper {
         if !has_some(self.counters()) || self.tell(core, LEAVING).await.is_err() {
             return;
         }
-        let others = lock(&self.machine).others();
+        let others = self.machine.lock().others();
         self.greet(others, true).await;
         self.see_members();
         let handed_over = async {
-            while lock(&self.machine).has_heirs() && has_some(self.counters()) {
+            while self.machine.lock().has_heirs() && has_some(self.counters()) {
                 sleep(POLL_INTERVAL).await;
             }
         };
@@ -210,7 +210,7 @@ impl Keeper {
 
     /// The member to ask for a session, none of the `silent` ones.
     pub(super) fn owner(&self, key: &str, silent: &[NodeId]) -> NodeId {
-        let machine = lock(&self.machine);
+        let machine = self.machine.lock();
         machine.owner_except(key, silent).unwrap_or_else(|| machine.own())
     }
 
@@ -232,7 +232,7 @@ impl Keeper {
 
     fn ask_for(self: &Arc<Self>, asker: Asker, key: &str, wish: SessionWish) {
         let number = self.last.fetch_add(1, Relaxed);
-        lock(&self.asked).insert(number, asker);
+        self.asked.lock().insert(number, asker);
         self.step(|machine| machine.ask(Instant::now(), number, key, wish));
     }
 
@@ -241,7 +241,7 @@ impl Keeper {
         let mut letters: BTreeMap<NodeId, Vec<SessionMessage>> = BTreeMap::new();
         let mut answers = Vec::new();
         {
-            let mut machine = lock(&self.machine);
+            let mut machine = self.machine.lock();
             let before = machine.poll_timeout();
             act(&mut machine);
             while let Some(output) = machine.poll_output() {
@@ -255,7 +255,7 @@ impl Keeper {
             }
         }
         for (number, answer) in answers {
-            match lock(&self.asked).remove(&number) {
+            match self.asked.lock().remove(&number) {
                 // The program may have stopped waiting.
                 Some(Asker::Program(reply)) => drop(reply.send(answer)),
                 // All answers can be written.
@@ -270,7 +270,7 @@ impl Keeper {
 
     /// Sends letters to a member. Those that come while others are on their way go together after them.
     fn post(self: &Arc<Self>, to: NodeId, letters: Vec<SessionMessage>) {
-        match lock(&self.posted).entry(to) {
+        match self.posted.lock().entry(to) {
             Entry::Occupied(mut waiting) => return waiting.get_mut().extend(letters),
             Entry::Vacant(free) => drop(free.insert(letters)),
         }
@@ -287,7 +287,7 @@ impl Keeper {
 
     /// `None`: nothing waits, and the next letter begins anew.
     fn next_letters(&self, to: NodeId) -> Option<Vec<SessionMessage>> {
-        let mut posted = lock(&self.posted);
+        let mut posted = self.posted.lock();
         let waiting = posted.get_mut(&to)?;
         let mut len = 0;
         let fitting = waiting.iter().take_while(|letter| {
@@ -314,7 +314,7 @@ impl Keeper {
                     // The sender learns so, because there is no answer.
                     return;
                 }
-                lock(&self.greeted).insert(from, is_leaving);
+                self.greeted.lock().insert(from, is_leaving);
                 self.see_members();
                 received.answer("");
             }
@@ -337,8 +337,8 @@ impl Keeper {
     fn see_members(self: &Arc<Self>) {
         let now = Instant::now();
         let members: Vec<Member> =
-            lock(self.messenger.members()).members().map(|known| Member::new(now, known)).collect();
-        let mut greeted = lock(&self.greeted);
+            self.messenger.members().lock().members().map(|known| Member::new(now, known)).collect();
+        let mut greeted = self.greeted.lock();
         if greeted.len() > MAX_GREETED {
             greeted.retain(|id, _| members.iter().any(|member| member.id == *id));
         }
@@ -358,7 +358,7 @@ impl Keeper {
         let Ok(mut mailbox) = self.messenger.receive(NAME) else { return };
         let mut look = None;
         loop {
-            let due = lock(&self.machine).poll_timeout();
+            let due = self.machine.lock().poll_timeout();
             let timer = async |due: Option<Instant>| match due {
                 Some(due) => sleep_until(due.into()).await,
                 None => pending().await,

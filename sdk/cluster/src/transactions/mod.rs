@@ -9,14 +9,13 @@
 mod coordinator;
 mod participant;
 
-use crate::shared::lock;
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -102,7 +101,7 @@ pub(crate) struct Transactions {
 
 impl Transactions {
     fn ended(&self, id: TransactionId) {
-        let mut ended = lock(&self.ended);
+        let mut ended = self.ended.lock();
         if ended.len() < MAX_ENDED {
             ended.push(id);
         }
@@ -110,7 +109,7 @@ impl Transactions {
 
     /// Some of them, which are now forgotten here.
     fn take_ended(&self, most: usize) -> Vec<String> {
-        let mut ended = lock(&self.ended);
+        let mut ended = self.ended.lock();
         let rest = ended.len().saturating_sub(most);
         ended.drain(rest..).map(|id| id.to_string()).collect()
     }

@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 use std::future::ready;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint::NodeId;
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::{broadcast, oneshot};
 use tokio::time::{sleep, timeout_at};
@@ -17,7 +18,6 @@ use super::{ABORT, Ask, COMMIT, TransactionId, Transactions, message_name};
 use crate::core::Core;
 use crate::event::Event;
 use crate::messages::{Mailbox, NameInUse, Received};
-use crate::shared::lock;
 
 /// How long participants wait for the decision after the coordinator has given up.
 const DECISION_TIMEOUT: Duration = Duration::from_secs(1);
@@ -89,11 +89,11 @@ impl Transactions {
         let mailbox = core.messenger.receive(&message_name(name))?;
         for id in unfinished {
             let (decided, decision) = oneshot::channel();
-            lock(&prepared).insert(id, decided);
+            prepared.lock().insert(id, decided);
             let (member, participant, prepared) = (self.member(core), participant.clone(), prepared.clone());
             core.messenger.spawn(async move {
                 recover(&member, &*participant, id, decision).await;
-                lock(&prepared).remove(&id);
+                prepared.lock().remove(&id);
             });
         }
         core.messenger.spawn(run(self.member(core), participant, mailbox, prepared));
@@ -118,7 +118,7 @@ async fn run(member: Member, participant: Arc<impl Participant>, mut mailbox: Ma
         match received.decode() {
             Ok(Ask::Prepare { id, within_ms, part }) => {
                 let (decided, decision) = oneshot::channel();
-                lock(&prepared).insert(id, decided);
+                prepared.lock().insert(id, decided);
                 let job = Job {
                     id,
                     coordinator: received.from,
@@ -129,10 +129,10 @@ async fn run(member: Member, participant: Arc<impl Participant>, mut mailbox: Ma
                 let (member, participant, prepared) = (member.clone(), participant.clone(), prepared.clone());
                 core.messenger.spawn(async move {
                     job.run(&member, &*participant, received, part).await;
-                    lock(&prepared).remove(&id);
+                    prepared.lock().remove(&id);
                 });
             }
-            Ok(Ask::End { id, is_committed }) => match lock(&prepared).remove(&id) {
+            Ok(Ask::End { id, is_committed }) => match prepared.lock().remove(&id) {
                 Some(decided) => drop(decided.send((is_committed, received))),
                 // The part is done already.
                 None => answer(received, &Ok(())),

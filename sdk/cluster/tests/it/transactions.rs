@@ -2,13 +2,14 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use meetpoint::NodeId;
 use meetpoint_cluster::{Cluster, Participant, TransactionError, TransactionId};
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
+use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -45,7 +46,7 @@ struct Account {
 impl Account {
     async fn reaches(&self, step: Step) {
         let is_it = |crash: &mut Crash| (crash.account, crash.step) == (self.name, step);
-        let crash = self.crash.lock().unwrap().take_if(is_it);
+        let crash = self.crash.lock().take_if(is_it);
         if let Some(crash) = crash {
             crash.reached.cancel();
             crash.done.cancelled().await;
@@ -57,7 +58,7 @@ impl Participant for Account {
     async fn prepare(&self, id: TransactionId, part: Bytes) -> Result<(), String> {
         let amount: i64 = std::str::from_utf8(&part).unwrap().parse().unwrap();
         {
-            let mut disk = self.disk.lock().unwrap();
+            let mut disk = self.disk.lock();
             if disk.balance + amount < 0 {
                 return Err(format!("there are only {} left", disk.balance));
             }
@@ -69,17 +70,17 @@ impl Participant for Account {
 
     async fn commit(&self, id: TransactionId) {
         self.reaches(Step::Commit).await;
-        let mut disk = self.disk.lock().unwrap();
+        let mut disk = self.disk.lock();
         let amount = disk.reserved.remove(&id).unwrap_or(0);
         disk.balance += amount;
     }
 
     async fn abort(&self, id: TransactionId) {
-        self.disk.lock().unwrap().reserved.remove(&id);
+        self.disk.lock().reserved.remove(&id);
     }
 
     async fn unfinished(&self) -> Vec<TransactionId> {
-        self.disk.lock().unwrap().reserved.keys().copied().collect()
+        self.disk.lock().reserved.keys().copied().collect()
     }
 }
 
@@ -101,12 +102,12 @@ impl Bank {
     /// The balances, once nothing is in doubt any more.
     async fn balances(&self) -> [i64; 2] {
         let ended = async {
-            while self.disks.iter().any(|disk| !disk.lock().unwrap().reserved.is_empty()) {
+            while self.disks.iter().any(|disk| !disk.lock().reserved.is_empty()) {
                 sleep(Duration::from_millis(10)).await;
             }
         };
         timeout(STEP_TIMEOUT, ended).await.expect("nothing stays in doubt");
-        [0, 1].map(|account| self.disks[account].lock().unwrap().balance)
+        [0, 1].map(|account| self.disks[account].lock().balance)
     }
 }
 
@@ -140,7 +141,7 @@ async fn all_do_their_parts_or_none_does_whoever_crashes() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let bank = Bank { server, disks: Default::default(), crash: Arc::default() };
-    bank.disks[0].lock().unwrap().balance = 1_000;
+    bank.disks[0].lock().balance = 1_000;
     let mut members = members(&bank.server, ["ada", "bea", "cid"]).await.map(Some);
     for account in [0, 1] {
         bank.open(account, members[account].as_ref().unwrap()).await;
@@ -161,7 +162,7 @@ async fn all_do_their_parts_or_none_does_whoever_crashes() {
             let [before, _] = bank.balances().await;
             let (reached, done) = (CancellationToken::new(), CancellationToken::new());
             let crash = Crash { account, step, reached: reached.clone(), done: done.clone() };
-            *bank.crash.lock().unwrap() = Some(crash);
+            *bank.crash.lock() = Some(crash);
             let coordinator = members[2].clone().expect("it runs");
             let mut transferring = Box::pin(async move { transfer(&coordinator, 10).await });
             tokio::select! {
@@ -208,14 +209,14 @@ async fn who_is_back_answers_when_its_part_is_done() {
     let crash = Crash { account: "bea", step: Step::Commit, reached: reached.clone(), done: done.clone() };
     let bank = Bank { server, disks: Default::default(), crash: Arc::new(Mutex::new(Some(crash))) };
     let disk = bank.disks[1].clone();
-    disk.lock().unwrap().reserved.insert(id, 5);
+    disk.lock().reserved.insert(id, 5);
     bank.open(1, &bea).await;
     timeout(STEP_TIMEOUT, reached.cancelled()).await.expect("it does its part");
 
     let mut told = tokio::spawn(async move {
         let end = Ask::End { id, is_committed: true };
         let answer: Result<Result<(), String>, _> = ada.request_as("bea", "transaction:account", &end).await;
-        (answer, disk.lock().unwrap().balance)
+        (answer, disk.lock().balance)
     });
     // Nothing comes yet.
     let early = timeout(Duration::from_millis(200), &mut told).await;

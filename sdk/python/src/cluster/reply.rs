@@ -1,9 +1,8 @@
 //! Messages that a program in Python handles, and its answers to them.
 
-use std::sync::{Mutex, PoisonError};
-
 use bytes::Bytes;
 use meetpoint_cluster::{MAX_PAYLOAD_LEN, Received};
+use parking_lot::Mutex;
 use pyo3::prelude::*;
 use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -33,7 +32,7 @@ impl Reply {
     }
 
     fn give(&self, given: Given) {
-        let answer = self.answer.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let answer = self.answer.lock().take();
         // Nobody may wait any more.
         let _ = answer.map(|answer| answer.send(given));
     }

@@ -1,7 +1,8 @@
 //! A model router on the loopback interface.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::*;
 
@@ -56,7 +57,7 @@ impl Model {
     }
 
     pub(in crate::portmap) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Loses all mappings, and says so to the holder of this lease.

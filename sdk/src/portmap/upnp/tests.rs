@@ -1,8 +1,8 @@
 //! A model router on the loopback interface, and the texts that routers send.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -97,7 +97,7 @@ async fn start(model: Model) -> (Arc<Mutex<Model>>, Place) {
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let request = read_request(&mut stream).await;
-            let (status, body) = serving.lock().unwrap_or_else(PoisonError::into_inner).answer(&request);
+            let (status, body) = serving.lock().answer(&request);
             let answer = format!("HTTP/1.0 {status} X\r\nContent-Length: {}\r\n\r\n{body}", body.len());
             stream.write_all(answer.as_bytes()).await.unwrap();
         }
@@ -126,9 +126,9 @@ async fn the_connected_service_maps_the_port() {
         let lease = Lease::ask(router.unwrap(), 4_000, LEASE).await.unwrap();
         assert_eq!(lease.addr().to_string(), format!("{}:4000", services[expect].1), "{case}");
         let expect = BTreeMap::from([((4_000, expect), ("127.0.0.1".to_owned(), 4_000, 600))]);
-        assert_eq!(model.lock().unwrap().mappings, expect, "{case}");
+        assert_eq!(model.lock().mappings, expect, "{case}");
         lease.remove().await.unwrap();
-        assert!(model.lock().unwrap().mappings.is_empty(), "{case}");
+        assert!(model.lock().mappings.is_empty(), "{case}");
     }
 }
 
@@ -162,7 +162,7 @@ async fn what_can_be_asked_for_in_another_way_is() {
         });
         assert_eq!(left, expect.err(), "{refusals:?}");
         let Ok((same_port, permanent)) = expect else { continue };
-        let model = model.lock().unwrap();
+        let model = model.lock();
         let ((port, _), (_, internal, lease_s)) = model.mappings.first_key_value().unwrap();
         assert_eq!((*port == 4_000, *lease_s == 0, *internal), (same_port, permanent, 4_000), "{refusals:?}");
         assert_eq!(found.unwrap().addr().port(), *port);

@@ -1,9 +1,10 @@
 //! Puts a connection's datagrams into the queues of the application and of its flows.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -63,7 +64,7 @@ impl Flows {
             return Err(OpenError::NoDatagrams);
         }
         self.read(quic)?;
-        let mut flows = lock(&self.queues.flows);
+        let mut flows = self.queues.flows.lock();
         if flows.contains_key(&number) {
             return Err(OpenError::Taken);
         }
@@ -78,7 +79,7 @@ impl Flows {
     }
 
     pub(super) fn close(&self, number: u8) {
-        if let Some(flow) = lock(&self.queues.flows).remove(&number) {
+        if let Some(flow) = self.queues.flows.lock().remove(&number) {
             flow.queue.close();
         }
     }
@@ -108,7 +109,7 @@ async fn deal(quic: quinn::Connection, queues: Arc<Queues>) {
         let (number, bytes) = read(datagram);
         if number == APPLICATION {
             queues.plain.push(bytes);
-        } else if let Some(flow) = lock(&queues.flows).get_mut(&number)
+        } else if let Some(flow) = queues.flows.lock().get_mut(&number)
             && let Some(packet) = flow.assembler.take(bytes)
         {
             // Packets of a flow that is not open here are lost, as without a bound socket.
@@ -116,7 +117,7 @@ async fn deal(quic: quinn::Connection, queues: Arc<Queues>) {
         }
     }
     queues.plain.close();
-    for flow in lock(&queues.flows).values() {
+    for flow in queues.flows.lock().values() {
         flow.queue.close();
     }
 }
@@ -137,7 +138,7 @@ struct Waiting {
 
 impl Queue {
     fn push(&self, packet: Bytes) {
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         waiting.len += packet.len();
         waiting.packets.push_back(packet);
         while waiting.len > MAX_QUEUED_LEN || waiting.packets.len() > MAX_QUEUED {
@@ -149,12 +150,12 @@ impl Queue {
     }
 
     fn close(&self) {
-        lock(&self.waiting).is_closed = true;
+        self.waiting.lock().is_closed = true;
         self.news.notify_waiters();
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        lock(&self.waiting).is_closed
+        self.waiting.lock().is_closed
     }
 
     /// The next packet; `None` once the queue is closed and empty. Cancelling loses nothing.
@@ -163,7 +164,7 @@ impl Queue {
             // Made before the queue is read, so that no notice is missed in between.
             let news = self.news.notified();
             {
-                let mut waiting = lock(&self.waiting);
+                let mut waiting = self.waiting.lock();
                 if let Some(packet) = waiting.packets.pop_front() {
                     waiting.len -= packet.len();
                     return Some(packet);
@@ -175,10 +176,6 @@ impl Queue {
             news.await;
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Against small directories on loopback, which answer as the documentation of Consul and etcd says.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -63,7 +63,7 @@ async fn consul_lists_whom_it_was_told_of() {
         ("old".to_owned(), json!({ "ID": "old", "Address": "[fd00::3]", "Port": 4369 })),
     ]));
     let url = serve(move |line, body| {
-        let mut known = known.lock().unwrap();
+        let mut known = known.lock();
         match line.split(' ').collect::<Vec<_>>()[..] {
             ["PUT", "/v1/agent/service/register", _] => {
                 let entry: Value = serde_json::from_str(body).unwrap();
@@ -115,7 +115,7 @@ async fn etcd_is_shown_a_token() {
     {
         let granted = Mutex::new(0);
         let url = serve(move |line, body| {
-            let mut granted = granted.lock().unwrap();
+            let mut granted = granted.lock();
             let path = line.split(' ').nth(1).unwrap();
             let token = line.rsplit(' ').next().unwrap();
             let answer = match path {
@@ -143,7 +143,7 @@ async fn etcd_is_shown_a_token() {
 async fn etcd_lists_whom_it_was_told_of() {
     let known: Mutex<BTreeMap<String, Value>> = Mutex::default();
     let url = serve(move |line, body| {
-        let mut known = known.lock().unwrap();
+        let mut known = known.lock();
         let body: Value = serde_json::from_str(body).unwrap();
         let text = |name: &str| {
             String::from_utf8(BASE64.decode(body[name].as_str().unwrap().as_bytes()).unwrap()).unwrap()

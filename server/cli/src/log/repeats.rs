@@ -7,9 +7,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber, warn};
 use tracing_subscriber::Layer;
@@ -44,7 +45,7 @@ struct Complaint {
 impl Repeats {
     /// Counts a complaint. True if it has to be logged.
     fn is_new(&self, place: &'static str, text: String) -> bool {
-        let mut places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut places = self.0.lock();
         let place = places.entry(place).or_default();
         if let Some(known) = place.complaints.iter_mut().find(|known| known.text == text) {
             known.count += 1;
@@ -66,7 +67,7 @@ impl Repeats {
     }
 
     fn take(&self) -> Vec<(u64, String)> {
-        let mut places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut places = self.0.lock();
         let mut counts = Vec::new();
         places.retain(|_, place| {
             place.complaints.retain_mut(|known| {
@@ -141,6 +142,6 @@ mod tests {
         assert_eq!(logged, MAX_TEXTS);
         assert_eq!(repeats.take(), [(990, "node 999".to_owned())]);
         assert_eq!(repeats.take(), []);
-        assert!(repeats.0.lock().unwrap().is_empty());
+        assert!(repeats.0.lock().is_empty());
     }
 }

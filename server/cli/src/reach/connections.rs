@@ -2,12 +2,13 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use meetpoint::{
     Code, ConnectError, Connection, Event, HandshakeError, Node, NodeId, Protocol, ProtocolError, Refusal,
 };
+use parking_lot::MutexGuard;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
@@ -57,7 +58,7 @@ pub(super) struct Connections {
     pub(super) datagrams: Protocol,
     /// Knows why there is no direct path, or none at all.
     node: Arc<Node>,
-    nodes: std::sync::Mutex<HashMap<String, ToNode>>,
+    nodes: parking_lot::Mutex<HashMap<String, ToNode>>,
     /// The offers of this machine, if the node is that of `meetpoint up`.
     own: Option<Own>,
 }
@@ -66,7 +67,7 @@ impl Connections {
     pub(super) fn new(node: &Arc<Node>) -> Result<Self, ProtocolError> {
         let (streams, datagrams) = (node.protocol(wire::PROTOCOL)?, node.protocol(udp::PROTOCOL)?);
         let first_streams = node.protocol(wire::FIRST_PROTOCOL)?;
-        let (node, nodes) = (node.clone(), std::sync::Mutex::default());
+        let (node, nodes) = (node.clone(), parking_lot::Mutex::default());
         Ok(Self { streams, first_streams, datagrams, node, nodes, own: None })
     }
 
@@ -93,7 +94,7 @@ impl Connections {
 
     async fn stream_to(&self, node: &str, wait_for: WaitFor) -> io::Result<Stream> {
         let to_node = {
-            let mut nodes = self.nodes();
+            let mut nodes = self.nodes.lock();
             // Programs may ask a proxy for any name.
             nodes.retain(|_, to_node| {
                 Arc::strong_count(to_node) > 1 || to_node.try_lock().is_ok_and(|to_node| !to_node.is_empty())
@@ -145,10 +146,6 @@ impl Connections {
         }
     }
 
-    fn nodes(&self) -> MutexGuard<'_, HashMap<String, ToNode>> {
-        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A machine that has lost its power can't close its connections, but the server tells that it has left.
     pub(super) fn heard(&self, event: &Event) {
         if let Event::PeerLeft(peer) = event {
@@ -162,7 +159,7 @@ impl Connections {
             let to_node = to_node.try_lock();
             to_node.is_ok_and(|to_node| to_node.iter().any(|(connection, _)| connection.peer() == peer))
         };
-        self.nodes().retain(|_, to_node| !is_to(to_node));
+        self.nodes.lock().retain(|_, to_node| !is_to(to_node));
     }
 
     fn explain(&self, node: &str, error: &ConnectError) -> io::Error {

@@ -1,10 +1,11 @@
 //! The offers of a machine, who may use them, and who does.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use meetpoint::{Connection, Offer};
 use meetpoint_proto::name::{is_same_name, means_node};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::files::{Inbox, Sender, prompt};
@@ -149,18 +150,14 @@ impl OfferTable {
 
     pub(super) fn summary(&self) -> String {
         let inbox = self.inbox.is_some().then_some("an inbox");
-        let offers = self.list();
+        let offers = self.offers.lock();
         let offers: Vec<&str> = offers.keys().map(String::as_str).chain(inbox).collect();
         let offers = if offers.is_empty() { "nothing".to_owned() } else { offers.join(", ") };
         format!("{} offers {offers}", self.name)
     }
 
     fn uses(&self) -> MutexGuard<'_, Vec<(String, String)>> {
-        self.uses.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn list(&self) -> MutexGuard<'_, Offers> {
-        self.offers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.uses.lock()
     }
 
     /// Takes offers back, and adds others: all of that or nothing. Connections that are open go on.
@@ -170,12 +167,12 @@ impl OfferTable {
         added: &[args::Offer],
         allowed: &[Allowed],
     ) -> Result<(), String> {
-        let mut offers = self.list().clone();
+        let mut offers = self.offers.lock().clone();
         for name in removed {
             remove(&mut offers, name).ok_or_else(|| format!("{} offers no {name}", self.name))?;
         }
         add(&mut offers, added, allowed)?;
-        *self.list() = offers;
+        *self.offers.lock() = offers;
         self.changed.notify_one();
         Ok(())
     }
@@ -183,7 +180,7 @@ impl OfferTable {
     /// The flags of `meetpoint up` that stand for the offers as they are now.
     pub(super) fn flags(&self) -> (Vec<args::Offer>, Vec<Allowed>) {
         let (mut offers, mut allowed) = (Vec::new(), Vec::new());
-        for (name, offered) in &*self.list() {
+        for (name, offered) in &*self.offers.lock() {
             offers.push(args::Offer { name: name.clone(), address: offered.address.clone() });
             let nodes = offered.allowed.iter().cloned();
             allowed.extend(nodes.map(|node| Allowed { offer: name.clone(), node }));
@@ -211,7 +208,7 @@ impl OfferTable {
         let users = |name: &String| {
             uses.iter().filter(|(used, _)| used == name).map(|(_, user)| user.clone()).collect()
         };
-        let offers = self.list();
+        let offers = self.offers.lock();
         let shown = offers.iter().filter(|(_, offered)| is_shown(offered));
         shown.map(|(name, _)| Offer { name: name.clone(), used_by: users(name) }).collect()
     }
@@ -230,7 +227,7 @@ impl OfferTable {
     /// Finds an offer for a node that wants to use it now.
     pub(super) fn take(self: &Arc<Self>, guest: &Guest, offer: &str) -> Result<(Use, Address), String> {
         let (name, user) = (&self.name, &guest.name);
-        let offers = self.list();
+        let offers = self.offers.lock();
         let allowed = || offers.iter().filter(|(_, offered)| offered.is_for(guest));
         let named = allowed().find(|(known, _)| is_same_name(known, offer));
         let found = named.or_else(|| allowed().find(|(_, offered)| offered.is_at(offer)));

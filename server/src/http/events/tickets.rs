@@ -2,9 +2,9 @@
 //! and histories; a used ticket there is worthless.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use crate::random;
@@ -22,7 +22,7 @@ impl Tickets {
     /// A new ticket, if there is room for one.
     pub(super) fn issue(&self, now: Instant) -> Result<Option<String>, getrandom::Error> {
         let ticket = random::text()?;
-        let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.0.lock();
         waiting.retain(|_, until| *until > now);
         if waiting.len() >= MAX_TICKETS {
             return Ok(None);
@@ -33,7 +33,7 @@ impl Tickets {
 
     /// Uses a ticket up. False if there is no such ticket any more.
     pub(super) fn redeem(&self, now: Instant, ticket: &str) -> bool {
-        let until = self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&digest(ticket));
+        let until = self.0.lock().remove(&digest(ticket));
         until.is_some_and(|until| until > now)
     }
 }

@@ -2,11 +2,12 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_turn::ListenerId;
+use parking_lot::Mutex;
 use rustls::{AlertDescription, ServerConfig};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
@@ -197,7 +198,7 @@ impl Shared {
     /// Tells the operator that clients refuse the certificate. A browser tells its user only that there is no relayed candidate.
     fn log_refused_certificate(&self, source: SocketAddr, error: &io::Error) {
         let Some(alert) = certificate_alert(error) else { return };
-        let mut log = self.certificate_log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut log = self.certificate_log.lock();
         if let Some(left_out) = log.pass(Instant::now()) {
             let times = left_out + 1;
             warn!(%source, ?alert, times, "a client refuses the certificate of TURN over TLS: browsers want one from a public authority, for the name in their `turns:` address (--tls-cert)");

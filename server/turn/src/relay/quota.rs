@@ -5,10 +5,11 @@
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hashbrown::HashTable;
+use parking_lot::{Mutex, MutexGuard};
 use siphasher::sip::SipHasher13;
 
 use crate::relay::hash::{self, source_hash, user_hash};
@@ -289,7 +290,7 @@ impl Quotas {
 
     fn lock(&self) -> MutexGuard<'_, Usages> {
         // Nothing panics under the lock. If it did, a number would be wrong by one and nothing else.
-        self.usages.lock().unwrap_or_else(PoisonError::into_inner)
+        self.usages.lock()
     }
 
     fn hash_user(&self, user: &str) -> u64 {

@@ -2,11 +2,11 @@
 
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
-use std::sync::{Mutex, PoisonError};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::termios::{FlushArg, tcflush};
 use nix::unistd::{getpgrp, tcgetpgrp};
+use parking_lot::Mutex;
 
 use super::Entry;
 use super::names::printable;
@@ -27,7 +27,7 @@ pub(in crate::reach) fn is_possible() -> bool {
 
 /// The answer is yes.
 pub(super) fn ask(sender: &str, entries: &[Entry]) -> io::Result<bool> {
-    let _alone = TERMINAL.lock().unwrap_or_else(PoisonError::into_inner);
+    let _alone = TERMINAL.lock();
     if !is_possible() {
         return Ok(false);
     }

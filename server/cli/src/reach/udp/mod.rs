@@ -16,11 +16,11 @@ mod parts;
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use meetpoint::Connection;
 use nix::sys::socket::{setsockopt, sockopt};
+use parking_lot::Mutex;
 use tokio::net::UdpSocket;
 
 pub(super) use listen::listen;
@@ -57,7 +57,7 @@ impl Out {
 
     /// Sends a datagram, or drops it if too many wait.
     fn send(&self, flow: u32, payload: &[u8]) -> io::Result<()> {
-        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = self.next.lock();
         if self.connection.waiting_datagram_bytes() > MAX_WAITING {
             return Ok(());
         }

@@ -2,10 +2,11 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use meetpoint::{Connection, SendStream};
+use parking_lot::Mutex;
 use tokio::net::{UdpSocket, lookup_host};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{interval, timeout};
@@ -84,20 +85,20 @@ async fn carry(guest: &Connection, address: SocketAddr) -> io::Result<()> {
             part = guest.read_datagram() => {
                 let part = part?;
                 let Some((flow, payload)) = joiner.take(&part) else { continue };
-                if !lock(&flows).has(flow) {
+                if !flows.lock().has(flow) {
                     let Ok(socket) = connect(address).await else { continue };
                     let socket = Arc::new(socket);
                     let answers = answers.spawn(answer(flow, socket.clone(), flows.clone(), out.clone()));
-                    lock(&flows).begin(Instant::now(), flow, Socket { socket, answers });
+                    flows.lock().begin(Instant::now(), flow, Socket { socket, answers });
                 }
-                let socket = lock(&flows).heard(Instant::now(), flow).map(|known| known.socket.clone());
+                let socket = flows.lock().heard(Instant::now(), flow).map(|known| known.socket.clone());
                 if let Some(socket) = socket {
                     // An error is about an earlier datagram: nobody listens there.
                     let _ = socket.send(&payload).await;
                 }
             }
             _ = look.tick() => {
-                lock(&flows).end_silent(Instant::now());
+                flows.lock().end_silent(Instant::now());
                 while answers.try_join_next().is_some() {}
             }
         }
@@ -111,7 +112,7 @@ async fn answer(flow: u32, socket: Arc<UdpSocket>, flows: Arc<Mutex<Sockets>>, o
         payload.clear();
         // An error is about an earlier datagram: nobody listens there.
         if socket.recv_buf(&mut payload).await.is_ok() {
-            lock(&flows).heard(Instant::now(), flow);
+            flows.lock().heard(Instant::now(), flow);
             if out.send(flow, &payload).is_err() {
                 return;
             }
@@ -125,8 +126,4 @@ async fn connect(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = bind(own).await?;
     socket.connect(address).await?;
     Ok(socket)
-}
-
-fn lock(flows: &Mutex<Sockets>) -> MutexGuard<'_, Sockets> {
-    flows.lock().unwrap_or_else(PoisonError::into_inner)
 }
