@@ -13,7 +13,7 @@ use crate::error::{DirectoryError, QuestionError};
 use crate::keys::{self, BlockKey};
 use crate::reader::record;
 use crate::store::{Space, Store};
-use crate::values::{Known, Reader, Versioned};
+use crate::values::{Reader, StoredMetadata, Versioned};
 use crate::versions::Versions;
 
 /// Blocks of an answer.
@@ -21,12 +21,12 @@ const MAX_ITEMS: usize = 1_000;
 /// Metadata of an answer as JSON, after which it takes no more blocks.
 const MAX_METADATA_LEN: usize = 1 << 20;
 /// Blocks of a range that is sent whole. Each change costs so many at most.
-const MAX_WHOLE: usize = 4;
+const MAX_UNSPLIT_RANGE_BLOCKS: usize = 4;
 /// A use may be written a little after it has arrived, so its minute is told twice.
-const LATE_MINUTES: u32 = 1;
+const WRITE_LAG_MINUTES: u32 = 1;
 
 /// Reads for one answer.
-struct Answering<'a> {
+struct ChangeReader<'a> {
     store: &'a Store,
     snapshot: Snapshot,
     /// `None`: nothing is known of the cluster.
@@ -34,7 +34,7 @@ struct Answering<'a> {
     metadata_len: usize,
 }
 
-impl<'a> Answering<'a> {
+impl<'a> ChangeReader<'a> {
     fn new(store: &'a Store, cluster: &ClusterName) -> Self {
         let snapshot = store.db.snapshot();
         let cluster = store.names().cluster(cluster).map(|cluster| cluster.number);
@@ -60,7 +60,7 @@ impl<'a> Answering<'a> {
             return Ok(VersionedMetadata { hash, version, block_id: None, metadata: None });
         };
         let unreadable = DirectoryError::Unreadable("block's metadata");
-        let known = Known::decode(&known).ok_or(unreadable.clone())?;
+        let known = StoredMetadata::decode(&known).ok_or(unreadable.clone())?;
         self.metadata_len += known.json.len();
         let metadata = serde_json::from_slice(known.json).map_err(|_| unreadable)?;
         let block_id = record(self.store, &self.snapshot, block)?.block_id()?;
@@ -77,7 +77,7 @@ pub(crate) fn metadata(
     cluster: &ClusterName,
     question: &MetadataQuestion,
 ) -> Result<MetadataAnswer, DirectoryError> {
-    let mut reading = Answering::new(store, cluster);
+    let mut reading = ChangeReader::new(store, cluster);
     let versions =
         Versions::read(reading.snapshot.get(store.space(Space::Lists), keys::VERSIONS)?.as_deref())?;
     let answer = MetadataAnswer { next: Version(versions.last), ..MetadataAnswer::default() };
@@ -102,7 +102,7 @@ fn check(ranges: &[RangeDigest]) -> Result<(), QuestionError> {
     twice.map_or(Ok(()), |pair| Err(QuestionError::Overlap(pair[0], pair[1])))
 }
 
-impl Answering<'_> {
+impl ChangeReader<'_> {
     fn changes(
         &mut self,
         after: Option<Version>,
@@ -151,7 +151,7 @@ impl Answering<'_> {
                     }
                     found.add(Version(known.version));
                     blocks += 1;
-                    if blocks <= MAX_WHOLE {
+                    if blocks <= MAX_UNSPLIT_RANGE_BLOCKS {
                         first.push((block, known.version));
                     }
                 }
@@ -160,7 +160,7 @@ impl Answering<'_> {
                 continue;
             }
             // A range of a single hash can't be divided.
-            let is_small = blocks <= MAX_WHOLE && !self.is_full(0);
+            let is_small = blocks <= MAX_UNSPLIT_RANGE_BLOCKS && !self.is_full(0);
             if !is_small && range.parts().is_some() {
                 answer.split.push(*range);
                 continue;
@@ -180,11 +180,11 @@ pub(crate) fn temperatures(
     question: &TemperatureQuestion,
     now_ms: u64,
 ) -> Result<TemperatureAnswer, DirectoryError> {
-    let reading = Answering::new(store, cluster);
+    let reading = ChangeReader::new(store, cluster);
     let half_life = store.settings.half_life;
     let half_life_ms = u64::try_from(half_life.as_millis()).unwrap_or(u64::MAX);
     let begin =
-        |at_ms| HeatPlace { minute: keys::minute(at_ms).saturating_sub(LATE_MINUTES), block: [0; 16] };
+        |at_ms| HeatPlace { minute: keys::minute(at_ms).saturating_sub(WRITE_LAG_MINUTES), block: [0; 16] };
     let warm_ms = now_ms.saturating_sub(half_life_ms.saturating_mul(HALF_LIVES.into()));
     let after = question.after.unwrap_or_else(|| begin(question.since.unwrap_or(0).max(warm_ms)));
     let mut answer = TemperatureAnswer { items: Vec::new(), next: begin(now_ms), more: false, half_life_ms };

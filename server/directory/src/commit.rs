@@ -13,12 +13,12 @@ use crate::writes::Write;
 /// What a draft changes in the store. `None`: it is removed.
 pub(crate) type Changes = QuickMap<(Space, Slice), Option<Slice>>;
 type Outcome = Result<(), DirectoryError>;
-type Answer = Box<dyn FnOnce(Outcome) + Send>;
+type OnDurable = Box<dyn FnOnce(Outcome) + Send>;
 
 /// The writer's end of the thread. One commit is under way at a time.
 pub(crate) struct Committer {
     /// `None` only while it is dropped.
-    commits: Option<mpsc::Sender<(Arc<Changes>, Answer)>>,
+    commits: Option<mpsc::Sender<(Arc<Changes>, OnDurable)>>,
     outcomes: mpsc::Receiver<Outcome>,
     under_way: Option<Arc<Changes>>,
     /// Why the last commit failed. Then the store takes nothing any more.
@@ -36,14 +36,14 @@ impl Drop for Committer {
 
 impl Committer {
     pub(crate) fn start(store: Arc<Store>) -> Result<Self, DirectoryError> {
-        let (commits, begun) = mpsc::channel::<(Arc<Changes>, Answer)>();
-        let (told, outcomes) = mpsc::channel();
+        let (commits, begun) = mpsc::channel::<(Arc<Changes>, OnDurable)>();
+        let (sender, outcomes) = mpsc::channel();
         let run = move || {
             for (changes, answer) in begun {
                 let outcome = write(&store, &changes);
                 answer(outcome.clone());
                 // The writer may have ended.
-                drop(told.send(outcome));
+                drop(sender.send(outcome));
             }
         };
         let thread = Builder::new().name("directory-disk".to_owned()).spawn(run);
@@ -91,7 +91,7 @@ fn write(store: &Store, changes: &Changes) -> Outcome {
     let mut writes: Vec<_> = changes.iter().collect();
     writes.sort_unstable_by_key(|(place, _)| *place);
     let followers = store.followers.begin_commit();
-    let told = followers.encode(writes.iter().map(|((space, key), value)| Write {
+    let encoded = followers.encode(writes.iter().map(|((space, key), value)| Write {
         space: *space,
         key,
         value: value.as_deref(),
@@ -104,8 +104,8 @@ fn write(store: &Store, changes: &Changes) -> Outcome {
         }
     }
     batch.commit()?;
-    if let Some(told) = told {
-        followers.tell(&told);
+    if let Some(encoded) = encoded {
+        followers.send(&encoded);
     }
     Ok(())
 }

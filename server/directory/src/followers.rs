@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use crate::error::DirectoryError;
 use crate::store::{Space, Store};
 use crate::values::Reader;
-use crate::writes::{Place, Write, digest, encode_bytes};
+use crate::writes::{Position, Write, digest, encode_bytes};
 use crate::{Directory, blocking};
 
 /// Bytes that wait for a follower, about. Some seconds of updates, so that it can compare all meanwhile.
@@ -29,7 +29,7 @@ type Commit = Arc<[u8]>;
 pub(crate) struct Followers(Mutex<Vec<Follower>>);
 
 /// The followers during a commit.
-pub(crate) struct Telling<'a>(MutexGuard<'a, Vec<Follower>>);
+pub(crate) struct CommitGuard<'a>(MutexGuard<'a, Vec<Follower>>);
 
 #[derive(Debug)]
 pub(crate) struct Follower {
@@ -58,8 +58,8 @@ impl Followers {
     }
 
     /// Nobody begins to follow between a commit and telling it.
-    pub(crate) fn begin_commit(&self) -> Telling<'_> {
-        Telling(self.lock())
+    pub(crate) fn begin_commit(&self) -> CommitGuard<'_> {
+        CommitGuard(self.lock())
     }
 
     /// The directory closes.
@@ -68,7 +68,7 @@ impl Followers {
     }
 }
 
-impl Telling<'_> {
+impl CommitGuard<'_> {
     /// What will be told. `None`: nobody follows.
     pub(crate) fn encode<'a>(&self, writes: impl Iterator<Item = Write<'a>>) -> Option<Commit> {
         if self.0.is_empty() {
@@ -80,7 +80,7 @@ impl Telling<'_> {
     }
 
     /// Once it is committed.
-    pub(crate) fn tell(mut self, commit: &Commit) {
+    pub(crate) fn send(mut self, commit: &Commit) {
         self.0.retain(|follower| {
             let waiting_len = follower.waiting_len.fetch_add(commit.len(), Ordering::Relaxed);
             waiting_len < MAX_WAITING_LEN && follower.commits.send(Arc::clone(commit)).is_ok()
@@ -131,10 +131,10 @@ impl Comparison {
     /// How far it has come, and the ranges that differ with all their entries.
     fn differences(&self, question: &[u8]) -> Result<Vec<u8>, DirectoryError> {
         let mut question = Reader(question);
-        let mut after = Place::decode(&mut question)?;
+        let mut after = Position::decode(&mut question)?;
         let (mut differences, mut entries) = (Vec::new(), Vec::new());
         while !question.0.is_empty() && differences.len() < MAX_ANSWER_LEN {
-            let last = Place::decode(&mut question)?;
+            let last = Position::decode(&mut question)?;
             let expected = question.array().ok_or(DirectoryError::Unreadable("question"))?;
             entries.clear();
             let mut reached = last.clone();
@@ -144,7 +144,7 @@ impl Comparison {
                 Write { space, key: &key, value: Some(&value) }.encode(&mut entries);
                 // The follower's range is much shorter, so this one differs.
                 if entries.len() >= MAX_ANSWER_LEN {
-                    reached = Place { space: after.space, key: key.to_vec() };
+                    reached = Position { space: after.space, key: key.to_vec() };
                     break;
                 }
             }
@@ -178,10 +178,10 @@ mod tests {
         followers.lock().push(Follower { commits: sender, waiting_len: Arc::clone(&waiting_len) });
         let mut commits = Commits { commits: receiver, waiting_len };
         let commit: Commit = vec![0; MAX_WAITING_LEN / 2].into();
-        followers.begin_commit().tell(&commit);
+        followers.begin_commit().send(&commit);
         assert!(commits.next().await.is_some());
         for _ in 0..4 {
-            followers.begin_commit().tell(&commit);
+            followers.begin_commit().send(&commit);
         }
         assert!(followers.begin_commit().encode(std::iter::empty()).is_none(), "nobody follows");
         let mut waiting = 0;

@@ -5,7 +5,7 @@
 //! | key | value |
 //! |---|---|
 //! | block | [`Record`](crate::values::Record) |
-//! | block, `0` | [`Known`](crate::values::Known) |
+//! | block, `0` | [`StoredMetadata`](crate::values::StoredMetadata) |
 //! | block, node | [`Location`](crate::values::Location), if the record has no room for it |
 //!
 //! The keyspace `index` has no values. Its keys are a number and a block: with the number of a node, a block that it has; with the

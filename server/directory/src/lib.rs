@@ -3,7 +3,7 @@
 //! This crate is the store and its rules; it has no HTTP and no sockets, and takes the time from its callers. The words are those of
 //! [`meetpoint_proto::directory`].
 //!
-//! * [`Directory::apply`] takes a batch. `report` reads and checks it, `rules` says what it changes, `draft` collects changes,
+//! * [`Directory::apply`] takes a batch. `report` reads and checks it, `rules` says what it changes, `write_batch` collects changes,
 //!   and `writer` is the thread that does both for all batches that wait. `commit` is the thread that makes them durable.
 //! * [`Directory::block`], [`Directory::compare`], [`Directory::totals`] and [`Directory::missing`] read, in `reader`.
 //! * [`Directory::changed_metadata`] and [`Directory::changed_temperatures`] are for programs that keep a copy: `versions` lists what has
@@ -20,25 +20,25 @@
 
 mod changes;
 mod commit;
-mod cooling;
-mod draft;
+mod decay;
 mod error;
 mod followers;
 mod keys;
 mod locations;
 mod names;
 mod overlay;
-mod pace;
+mod read_latency;
 mod reader;
 mod recent;
 mod replica;
 mod report;
 mod rules;
-mod scarce;
 mod store;
 mod sweep;
+mod under_replicated;
 mod values;
 mod versions;
+mod write_batch;
 mod writer;
 mod writes;
 
@@ -58,7 +58,6 @@ use meetpoint_proto::{ClusterName, NodeId};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
-use crate::draft::Draft;
 pub use crate::error::{BatchError, DirectoryError, QuestionError};
 pub use crate::followers::{Commits, Comparison};
 pub use crate::replica::Replica;
@@ -66,6 +65,7 @@ pub use crate::report::RawBatch;
 use crate::report::Report;
 use crate::store::Store;
 use crate::sweep::Step;
+use crate::write_batch::WriteBatch;
 use crate::writer::{Job, Sweep};
 
 /// What an operator can choose.
@@ -205,11 +205,11 @@ impl Directory {
         let timed = move |store: &Store, cluster: &ClusterName, id: &BlockId| {
             let began = Instant::now();
             let block = reader::block(store, cluster, id, now_ms);
-            store.pace.note(began, Instant::now());
+            store.read_latency.record(began, Instant::now());
             block
         };
         let store = &self.inner.store;
-        if store.pace.is_quick(Instant::now()) {
+        if store.read_latency.expects_fast_read(Instant::now()) {
             return timed(store, cluster, id);
         }
         let (store, cluster, id) = (store.clone(), cluster.clone(), id.clone());
@@ -300,7 +300,7 @@ impl Directory {
     /// If the store can't be written. Some locations may be forgotten then.
     pub async fn forget(&self, cluster: &ClusterName, node: NodeId) -> Result<u64, DirectoryError> {
         let cluster = cluster.clone();
-        self.sweep(move |draft, last| draft.forget(&cluster, node, last)).await
+        self.sweep(move |write_batch, last| write_batch.forget(&cluster, node, last)).await
     }
 
     /// Forgets expired blocks, old ids of batches, and what is left of blocks that nobody has. To be called once a minute or so.
@@ -308,8 +308,8 @@ impl Directory {
     /// # Errors
     /// If the store can't be written. The next call goes on.
     pub async fn tidy(&self, now_ms: u64) -> Result<(), DirectoryError> {
-        self.sweep(move |draft, last| draft.tidy_due(now_ms, last)).await?;
-        self.sweep(move |draft, last| draft.tidy_batches(now_ms, last)).await?;
+        self.sweep(move |write_batch, last| write_batch.tidy_due(now_ms, last)).await?;
+        self.sweep(move |write_batch, last| write_batch.tidy_batches(now_ms, last)).await?;
         Ok(())
     }
 }
@@ -318,12 +318,15 @@ impl Directory {
     /// Repeats a step of a sweep until it has come to the end. Returns how many locations were forgotten.
     async fn sweep(
         &self,
-        step: impl Fn(&mut Draft<'_>, Option<&Slice>) -> Result<Step, DirectoryError> + Clone + Send + 'static,
+        step: impl Fn(&mut WriteBatch<'_>, Option<&Slice>) -> Result<Step, DirectoryError>
+        + Clone
+        + Send
+        + 'static,
     ) -> Result<u64, DirectoryError> {
         let (mut locations, mut last) = (0, None);
         loop {
             let step = step.clone();
-            let sweep: Sweep = Box::new(move |draft| step(draft, last.as_ref()));
+            let sweep: Sweep = Box::new(move |write_batch| step(write_batch, last.as_ref()));
             let done = self.write(|reply| Job::Sweep(sweep, reply)).await?;
             locations += done.locations;
             match done.last {

@@ -1,10 +1,10 @@
 //! What nodes last said about having a block. The record of the block has room for some of it, and the rest has keys of its own.
 
-use crate::draft::Draft;
 use crate::error::DirectoryError;
 use crate::keys::{self, BlockKey};
 use crate::store::Space;
 use crate::values::{Location, MAX_NEAR, Reader, Record};
+use crate::write_batch::WriteBatch;
 
 impl Record {
     fn near(&self, node: u32) -> Option<Location> {
@@ -21,7 +21,7 @@ pub(crate) fn decode(value: &[u8]) -> Result<Location, DirectoryError> {
     Location::decode(&mut Reader(value)).ok_or(DirectoryError::Unreadable("location"))
 }
 
-impl Draft<'_> {
+impl WriteBatch<'_> {
     pub(crate) fn location(
         &mut self,
         block: &BlockKey,

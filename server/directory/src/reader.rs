@@ -13,11 +13,11 @@ use crate::error::DirectoryError;
 use crate::keys::{self, BlockKey, LocationKey};
 use crate::locations;
 use crate::store::{Space, Store};
-use crate::values::{Known, Location, Record};
+use crate::values::{Location, Record, StoredMetadata};
 use crate::{Block, Holder, Missing, Totals};
 
 /// Blocks that [`missing`] compares at a time. It bounds its memory.
-const WINDOW: usize = 8_192;
+const MAX_CANDIDATES: usize = 8_192;
 
 /// The nodes that have a block.
 fn holders(
@@ -55,7 +55,8 @@ pub(crate) fn block(
     let mut holders = holders(store, &snapshot, &key, &record)?;
     let known = snapshot.get(store.space(Space::Blocks), keys::known(&key))?;
     let unreadable = DirectoryError::Unreadable("block's metadata");
-    let known = known.as_deref().map(|known| Known::decode(known).ok_or(unreadable.clone())).transpose()?;
+    let known =
+        known.as_deref().map(|known| StoredMetadata::decode(known).ok_or(unreadable.clone())).transpose()?;
     if known.as_ref().is_some_and(|known| known.expires_ms <= now_ms)
         || (holders.is_empty() && known.is_none())
     {
@@ -196,13 +197,13 @@ fn candidates(
         for key in snapshot.range::<&[u8], _>(store.space(Space::Index), range) {
             let block = keys::listed_block(&key.key()?).ok_or(DirectoryError::Unreadable("list"))?;
             // What follows a full window is for the next one, in this list and in those that were read before.
-            if candidates.len() >= WINDOW
+            if candidates.len() >= MAX_CANDIDATES
                 && candidates.last_key_value().is_some_and(|(last, _)| block > *last)
             {
                 break;
             }
             *candidates.entry(block).or_insert(0) += away;
-            if candidates.len() > WINDOW {
+            if candidates.len() > MAX_CANDIDATES {
                 candidates.pop_last();
             }
         }

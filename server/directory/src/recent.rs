@@ -2,7 +2,7 @@
 
 use std::mem;
 
-use crate::cooling::Heat;
+use crate::decay::Heat;
 use crate::keys::BlockKey;
 use crate::overlay::QuickMap;
 use crate::values::Record;

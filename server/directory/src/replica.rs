@@ -11,9 +11,9 @@ use fjall::Snapshot;
 use parking_lot::Mutex;
 
 use crate::error::DirectoryError;
-use crate::store::{CopyState, FREE_BYTES, Space, Store};
+use crate::store::{CopyState, MIN_FREE_BYTES, Space, Store};
 use crate::values::Reader;
-use crate::writes::{self, Place, Write, decode_bytes, digest};
+use crate::writes::{self, Position, Write, decode_bytes, digest};
 use crate::{Settings, blocking, keys};
 
 /// Bytes of entries that are compared by one digest. If one of them differs, all are sent.
@@ -27,14 +27,14 @@ const CACHE_BYTES: u64 = 16 << 20;
 
 /// See the module. A clone is another handle of the same one.
 #[derive(Clone)]
-pub struct Replica(Arc<Mutex<Option<Copying>>>);
+pub struct Replica(Arc<Mutex<Option<ReplicaState>>>);
 
-struct Copying {
+struct ReplicaState {
     store: Store,
     /// As it was when the comparison began.
     snapshot: Snapshot,
     /// All before it is compared.
-    place: Place,
+    position: Position,
     /// What is to be written when the comparison ends.
     found: Vec<u8>,
 }
@@ -48,8 +48,8 @@ impl Replica {
         let folder = folder.to_owned();
         blocking(move || {
             let store = Store::open(&folder, Settings { cache_bytes: CACHE_BYTES, ..Settings::default() })?;
-            let (snapshot, place) = (store.db.snapshot(), Place::begin_of(0));
-            let copying = Copying { store, snapshot, place, found: Vec::new() };
+            let (snapshot, position) = (store.db.snapshot(), Position::begin_of(0));
+            let copying = ReplicaState { store, snapshot, position, found: Vec::new() };
             Ok(Self(Arc::new(Mutex::new(Some(copying)))))
         })
         .await
@@ -83,7 +83,7 @@ impl Replica {
     pub async fn begin(&self) -> Result<(), DirectoryError> {
         self.with(|copying| {
             copying.snapshot = copying.store.db.snapshot();
-            copying.place = Place::begin_of(0);
+            copying.position = Position::begin_of(0);
             copying.found.clear();
             Ok(())
         })
@@ -112,7 +112,7 @@ impl Replica {
     /// If the store can't be written, or these are no writes.
     pub async fn commit(&self, writes: Vec<u8>) -> Result<(), DirectoryError> {
         self.with(move |copying| {
-            copying.store.check_room(FREE_BYTES)?;
+            copying.store.check_free_space(MIN_FREE_BYTES)?;
             copying.store.write(&writes)
         })
         .await
@@ -120,7 +120,7 @@ impl Replica {
 
     async fn with<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut Copying) -> Result<T, DirectoryError> + Send + 'static,
+        work: impl FnOnce(&mut ReplicaState) -> Result<T, DirectoryError> + Send + 'static,
     ) -> Result<T, DirectoryError> {
         let copying = Arc::clone(&self.0);
         blocking(move || {
@@ -131,24 +131,24 @@ impl Replica {
     }
 }
 
-impl Copying {
+impl ReplicaState {
     fn question(&self) -> Result<Option<Vec<u8>>, DirectoryError> {
-        if self.place.is_end() {
+        if self.position.is_end() {
             return Ok(None);
         }
         let (mut question, mut entries, mut ranges) = (Vec::new(), Vec::new(), 0);
-        self.place.encode(&mut question);
-        let mut end_range = |last: &Place, entries: &mut Vec<u8>| {
+        self.position.encode(&mut question);
+        let mut end_range = |last: &Position, entries: &mut Vec<u8>| {
             last.encode(&mut question);
             question.extend(digest(entries));
             entries.clear();
         };
-        let (space, end) = (Space::of(self.place.space)?, Place::begin_of(self.place.space + 1));
-        for entry in self.store.entries(&self.snapshot, &self.place, &end)? {
+        let (space, end) = (Space::of(self.position.space)?, Position::begin_of(self.position.space + 1));
+        for entry in self.store.entries(&self.snapshot, &self.position, &end)? {
             let (key, value) = entry?;
             Write { space, key: &key, value: Some(&value) }.encode(&mut entries);
             if entries.len() >= RANGE_LEN {
-                end_range(&Place { space: self.place.space, key: key.to_vec() }, &mut entries);
+                end_range(&Position { space: self.position.space, key: key.to_vec() }, &mut entries);
                 ranges += 1;
                 if ranges == MAX_RANGES {
                     return Ok(Some(question));
@@ -161,13 +161,13 @@ impl Copying {
 
     fn answer(&mut self, answer: &[u8]) -> Result<(), DirectoryError> {
         let mut answer = Reader(answer);
-        let reached = Place::decode(&mut answer)?;
+        let reached = Position::decode(&mut answer)?;
         while !answer.0.is_empty() {
-            let (after, last) = (Place::decode(&mut answer)?, Place::decode(&mut answer)?);
+            let (after, last) = (Position::decode(&mut answer)?, Position::decode(&mut answer)?);
             self.replace(&after, &last, decode_bytes(&mut answer)?)?;
         }
-        self.place = reached;
-        match self.place.is_end() {
+        self.position = reached;
+        match self.position.is_end() {
             true => self.write_found(CopyState::Whole),
             false if self.found.len() >= MAX_FOUND_LEN => self.write_found(CopyState::Partial),
             false => Ok(()),
@@ -175,7 +175,7 @@ impl Copying {
     }
 
     /// Notes what has to be written so that a range has these entries.
-    fn replace(&mut self, after: &Place, last: &Place, entries: &[u8]) -> Result<(), DirectoryError> {
+    fn replace(&mut self, after: &Position, last: &Position, entries: &[u8]) -> Result<(), DirectoryError> {
         let space = Space::of(after.space)?;
         let mut wanted = BTreeMap::new();
         for entry in writes::decode(entries) {
@@ -197,7 +197,7 @@ impl Copying {
     }
 
     fn write_found(&mut self, now: CopyState) -> Result<(), DirectoryError> {
-        self.store.check_room(FREE_BYTES)?;
+        self.store.check_free_space(MIN_FREE_BYTES)?;
         let state = [now as u8];
         let mark = Write { space: Space::Lists, key: keys::COPY, value: Some(&state) };
         mark.encode(&mut self.found);

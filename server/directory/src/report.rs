@@ -68,14 +68,14 @@ pub(crate) struct Report {
 pub(crate) struct Change {
     pub(crate) key: BlockKey,
     pub(crate) id: BlockId,
-    pub(crate) what: What,
+    pub(crate) what: ChangeKind,
 }
 
 #[derive(Debug)]
-pub(crate) enum What {
+pub(crate) enum ChangeKind {
     Used(f64),
     Held(bool),
-    Known { redundancy: Option<u32>, expires_ms: u64, json: Vec<u8> },
+    Metadata { redundancy: Option<u32>, expires_ms: u64, json: Vec<u8> },
 }
 
 /// An update as it is sent. [`Update`](meetpoint_proto::directory::Update) would copy all of it first, to find its type.
@@ -158,10 +158,10 @@ fn change(
     let id = BlockId::try_from(block_id.into_owned()).map_err(|error| error.to_string())?;
     let what = match r#type {
         Kind::Temperature => used(parse(data.get())?)?,
-        Kind::Location => What::Held(parse::<Held>(data.get())?.held),
+        Kind::Location => ChangeKind::Held(parse::<Held>(data.get())?.held),
         Kind::Metadata => known(&parse(data.get())?, stamp_ms)?,
     };
-    if let What::Known { json, .. } = &what {
+    if let ChangeKind::Metadata { json, .. } = &what {
         if *metadata_len + json.len() > MAX_METADATA_LEN {
             return Err("the metadata of a batch has at most 1 MiB: send the rest in another one".to_owned());
         }
@@ -174,14 +174,14 @@ fn parse<'a, T: Deserialize<'a>>(json: &'a str) -> Result<T, String> {
     serde_json::from_str(json).map_err(|error| error.to_string())
 }
 
-fn used(Heat { amount }: Heat) -> Result<What, String> {
+fn used(Heat { amount }: Heat) -> Result<ChangeKind, String> {
     if amount > 0.0 && amount <= MAX_AMOUNT {
-        return Ok(What::Used(amount));
+        return Ok(ChangeKind::Used(amount));
     }
     Err(format!("an amount is more than 0 and at most a billion, this one is {amount}"))
 }
 
-fn known(metadata: &Metadata, stamp_ms: u64) -> Result<What, String> {
+fn known(metadata: &Metadata, stamp_ms: u64) -> Result<ChangeKind, String> {
     let fields = serde_json::to_vec(&metadata.fields).map_err(|error| error.to_string())?.len();
     if fields > MAX_FIELDS_LEN {
         return Err(format!("the fields have at most {MAX_FIELDS_LEN} bytes as JSON, these have {fields}"));
@@ -194,7 +194,7 @@ fn known(metadata: &Metadata, stamp_ms: u64) -> Result<What, String> {
     }
     // What expires on the way to the server is forgotten there, without an error.
     metadata.check_times(stamp_ms).map_err(|error| error.to_string())?;
-    Ok(What::Known {
+    Ok(ChangeKind::Metadata {
         redundancy: metadata.redundancy,
         expires_ms: metadata.expires.unwrap_or(keys::MAX_TIME_MS),
         json: serde_json::to_vec(metadata).map_err(|error| error.to_string())?,

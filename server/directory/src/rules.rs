@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use meetpoint_proto::directory::{Accepted, BlockId};
 
-use crate::cooling::Heat;
-use crate::draft::Draft;
+use crate::decay::Heat;
 use crate::error::DirectoryError;
 use crate::keys::{self, BatchKey, BlockKey, Due};
-use crate::report::{Change, MAX_AGE_MS, Report, What};
+use crate::report::{Change, ChangeKind, MAX_AGE_MS, Report};
 use crate::store::Space;
-use crate::values::{Known, Location, Reader, Record};
+use crate::values::{Location, Reader, Record, StoredMetadata};
+use crate::write_batch::WriteBatch;
 
 /// Ids of batches that are remembered of one node. They are some 5 MB on disk.
 pub(crate) const MAX_BATCHES: u64 = 65_536;
 /// Batches that arrive at the same time are applied in any order, by so much at most.
 const MAX_DISORDER_MS: u64 = 1_000;
 
-impl Draft<'_> {
+impl WriteBatch<'_> {
     /// Applies a batch, unless the node has sent it before.
     pub(crate) fn apply(&mut self, report: &Report) -> Result<Accepted, DirectoryError> {
         self.now_ms = report.now_ms;
@@ -29,10 +29,10 @@ impl Draft<'_> {
         self.remember_batch(node, &report.batch)?;
         for Change { key, id, what } in &report.changes {
             match what {
-                What::Used(uses) => self.heat(cluster, key, id, *uses, report.stamp_ms)?,
-                What::Held(held) => self.locate(cluster, key, id, node, *held, report.stamp_ms)?,
-                What::Known { redundancy, expires_ms, json } => {
-                    let known = Known { stamp_ms: report.stamp_ms, expires_ms: *expires_ms, json };
+                ChangeKind::Used(uses) => self.heat(cluster, key, id, *uses, report.stamp_ms)?,
+                ChangeKind::Held(held) => self.locate(cluster, key, id, node, *held, report.stamp_ms)?,
+                ChangeKind::Metadata { redundancy, expires_ms, json } => {
+                    let known = StoredMetadata { stamp_ms: report.stamp_ms, expires_ms: *expires_ms, json };
                     self.know(cluster, key, id, *redundancy, &known)?;
                 }
             }
@@ -126,7 +126,7 @@ impl Draft<'_> {
         let (half_life, now_ms) = (self.store.settings.half_life, self.now_ms);
         let record = self.record_of(cluster, block, id)?;
         // Who keeps a copy asks for what has changed since a time, so it has to be that of the change.
-        record.heat = record.heat.add(uses, used_ms, half_life).cooled(now_ms, half_life);
+        record.heat = record.heat.add(uses, used_ms, half_life).decayed(now_ms, half_life);
         Ok(())
     }
 
@@ -181,11 +181,11 @@ impl Draft<'_> {
         block: &BlockKey,
         id: &BlockId,
         redundancy: Option<u32>,
-        known: &Known<'_>,
+        known: &StoredMetadata<'_>,
     ) -> Result<(), DirectoryError> {
         let key = keys::known(block);
         let stored = self.get(Space::Blocks, &key)?;
-        let stored = stored.as_deref().and_then(Known::decode);
+        let stored = stored.as_deref().and_then(StoredMetadata::decode);
         if stored.is_some_and(|stored| self.is_older(known.stamp_ms, stored.stamp_ms)) {
             return Ok(()); // A newer batch has come before.
         }

@@ -13,24 +13,24 @@ use crate::error::DirectoryError;
 use crate::followers::Followers;
 use crate::keys;
 use crate::names::{Cluster, Names, Node};
-use crate::pace::Pace;
-use crate::scarce;
+use crate::read_latency::ReadLatency;
+use crate::under_replicated;
 use crate::values::Reader;
 use crate::versions::Versions;
 
 /// Updates stop while the disk has less room than this: the engine needs some to merge its files, and after a write that fails
 /// it takes nothing until it is opened again.
-pub(crate) const FREE_BYTES: u64 = 256 << 20;
+pub(crate) const MIN_FREE_BYTES: u64 = 256 << 20;
 /// Forgetting makes room, so it goes on for longer.
-pub(crate) const TIDY_FREE_BYTES: u64 = 64 << 20;
+pub(crate) const MIN_FREE_BYTES_FOR_TIDY: u64 = 64 << 20;
 /// Files of writes that are not merged yet. They are read when the store is opened.
 const JOURNAL_BYTES: u64 = 256 << 20;
 /// Writes in memory of each of the three keyspaces, until they go to a file of their own.
 const MEMTABLE_BYTES: u64 = 32 << 20;
 /// New files of a keyspace that are there before they are merged with the older ones. More of them cost a reader some more looks, and a writer
 /// less work.
-const UNMERGED: u8 = 8;
-const UNMERGED_IF_LISTED: u8 = 12;
+const MAX_UNMERGED_FILES: u8 = 8;
+const MAX_UNMERGED_INDEX_FILES: u8 = 12;
 /// Threads that merge files. Of several, the first one keeps asking the others whether they have finished, which takes a core.
 const MERGING_THREADS: usize = 1;
 
@@ -58,7 +58,7 @@ pub(crate) struct Store {
     names: RwLock<Names>,
     folder: PathBuf,
     pub(crate) followers: Followers,
-    pub(crate) pace: Pace,
+    pub(crate) read_latency: ReadLatency,
 }
 
 impl Store {
@@ -109,11 +109,11 @@ impl Store {
             let options = KeyspaceCreateOptions::default().max_memtable_size(MEMTABLE_BYTES);
             options.compaction_strategy(Arc::new(merging))
         };
-        let blocks = db.keyspace("blocks", || options(UNMERGED))?;
+        let blocks = db.keyspace("blocks", || options(MAX_UNMERGED_FILES))?;
         // Its keys are only listed, and filters serve to look one up.
-        let index = || options(UNMERGED_IF_LISTED).filter_policy(FilterPolicy::disabled());
+        let index = || options(MAX_UNMERGED_INDEX_FILES).filter_policy(FilterPolicy::disabled());
         let index = db.keyspace("index", index)?;
-        let lists = db.keyspace("lists", || options(UNMERGED))?;
+        let lists = db.keyspace("lists", || options(MAX_UNMERGED_FILES))?;
         let names = RwLock::new(read_names(&lists)?);
         let store = Self {
             settings,
@@ -124,9 +124,9 @@ impl Store {
             names,
             folder: folder.to_owned(),
             followers: Followers::default(),
-            pace: Pace::default(),
+            read_latency: ReadLatency::default(),
         };
-        scarce::list_anew(&store)?;
+        under_replicated::rebuild_index(&store)?;
         Ok(store)
     }
 
@@ -155,7 +155,7 @@ impl Store {
 
     /// # Errors
     /// If the disk has less room than writes need.
-    pub(crate) fn check_room(&self, needed: u64) -> Result<(), DirectoryError> {
+    pub(crate) fn check_free_space(&self, needed: u64) -> Result<(), DirectoryError> {
         let disk =
             rustix::fs::statvfs(&self.folder).map_err(|error| DirectoryError::Io(Arc::new(error.into())))?;
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);

@@ -8,21 +8,21 @@ use std::ops::Bound;
 use fjall::Slice;
 use meetpoint_proto::{ClusterName, NodeId};
 
-use crate::draft::Draft;
 use crate::error::DirectoryError;
 use crate::keys::{self, BlockKey, Due, LocationKey};
 use crate::report::MAX_AGE_MS;
 use crate::store::Space;
-use crate::values::{Known, Location, Record};
+use crate::values::{Location, Record, StoredMetadata};
+use crate::write_batch::WriteBatch;
 
 /// Entries that one step looks at.
-const STEP: usize = 2_000;
+const MAX_STEP_ENTRIES: usize = 2_000;
 /// Nodes whose batches one step looks at, and batches that it forgets of each. A call a minute keeps up with more than one a
 /// second; nodes that send more are bounded by [`MAX_BATCHES`](crate::rules::MAX_BATCHES).
-const NODES: usize = 200;
-const BATCHES: usize = 100;
+const MAX_STEP_NODES: usize = 200;
+const MAX_STEP_BATCHES_PER_NODE: usize = 100;
 /// What became due may have been noted a little after its time, while its batch waited to be written.
-const NOTED_LATE_MS: u64 = 10 * 60 * 1_000;
+const MAX_WRITE_LAG_MS: u64 = 10 * 60 * 1_000;
 
 /// What a step has done.
 #[derive(Debug, Default)]
@@ -33,11 +33,11 @@ pub(crate) struct Step {
     pub(crate) last: Option<Slice>,
 }
 
-impl Draft<'_> {
+impl WriteBatch<'_> {
     /// Keys of a list, without those that this draft has made.
     fn list(&self, space: Space, after: &[u8], until: &[u8]) -> Result<Vec<Slice>, DirectoryError> {
         let range = (Bound::Excluded(after), Bound::Included(until));
-        let keys = self.store.space(space).range::<&[u8], _>(range).take(STEP);
+        let keys = self.store.space(space).range::<&[u8], _>(range).take(MAX_STEP_ENTRIES);
         Ok(keys.map(|entry| entry.key()).collect::<Result<_, _>>()?)
     }
 
@@ -60,12 +60,12 @@ impl Draft<'_> {
             self.count_down(node, &block)?;
             self.set_location(&block, node, None)?;
         }
-        for _ in held.len()..STEP {
+        for _ in held.len()..MAX_STEP_ENTRIES {
             self.forget_batch(node)?;
         }
         let known = self.known_node(node)?;
         // The node may have reported in the meantime. Such locations stay, and the node with them.
-        let is_over = held.len() < STEP && known.first_batch == known.next_batch;
+        let is_over = held.len() < MAX_STEP_ENTRIES && known.first_batch == known.next_batch;
         if is_over && known.blocks == 0 {
             self.remove_node(node)?;
         }
@@ -77,7 +77,7 @@ impl Draft<'_> {
     pub(crate) fn tidy_due(&mut self, now_ms: u64, last: Option<&Slice>) -> Result<Step, DirectoryError> {
         self.now_ms = now_ms;
         let since_ms = self.store.time(keys::TIDIED)?.min(now_ms);
-        let first = keys::due_from(since_ms.saturating_sub(NOTED_LATE_MS));
+        let first = keys::due_from(since_ms.saturating_sub(MAX_WRITE_LAG_MS));
         let mut after = last.map_or(first.as_slice(), |last| last);
         let due = self.list(Space::Lists, after, &keys::due_from(self.now_ms))?;
         let mut locations = 0;
@@ -85,16 +85,16 @@ impl Draft<'_> {
             match keys::due_what(key).ok_or(DirectoryError::Unreadable("list"))? {
                 Due::Mark(location) => self.tidy_mark(&location)?,
                 Due::Forgotten(cluster, block) => self.drop_forgotten(cluster, &block)?,
-                Due::Block(block) => locations += self.tidy_block(&block, STEP - locations)?,
+                Due::Block(block) => locations += self.tidy_block(&block, MAX_STEP_ENTRIES - locations)?,
             }
-            if locations == STEP {
+            if locations == MAX_STEP_ENTRIES {
                 // The block may have more holders, so the next step begins with it again.
                 return Ok(Step { locations: locations as u64, last: Some(after.into()) });
             }
             self.remove(Space::Lists, key);
             after = key;
         }
-        let is_over = due.len() < STEP;
+        let is_over = due.len() < MAX_STEP_ENTRIES;
         if is_over {
             self.put(Space::Lists, keys::TIDIED, &keys::time(now_ms));
         }
@@ -118,7 +118,7 @@ impl Draft<'_> {
         let now_ms = self.now_ms;
         let known = self.get(Space::Blocks, &keys::known(block))?;
         let is_expired =
-            known.as_deref().and_then(Known::decode).is_some_and(|known| known.expires_ms <= now_ms);
+            known.as_deref().and_then(StoredMetadata::decode).is_some_and(|known| known.expires_ms <= now_ms);
         let is_left = |record: &Record| record.holders == 0 && record.left_ms + MAX_AGE_MS <= now_ms;
         if !is_expired && !self.record(block)?.as_ref().is_some_and(is_left) {
             return Ok(0);
@@ -160,9 +160,9 @@ impl Draft<'_> {
         self.now_ms = now_ms;
         let last = last.and_then(|key| key.last_chunk().copied()).map(u32::from_be_bytes);
         let nodes: Vec<_> =
-            self.store.names().nodes_after(last).take(NODES).map(|node| node.number).collect();
+            self.store.names().nodes_after(last).take(MAX_STEP_NODES).map(|node| node.number).collect();
         for node in &nodes {
-            for _ in 0..BATCHES {
+            for _ in 0..MAX_STEP_BATCHES_PER_NODE {
                 match self.oldest_batch(*node)? {
                     Some((arrived_ms, _)) if arrived_ms + MAX_AGE_MS <= self.now_ms => {
                         self.forget_batch(*node)?;
@@ -171,7 +171,7 @@ impl Draft<'_> {
                 }
             }
         }
-        let last = nodes.last().filter(|_| nodes.len() == NODES);
+        let last = nodes.last().filter(|_| nodes.len() == MAX_STEP_NODES);
         Ok(Step { locations: 0, last: last.map(|node| keys::node(*node).into()) })
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meetpoint_proto::directory::BlockId;
 
-use crate::cooling::Heat;
+use crate::decay::Heat;
 use crate::error::DirectoryError;
 use crate::keys;
 
@@ -12,10 +12,10 @@ use crate::keys;
 pub(crate) const MAX_NEAR: usize = 4;
 
 // What a record has besides its cluster, holders, near locations and id.
-const REDUNDANCY: u8 = 1;
-const LEFT: u8 = 2;
-const HEAT: u8 = 4;
-const FAR: u8 = 8;
+const HAS_REDUNDANCY: u8 = 1;
+const HAS_LEFT_TIME: u8 = 2;
+const HAS_HEAT: u8 = 4;
+const HAS_FAR_LOCATIONS: u8 = 8;
 
 // What a location has besides its time stamp.
 const MARK: u8 = 0;
@@ -52,7 +52,7 @@ pub(crate) struct Location {
 
 /// A block's metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Known<'a> {
+pub(crate) struct StoredMetadata<'a> {
     /// The time stamp of the batch that it is from.
     pub(crate) stamp_ms: u64,
     /// When the block expires; [`keys::MAX_TIME_MS`] if never.
@@ -107,8 +107,12 @@ impl Record {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let has_left = self.holders == 0;
         let is_warm = self.heat != Heat::default();
-        let parts =
-            [(REDUNDANCY, self.redundancy.is_some()), (LEFT, has_left), (HEAT, is_warm), (FAR, self.far > 0)];
+        let parts = [
+            (HAS_REDUNDANCY, self.redundancy.is_some()),
+            (HAS_LEFT_TIME, has_left),
+            (HAS_HEAT, is_warm),
+            (HAS_FAR_LOCATIONS, self.far > 0),
+        ];
         let parts = parts.iter().filter(|(_, is_there)| *is_there).fold(0, |parts, (part, _)| parts | part);
         let mut bytes = Vec::with_capacity(40 + 17 * self.near.len() + self.id.len());
         bytes.push(parts);
@@ -140,14 +144,14 @@ impl Record {
         Some(Self {
             cluster: reader.u32()?,
             holders: reader.u32()?,
-            redundancy: if parts & REDUNDANCY == 0 { None } else { Some(reader.u32()?) },
-            left_ms: if parts & LEFT == 0 { 0 } else { reader.time()? },
-            heat: if parts & HEAT == 0 {
+            redundancy: if parts & HAS_REDUNDANCY == 0 { None } else { Some(reader.u32()?) },
+            left_ms: if parts & HAS_LEFT_TIME == 0 { 0 } else { reader.time()? },
+            heat: if parts & HAS_HEAT == 0 {
                 Heat::default()
             } else {
                 Heat { value: reader.array().map(f64::from_be_bytes)?, at_ms: reader.time()? }
             },
-            far: if parts & FAR == 0 { 0 } else { reader.u32()? },
+            far: if parts & HAS_FAR_LOCATIONS == 0 { 0 } else { reader.u32()? },
             near: {
                 let [count] = reader.array()?;
                 let near = (0..count).map(|_| Some((reader.u32()?, Location::decode(&mut reader)?)));
@@ -167,7 +171,7 @@ impl Record {
     }
 
     /// Some nodes have it, but too few. A block that nobody has can't be copied, so it is not scarce.
-    pub(crate) fn is_scarce(&self, redundancy: u32) -> bool {
+    pub(crate) fn is_under_replicated(&self, redundancy: u32) -> bool {
         (1..self.wanted(redundancy)).contains(&self.holders)
     }
 }
@@ -197,7 +201,7 @@ impl Location {
     }
 }
 
-impl<'a> Known<'a> {
+impl<'a> StoredMetadata<'a> {
     pub(crate) fn encode(&self) -> Vec<u8> {
         [keys::time(self.stamp_ms).as_slice(), &keys::time(self.expires_ms), self.json].concat()
     }
@@ -240,8 +244,8 @@ mod tests {
                 }
             }
         }
-        let known = Known { stamp_ms: 1, expires_ms: keys::MAX_TIME_MS, json: b"{}" };
-        assert_eq!(Known::decode(&known.encode()), Some(known));
+        let known = StoredMetadata { stamp_ms: 1, expires_ms: keys::MAX_TIME_MS, json: b"{}" };
+        assert_eq!(StoredMetadata::decode(&known.encode()), Some(known));
         let versioned = Versioned { version: 1 << 40, is_forgotten: true };
         assert_eq!(Versioned::decode(&versioned.encode()), Some(versioned));
         assert_eq!(Record::decode(b"short"), None);

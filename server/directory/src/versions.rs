@@ -4,12 +4,12 @@
 
 use meetpoint_proto::directory::copy::Version;
 
-use crate::draft::Draft;
 use crate::error::DirectoryError;
 use crate::keys::{self, BlockKey, Due};
 use crate::report::MAX_AGE_MS;
 use crate::store::Space;
 use crate::values::{Reader, Record, Versioned};
+use crate::write_batch::WriteBatch;
 
 /// Which versions a copy may have and still be told the changes after.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Versions {
     }
 }
 
-impl Draft<'_> {
+impl WriteBatch<'_> {
     /// Gives the metadata of a block a new version, after it was changed or forgotten.
     pub(crate) fn note_change(
         &mut self,

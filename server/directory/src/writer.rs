@@ -8,20 +8,20 @@ use meetpoint_proto::directory::Accepted;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::commit::{Changes, Committer};
-use crate::draft::Draft;
 use crate::error::DirectoryError;
 use crate::keys;
 use crate::recent::Recent;
 use crate::report::Report;
-use crate::store::{FREE_BYTES, Store, TIDY_FREE_BYTES};
+use crate::store::{MIN_FREE_BYTES, MIN_FREE_BYTES_FOR_TIDY, Store};
 use crate::sweep::Step;
+use crate::write_batch::WriteBatch;
 
 /// Jobs that wait. Who has more waits for a place, so that memory is bounded.
-const QUEUE: usize = 64;
+const MAX_QUEUED_JOBS: usize = 64;
 /// Changes that are committed together at most, so that none waits long for the others.
-const GROUP_CHANGES: usize = 4_096;
+const MAX_GROUP_CHANGES: usize = 4_096;
 /// Metadata that is committed together, about: it is in memory several times until then.
-const GROUP_METADATA_LEN: usize = 16 << 20;
+const MAX_GROUP_METADATA_LEN: usize = 16 << 20;
 
 type Reply<T> = oneshot::Sender<Result<T, DirectoryError>>;
 
@@ -31,13 +31,13 @@ pub(crate) enum Job {
 }
 
 /// A step of [`sweep`](crate::sweep). It reads lists of the store, so it is committed alone.
-pub(crate) type Sweep = Box<dyn FnOnce(&mut Draft<'_>) -> Result<Step, DirectoryError> + Send>;
+pub(crate) type Sweep = Box<dyn FnOnce(&mut WriteBatch<'_>) -> Result<Step, DirectoryError> + Send>;
 
 /// Starts the thread. It ends when the sender is dropped.
 pub(crate) fn start(
     store: Arc<Store>,
 ) -> Result<(mpsc::Sender<Job>, thread::JoinHandle<()>), DirectoryError> {
-    let (sender, jobs) = mpsc::channel(QUEUE);
+    let (sender, jobs) = mpsc::channel(MAX_QUEUED_JOBS);
     let now_ms = store.time(keys::NOW)?;
     let committer = Committer::start(Arc::clone(&store))?;
     let thread = thread::Builder::new().name("directory".to_owned());
@@ -77,7 +77,7 @@ fn gather(job: Job, jobs: &mut mpsc::Receiver<Job>) -> (Vec<Report>, Vec<Reply<A
         metadata_len += report.metadata_len;
         reports.push(report);
         replies.push(reply);
-        let is_full = changes >= GROUP_CHANGES || metadata_len >= GROUP_METADATA_LEN;
+        let is_full = changes >= MAX_GROUP_CHANGES || metadata_len >= MAX_GROUP_METADATA_LEN;
         next = if is_full { None } else { jobs.try_recv().ok() };
     }
     (reports, replies, next)
@@ -94,28 +94,28 @@ fn answer(replies: Vec<Reply<Accepted>>, outcome: Result<Vec<Accepted>, Director
 
 impl Writer<'_> {
     fn reports(&mut self, reports: &[Report], replies: Vec<Reply<Accepted>>) {
-        let apply = |draft: &mut Draft<'_>| {
-            draft.prepare(reports)?;
-            reports.iter().map(|report| draft.apply(report)).collect()
+        let apply = |write_batch: &mut WriteBatch<'_>| {
+            write_batch.prepare(reports)?;
+            reports.iter().map(|report| write_batch.apply(report)).collect()
         };
-        self.commit(FREE_BYTES, apply, move |outcome| answer(replies, outcome));
+        self.commit(MIN_FREE_BYTES, apply, move |outcome| answer(replies, outcome));
     }
 
     fn sweep(&mut self, sweep: Sweep, reply: Reply<Step>) {
         // It reads lists, which have to be whole. If they can't be any more, the commit says so.
         let _ = self.committer.settle();
         // Whoever has asked may be gone, which changes nothing.
-        self.commit(TIDY_FREE_BYTES, sweep, move |outcome| drop(reply.send(outcome)));
+        self.commit(MIN_FREE_BYTES_FOR_TIDY, sweep, move |outcome| drop(reply.send(outcome)));
     }
 
     /// Does all of it, or nothing. The answer comes when it is durable.
     fn commit<T: Send + 'static>(
         &mut self,
         needed_bytes: u64,
-        work: impl FnOnce(&mut Draft<'_>) -> Result<T, DirectoryError>,
+        work: impl FnOnce(&mut WriteBatch<'_>) -> Result<T, DirectoryError>,
         answer: impl FnOnce(Result<T, DirectoryError>) + Send + 'static,
     ) {
-        match self.draft(needed_bytes, work) {
+        match self.build(needed_bytes, work) {
             Ok((done, changes)) => {
                 self.committer.begin(changes, move |outcome| answer(outcome.map(|()| done)));
             }
@@ -123,16 +123,16 @@ impl Writer<'_> {
         }
     }
 
-    fn draft<T>(
+    fn build<T>(
         &mut self,
         needed_bytes: u64,
-        work: impl FnOnce(&mut Draft<'_>) -> Result<T, DirectoryError>,
+        work: impl FnOnce(&mut WriteBatch<'_>) -> Result<T, DirectoryError>,
     ) -> Result<(T, Changes), DirectoryError> {
-        self.store.check_room(needed_bytes)?;
+        self.store.check_free_space(needed_bytes)?;
         let before = self.committer.under_way()?;
-        let mut draft = Draft::new(self.store, before, &mut self.recent, self.now_ms);
-        let done = work(&mut draft)?;
-        self.now_ms = draft.now_ms;
-        Ok((done, draft.finish()?))
+        let mut write_batch = WriteBatch::new(self.store, before, &mut self.recent, self.now_ms);
+        let done = work(&mut write_batch)?;
+        self.now_ms = write_batch.now_ms;
+        Ok((done, write_batch.finish()?))
     }
 }

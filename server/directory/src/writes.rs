@@ -16,7 +16,7 @@ const UNREADABLE: DirectoryError = DirectoryError::Unreadable("message of anothe
 
 /// A space and a key. The place after the last key of a space is the next space without a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct Position {
     pub(crate) space: u8,
     pub(crate) key: Vec<u8>,
 }
@@ -36,7 +36,7 @@ impl Space {
     }
 }
 
-impl Place {
+impl Position {
     pub(crate) const fn begin_of(space: u8) -> Self {
         Self { space, key: Vec::new() }
     }
@@ -118,8 +118,8 @@ impl Store {
     pub(crate) fn entries(
         &self,
         snapshot: &Snapshot,
-        after: &Place,
-        last: &Place,
+        after: &Position,
+        last: &Position,
     ) -> Result<impl Iterator<Item = Result<(Slice, Slice), DirectoryError>> + use<>, DirectoryError> {
         let last = match last.space == after.space {
             true => Bound::Included(last.key.as_slice()),

@@ -23,7 +23,7 @@ impl Heat {
     }
 
     /// The same temperature, as it is at a later time.
-    pub(crate) fn cooled(self, now_ms: u64, half_life: Duration) -> Self {
+    pub(crate) fn decayed(self, now_ms: u64, half_life: Duration) -> Self {
         Self { value: self.at(now_ms, half_life), at_ms: self.at_ms.max(now_ms) }
     }
 }
@@ -58,7 +58,7 @@ mod tests {
         let late = Heat::default().add(1.0, HOUR_MS, HOUR).add(4.0, 0, HOUR);
         assert_eq!(in_order, late);
         assert_eq!(late, Heat { value: 3.0, at_ms: HOUR_MS });
-        assert_eq!(late.cooled(2 * HOUR_MS, HOUR), Heat { value: 1.5, at_ms: 2 * HOUR_MS });
-        assert_eq!(late.cooled(0, HOUR), late);
+        assert_eq!(late.decayed(2 * HOUR_MS, HOUR), Heat { value: 1.5, at_ms: 2 * HOUR_MS });
+        assert_eq!(late.decayed(0, HOUR), late);
     }
 }

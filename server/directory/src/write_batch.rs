@@ -17,7 +17,7 @@ use crate::store::{Space, Store};
 use crate::values::Record;
 use crate::versions::Versions;
 
-pub(crate) struct Draft<'a> {
+pub(crate) struct WriteBatch<'a> {
     pub(crate) store: &'a Store,
     /// Changes that may not be in the store yet.
     before: Option<Arc<Changes>>,
@@ -35,7 +35,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) versions: Versions,
 }
 
-impl<'a> Draft<'a> {
+impl<'a> WriteBatch<'a> {
     pub(crate) fn new(
         store: &'a Store,
         before: Option<Arc<Changes>>,
@@ -179,7 +179,8 @@ impl<'a> Draft<'a> {
     /// Writes the records that have changed, and what follows from their numbers of holders. Returns them.
     fn write_records(&mut self) -> Result<Vec<(BlockKey, Option<Record>)>, DirectoryError> {
         let redundancy = self.store.settings.redundancy;
-        let is_scarce = |record: &Option<Record>| record.as_ref().is_some_and(|r| r.is_scarce(redundancy));
+        let is_under_replicated =
+            |record: &Option<Record>| record.as_ref().is_some_and(|r| r.is_under_replicated(redundancy));
         let is_held = |record: &Option<Record>| record.as_ref().is_some_and(|record| record.holders > 0);
         let mut records = Vec::new();
         for (block, Touched { stored, now }) in std::mem::take(&mut self.records).changed() {
@@ -190,7 +191,7 @@ impl<'a> Draft<'a> {
             let Some(cluster) = now.as_ref().or(stored.as_ref()).map(|record| record.cluster) else {
                 continue;
             };
-            match (is_scarce(&stored), is_scarce(&now)) {
+            match (is_under_replicated(&stored), is_under_replicated(&now)) {
                 (false, true) => self.put(Space::Index, &keys::listed(cluster, &block), &[]),
                 (true, false) => self.remove(Space::Index, &keys::listed(cluster, &block)),
                 _ => {}

@@ -8,10 +8,10 @@ use crate::store::{Space, Store};
 use crate::values::{Reader, Record};
 
 /// Changes that are written at a time.
-const BATCH: usize = 10_000;
+const MAX_BATCH_WRITES: usize = 10_000;
 
 /// Reads all blocks, if it has to. If it is interrupted, the next call does it again.
-pub(crate) fn list_anew(store: &Store) -> Result<(), DirectoryError> {
+pub(crate) fn rebuild_index(store: &Store) -> Result<(), DirectoryError> {
     let (lists, index) = (store.space(Space::Lists), store.space(Space::Index));
     let redundancy = store.settings.redundancy;
     let before = lists.get(keys::REDUNDANCY)?.as_deref().map(Reader).and_then(|mut number| number.u32());
@@ -24,12 +24,12 @@ pub(crate) fn list_anew(store: &Store) -> Result<(), DirectoryError> {
         let (Ok(block), Some(value)) = (BlockKey::try_from(&*key), value) else { continue };
         let record = Record::decode(&value).ok_or(DirectoryError::Unreadable("block"))?;
         let key = keys::listed(record.cluster, &block);
-        if record.is_scarce(redundancy) {
+        if record.is_under_replicated(redundancy) {
             batch.insert(index, key, []);
         } else {
             batch.remove(index, key);
         }
-        if batch.len() == BATCH {
+        if batch.len() == MAX_BATCH_WRITES {
             std::mem::replace(&mut batch, store.db.batch()).commit()?;
         }
     }
