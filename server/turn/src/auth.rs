@@ -159,7 +159,7 @@ impl Credential {
 
 /// Stands in for the keys of a name that no user has. So refusing it takes as long as refusing a wrong password, and time
 /// does not tell which names exist.
-static NOBODY: LongTermKeys = LongTermKeys { md5: [0; 16], sha256: [0; 32] };
+static DUMMY_KEYS: LongTermKeys = LongTermKeys { md5: [0; 16], sha256: [0; 32] };
 
 /// Checks requests and writes challenges.
 pub(crate) struct Authenticator {
@@ -289,7 +289,7 @@ impl Authenticator {
             *fault = LoginFault::UnknownUser;
         }
         let algorithm = claim.algorithm;
-        let key = user.map_or(&NOBODY, User::keys).key(algorithm, claim.kind);
+        let key = user.map_or(&DUMMY_KEYS, User::keys).key(algorithm, claim.kind);
         let is_genuine = message.verify(&key);
         let name = user.filter(|_| is_genuine)?.name();
         let username = Username::Static(Arc::clone(name));

@@ -58,19 +58,19 @@ impl Rate {
 
     /// The time at which the bucket is empty after one more response, or nothing if the rate allows none now.
     pub(crate) fn next(self, empty_ns: u64, now_ns: u64) -> Option<u64> {
-        self.pace(true).next(empty_ns, now_ns)
+        self.gcra(true).next(empty_ns, now_ns)
     }
 
     /// The same without divisions. The interval of an unlimited rate is rounded down to 0.
-    const fn pace(self, is_lone: bool) -> Pace {
+    const fn gcra(self, is_lone: bool) -> Gcra {
         let interval_ns = NANOS_PER_S / self.per_s as u64;
-        Pace { interval_ns, tolerance_ns: interval_ns * (self.burst as u64 - 1), is_lone }
+        Gcra { interval_ns, tolerance_ns: interval_ns * (self.burst as u64 - 1), is_lone }
     }
 }
 
 /// A [`Rate`] as times, so that checking it takes no division.
 #[derive(Clone, Copy)]
-struct Pace {
+struct Gcra {
     /// By how much a response moves the time at which the bucket is empty.
     interval_ns: u64,
     /// How far ahead that time may be before a response is refused.
@@ -79,7 +79,7 @@ struct Pace {
     is_lone: bool,
 }
 
-impl Pace {
+impl Gcra {
     /// Charges one response, unless the rate allows none now. With several shards the time is exchanged only if it is still
     /// the one from which the new one was computed, so that together they get no more than one shard alone. Nothing else is
     /// published with it, so relaxed ordering is enough.
@@ -108,7 +108,7 @@ impl Pace {
 
 /// Who gets a response.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Party {
+pub(crate) enum BudgetKey {
     /// Whoever put this source address on a packet.
     Unproven(IpAddr),
     /// A source that has proven to receive there, by a nonce or by TCP's handshake.
@@ -126,8 +126,8 @@ impl Budgets {
     }
 
     /// Charges one response to the party's budget. False if it is spent.
-    pub(crate) fn take_source(&self, now: Instant, party: Party) -> bool {
-        self.shared.budgets().sources.take(self.nanos(now), party)
+    pub(crate) fn take_source(&self, now: Instant, budget_key: BudgetKey) -> bool {
+        self.shared.budgets().sources.take(self.nanos(now), budget_key)
     }
 
     /// Charges one response that is longer than its request.
@@ -156,62 +156,62 @@ pub(crate) struct SharedBudgets {
 impl SharedBudgets {
     pub(crate) fn new(limits: &crate::config::Limits, key: &[u8; 16], is_lone: bool) -> Self {
         Self {
-            sources: SourceTable::new(limits.source.pace(is_lone), limits.source_slots, key),
-            amplified: Bucket::new(limits.amplified.pace(is_lone)),
-            redirected: Bucket::new(limits.redirected.pace(is_lone)),
+            sources: SourceTable::new(limits.source.gcra(is_lone), limits.source_slots, key),
+            amplified: Bucket::new(limits.amplified.gcra(is_lone)),
+            redirected: Bucket::new(limits.redirected.gcra(is_lone)),
         }
     }
 }
 
 /// One budget for all.
 struct Bucket {
-    pace: Pace,
+    gcra: Gcra,
     empty_ns: AtomicU64,
 }
 
 impl Bucket {
-    const fn new(pace: Pace) -> Self {
-        Self { pace, empty_ns: AtomicU64::new(1) }
+    const fn new(gcra: Gcra) -> Self {
+        Self { gcra, empty_ns: AtomicU64::new(1) }
     }
 
     fn take(&self, now_ns: u64) -> bool {
-        self.pace.take(&self.empty_ns, now_ns)
+        self.gcra.take(&self.empty_ns, now_ns)
     }
 }
 
 /// A budget for each source, in constant memory.
 struct SourceTable {
-    pace: Pace,
+    gcra: Gcra,
     hasher: SipHasher13,
     rows: [Box<[AtomicU64]>; 2],
     mask: u32,
 }
 
 impl SourceTable {
-    fn new(pace: Pace, slots: u32, key: &[u8; 16]) -> Self {
+    fn new(gcra: Gcra, slots: u32, key: &[u8; 16]) -> Self {
         let slots = slots.next_power_of_two();
         // A value that is not zero has the memory allocated now, so that a flood does not increase resident memory.
         let row = || (0..slots).map(|_| AtomicU64::new(1)).collect();
-        Self { pace, hasher: SipHasher13::new_with_key(key), rows: [row(), row()], mask: slots - 1 }
+        Self { gcra, hasher: SipHasher13::new_with_key(key), rows: [row(), row()], mask: slots - 1 }
     }
 
-    fn take(&self, now_ns: u64, party: Party) -> bool {
-        let hash = self.hash(party);
+    fn take(&self, now_ns: u64, budget_key: BudgetKey) -> bool {
+        let hash = self.hash(budget_key);
         let mut allowed = false;
         // The two halves of one hash are the two independent hashes of the sketch. Only a slot that allows the response is
         // charged, so that a full slot does not fill the other one too.
         for (row, half) in self.rows.iter().zip([hash as u32, (hash >> 32) as u32]) {
-            allowed |= self.pace.take(&row[(half & self.mask) as usize], now_ns);
+            allowed |= self.gcra.take(&row[(half & self.mask) as usize], now_ns);
         }
         allowed
     }
 
-    fn hash(&self, party: Party) -> u64 {
+    fn hash(&self, budget_key: BudgetKey) -> u64 {
         let mut hasher = self.hasher;
-        match party {
-            Party::Unproven(IpAddr::V4(ip)) => hasher.write_u32(ip.to_bits()),
-            Party::Unproven(IpAddr::V6(ip)) => hasher.write_u64((ip.to_bits() >> 64) as u64),
-            Party::Proven(addr) => {
+        match budget_key {
+            BudgetKey::Unproven(IpAddr::V4(ip)) => hasher.write_u32(ip.to_bits()),
+            BudgetKey::Unproven(IpAddr::V6(ip)) => hasher.write_u64((ip.to_bits() >> 64) as u64),
+            BudgetKey::Proven(addr) => {
                 match addr.ip() {
                     IpAddr::V4(ip) => hasher.write_u32(ip.to_bits()),
                     IpAddr::V6(ip) => hasher.write_u128(ip.to_bits()),

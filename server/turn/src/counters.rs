@@ -2,7 +2,7 @@
 
 use crate::auth::LoginFault;
 use crate::message::{ALLOCATE, CHANNEL_BIND, CREATE_PERMISSION, REFRESH};
-use crate::relay::{Quota, Spent};
+use crate::relay::{ExceededRate, Quota};
 
 /// All counters of a server.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -281,12 +281,12 @@ pub struct RelayDropCounters {
 }
 
 impl RelayDropCounters {
-    pub(crate) const fn by_rate(&mut self, spent: Spent) -> &mut u64 {
+    pub(crate) const fn by_rate(&mut self, spent: ExceededRate) -> &mut u64 {
         match spent {
-            Spent::Allocation => &mut self.rate,
-            Spent::User => &mut self.rate_per_user,
-            Spent::Source => &mut self.rate_per_source,
-            Spent::Server => &mut self.rate_total,
+            ExceededRate::Allocation => &mut self.rate,
+            ExceededRate::User => &mut self.rate_per_user,
+            ExceededRate::Source => &mut self.rate_per_source,
+            ExceededRate::Server => &mut self.rate_total,
         }
     }
 }

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use crate::config::ListenerId;
 
 /// The times between the copies of a probe: it is sent at 0, 200 and 600 ms.
-const GAPS: [Duration; 2] = [Duration::from_millis(200), Duration::from_millis(400)];
+const RETRANSMIT_DELAYS: [Duration; 2] = [Duration::from_millis(200), Duration::from_millis(400)];
 /// Dial-backs that run at once. Each lasts 600 ms, so this is enough for some 400 new nodes a second.
 pub(crate) const MAX_RUNNING: usize = 256;
 /// Dial-backs that run at once towards one IP address: enough for nodes behind one NAT that join together, and too few
@@ -76,7 +76,7 @@ impl DialBacks {
         self.due.pop_first();
         let running = self.running.get_mut(&to)?;
         let probe = running.probe;
-        match GAPS.get(running.sent) {
+        match RETRANSMIT_DELAYS.get(running.sent) {
             // Counted from now and not from when this copy was due, so that a late timer does not send the rest at once.
             Some(gap) => {
                 self.due.insert((now + *gap, to));

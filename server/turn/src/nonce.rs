@@ -82,7 +82,9 @@ impl NonceKey {
     /// True if `nonce` was issued to this origin in this epoch or the one before, whatever features it announced.
     pub(crate) fn is_valid(&self, nonce: &[u8], origin: Origin, unix_s: u64) -> bool {
         let read = read(nonce, unix_s);
-        read.is_some_and(|Read { features, mac, epoch }| self.mac(features, origin, epoch).ct_eq(&mac).into())
+        read.is_some_and(|ParsedNonce { features, mac, epoch }| {
+            self.mac(features, origin, epoch).ct_eq(&mac).into()
+        })
     }
 
     fn mac(&self, features: Features, origin: Origin, epoch: u64) -> [u8; MAC_LEN] {
@@ -102,7 +104,7 @@ impl NonceKey {
 }
 
 /// The parts of a nonce.
-pub(crate) struct Read {
+pub(crate) struct ParsedNonce {
     pub(crate) features: Features,
     pub(crate) mac: [u8; MAC_LEN],
     /// The current one, or the one before.
@@ -110,7 +112,7 @@ pub(crate) struct Read {
 }
 
 /// Reads a nonce, whose MAC is not checked yet.
-pub(crate) fn read(nonce: &[u8], unix_s: u64) -> Option<Read> {
+pub(crate) fn read(nonce: &[u8], unix_s: u64) -> Option<ParsedNonce> {
     let (cookie, mac_text) = nonce.split_first_chunk::<COOKIE_LEN>()?;
     let features = Features::ALL.into_iter().find(|features| features.cookie() == cookie)?;
     let mut mac = [0; MAC_LEN];
@@ -120,7 +122,7 @@ pub(crate) fn read(nonce: &[u8], unix_s: u64) -> Option<Read> {
     // The lowest bit says which epoch to compute the MAC for, so that one HMAC is enough. The comparison covers it too.
     let epoch = unix_s / EPOCH_S;
     let is_current = mac[MAC_LEN - 1] & 1 == parity(epoch);
-    Some(Read { features, mac, epoch: epoch.checked_sub(u64::from(!is_current))? })
+    Some(ParsedNonce { features, mac, epoch: epoch.checked_sub(u64::from(!is_current))? })
 }
 
 pub(crate) fn write(features: Features, mac: [u8; MAC_LEN]) -> [u8; NONCE_LEN] {

@@ -8,7 +8,7 @@ use meetpoint_stun::{IntegrityKey, Writer};
 
 use crate::attr;
 use crate::auth::{Login, LoginFault, Refusal};
-use crate::budget::Party;
+use crate::budget::BudgetKey;
 use crate::five_tuple::FiveTuple;
 use crate::holder::node_presence;
 use crate::listeners::ListenerInfo;
@@ -48,11 +48,11 @@ impl<'a> Request<'a> {
 
     /// Whose budget pays for the response if the request has no valid nonce. TCP's handshake has proven the source of
     /// what arrives on a stream.
-    pub(crate) fn payer_without_nonce(&self) -> Party {
+    pub(crate) fn payer_without_nonce(&self) -> BudgetKey {
         if self.listener.transport.is_stream() {
-            Party::Proven(self.source)
+            BudgetKey::Proven(self.source)
         } else {
-            Party::Unproven(self.source.ip())
+            BudgetKey::Unproven(self.source.ip())
         }
     }
 
@@ -136,11 +136,11 @@ impl StunServer {
             return None;
         };
         let claim = self.auth.check_nonce(message, request.origin(), unix_s);
-        let party = match claim {
-            Ok(_) => Party::Proven(request.source),
+        let budget_key = match claim {
+            Ok(_) => BudgetKey::Proven(request.source),
             Err(_) => request.payer_without_nonce(),
         };
-        if !self.take_source(request, party) {
+        if !self.take_source(request, budget_key) {
             return None;
         }
         let may_be_expired = !matches!(message.method(), BINDING | ALLOCATE);
@@ -150,9 +150,9 @@ impl StunServer {
         login.map_err(|refusal| self.fail(request, None, Failure::Refused(refusal))).ok()
     }
 
-    /// Charges the budget of `party`. False if it is spent.
-    pub(crate) fn take_source(&mut self, request: &Request<'_>, party: Party) -> bool {
-        let is_taken = request.is_exempt || self.budgets.take_source(request.now, party);
+    /// Charges the budget of `budget_key`. False if it is spent.
+    pub(crate) fn take_source(&mut self, request: &Request<'_>, budget_key: BudgetKey) -> bool {
+        let is_taken = request.is_exempt || self.budgets.take_source(request.now, budget_key);
         self.counters.dropped.source_budget += u64::from(!is_taken);
         is_taken
     }

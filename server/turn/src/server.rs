@@ -36,7 +36,7 @@ const MAX_TIMEOUTS_AT_ONCE: usize = 256;
 
 /// The wall time at a moment of the steady clock, from which later wall times are computed.
 #[derive(Clone, Copy)]
-struct Wall {
+struct WallClock {
     at: Instant,
     unix_ms: u64,
 }
@@ -53,7 +53,7 @@ pub struct StunServer {
     pub(crate) relay: Option<AllocationTable>,
     pub(crate) random: ChaCha20Rng,
     dial_backs: DialBacks,
-    wall: Option<Wall>,
+    wall: Option<WallClock>,
     outputs: VecDeque<Output>,
 }
 
@@ -140,7 +140,7 @@ impl StunServer {
                 }
             }
             Input::FromShard(message) => self.shard_message(now, message),
-            Input::Wall { unix_ms } => self.wall = Some(Wall { at: now, unix_ms }),
+            Input::Wall { unix_ms } => self.wall = Some(WallClock { at: now, unix_ms }),
             Input::DialBack { to, nonce } => self.dial_back(now, to, nonce),
             Input::Secrets(secrets) => self.auth.set_secrets(secrets),
             Input::Users(users) => self.auth.set_users(users),

@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 /// Rounds and runs in each, when measuring.
-const MEASURED: (usize, u32) = (301, 2_000);
+const BENCH_ROUNDS: (usize, u32) = (301, 2_000);
 /// The same when only shown to work, as `cargo test --all-targets` does.
-const SHOWN: (usize, u32) = (1, 10);
+const SMOKE_TEST_ROUNDS: (usize, u32) = (1, 10);
 
 /// Rounds, and runs in each.
 pub(crate) fn extent() -> (usize, u32) {
-    if std::env::args().any(|arg| arg == "--bench") { MEASURED } else { SHOWN }
+    if std::env::args().any(|arg| arg == "--bench") { BENCH_ROUNDS } else { SMOKE_TEST_ROUNDS }
 }
 
 /// True if the arguments do not leave this one out.

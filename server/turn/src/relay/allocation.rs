@@ -16,7 +16,7 @@ use crate::relay::icmp;
 use crate::relay::mobility::MobilitySecret;
 use crate::relay::opening::Opening;
 use crate::relay::quota::{Denial, Quota, QuotaShare};
-use crate::relay::rate::{Meters, Spent};
+use crate::relay::rate::{ExceededRate, Meters};
 use crate::relay::{CHANNEL_LIFETIME, Family, PERMISSION_LIFETIME, RelayId, RelayLimits};
 use crate::response::TurnError;
 
@@ -202,10 +202,15 @@ impl Allocation {
 
     /// Charges so many bytes to all rates, unless one of them is used up.
     #[inline]
-    pub(crate) fn take(&mut self, meters: &mut Meters, now_ns: u64, bytes: usize) -> Result<(), Spent> {
+    pub(crate) fn take(
+        &mut self,
+        meters: &mut Meters,
+        now_ns: u64,
+        bytes: usize,
+    ) -> Result<(), ExceededRate> {
         let bytes = bytes as u64;
         let next = meters.allocation.next(self.empty_ns, now_ns, bytes);
-        let empty_ns = next.ok_or(Spent::Allocation)?;
+        let empty_ns = next.ok_or(ExceededRate::Allocation)?;
         self.share.cover(meters, now_ns, bytes)?;
         self.share.spend(meters, bytes);
         self.empty_ns = empty_ns;
@@ -214,7 +219,7 @@ impl Allocation {
 
     /// Charges one ICMP message, unless their rate is used up.
     pub(crate) fn take_icmp(&mut self, now_ns: u64) -> bool {
-        let next = icmp::RATE.next(self.icmp_empty_ns, now_ns);
+        let next = icmp::MAX_FORWARD_RATE.next(self.icmp_empty_ns, now_ns);
         self.icmp_empty_ns = next.unwrap_or(self.icmp_empty_ns);
         next.is_some()
     }

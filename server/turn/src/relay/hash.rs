@@ -12,7 +12,7 @@ use siphasher::sip::SipHasher13;
 use crate::five_tuple::FiveTuple;
 
 /// A table that is not larger than this is never shrunk.
-const SMALL: usize = 64;
+const MIN_SHRINK_CAPACITY: usize = 64;
 
 /// Hashes 5-tuples by multiplication with secret numbers: the upper half of `(b + sum of a * x) mod 2^128`. This is strongly
 /// universal (Dietzfelbinger, "Universal hashing and k-wise independent random variables via integer arithmetic without
@@ -73,7 +73,7 @@ pub(super) fn remove<T>(
     if let Ok(entry) = table.find_entry(hash, is_it) {
         entry.remove();
     }
-    if table.capacity() > SMALL && table.len() < table.capacity() / 4 {
+    if table.capacity() > MIN_SHRINK_CAPACITY && table.len() < table.capacity() / 4 {
         table.shrink_to(table.len() * 2, rehash);
     }
 }

@@ -17,7 +17,7 @@ use crate::relay::table::AllocationTable;
 use crate::relay::{Family, RelayId};
 
 /// ICMP messages that one allocation gets: enough for the peers that a client tries at the same time.
-pub(super) const RATE: Rate = Rate::new(10, 20);
+pub(super) const MAX_FORWARD_RATE: Rate = Rate::new(10, 20);
 
 /// An ICMP message about a datagram that was sent from a relay socket.
 #[derive(Debug, Clone, Copy)]

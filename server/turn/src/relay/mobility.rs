@@ -109,7 +109,7 @@ impl Ticket {
 
 /// What the response to a Refresh with a ticket needs of its request.
 #[derive(Clone, Copy)]
-pub(crate) struct Bearer {
+pub(crate) struct TicketRequest {
     /// Where the client is now.
     tuple: FiveTuple,
     ticket: Ticket,
@@ -118,17 +118,17 @@ pub(crate) struct Bearer {
 }
 
 /// Where the allocation of a ticket is.
-pub(super) enum Followed {
+pub(super) enum TicketLocation {
     /// At this shard. It is at the client's new address now.
     Here(Key),
     /// At another shard, which has to be asked.
-    AtShard(ShardId, Bearer),
+    AtShard(ShardId, TicketRequest),
 }
 
 /// One shard asks another for the allocation of a client that has come to it.
 pub(crate) struct Follow {
     pub(super) by: ShardId,
-    pub(super) bearer: Bearer,
+    pub(super) bearer: TicketRequest,
     pub(super) refresh: Refresh,
     pub(super) refresher: Refresher,
 }
@@ -156,7 +156,7 @@ impl StunServer {
     /// Another shard keeps its allocation, and the client gets an error response. If the allocation is here already, the
     /// request was repeated and there is nothing to do.
     pub(super) fn stayed(&mut self, now: Instant, follow: &Follow, denial: Denial) {
-        let Bearer { tuple, transaction_id, has_fingerprint, .. } = follow.bearer;
+        let TicketRequest { tuple, transaction_id, has_fingerprint, .. } = follow.bearer;
         if self.relay.as_ref().is_some_and(|relay| relay.find(&tuple).is_some()) {
             return;
         }
@@ -226,14 +226,14 @@ impl AllocationTable {
         refresher: &Refresher,
         ticket: &[u8],
         random: &mut ChaCha20Rng,
-    ) -> Result<Followed, Denial> {
+    ) -> Result<TicketLocation, Denial> {
         if request.listener.transport.is_stream() {
             return Err(TurnError::MobilityForbidden.into());
         }
         let ticket = Ticket::read(ticket).ok_or(TurnError::BadRequest)?;
         let shard = ticket.allocation.shard();
         if shard != self.shard {
-            let bearer = Bearer {
+            let bearer = TicketRequest {
                 tuple: request.tuple,
                 ticket,
                 transaction_id: request.message.transaction_id(),
@@ -241,7 +241,7 @@ impl AllocationTable {
             };
             let exists = shard.0 < self.shared.shards();
             return exists
-                .then_some(Followed::AtShard(shard, bearer))
+                .then_some(TicketLocation::AtShard(shard, bearer))
                 .ok_or(TurnError::AllocationMismatch.into());
         }
         let key = self.leaving(request.now, ticket, &request.tuple, refresher)?;
@@ -249,7 +249,7 @@ impl AllocationTable {
         if let Some(allocation) = self.slab.get_mut(key) {
             allocation.mobility = Some(MobilitySecret::random(random));
         }
-        Ok(Followed::Here(key))
+        Ok(TicketLocation::Here(key))
     }
 
     /// The allocation of a ticket, if it may follow this user to this 5-tuple. It then counts for the new source.
@@ -285,7 +285,7 @@ impl AllocationTable {
         now: Instant,
         follow: Box<Follow>,
     ) -> Result<(), (Box<Follow>, Denial)> {
-        let Bearer { ticket, tuple, .. } = follow.bearer;
+        let TicketRequest { ticket, tuple, .. } = follow.bearer;
         let key = match self.leaving(now, ticket, &tuple, &follow.refresher) {
             Ok(key) => key,
             Err(denial) => return Err((follow, denial)),

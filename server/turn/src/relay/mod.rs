@@ -58,7 +58,7 @@ pub(crate) use hash::ClientHasher;
 pub(crate) use icmp::Icmp;
 pub use quota::{Quota, QuotaRefusal};
 pub use rate::ByteRate;
-pub(crate) use rate::Spent;
+pub(crate) use rate::ExceededRate;
 pub(crate) use request::is_turn_request;
 pub use shard_messages::ShardMessage;
 pub(crate) use table::{AllocationTable, Due};

@@ -21,7 +21,7 @@ use crate::response::TurnError;
 /// given up.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Ports that are tried for an allocation before the packets of others are handled.
-const ATTEMPTS_AT_ONCE: u32 = 8;
+const MAX_ATTEMPTS_PER_CALL: u32 = 8;
 /// How long a reserved port waits for its client (RFC 8656, section 7.2: at least 30 seconds).
 const RESERVATION_LIFETIME: Duration = Duration::from_secs(30);
 
@@ -166,7 +166,7 @@ impl AllocationTable {
         for id in sockets.into_iter().chain([opening.spare]).flatten() {
             self.close(id);
         }
-        if failed.is_multiple_of(ATTEMPTS_AT_ONCE) {
+        if failed.is_multiple_of(MAX_ATTEMPTS_PER_CALL) {
             self.set_due(key, now);
             return None;
         }

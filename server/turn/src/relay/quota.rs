@@ -13,7 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use siphasher::sip::SipHasher13;
 
 use crate::relay::hash::{self, source_hash, user_hash};
-use crate::relay::rate::{Account, Meters, Prepaid, Spent};
+use crate::relay::rate::{Account, ExceededRate, Meters, Prepaid};
 use crate::relay::{MAX_ALLOCATIONS, RelayLimits};
 use crate::response::TurnError;
 
@@ -377,24 +377,24 @@ impl QuotaShare {
 
     /// Makes sure that the rates of user, source and server allow so many bytes.
     #[inline]
-    pub(crate) fn cover(&mut self, meters: &mut Meters, now_ns: u64, bytes: u64) -> Result<(), Spent> {
+    pub(crate) fn cover(&mut self, meters: &mut Meters, now_ns: u64, bytes: u64) -> Result<(), ExceededRate> {
         let purchase = meters.user.purchase().min(meters.source.purchase());
         self.prepaid.cover(bytes, purchase, |bytes| {
             let user = self.user.as_ref().map(|user| &user.account);
             if user.is_some_and(|user| !user.take(meters.user, now_ns, bytes)) {
-                return Err(Spent::User);
+                return Err(ExceededRate::User);
             }
             if !self.source.account.take(meters.source, now_ns, bytes) {
                 if let Some(user) = user {
                     user.give_back(meters.user, bytes);
                 }
-                return Err(Spent::Source);
+                return Err(ExceededRate::Source);
             }
             Ok(())
         })?;
         let (server, purchase) = (meters.server, meters.server.purchase());
         meters.prepaid.cover(bytes, purchase, |bytes| {
-            if self.quotas.server.take(server, now_ns, bytes) { Ok(()) } else { Err(Spent::Server) }
+            if self.quotas.server.take(server, now_ns, bytes) { Ok(()) } else { Err(ExceededRate::Server) }
         })
     }
 

@@ -136,7 +136,7 @@ impl Prepaid {
 
 /// Whose rate is used up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Spent {
+pub(crate) enum ExceededRate {
     Allocation,
     User,
     Source,

@@ -13,7 +13,7 @@ use crate::auth::{Credential, Login, LoginFault, Refusal};
 use crate::io::Output;
 use crate::message::{ALLOCATE, CHANNEL_BIND, CREATE_PERMISSION, Class, Message, REFRESH, TransactionId};
 use crate::relay::allocation::Allocation;
-use crate::relay::mobility::{Follow, Followed};
+use crate::relay::mobility::{Follow, TicketLocation};
 use crate::relay::peers::Peer;
 use crate::relay::quota::Denial;
 use crate::relay::shard_messages::{Message as ToShard, ShardMessage};
@@ -144,8 +144,8 @@ impl AllocationTable {
         let ticket = message.attribute(attr::MOBILITY_TICKET);
         let key = match (self.find(&request.tuple), ticket) {
             (None, Some(ticket)) => match self.follow(request, &refresher, ticket, random)? {
-                Followed::Here(key) => key,
-                Followed::AtShard(shard, bearer) => {
+                TicketLocation::Here(key) => key,
+                TicketLocation::AtShard(shard, bearer) => {
                     let follow = Follow { bearer, refresh, refresher, by: self.shard };
                     let message = ShardMessage(ToShard::Follow(Box::new(follow)));
                     return Ok(Outcome::AskShard(shard, message));

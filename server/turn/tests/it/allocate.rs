@@ -6,9 +6,9 @@ use meetpoint_turn::message::{ALLOCATE, BINDING, Message, REFRESH};
 use meetpoint_turn::{Input, Output, attr};
 
 use crate::common::{CLIENT, CLIENT6, PRIMARY_MAIN, addr, error, kinds, mapped, raw, unknown};
-use crate::turn::{A, BOTH, END, RELAY_IP, RELAY_IP6, TRANSPORT, TurnRig, V4, V6, relayed, turn, with};
+use crate::turn::{Attr, BOTH, END, RELAY_IP, RELAY_IP6, TRANSPORT, TurnRig, V4, V6, relayed, turn, with};
 
-const RESERVE: A<'_> = A::Raw(attr::EVEN_PORT, &[0x80]);
+const RESERVE: Attr<'_> = Attr::Raw(attr::EVEN_PORT, &[0x80]);
 
 fn lifetime(answer: &[u8]) -> u32 {
     u32::from_be_bytes(raw(answer, attr::LIFETIME).expect("a lifetime").try_into().expect("4 bytes"))
@@ -41,7 +41,7 @@ fn fragments_are_refused_where_that_can_be_done() {
     for is_able in [false, true] {
         let mut turn = with(|config| config.relay.as_mut().expect("a relay").dont_fragment = is_able);
         let client = turn.client("alice", CLIENT);
-        let answer = turn.ask(&client, ALLOCATE, &[TRANSPORT, A::Raw(attr::DONT_FRAGMENT, &[])]);
+        let answer = turn.ask(&client, ALLOCATE, &[TRANSPORT, Attr::Raw(attr::DONT_FRAGMENT, &[])]);
         let expected = if is_able { vec![] } else { vec![attr::DONT_FRAGMENT] };
         assert_eq!(unknown(&answer), expected);
     }
@@ -50,7 +50,7 @@ fn fragments_are_refused_where_that_can_be_done() {
 /// Section 7.2, items 6 and 8, and section 18.12.
 #[test]
 fn families_are_given_as_far_as_they_are_there() {
-    let check = |has: (bool, bool), attribute: A<'_>, ips: &[&str], missing: Option<[u8; 4]>| {
+    let check = |has: (bool, bool), attribute: Attr<'_>, ips: &[&str], missing: Option<[u8; 4]>| {
         let mut turn = with(|config| {
             let relay = config.relay.as_mut().expect("a relay");
             relay.ipv4 = relay.ipv4.filter(|_| has.0);
@@ -62,7 +62,7 @@ fn families_are_given_as_far_as_they_are_there() {
         assert_eq!(given, ips);
         assert_eq!(raw(&answer, attr::ADDRESS_ERROR_CODE), missing.map(Vec::from));
     };
-    let family = |value| A::Raw(attr::REQUESTED_ADDRESS_FAMILY, value);
+    let family = |value| Attr::Raw(attr::REQUESTED_ADDRESS_FAMILY, value);
     let additional = BOTH;
     check((true, true), family(V4), &[RELAY_IP], None);
     check((true, true), family(V6), &[RELAY_IP6], None);
@@ -128,7 +128,7 @@ fn lifetimes_are_bounded() {
         let client = turn.client("alice", CLIENT);
         let value = asked.unwrap_or_default().to_be_bytes();
         let mut attributes = vec![TRANSPORT];
-        attributes.extend(asked.map(|_| A::Raw(attr::LIFETIME, &value)));
+        attributes.extend(asked.map(|_| Attr::Raw(attr::LIFETIME, &value)));
         let answer = turn.ask(&client, ALLOCATE, &attributes);
         assert_eq!(lifetime(&answer), granted);
         if asked != Some(0) {
@@ -156,7 +156,7 @@ fn lifetimes_are_bounded() {
 fn a_refresh_is_for_what_is_there() {
     let mut turn = turn();
     let client = turn.client("alice", CLIENT);
-    let family = |value| [A::Raw(attr::REQUESTED_ADDRESS_FAMILY, value), END];
+    let family = |value| [Attr::Raw(attr::REQUESTED_ADDRESS_FAMILY, value), END];
     assert_eq!(turn.refresh(&client, 600), Some(437));
     assert_eq!(turn.refresh(&client, 0), Some(437));
     turn.ask(&client, ALLOCATE, &[TRANSPORT, BOTH]);
@@ -187,9 +187,9 @@ fn a_client_with_an_allocation_may_ask_for_bindings() {
 /// others are not tried again for a while.
 #[test]
 fn a_free_port_is_found_if_there_is_one() {
-    const FREE: u16 = 50_777;
+    const FREE_PORT: u16 = 50_777;
     let mut turn = with(|config| config.relay.as_mut().expect("a relay").ports = Some(50_000..=50_999));
-    turn.broken = (50_000..=50_999).filter(|port| *port != FREE).collect();
+    turn.broken = (50_000..=50_999).filter(|port| *port != FREE_PORT).collect();
     // The port or the error, and how often the shell was asked for sockets.
     let allocate = |turn: &mut TurnRig, source: &str| {
         let client = turn.client("alice", source);
@@ -210,7 +210,7 @@ fn a_free_port_is_found_if_there_is_one() {
     };
     let (found, first) = allocate(&mut turn, "20.0.1.1:1");
     let (none, second) = allocate(&mut turn, "20.0.1.1:2");
-    assert_eq!((found, none), (Ok(FREE), Err(508)));
+    assert_eq!((found, none), (Ok(FREE_PORT), Err(508)));
     assert!(first > 1 && first + second <= 999 / 8 + 2, "{first} {second}: each port is tried once");
     assert_eq!(allocate(&mut turn, "20.0.1.1:3"), (Err(508), 1));
     turn.broken.clear();

@@ -5,7 +5,7 @@ use meetpoint_turn::message::{ALLOCATE, CHANNEL_BIND, Class, REFRESH, SEND};
 use meetpoint_turn::{Input, Output, Payload, Rate, attr};
 
 use crate::common::{CLIENT, CLIENT6, PRIMARY_MAIN, Rig, addr, plain, request, request_with, square};
-use crate::turn::{A, CHANNEL, Client, END, PEER, TRANSPORT, channel_data, turn, with, write};
+use crate::turn::{Attr, CHANNEL, Client, END, PEER, TRANSPORT, channel_data, turn, with, write};
 
 #[test]
 fn anonymous_bindings_do_not_allocate() {
@@ -48,7 +48,8 @@ fn relayed_packets_do_not_allocate() {
     let at = *turn.sockets.iter().find(|(_, open)| **open == here).expect("a socket").0;
     let data = [7; 1200];
     let id = turn.fresh_id();
-    let indication = write(Class::Indication, SEND, id, &[A::Peer(PEER), A::Raw(attr::DATA, &data)]).finish();
+    let indication =
+        write(Class::Indication, SEND, id, &[Attr::Peer(PEER), Attr::Raw(attr::DATA, &data)]).finish();
     let outbound = [channel_data(CHANNEL, &data), channel_data(CHANNEL + 1, &data), indication.to_vec()];
     let (source, now) = (addr(CLIENT), turn.rig.now);
     for datagram in &outbound {
@@ -80,13 +81,13 @@ fn an_idle_allocation_is_small() {
             turn.client(&user, &format!("20.1.{}.{}:9", n / 250, n % 250 + 1))
         })
         .collect();
-    let number = A::Raw(attr::CHANNEL_NUMBER, &[0x40, 0, 0, 0]);
-    let mut packets = |method, attributes: &[A<'_>]| -> Vec<_> {
+    let number = Attr::Raw(attr::CHANNEL_NUMBER, &[0x40, 0, 0, 0]);
+    let mut packets = |method, attributes: &[Attr<'_>]| -> Vec<_> {
         let packet = |client| (client, turn.request(client, method, attributes));
         clients.iter().map(packet).collect()
     };
     let allocate = packets(ALLOCATE, &[TRANSPORT]);
-    let bind = packets(CHANNEL_BIND, &[number, A::Peer(PEER)]);
+    let bind = packets(CHANNEL_BIND, &[number, Attr::Peer(PEER)]);
     let release = packets(REFRESH, &[END]);
     let mut feed = |packets: &[(&Client, Payload)]| {
         let grown = allocation_counter::measure(|| {

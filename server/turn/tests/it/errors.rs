@@ -7,19 +7,19 @@ use meetpoint_turn::message::{ALLOCATE, BINDING, CHANNEL_BIND, CREATE_PERMISSION
 use meetpoint_turn::{Config, IntegrityKey, IntegrityKind, Payload, attr};
 
 use crate::common::{CLIENT, NOW_UNIX_S, error, kinds, login_as, raw, unknown};
-use crate::turn::{A, CHANNEL, Client, PEER, TRANSPORT, TurnRig, V4, V6, with, write};
+use crate::turn::{Attr, CHANNEL, Client, PEER, TRANSPORT, TurnRig, V4, V6, with, write};
 
-const NUMBER: A<'_> = A::Raw(attr::CHANNEL_NUMBER, &[0x40, 0, 0, 0]);
-const RESERVE: A<'_> = A::Raw(attr::EVEN_PORT, &[0x80]);
-const TOKEN: A<'_> = A::Raw(attr::RESERVATION_TOKEN, &[7; 8]);
+const NUMBER: Attr<'_> = Attr::Raw(attr::CHANNEL_NUMBER, &[0x40, 0, 0, 0]);
+const RESERVE: Attr<'_> = Attr::Raw(attr::EVEN_PORT, &[0x80]);
+const TOKEN: Attr<'_> = Attr::Raw(attr::RESERVATION_TOKEN, &[7; 8]);
 const SOFTWARE: u16 = 0x8022;
 
-const fn family(value: &[u8]) -> A<'_> {
-    A::Raw(attr::REQUESTED_ADDRESS_FAMILY, value)
+const fn family(value: &[u8]) -> Attr<'_> {
+    Attr::Raw(attr::REQUESTED_ADDRESS_FAMILY, value)
 }
 
-const fn additional(value: &[u8]) -> A<'_> {
-    A::Raw(attr::ADDITIONAL_ADDRESS_FAMILY, value)
+const fn additional(value: &[u8]) -> Attr<'_> {
+    Attr::Raw(attr::ADDITIONAL_ADDRESS_FAMILY, value)
 }
 
 /// The server has IPv4 only, two allocations for each user, and two ports.
@@ -63,7 +63,7 @@ fn check(code: u16, clause: &str, has_allocation: bool, ask: impl Fn(&mut TurnRi
 
 /// The same for requests that consist of these attributes and good credentials.
 #[track_caller]
-fn check_rows(method: u16, has_allocation: bool, rows: &[(u16, &str, &[A<'_>])]) {
+fn check_rows(method: u16, has_allocation: bool, rows: &[(u16, &str, &[Attr<'_>])]) {
     for (code, clause, attributes) in rows {
         check(*code, clause, has_allocation, |turn, client| turn.request(client, method, attributes));
     }
@@ -93,7 +93,7 @@ fn errors_of_the_credentials() {
     };
     check(401, "expired credentials", false, changed(expired));
     check(400, "integrity without realm and nonce", false, |turn, client| {
-        let name = A::Raw(attr::USERNAME, client.login.username.as_bytes());
+        let name = Attr::Raw(attr::USERNAME, client.login.username.as_bytes());
         let mut writer = write(Class::Request, ALLOCATE, turn.fresh_id(), &[TRANSPORT, name]);
         writer.attribute(attr::MESSAGE_INTEGRITY, &[7; 20]);
         writer.finish()
@@ -115,34 +115,34 @@ fn errors_of_the_credentials() {
 #[test]
 fn errors_of_allocate() {
     check_rows(ALLOCATE, true, &[(437, "item 2: the 5-tuple is in use", &[TRANSPORT])]);
-    let transport = |value| A::Raw(attr::REQUESTED_TRANSPORT, value);
-    let rows: &[(u16, &str, &[A<'_>])] = &[
+    let transport = |value| Attr::Raw(attr::REQUESTED_TRANSPORT, value);
+    let rows: &[(u16, &str, &[Attr<'_>])] = &[
         (400, "item 3: no REQUESTED-TRANSPORT", &[]),
         (400, "item 3: a short one", &[transport(&[17])]),
         (442, "item 3: TCP, which RFC 6062 would be", &[transport(&[6, 0, 0, 0])]),
         (
             420,
             "item 4: DONT-FRAGMENT where the shell can't do that",
-            &[TRANSPORT, A::Raw(attr::DONT_FRAGMENT, &[])],
+            &[TRANSPORT, Attr::Raw(attr::DONT_FRAGMENT, &[])],
         ),
-        (400, "item 5: a token and EVEN-PORT", &[TRANSPORT, TOKEN, A::Raw(attr::EVEN_PORT, &[0])]),
+        (400, "item 5: a token and EVEN-PORT", &[TRANSPORT, TOKEN, Attr::Raw(attr::EVEN_PORT, &[0])]),
         (400, "item 5: a token and a family", &[TRANSPORT, TOKEN, family(V4)]),
         (400, "item 5: a token and an additional family", &[TRANSPORT, TOKEN, additional(V6)]),
-        (400, "item 5: a short token", &[TRANSPORT, A::Raw(attr::RESERVATION_TOKEN, &[7; 4])]),
+        (400, "item 5: a short token", &[TRANSPORT, Attr::Raw(attr::RESERVATION_TOKEN, &[7; 4])]),
         (508, "item 5: a token that is not valid", &[TRANSPORT, TOKEN]),
         (400, "item 6: both attributes of a family", &[TRANSPORT, family(V4), additional(V6)]),
         (400, "item 7: a short family", &[TRANSPORT, family(&[1])]),
         (440, "item 7: a family without relayed addresses", &[TRANSPORT, family(V6)]),
         (440, "item 7: an unknown family", &[TRANSPORT, family(&[3, 0, 0, 0])]),
-        (400, "item 8: a long EVEN-PORT", &[TRANSPORT, A::Raw(attr::EVEN_PORT, &[0, 0])]),
+        (400, "item 8: a long EVEN-PORT", &[TRANSPORT, Attr::Raw(attr::EVEN_PORT, &[0, 0])]),
         (400, "item 8: a reserved port and an additional family", &[TRANSPORT, RESERVE, additional(V6)]),
         (400, "item 9: IPv4 in addition", &[TRANSPORT, additional(V4)]),
         (400, "item 9: an unknown family in addition", &[TRANSPORT, additional(&[9, 0, 0, 0])]),
-        (400, "18.3: a short lifetime", &[TRANSPORT, A::Raw(attr::LIFETIME, &[0, 1])]),
+        (400, "18.3: a short lifetime", &[TRANSPORT, Attr::Raw(attr::LIFETIME, &[0, 1])]),
     ];
     check_rows(ALLOCATE, false, rows);
     // Others have these before.
-    let others = |code: u16, clause: &str, others: &[(&str, &str)], attributes: &[A<'_>]| {
+    let others = |code: u16, clause: &str, others: &[(&str, &str)], attributes: &[Attr<'_>]| {
         check(code, clause, false, |turn, client| {
             for (user, source) in others {
                 let other = turn.client(user, source);
@@ -160,21 +160,25 @@ fn errors_of_allocate() {
 /// RFC 8656, sections 5, 8.2, 10.2 and 12.2.
 #[test]
 fn errors_of_requests_about_an_allocation() {
-    let peer = A::Peer;
+    let peer = Attr::Peer;
     check_rows(REFRESH, false, &[(437, "5: no allocation", &[])]);
     check_rows(CREATE_PERMISSION, false, &[(437, "5: no allocation", &[peer(PEER)])]);
     check_rows(CHANNEL_BIND, false, &[(437, "5: no allocation", &[NUMBER, peer(PEER)])]);
     check_rows(REFRESH, true, &[(443, "8.2: a family that it has not", &[family(V6)])]);
-    let permissions: &[(u16, &str, &[A<'_>])] = &[
+    let permissions: &[(u16, &str, &[Attr<'_>])] = &[
         (400, "10.2: no peer", &[]),
-        (400, "10.2: a good and a short peer", &[peer(PEER), A::Raw(attr::XOR_PEER_ADDRESS, &[0, 1, 2, 3])]),
+        (
+            400,
+            "10.2: a good and a short peer",
+            &[peer(PEER), Attr::Raw(attr::XOR_PEER_ADDRESS, &[0, 1, 2, 3])],
+        ),
         (443, "10.2: a good peer and one of another family", &[peer(PEER), peer("[2a00::1]:1")]),
         (403, "10.2: a good and a forbidden peer", &[peer(PEER), peer("10.0.0.1:1")]),
         (508, "10.2: too many peers", &[peer(PEER), peer("30.0.0.2:1"), peer("30.0.0.3:1")]),
     ];
     check_rows(CREATE_PERMISSION, true, permissions);
-    let number = |value| A::Raw(attr::CHANNEL_NUMBER, value);
-    let channels: &[(u16, &str, &[A<'_>])] = &[
+    let number = |value| Attr::Raw(attr::CHANNEL_NUMBER, value);
+    let channels: &[(u16, &str, &[Attr<'_>])] = &[
         (400, "12.2: no number", &[peer(PEER)]),
         (400, "12.2: a short number", &[number(&[0x40, 0]), peer(PEER)]),
         (400, "12.2: no peer", &[NUMBER]),
@@ -216,11 +220,11 @@ fn errors_of_another_user() {
     let mut newer = client.clone();
     newer.login = login_as(&mut turn.rig, CLIENT, "alice", NOW_UNIX_S + 90_000);
     assert_ne!(newer.login.username, client.login.username);
-    let requests: [(u16, u16, &[A<'_>]); 4] = [
+    let requests: [(u16, u16, &[Attr<'_>]); 4] = [
         (ALLOCATE, 437, &[TRANSPORT]),
         (REFRESH, 441, &[]),
-        (CREATE_PERMISSION, 441, &[A::Peer(PEER)]),
-        (CHANNEL_BIND, 441, &[NUMBER, A::Peer(PEER)]),
+        (CREATE_PERMISSION, 441, &[Attr::Peer(PEER)]),
+        (CHANNEL_BIND, 441, &[NUMBER, Attr::Peer(PEER)]),
     ];
     for (method, code, attributes) in requests {
         assert_eq!(turn.code(&other, method, attributes), Some(code), "{method}");
@@ -237,7 +241,7 @@ fn unknown_attributes_are_listed() {
         let check = |kinds: &[u16], listed: &[u16]| {
             let mut turn = with(small);
             let client = turn.client("alice", CLIENT);
-            let attributes: Vec<_> = kinds.iter().map(|kind| A::Raw(*kind, &[1, 2, 3])).collect();
+            let attributes: Vec<_> = kinds.iter().map(|kind| Attr::Raw(*kind, &[1, 2, 3])).collect();
             let request = turn.request(&client, method, &attributes);
             let outputs = turn.rig.give(turn.rig.at, CLIENT, &request);
             let Some(meetpoint_turn::Output::Transmit { payload, .. }) = outputs.first() else {
@@ -268,7 +272,7 @@ fn a_fingerprint_is_answered_with_one() {
                 turn.allocate(&client);
             }
             let id = turn.fresh_id();
-            let software = A::Raw(SOFTWARE, b"some client");
+            let software = Attr::Raw(SOFTWARE, b"some client");
             let mut writer = write(Class::Request, method, id, &[TRANSPORT, software]);
             writer.attribute(attr::USERNAME, client.login.username.as_bytes());
             writer.attribute(attr::REALM, client.login.realm.as_bytes());

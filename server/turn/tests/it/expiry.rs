@@ -11,9 +11,9 @@ use sha1::Sha1;
 
 use crate::common::{CLIENT, NOW_UNIX_S, PRIMARY_MAIN, error, login_as, raw};
 use crate::shards::shards;
-use crate::turn::{A, CHANNEL, Client, PEER, TRANSPORT, TurnRig, turn, with};
+use crate::turn::{Attr, CHANNEL, Client, PEER, TRANSPORT, TurnRig, turn, with};
 
-const ELSEWHERE: &str = "20.0.1.2:9";
+const OTHER_ADDR: &str = "20.0.1.2:9";
 const MINUTE: u64 = 60;
 const HOUR: u64 = 3600;
 
@@ -65,10 +65,10 @@ fn expired_credentials_are_good_for_their_own_allocation_only() {
     turn.rig.pass(Duration::from_secs(2 * MINUTE));
     let expired = alice(&mut turn, CLIENT, MINUTE);
     assert_eq!(turn.refresh(&expired, 600), Some(401), "others of the same user");
-    let elsewhere = alice(&mut turn, ELSEWHERE, MINUTE);
+    let elsewhere = alice(&mut turn, OTHER_ADDR, MINUTE);
     assert_eq!(turn.code(&elsewhere, ALLOCATE, &[TRANSPORT]), Some(401));
     let binding = turn.request(&elsewhere, BINDING, &[]);
-    let outputs = turn.rig.give(PRIMARY_MAIN, ELSEWHERE, &binding);
+    let outputs = turn.rig.give(PRIMARY_MAIN, OTHER_ADDR, &binding);
     assert!(matches!(&outputs[..], [Output::Transmit { payload, .. }] if error(payload) == Some(401)));
 }
 
@@ -78,13 +78,13 @@ fn an_allocation_moves_with_expired_credentials() {
     for (count, to) in [(1, 0), (2, 1)] {
         let mut shards = shards(count, |_| {});
         let client = alice(shards.at(0), CLIENT, MINUTE);
-        let please = A::Raw(attr::MOBILITY_TICKET, &[]);
+        let please = Attr::Raw(attr::MOBILITY_TICKET, &[]);
         let response = shards.ask(0, &client, ALLOCATE, &[TRANSPORT, please]);
         let ticket = raw(&response, attr::MOBILITY_TICKET).expect("a ticket");
         shards.pass(Duration::from_secs(5 * MINUTE));
         for (expires_s, code) in [(2 * MINUTE, Some(401)), (MINUTE, None)] {
-            let moved = alice(shards.at(to), ELSEWHERE, expires_s);
-            let response = shards.ask(to, &moved, REFRESH, &[A::Raw(attr::MOBILITY_TICKET, &ticket)]);
+            let moved = alice(shards.at(to), OTHER_ADDR, expires_s);
+            let response = shards.ask(to, &moved, REFRESH, &[Attr::Raw(attr::MOBILITY_TICKET, &ticket)]);
             assert_eq!(error(&response), code, "{count} {expires_s}");
             assert_eq!(raw(&response, attr::NONCE).is_some(), code.is_some(), "a challenge");
         }
@@ -112,7 +112,7 @@ fn usernames_of_other_programs_are_accepted() {
         let allocation = turn.rig.server.allocations(turn.rig.now).next().expect("one");
         assert_eq!(allocation.user, user);
         assert_eq!((turn.refresh(&client, 600), turn.permit(&client, PEER)), (None, None));
-        let expired = named(&mut turn, &username.replace(&expiry.to_string(), "1"), ELSEWHERE);
+        let expired = named(&mut turn, &username.replace(&expiry.to_string(), "1"), OTHER_ADDR);
         assert_eq!(turn.code(&expired, ALLOCATE, &[TRANSPORT]), Some(401));
     };
     check(expiry.to_string(), &expiry.to_string());

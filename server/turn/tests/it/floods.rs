@@ -11,12 +11,12 @@ use meetpoint_turn::message::{ALLOCATE, BINDING, CHANNEL_BIND, CREATE_PERMISSION
 use meetpoint_turn::{Input, Output, Payload, attr};
 
 use crate::common::{CLIENT, CLIENT6, ID, PRIMARY_MAIN, Rig, addr, error, plain, request_with, square};
-use crate::turn::{A, CHANNEL, PEER, TRANSPORT, TurnRig, channel_data, relay_config, turn, with, write};
+use crate::turn::{Attr, CHANNEL, PEER, TRANSPORT, TurnRig, channel_data, relay_config, turn, with, write};
 
 /// IPv4 and UDP, IPv6 and UDP.
 const HEADER_LENS: [usize; 2] = [28, 48];
 
-fn question(method: u16, attributes: &[A<'_>]) -> Payload {
+fn question(method: u16, attributes: &[Attr<'_>]) -> Payload {
     write(Class::Request, method, ID, attributes).finish()
 }
 
@@ -36,7 +36,7 @@ fn questions() -> Vec<Payload> {
         vec![plain(), request_with(&[(attr::USERNAME, b"")]), request_with(&[(attr::USERNAME, b"a")])];
     for method in [ALLOCATE, REFRESH, CREATE_PERMISSION, CHANNEL_BIND] {
         all.push(question(method, &[]));
-        all.push(question(method, &[A::Raw(attr::DONT_FRAGMENT, b"")]));
+        all.push(question(method, &[Attr::Raw(attr::DONT_FRAGMENT, b"")]));
         all.push(question(method, &[TRANSPORT]));
         all.push(forged(method));
     }

@@ -10,17 +10,17 @@ use meetpoint_turn::{Config, Payload, attr};
 use crate::common::{CLIENT, error, raw};
 use crate::shards::{Shards, shards};
 use crate::turn::{
-    A, BOTH, CHANNEL, Client, END, PEER, TRANSPORT, channel_data, relayed, to_client, to_peer,
+    Attr, BOTH, CHANNEL, Client, END, PEER, TRANSPORT, channel_data, relayed, to_client, to_peer,
 };
 
-const PLEASE: A<'_> = A::Raw(attr::MOBILITY_TICKET, &[]);
+const TICKET_REQUEST: Attr<'_> = Attr::Raw(attr::MOBILITY_TICKET, &[]);
 /// The form of a ticket: it would be that of the first allocation of the first shard.
-const ANY: &[u8] = b"AAAAAAAAAAAAAAAAAAAAAA";
+const WELL_FORMED_TICKET: &[u8] = b"AAAAAAAAAAAAAAAAAAAAAA";
 /// Where the client is next.
-const SECOND: &str = "20.0.1.1:40001";
-const THIRD: &str = "20.0.1.9:9";
+const SECOND_ADDR: &str = "20.0.1.1:40001";
+const THIRD_ADDR: &str = "20.0.1.9:9";
 /// How many shards there are, and which of them the client comes to. It was at the first.
-const WAYS: [(u8, usize); 2] = [(1, 0), (2, 1)];
+const SHARD_LAYOUTS: [(u8, usize); 2] = [(1, 0), (2, 1)];
 
 /// Alice at the first shard, her two relayed addresses, and her ticket. She has a channel.
 struct Mobile {
@@ -33,7 +33,7 @@ struct Mobile {
 fn mobile(count: u8, change: impl FnOnce(&mut Config)) -> Mobile {
     let mut shards = shards(count, change);
     let alice = shards.client(0, "alice", CLIENT);
-    let answer = shards.ask(0, &alice, ALLOCATE, &[TRANSPORT, BOTH, PLEASE]);
+    let answer = shards.ask(0, &alice, ALLOCATE, &[TRANSPORT, BOTH, TICKET_REQUEST]);
     let (relays, ticket) = (relayed(&answer), ticket(&answer));
     assert_eq!((error(&answer), relays.len()), (None, 2));
     assert_eq!(shards.at(0).bind(&alice, CHANNEL, PEER), None);
@@ -45,7 +45,7 @@ fn ticket(answer: &[u8]) -> Vec<u8> {
 }
 
 fn follow(shards: &mut Shards, shard: usize, client: &Client, ticket: &[u8]) -> Payload {
-    shards.ask(shard, client, REFRESH, &[A::Raw(attr::MOBILITY_TICKET, ticket)])
+    shards.ask(shard, client, REFRESH, &[Attr::Raw(attr::MOBILITY_TICKET, ticket)])
 }
 
 fn is_served(shards: &mut Shards, shard: usize, client: &Client, relays: &[SocketAddr]) -> bool {
@@ -59,9 +59,9 @@ fn is_served(shards: &mut Shards, shard: usize, client: &Client, relays: &[Socke
 
 #[test]
 fn an_allocation_follows_its_client() {
-    for (count, to) in WAYS {
+    for (count, to) in SHARD_LAYOUTS {
         let Mobile { mut shards, alice, relays, ticket: first } = mobile(count, |_| {});
-        let moved = shards.client(to, "alice", SECOND);
+        let moved = shards.client(to, "alice", SECOND_ADDR);
         assert!(!is_served(&mut shards, to, &moved, &relays), "not yet");
 
         let answer = follow(&mut shards, to, &moved, &first);
@@ -101,10 +101,10 @@ fn an_allocation_follows_its_client() {
 /// Its end can be asked for from the new place too.
 #[test]
 fn an_allocation_ends_where_its_client_is() {
-    for (count, to) in WAYS {
+    for (count, to) in SHARD_LAYOUTS {
         let Mobile { mut shards, ticket, .. } = mobile(count, |_| {});
-        let moved = shards.client(to, "alice", SECOND);
-        let answer = shards.ask(to, &moved, REFRESH, &[END, A::Raw(attr::MOBILITY_TICKET, &ticket)]);
+        let moved = shards.client(to, "alice", SECOND_ADDR);
+        let answer = shards.ask(to, &moved, REFRESH, &[END, Attr::Raw(attr::MOBILITY_TICKET, &ticket)]);
         assert_eq!((error(&answer), raw(&answer, attr::LIFETIME)), (None, Some(vec![0; 4])));
         shards.pass(Duration::ZERO);
         let left: usize = shards.shards.iter().map(|shard| shard.sockets.len()).sum();
@@ -115,19 +115,19 @@ fn an_allocation_ends_where_its_client_is() {
 /// Before the answer to the first one has arrived, and after it was lost.
 #[test]
 fn a_repeated_request_is_answered() {
-    for (count, to) in WAYS {
+    for (count, to) in SHARD_LAYOUTS {
         let Mobile { mut shards, relays, ticket: first, .. } = mobile(count, |_| {});
-        let moved = shards.client(to, "alice", SECOND);
-        let request = shards.at(to).request(&moved, REFRESH, &[A::Raw(attr::MOBILITY_TICKET, &first)]);
+        let moved = shards.client(to, "alice", SECOND_ADDR);
+        let request = shards.at(to).request(&moved, REFRESH, &[Attr::Raw(attr::MOBILITY_TICKET, &first)]);
         for _ in 0..2 {
-            shards.at(to).rig.hear(SECOND, &request);
+            shards.at(to).rig.hear(SECOND_ADDR, &request);
         }
         let mut answers = shards.settle();
         answers.extend(shards.give(to, &moved, &request));
         assert!(answers.len() >= 2 && answers.iter().all(|answer| error(answer).is_none()), "{count}");
         let second = ticket(&answers[answers.len() - 1]);
         assert!(is_served(&mut shards, to, &moved, &relays));
-        let third = shards.client(0, "alice", THIRD);
+        let third = shards.client(0, "alice", THIRD_ADDR);
         assert_eq!(error(&follow(&mut shards, 0, &third, &second)), None, "the newest is good");
     }
 }
@@ -135,13 +135,13 @@ fn a_repeated_request_is_answered() {
 #[test]
 fn who_may_not_is_told_why_and_changes_nothing() {
     let check = |user: &str, change: fn(&mut Vec<u8>), pass_s: u64, code: u16| {
-        for (count, to) in WAYS {
+        for (count, to) in SHARD_LAYOUTS {
             let Mobile { mut shards, alice, relays, mut ticket } = mobile(count, |_| {});
             let mut bytes = BASE64URL_NOPAD.decode(&ticket).expect("text");
             change(&mut bytes);
             ticket = BASE64URL_NOPAD.encode(&bytes).into();
             shards.pass(Duration::from_secs(pass_s));
-            let moved = shards.client(to, user, SECOND);
+            let moved = shards.client(to, user, SECOND_ADDR);
             assert_eq!(error(&follow(&mut shards, to, &moved, &ticket)), Some(code), "{user} {ticket:?}");
             assert_eq!(is_served(&mut shards, 0, &alice, &relays), pass_s == 0);
         }
@@ -163,14 +163,14 @@ fn who_may_not_is_told_why_and_changes_nothing() {
 /// Only what was asked for can be taken along, and only by who was asked politely.
 #[test]
 fn mobility_has_to_be_asked_for() {
-    for (count, to) in WAYS {
+    for (count, to) in SHARD_LAYOUTS {
         let mut shards = shards(count, |_| {});
         let alice = shards.client(0, "alice", CLIENT);
         let answer = shards.ask(0, &alice, ALLOCATE, &[TRANSPORT]);
         assert_eq!((error(&answer), raw(&answer, attr::MOBILITY_TICKET)), (None, None));
-        let moved = shards.client(to, "alice", SECOND);
-        assert_eq!(error(&follow(&mut shards, to, &moved, ANY)), Some(405));
-        let odd = [TRANSPORT, A::Raw(attr::MOBILITY_TICKET, ANY)];
+        let moved = shards.client(to, "alice", SECOND_ADDR);
+        assert_eq!(error(&follow(&mut shards, to, &moved, WELL_FORMED_TICKET)), Some(405));
+        let odd = [TRANSPORT, Attr::Raw(attr::MOBILITY_TICKET, WELL_FORMED_TICKET)];
         assert_eq!(error(&shards.ask(to, &moved, ALLOCATE, &odd)), Some(400));
     }
 }
@@ -178,17 +178,17 @@ fn mobility_has_to_be_asked_for() {
 /// It counts where its client is.
 #[test]
 fn the_quota_of_a_source_follows_too() {
-    for (count, to) in WAYS {
+    for (count, to) in SHARD_LAYOUTS {
         let limit = |config: &mut Config| config.limits.relay.allocations_per_source = 1;
         let Mobile { mut shards, alice, relays, ticket } = mobile(count, limit);
-        let bob = shards.client(to, "bob", THIRD);
+        let bob = shards.client(to, "bob", THIRD_ADDR);
         assert_eq!(error(&shards.ask(to, &bob, ALLOCATE, &[TRANSPORT])), None);
         let moved = shards.client(to, "alice", "20.0.1.9:10");
         assert_eq!(error(&follow(&mut shards, to, &moved, &ticket)), Some(486));
         assert!(is_served(&mut shards, 0, &alice, &relays));
         assert_eq!(error(&shards.ask(to, &bob, REFRESH, &[END])), None);
         assert_eq!(error(&follow(&mut shards, to, &moved, &ticket)), None);
-        for (user, source, code) in [("bob", THIRD, Some(486)), ("carol", SECOND, None)] {
+        for (user, source, code) in [("bob", THIRD_ADDR, Some(486)), ("carol", SECOND_ADDR, None)] {
             let client = shards.client(0, user, source);
             assert_eq!(error(&shards.ask(0, &client, ALLOCATE, &[TRANSPORT])), code, "{user}");
         }
@@ -199,8 +199,8 @@ fn the_quota_of_a_source_follows_too() {
 #[test]
 fn what_is_lost_on_the_way_is_freed() {
     let Mobile { mut shards, alice, relays, ticket } = mobile(2, |_| {});
-    let moved = shards.client(1, "alice", SECOND);
-    let request = shards.at(1).request(&moved, REFRESH, &[A::Raw(attr::MOBILITY_TICKET, &ticket)]);
+    let moved = shards.client(1, "alice", SECOND_ADDR);
+    let request = shards.at(1).request(&moved, REFRESH, &[Attr::Raw(attr::MOBILITY_TICKET, &ticket)]);
     shards.is_lossy = true;
     assert!(shards.give(1, &moved, &request).is_none());
     shards.is_lossy = false;
@@ -213,5 +213,5 @@ fn what_is_lost_on_the_way_is_freed() {
     for shard in &mut shards.shards {
         assert_eq!((shard.sockets.len(), shard.rig.server.relay_sizes()), (0, [0; 4]));
     }
-    assert_eq!(error(&shards.ask(1, &moved, ALLOCATE, &[TRANSPORT, BOTH, PLEASE])), None);
+    assert_eq!(error(&shards.ask(1, &moved, ALLOCATE, &[TRANSPORT, BOTH, TICKET_REQUEST])), None);
 }

@@ -34,13 +34,13 @@ fn part(turn: &mut TurnRig, n: u32) {
 }
 
 /// Two clients, each with an allocation and a permission for the other's relayed address.
-struct Two {
+struct ClientPair {
     turn: TurnRig,
     clients: [Client; 2],
     relayed: [SocketAddr; 2],
 }
 
-impl Two {
+impl ClientPair {
     fn new(users: [&str; 2]) -> Self {
         let mut turn = turn();
         let clients = [0, 1].map(|n| turn.client(users[n], SOURCES[n]));
@@ -74,7 +74,7 @@ impl Two {
 #[test]
 fn who_meets_whom() {
     let check = |users: [&str; 2], introduced: Option<(u32, u32)>, expected: bool| {
-        let mut two = Two::new(users);
+        let mut two = ClientPair::new(users);
         if let Some((a, b)) = introduced {
             introduce(&mut two.turn, a, b, HOUR);
         }
@@ -114,7 +114,7 @@ fn an_introduction_is_no_permission() {
 #[test]
 fn a_pair_runs_out() {
     let s = Duration::from_secs;
-    let mut two = Two::new([&user(1), &user(2)]);
+    let mut two = ClientPair::new([&user(1), &user(2)]);
     introduce(&mut two.turn, 1, 2, s(100));
     two.turn.rig.pass(s(99));
     assert!(two.meet());
@@ -136,7 +136,7 @@ fn a_pair_runs_out() {
 #[test]
 fn a_session_that_ends_parts() {
     let check = |parted: u32, expected: bool| {
-        let mut two = Two::new([&user(1), &user(2)]);
+        let mut two = ClientPair::new([&user(1), &user(2)]);
         for (a, b) in [(1, 2), (3, 1), (2, 3), (4, 5)] {
             introduce(&mut two.turn, a, b, HOUR);
         }
@@ -156,19 +156,19 @@ fn a_session_that_ends_parts() {
 /// However many are introduced, memory is bounded; the oldest make room, and what ran out goes first.
 #[test]
 fn pairs_are_bounded() {
-    const MOST: u32 = 1 << 16;
-    let mut two = Two::new([&user(1), &user(2)]);
+    const MAX_INTRODUCTIONS: u32 = 1 << 16;
+    let mut two = ClientPair::new([&user(1), &user(2)]);
     introduce(&mut two.turn, 1, 2, HOUR);
-    let fill = |two: &mut Two, first: u32, count: u32| {
+    let fill = |two: &mut ClientPair, first: u32, count: u32| {
         for n in first..first + count {
             two.turn.rig.pass(Duration::from_nanos(1));
             introduce(&mut two.turn, 2 * n, 2 * n + 1, HOUR);
         }
         two.turn.rig.server.introduced_pairs()
     };
-    assert_eq!(fill(&mut two, 10, MOST - 1), MOST as usize);
+    assert_eq!(fill(&mut two, 10, MAX_INTRODUCTIONS - 1), MAX_INTRODUCTIONS as usize);
     assert!(two.meet());
-    assert_eq!(fill(&mut two, 1_000_000, 1), MOST as usize);
+    assert_eq!(fill(&mut two, 1_000_000, 1), MAX_INTRODUCTIONS as usize);
     assert!(!two.meet(), "the oldest");
     introduce(&mut two.turn, 1, 2, HOUR);
     assert!(two.meet(), "the newest");

@@ -8,7 +8,7 @@ use meetpoint_turn::{ByteRate, ListenerId, Relay, StreamListener, Transport, att
 use crate::common::{CLIENT, CLIENT6, PRIMARY_MAIN, addr, raw};
 use crate::shards::shards;
 use crate::turn::{
-    A, BOTH, CHANNEL, Client, PEER, TRANSPORT, TurnRig, channel_data, data_indication, relayed, to_client,
+    Attr, BOTH, CHANNEL, Client, PEER, TRANSPORT, TurnRig, channel_data, data_indication, relayed, to_client,
     to_peer, turn, with, write,
 };
 
@@ -83,7 +83,7 @@ fn channel_data_is_read_strictly() {
 fn all_peers_of_a_request_count() {
     let (mut turn, client, relayed) = allocated();
     let peers = ["30.0.0.1:1", "30.0.0.2:1", "30.0.0.3:1", "30.0.0.2:9"];
-    let attributes = peers.map(A::Peer);
+    let attributes = peers.map(Attr::Peer);
     assert_eq!(turn.code(&client, CREATE_PERMISSION, &attributes), None);
     for peer in peers {
         assert_eq!(turn.send(&client, peer, b"x"), to_peer(relayed, peer, b"x"));
@@ -120,7 +120,7 @@ fn permissions_and_channels_run_out() {
 /// Section 11.2: a Send indication that is not understood goes nowhere.
 #[test]
 fn send_indications_are_read_strictly() {
-    let check = |attributes: &[A<'_>], is_relayed: bool| {
+    let check = |attributes: &[Attr<'_>], is_relayed: bool| {
         let (mut turn, client, _) = allocated();
         assert_eq!(turn.permit(&client, PEER), None);
         let id = turn.fresh_id();
@@ -128,14 +128,14 @@ fn send_indications_are_read_strictly() {
         assert_eq!(turn.relay(CLIENT, &indication).is_some(), is_relayed);
         assert_eq!(turn.relay("20.0.1.1:40001", &indication), None, "somebody else");
     };
-    let data = A::Raw(attr::DATA, b"x");
-    check(&[A::Peer(PEER), data.clone()], true);
-    check(&[A::Peer(PEER), data.clone(), A::Raw(0x8042, b"")], true);
-    check(&[A::Peer(PEER), data.clone(), A::Raw(0x4242, b"")], false);
-    check(&[A::Peer(PEER), data.clone(), A::Raw(attr::DONT_FRAGMENT, b"")], false);
-    check(&[A::Peer(PEER)], false);
+    let data = Attr::Raw(attr::DATA, b"x");
+    check(&[Attr::Peer(PEER), data.clone()], true);
+    check(&[Attr::Peer(PEER), data.clone(), Attr::Raw(0x8042, b"")], true);
+    check(&[Attr::Peer(PEER), data.clone(), Attr::Raw(0x4242, b"")], false);
+    check(&[Attr::Peer(PEER), data.clone(), Attr::Raw(attr::DONT_FRAGMENT, b"")], false);
+    check(&[Attr::Peer(PEER)], false);
     check(std::slice::from_ref(&data), false);
-    check(&[A::Peer("[2a00::1]:1"), data], false);
+    check(&[Attr::Peer("[2a00::1]:1"), data], false);
 }
 
 /// Sections 11.2 and 13 to 15: a Send indication's DONT-FRAGMENT is obeyed between two addresses of IPv4 and
@@ -165,12 +165,12 @@ fn datagrams_are_not_fragmented_if_their_client_says_so() {
             None => None,
             other => panic!("{other:?}"),
         };
-        let send = |more: &[A<'_>]| {
-            let attributes = [&[A::Peer(peer), A::Raw(attr::DATA, b"x")], more].concat();
+        let send = |more: &[Attr<'_>]| {
+            let attributes = [&[Attr::Peer(peer), Attr::Raw(attr::DATA, b"x")], more].concat();
             write(Class::Indication, SEND, TransactionId([1; 12]), &attributes).finish()
         };
         assert_eq!(
-            flag(&send(&[A::Raw(attr::DONT_FRAGMENT, b"")])),
+            flag(&send(&[Attr::Raw(attr::DONT_FRAGMENT, b"")])),
             expected,
             "{can} {at:?} {} {peer}",
             client.source
@@ -235,7 +235,7 @@ fn permissions_and_channels_are_bounded() {
     assert_eq!(turn.bind(&client, CHANNEL, "30.0.0.1:1"), None);
     assert_eq!(turn.bind(&client, CHANNEL + 1, "30.0.0.1:2"), None);
     assert_eq!(turn.bind(&client, CHANNEL + 2, "30.0.0.1:3"), Some(508));
-    let three = ["30.0.0.2:1", "30.0.0.3:1", "30.0.0.4:1"].map(A::Peer);
+    let three = ["30.0.0.2:1", "30.0.0.3:1", "30.0.0.4:1"].map(Attr::Peer);
     assert_eq!(turn.code(&client, CREATE_PERMISSION, &three), Some(508), "all or none");
     assert_eq!(turn.code(&client, CREATE_PERMISSION, &three[..2]), None);
     assert_eq!(turn.permit(&client, "30.0.0.3:9"), None, "renewed");

@@ -7,9 +7,9 @@ use meetpoint_turn::{Payload, attr};
 
 use crate::common::{CLIENT, error, raw};
 use crate::shards::{Shards, shards};
-use crate::turn::{A, Client, END, PEER, TRANSPORT, relayed, to_peer};
+use crate::turn::{Attr, Client, END, PEER, TRANSPORT, relayed, to_peer};
 
-const SECOND: &str = "20.0.1.2:9";
+const SECOND_ADDR: &str = "20.0.1.2:9";
 
 /// Two shards, the port above a client's of the first one, and its token.
 fn reserved() -> (Shards, u16, Vec<u8>) {
@@ -17,20 +17,20 @@ fn reserved() -> (Shards, u16, Vec<u8>) {
         config.relay.as_mut().expect("a relay").ports = Some(50_000..=50_001);
     });
     let alice = shards.client(0, "alice", CLIENT);
-    let answer = shards.ask(0, &alice, ALLOCATE, &[TRANSPORT, A::Raw(attr::EVEN_PORT, &[0x80])]);
+    let answer = shards.ask(0, &alice, ALLOCATE, &[TRANSPORT, Attr::Raw(attr::EVEN_PORT, &[0x80])]);
     let token = raw(&answer, attr::RESERVATION_TOKEN).expect("a token");
     assert_eq!((token[0], relayed(&answer)[0].port()), (0, 50_000));
     (shards, 50_001, token)
 }
 
 fn redeem(shards: &mut Shards, shard: usize, client: &Client, token: &[u8]) -> Payload {
-    shards.ask(shard, client, ALLOCATE, &[TRANSPORT, A::Raw(attr::RESERVATION_TOKEN, token)])
+    shards.ask(shard, client, ALLOCATE, &[TRANSPORT, Attr::Raw(attr::RESERVATION_TOKEN, token)])
 }
 
 #[test]
 fn a_reserved_port_moves_to_its_client() {
     let (mut shards, port, token) = reserved();
-    let client = shards.client(1, "alice", SECOND);
+    let client = shards.client(1, "alice", SECOND_ADDR);
     let answer = redeem(&mut shards, 1, &client, &token);
     let at = relayed(&answer)[0];
     assert_eq!((error(&answer), at.port()), (None, port));
@@ -45,7 +45,7 @@ fn a_reserved_port_moves_to_its_client() {
     assert_eq!(shards.at(1).send(&client, PEER, b"x"), to_peer(at, PEER, b"x"));
     assert!(shards.at(1).arrive(at, PEER, b"x").is_some());
     let alice = shards.client(0, "alice", CLIENT);
-    assert_eq!(shards.at(0).code(&alice, CREATE_PERMISSION, &[A::Peer(&at.to_string())]), None);
+    assert_eq!(shards.at(0).code(&alice, CREATE_PERMISSION, &[Attr::Peer(&at.to_string())]), None);
     assert!(shards.at(0).send(&alice, &at.to_string(), b"x").is_some());
 
     // A token is good once.
@@ -64,7 +64,7 @@ fn a_reserved_port_is_its_users_while_it_waits() {
         for to in [0, 1] {
             let (mut shards, port, mut token) = reserved();
             change(&mut token);
-            let client = shards.client(to, user, SECOND);
+            let client = shards.client(to, user, SECOND_ADDR);
             shards.pass(Duration::from_secs(pass_s));
             let answer = redeem(&mut shards, to, &client, &token);
             assert_eq!(error(&answer), code, "{user} {pass_s} {to}");
@@ -93,8 +93,8 @@ fn a_reserved_port_is_its_users_while_it_waits() {
 #[test]
 fn a_lost_claim_ends_in_time() {
     let (mut shards, port, token) = reserved();
-    let client = shards.client(1, "alice", SECOND);
-    let attributes = [TRANSPORT, A::Raw(attr::RESERVATION_TOKEN, &token)];
+    let client = shards.client(1, "alice", SECOND_ADDR);
+    let attributes = [TRANSPORT, Attr::Raw(attr::RESERVATION_TOKEN, &token)];
     let request = shards.at(1).request(&client, ALLOCATE, &attributes);
     shards.is_lossy = true;
     for _ in 0..3 {
@@ -118,8 +118,8 @@ fn a_lost_claim_ends_in_time() {
 fn a_late_or_lost_socket_frees_its_port() {
     for is_late in [false, true] {
         let (mut shards, port, token) = reserved();
-        let client = shards.client(1, "alice", SECOND);
-        let attributes = [TRANSPORT, A::Raw(attr::RESERVATION_TOKEN, &token)];
+        let client = shards.client(1, "alice", SECOND_ADDR);
+        let attributes = [TRANSPORT, Attr::Raw(attr::RESERVATION_TOKEN, &token)];
         let request = shards.at(1).request(&client, ALLOCATE, &attributes);
         let handed_over = shards.hold_hand_over(1, &client, &request);
         if is_late {
@@ -143,8 +143,8 @@ fn a_late_or_lost_socket_frees_its_port() {
 #[test]
 fn a_retransmitted_claim_is_answered_alike() {
     let (mut shards, _, token) = reserved();
-    let client = shards.client(1, "alice", SECOND);
-    let attributes = [TRANSPORT, A::Raw(attr::RESERVATION_TOKEN, &token)];
+    let client = shards.client(1, "alice", SECOND_ADDR);
+    let attributes = [TRANSPORT, Attr::Raw(attr::RESERVATION_TOKEN, &token)];
     let request = shards.at(1).request(&client, ALLOCATE, &attributes);
     let first = shards.give(1, &client, &request).expect("an answer");
     let second = shards.give(1, &client, &request).expect("an answer");

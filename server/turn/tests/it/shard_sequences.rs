@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 use crate::common::{addr, error, raw};
 use crate::shards::{Shards, shards};
-use crate::turn::{A, Client, END, TRANSPORT};
+use crate::turn::{Attr, Client, END, TRANSPORT};
 
 const SHARDS: usize = 3;
 const CLIENTS: usize = 9;
@@ -58,7 +58,7 @@ impl World {
     }
 
     /// Sends a request, whose answer may be that there is none yet.
-    fn ask(&mut self, index: usize, method: u16, attributes: &[A<'_>]) {
+    fn ask(&mut self, index: usize, method: u16, attributes: &[Attr<'_>]) {
         let client = self.client(index);
         let shard = index % SHARDS;
         let request = self.shards.at(shard).request(&client, method, attributes);
@@ -73,11 +73,11 @@ impl World {
         match step {
             Step::Allocate(index) => self.ask(*index, ALLOCATE, &[TRANSPORT]),
             Step::Reserve(index) => {
-                self.ask(*index, ALLOCATE, &[TRANSPORT, A::Raw(attr::EVEN_PORT, &[0x80])]);
+                self.ask(*index, ALLOCATE, &[TRANSPORT, Attr::Raw(attr::EVEN_PORT, &[0x80])]);
             }
             Step::Redeem(index, other) => {
                 let token = other.map_or(self.token.clone(), |byte| vec![byte; 8]);
-                self.ask(*index, ALLOCATE, &[TRANSPORT, A::Raw(attr::RESERVATION_TOKEN, &token)]);
+                self.ask(*index, ALLOCATE, &[TRANSPORT, Attr::Raw(attr::RESERVATION_TOKEN, &token)]);
             }
             Step::End(index) => self.ask(*index, REFRESH, &[END]),
             Step::Lossy(is_lossy) => {

@@ -12,7 +12,7 @@ use meetpoint_turn::{
 };
 
 use crate::common::{CLIENT, PRIMARY_MAIN, Rig, SEED, addr, error, plain, request_with, square, start};
-use crate::turn::{A, CHANNEL, Client, END, PEER, Relayed, TRANSPORT, TurnRig, relayed, turn_config};
+use crate::turn::{Attr, CHANNEL, Client, END, PEER, Relayed, TRANSPORT, TurnRig, relayed, turn_config};
 
 /// All shards of a server, and what their shells do. A client is at the shard a test says.
 pub(crate) struct Shards {
@@ -113,7 +113,7 @@ impl Shards {
         answers.into_iter().next()
     }
 
-    pub(crate) fn ask(&mut self, shard: usize, client: &Client, method: u16, what: &[A<'_>]) -> Payload {
+    pub(crate) fn ask(&mut self, shard: usize, client: &Client, method: u16, what: &[Attr<'_>]) -> Payload {
         let request = self.at(shard).request(client, method, what);
         self.give(shard, client, &request).expect("an answer")
     }
@@ -231,7 +231,7 @@ fn permissions_and_channels_are_counted_over_all_shards() {
             assert_eq!(code, (shard == 1 && channel == 1).then_some(508));
         }
     }
-    let three = ["30.0.0.7:1", "30.0.0.8:1", "30.0.0.9:1"].map(A::Peer);
+    let three = ["30.0.0.7:1", "30.0.0.8:1", "30.0.0.9:1"].map(Attr::Peer);
     assert_eq!(shards.at(1).code(&clients[1], CREATE_PERMISSION, &three), Some(508), "all or none");
     assert_eq!(shards.at(1).code(&clients[1], CREATE_PERMISSION, &three[..2]), None);
     assert_eq!(shards.at(0).permit(&clients[0], "30.0.0.9:1"), Some(508));
@@ -245,7 +245,7 @@ fn permissions_and_channels_are_counted_over_all_shards() {
     shards.pass(Duration::from_secs(300));
     let peers = [1, 2, 3, 4, 5].map(|n| format!("30.0.1.{n}:1"));
     let client = shards.client(1, "bob", "20.0.1.2:9");
-    let peers = [0, 1, 2, 3, 4].map(|n| A::Peer(&peers[n]));
+    let peers = [0, 1, 2, 3, 4].map(|n| Attr::Peer(&peers[n]));
     assert_eq!(shards.at(1).code(&client, CREATE_PERMISSION, &peers), None);
 }
 
@@ -380,7 +380,7 @@ fn all_shards_draw_from_one_range() {
     assert!(shards.allocate(0, &clients[8]).is_ok());
 
     // A pair needs two that are next to each other; what is tried is given back.
-    let reserve = [TRANSPORT, A::Raw(attr::EVEN_PORT, &[0x80])];
+    let reserve = [TRANSPORT, Attr::Raw(attr::EVEN_PORT, &[0x80])];
     assert_eq!(error(&shards.ask(1, &clients[3], ALLOCATE, &reserve)), Some(508));
     for n in [0, 1, 2, 4, 5, 6, 7, 8] {
         let shard = if n == 8 { 0 } else { n % 2 };

@@ -13,7 +13,7 @@ use crate::common::{
     square, unknown,
 };
 use crate::turn::{
-    A, CHANNEL, PEER, Relayed, TRANSPORT, TurnRig, channel_data, data_indication, relay_config, to_client,
+    Attr, CHANNEL, PEER, Relayed, TRANSPORT, TurnRig, channel_data, data_indication, relay_config, to_client,
     to_peer, with, write,
 };
 
@@ -64,7 +64,7 @@ fn a_stream_carries_a_whole_session() {
     for (at, transport) in [(TCP_AT, Transport::Tcp), (TLS_AT, Transport::Tls)] {
         let mut turn = turn_over(at);
         let client = turn.client("alice", CLIENT);
-        let tcp = A::Raw(attr::REQUESTED_TRANSPORT, &[6, 0, 0, 0]);
+        let tcp = Attr::Raw(attr::REQUESTED_TRANSPORT, &[6, 0, 0, 0]);
         assert_eq!(turn.code(&client, ALLOCATE, &[tcp]), Some(442));
         let relayed = turn.allocate(&client);
         let allocations: Vec<_> = turn.rig.server.allocations(turn.rig.now).collect();
@@ -306,8 +306,9 @@ fn listeners_of_streams_are_no_peers() {
     assert_eq!(turn.permit(&client, "20.0.0.1:5349"), Some(403));
     assert_eq!(turn.permit(&client, "20.0.0.1:5350"), None);
     let id = turn.fresh_id();
-    let data = A::Raw(attr::DATA, b"x");
-    let send = write(Class::Indication, meetpoint_turn::message::SEND, id, &[A::Peer("20.0.0.1:5349"), data]);
+    let data = Attr::Raw(attr::DATA, b"x");
+    let send =
+        write(Class::Indication, meetpoint_turn::message::SEND, id, &[Attr::Peer("20.0.0.1:5349"), data]);
     assert_eq!(turn.relay(CLIENT, &send.finish()), None);
     assert_eq!(turn.code(&client, REFRESH, &[]), None);
 }
@@ -318,7 +319,7 @@ fn what_a_stream_carries_is_not_mobile() {
     for at in [TCP_AT, TLS_AT] {
         let mut turn = turn_over(at);
         let client = turn.client("alice", CLIENT);
-        let ticket = |value| A::Raw(attr::MOBILITY_TICKET, value);
+        let ticket = |value| Attr::Raw(attr::MOBILITY_TICKET, value);
         assert_eq!(turn.code(&client, ALLOCATE, &[TRANSPORT, ticket(&[])]), Some(405));
         assert_eq!(turn.code(&client, REFRESH, &[ticket(&[0; 16])]), Some(405));
         assert_eq!(turn.code(&client, ALLOCATE, &[TRANSPORT]), None);

@@ -23,11 +23,11 @@ pub(crate) const V6: &[u8] = &[2, 0, 0, 0];
 pub(crate) const CHANNEL: u16 = 0x4000;
 
 /// What each Allocate has.
-pub(crate) const TRANSPORT: A<'_> = A::Raw(attr::REQUESTED_TRANSPORT, UDP);
+pub(crate) const TRANSPORT: Attr<'_> = Attr::Raw(attr::REQUESTED_TRANSPORT, UDP);
 /// Asks for an IPv6 address as well.
-pub(crate) const BOTH: A<'_> = A::Raw(attr::ADDITIONAL_ADDRESS_FAMILY, V6);
+pub(crate) const BOTH: Attr<'_> = Attr::Raw(attr::ADDITIONAL_ADDRESS_FAMILY, V6);
 /// Ends an allocation.
-pub(crate) const END: A<'_> = A::Raw(attr::LIFETIME, &[0; 4]);
+pub(crate) const END: Attr<'_> = Attr::Raw(attr::LIFETIME, &[0; 4]);
 
 /// One address of a family, seen as it is bound.
 pub(crate) fn relay_ip(text: &str) -> Option<RelayIp> {
@@ -60,7 +60,7 @@ pub(crate) fn turn() -> TurnRig {
 
 /// An attribute of a request.
 #[derive(Clone)]
-pub(crate) enum A<'a> {
+pub(crate) enum Attr<'a> {
     Raw(u16, &'a [u8]),
     Peer(&'a str),
 }
@@ -141,7 +141,7 @@ impl TurnRig {
         TransactionId(id)
     }
 
-    pub(crate) fn request(&mut self, client: &Client, method: u16, attributes: &[A<'_>]) -> Payload {
+    pub(crate) fn request(&mut self, client: &Client, method: u16, attributes: &[Attr<'_>]) -> Payload {
         let id = self.fresh_id();
         let mut writer = write(Class::Request, method, id, attributes);
         writer.attribute(attr::USERNAME, client.login.username.as_bytes());
@@ -164,7 +164,7 @@ impl TurnRig {
     }
 
     /// The answer to a signed request, which has to be signed too.
-    pub(crate) fn ask(&mut self, client: &Client, method: u16, attributes: &[A<'_>]) -> Payload {
+    pub(crate) fn ask(&mut self, client: &Client, method: u16, attributes: &[Attr<'_>]) -> Payload {
         let request = self.request(client, method, attributes);
         let answer = self.give(&client.source, &request).expect("an answer");
         let message = Message::parse(&answer).expect("a good answer");
@@ -175,7 +175,7 @@ impl TurnRig {
         answer
     }
 
-    pub(crate) fn code(&mut self, client: &Client, method: u16, attributes: &[A<'_>]) -> Option<u16> {
+    pub(crate) fn code(&mut self, client: &Client, method: u16, attributes: &[Attr<'_>]) -> Option<u16> {
         error(&self.ask(client, method, attributes))
     }
 
@@ -185,23 +185,23 @@ impl TurnRig {
     }
 
     pub(crate) fn permit(&mut self, client: &Client, peer: &str) -> Option<u16> {
-        self.code(client, CREATE_PERMISSION, &[A::Peer(peer)])
+        self.code(client, CREATE_PERMISSION, &[Attr::Peer(peer)])
     }
 
     pub(crate) fn bind(&mut self, client: &Client, number: u16, peer: &str) -> Option<u16> {
         let [high, low] = number.to_be_bytes();
         let number = [high, low, 0, 0];
-        self.code(client, CHANNEL_BIND, &[A::Raw(attr::CHANNEL_NUMBER, &number), A::Peer(peer)])
+        self.code(client, CHANNEL_BIND, &[Attr::Raw(attr::CHANNEL_NUMBER, &number), Attr::Peer(peer)])
     }
 
     pub(crate) fn refresh(&mut self, client: &Client, lifetime_s: u32) -> Option<u16> {
-        self.code(client, REFRESH, &[A::Raw(attr::LIFETIME, &lifetime_s.to_be_bytes())])
+        self.code(client, REFRESH, &[Attr::Raw(attr::LIFETIME, &lifetime_s.to_be_bytes())])
     }
 
     /// A Send indication.
     pub(crate) fn send(&mut self, client: &Client, peer: &str, data: &[u8]) -> Option<Relayed> {
         let id = self.fresh_id();
-        let attributes = [A::Peer(peer), A::Raw(attr::DATA, data)];
+        let attributes = [Attr::Peer(peer), Attr::Raw(attr::DATA, data)];
         let indication = write(Class::Indication, SEND, id, &attributes).finish();
         self.relay(&client.source, &indication)
     }
@@ -250,12 +250,12 @@ fn whole(sockets: &BTreeMap<RelayId, SocketAddr>, relay: &Relay<'_>) -> Relayed 
     }
 }
 
-pub(crate) fn write(class: Class, method: u16, id: TransactionId, attributes: &[A<'_>]) -> Writer {
+pub(crate) fn write(class: Class, method: u16, id: TransactionId, attributes: &[Attr<'_>]) -> Writer {
     let mut writer = Writer::new(class, method, id);
     for attribute in attributes {
         match attribute {
-            A::Raw(kind, value) => writer.attribute(*kind, value),
-            A::Peer(text) => writer.xor_address(attr::XOR_PEER_ADDRESS, addr(text)),
+            Attr::Raw(kind, value) => writer.attribute(*kind, value),
+            Attr::Peer(text) => writer.xor_address(attr::XOR_PEER_ADDRESS, addr(text)),
         }
     }
     writer
