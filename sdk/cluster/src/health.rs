@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use meetpoint::{Detour, NodeId};
-use meetpoint_cluster_machine::{Carried, Link, LinkHealth};
+use meetpoint_cluster_machine::{Link, LinkHealth, LinkTraffic};
 use parking_lot::Mutex;
 
 use crate::clock::ClockError;
@@ -149,10 +149,10 @@ impl Health {
         paths.extend(connections.iter().map(|(peer, path, _)| (*peer, *path)));
         let detours = paths.iter().filter_map(|(peer, path)| Some((*peer, path.detour?)));
         self.set_detours(detours.collect());
-        let mut measured: HashMap<NodeId, (Duration, Carried)> =
-            paths.iter().map(|(peer, path)| (*peer, (path.rtt, Carried::default()))).collect();
+        let mut measured: HashMap<NodeId, (Duration, LinkTraffic)> =
+            paths.iter().map(|(peer, path)| (*peer, (path.rtt, LinkTraffic::default()))).collect();
         for (peer, _, stats) in connections {
-            let carried = Carried {
+            let carried = LinkTraffic {
                 packets: stats.sent_packets,
                 lost: stats.lost_packets,
                 bytes: stats.sent_bytes + stats.received_bytes,

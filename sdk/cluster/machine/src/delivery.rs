@@ -3,7 +3,7 @@
 //! The sender numbers its messages and keeps each in its [`Outbox`] until the receiver says that its program has taken it. When
 //! the connection is lost, all others are sent again on the next one. The receiver's [`Inbox`] knows which numbers it has, so no
 //! message is delivered twice. Both belong to a process: a receiver that was restarted has lost its inbox, and whether the
-//! former process has taken a message that it was sent, nobody can tell. The sender learns just that ([`Fate::Unknown`]).
+//! former process has taken a message that it was sent, nobody can tell. The sender learns just that ([`DeliveryOutcome::Unknown`]).
 //!
 //! Deliberately absent: connections, priorities (each has a pair of boxes of its own) and what a message is.
 
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// The outcome of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum DeliveryOutcome {
     /// The other program has taken it.
     Taken,
     /// The message was never sent.
@@ -68,11 +68,11 @@ impl<M> Outbox<M> {
 
     /// There is a connection to this process of the receiver, which has these messages already. Those whose fate is
     /// decided are given.
-    pub fn connected(&mut self, receiver: u64, taken: &Taken) -> Vec<(M, Fate)> {
+    pub fn connected(&mut self, receiver: u64, taken: &AckRanges) -> Vec<(M, DeliveryOutcome)> {
         (self.receiver, self.sent) = (Some(receiver), 0);
         let fate = |number: &u64, entry: &Entry<M>| match entry.sent_to {
-            Some(former) if former != receiver => Some(Fate::Unknown),
-            _ if taken.contains(*number) => Some(Fate::Taken),
+            Some(former) if former != receiver => Some(DeliveryOutcome::Unknown),
+            _ if taken.contains(*number) => Some(DeliveryOutcome::Taken),
             _ => None,
         };
         self.settle(fate)
@@ -99,40 +99,43 @@ impl<M> Outbox<M> {
     }
 
     /// The connection is lost, or could not be made. Messages that have seen more losses than `most` are given up.
-    pub fn lost(&mut self, most: u32) -> Vec<(M, Fate)> {
+    pub fn lost(&mut self, most: u32) -> Vec<(M, DeliveryOutcome)> {
         self.receiver = None;
         self.entries.values_mut().for_each(|entry| entry.losses += 1);
         self.settle(|_, entry| (entry.losses > most).then_some(entry.fate()))
     }
 
     /// Gives all messages up: the member is gone.
-    pub fn give_up(&mut self) -> Vec<(M, Fate)> {
+    pub fn give_up(&mut self) -> Vec<(M, DeliveryOutcome)> {
         self.settle(|_, entry| Some(entry.fate()))
     }
 
-    fn settle(&mut self, fate: impl Fn(&u64, &Entry<M>) -> Option<Fate>) -> Vec<(M, Fate)> {
-        let settled: Vec<(u64, Fate)> =
+    fn settle(
+        &mut self,
+        fate: impl Fn(&u64, &Entry<M>) -> Option<DeliveryOutcome>,
+    ) -> Vec<(M, DeliveryOutcome)> {
+        let settled: Vec<(u64, DeliveryOutcome)> =
             self.entries.iter().filter_map(|(number, entry)| Some((*number, fate(number, entry)?))).collect();
         settled.into_iter().filter_map(|(number, fate)| Some((self.remove(number)?, fate))).collect()
     }
 }
 
 impl<M> Entry<M> {
-    fn fate(&self) -> Fate {
-        if self.sent_to.is_some() { Fate::Unknown } else { Fate::NotSent }
+    fn fate(&self) -> DeliveryOutcome {
+        if self.sent_to.is_some() { DeliveryOutcome::Unknown } else { DeliveryOutcome::NotSent }
     }
 }
 
 /// The numbers of messages that a program has taken. Programs may take messages of different names in another order than they
 /// came, so there may be gaps; as ranges they take no more memory than the messages that wait.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Taken {
+pub struct AckRanges {
     /// First and last number of each range.
     ranges: BTreeMap<u64, u64>,
 }
 
-impl Taken {
-    /// From what [`Taken::ranges`] gave. What is no range is ignored.
+impl AckRanges {
+    /// From what [`AckRanges::ranges`] gave. What is no range is ignored.
     #[must_use]
     pub fn from_ranges(ranges: impl IntoIterator<Item = (u64, u64)>) -> Self {
         Self { ranges: ranges.into_iter().filter(|(first, last)| first <= last).collect() }
@@ -162,12 +165,12 @@ pub struct Inbox {
     /// Counts connections: what still comes from an older one was sent again on the newest.
     stream: u64,
     received: u64,
-    taken: Taken,
+    taken: AckRanges,
 }
 
 impl Inbox {
     /// There is a connection from this process of the sender. Gives a name for it, and what was taken of its messages.
-    pub fn connected(&mut self, sender: u64) -> (u64, &Taken) {
+    pub fn connected(&mut self, sender: u64) -> (u64, &AckRanges) {
         if self.sender != sender {
             *self = Self { sender, stream: self.stream, ..Self::default() };
         }
@@ -206,7 +209,7 @@ mod tests {
     fn only_what_was_never_sent_is_taken_back() {
         let mut outbox = Outbox::default();
         outbox.push("sent");
-        outbox.connected(1, &Taken::default());
+        outbox.connected(1, &AckRanges::default());
         assert_eq!(outbox.next_message(), Some((1, &"sent")));
         outbox.push("waits");
         for lost in [false, true] {
@@ -229,11 +232,11 @@ mod tests {
         stream: u64,
         queue: VecDeque<(u64, u64)>,
         delivered: Vec<u64>,
-        fates: BTreeMap<u64, Fate>,
+        fates: BTreeMap<u64, DeliveryOutcome>,
     }
 
     impl World {
-        fn note(&mut self, settled: Vec<(u64, Fate)>) {
+        fn note(&mut self, settled: Vec<(u64, DeliveryOutcome)>) {
             for (message, fate) in settled {
                 assert_eq!(self.fates.insert(message, fate), None, "{message} has one fate");
             }
@@ -254,7 +257,8 @@ mod tests {
                         self.delivered.push(message);
                         self.inbox.take(1, number);
                         if self.is_connected {
-                            let taken = self.outbox.remove(number).map(|message| (message, Fate::Taken));
+                            let taken =
+                                self.outbox.remove(number).map(|message| (message, DeliveryOutcome::Taken));
                             self.note(taken.into_iter().collect());
                         }
                     }
@@ -306,9 +310,9 @@ mod tests {
             for (message, fate) in &world.fates {
                 let is_delivered = world.delivered.binary_search(message).is_ok();
                 match fate {
-                    Fate::Taken => assert!(is_delivered, "seed {seed}: {message}"),
-                    Fate::NotSent => assert!(!is_delivered, "seed {seed}: {message}"),
-                    Fate::Unknown => {}
+                    DeliveryOutcome::Taken => assert!(is_delivered, "seed {seed}: {message}"),
+                    DeliveryOutcome::NotSent => assert!(!is_delivered, "seed {seed}: {message}"),
+                    DeliveryOutcome::Unknown => {}
                 }
             }
         }
@@ -316,7 +320,7 @@ mod tests {
 
     #[test]
     fn fates_table() {
-        let all = |up_to| Taken::from_ranges([(1, up_to)]);
+        let all = |up_to| AckRanges::from_ranges([(1, up_to)]);
         let mut outbox = Outbox::default();
         for message in ["a", "b", "c"] {
             outbox.push(message);
@@ -327,13 +331,13 @@ mod tests {
         assert_eq!(outbox.next_message(), Some((2, &"b")));
         assert_eq!(outbox.lost(3), []);
         // Its program took the first one, and the answer got lost.
-        assert_eq!(outbox.connected(7, &all(1)), [("a", Fate::Taken)]);
+        assert_eq!(outbox.connected(7, &all(1)), [("a", DeliveryOutcome::Taken)]);
         assert_eq!(outbox.next_message(), Some((2, &"b")));
         // Another process: it never saw the second, and the former one may have taken it.
         assert_eq!(outbox.lost(3), []);
-        assert_eq!(outbox.connected(8, &all(0)), [("b", Fate::Unknown)]);
+        assert_eq!(outbox.connected(8, &all(0)), [("b", DeliveryOutcome::Unknown)]);
         assert_eq!(outbox.lost(3), []);
-        assert_eq!(outbox.lost(3), [("c", Fate::NotSent)]);
+        assert_eq!(outbox.lost(3), [("c", DeliveryOutcome::NotSent)]);
         assert!(outbox.is_empty());
     }
 
@@ -352,7 +356,7 @@ mod tests {
 
     #[test]
     fn gaps_close() {
-        let mut taken = Taken::default();
+        let mut taken = AckRanges::default();
         for (number, ranges) in [
             (2, &[(2, 2)][..]),
             (5, &[(2, 2), (5, 5)]),

@@ -26,11 +26,11 @@ const PINGS_PER_PROBE: u32 = 3;
 /// Pings that a member sends in a period to all its neighbours together, on average. One neighbour gets at most twice as many.
 const PINGS_PER_PERIOD: f64 = 6.0;
 /// The longest time between two pings to a neighbour, in multiples of the mean.
-const MAX_TIMES_MEAN: f64 = 3.0;
+const MAX_PING_INTERVAL_FACTOR: f64 = 3.0;
 
 /// A probe that the detector wants, or a failure that it has found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Finding {
+pub(crate) enum DetectorOutput {
     /// Ask the neighbour for a sign of life.
     Ping(NodeId),
     /// Have others ask it.
@@ -41,7 +41,7 @@ pub(crate) enum Finding {
 
 /// One neighbour.
 #[derive(Debug, Clone, Copy)]
-struct Watched {
+struct NeighbourState {
     heard: Instant,
     /// Its timer says when to probe it if nothing was heard since then.
     timer_set: Instant,
@@ -61,9 +61,9 @@ struct Probe {
 pub(crate) struct Detector {
     period: Duration,
     probe_timeout: Duration,
-    neighbours: BTreeMap<NodeId, Watched>,
+    neighbours: BTreeMap<NodeId, NeighbourState>,
     timers: Timers<NodeId>,
-    findings: VecDeque<Finding>,
+    findings: VecDeque<DetectorOutput>,
     /// Lifeguard's local health: 0 while this member is prompt. So many times its limits it waits longer.
     local_health: u32,
     max_local_health: u32,
@@ -94,7 +94,7 @@ impl Detector {
         }
         for node in neighbours {
             if !self.neighbours.contains_key(node) {
-                self.neighbours.insert(*node, Watched { heard: now, timer_set: now, probe: None });
+                self.neighbours.insert(*node, NeighbourState { heard: now, timer_set: now, probe: None });
                 self.rest(now, *node);
             }
         }
@@ -148,7 +148,7 @@ impl Detector {
         self.timers.next()
     }
 
-    pub(crate) fn poll_output(&mut self) -> Option<Finding> {
+    pub(crate) fn poll_output(&mut self) -> Option<DetectorOutput> {
         self.findings.pop_front()
     }
 
@@ -165,15 +165,15 @@ impl Detector {
         let limit = if probe.has_evidence { timeout } else { period.max(timeout) };
         if silence >= limit {
             neighbour.probe = None;
-            self.findings.push_back(Finding::Failed(node));
+            self.findings.push_back(DetectorOutput::Failed(node));
             self.local_health = (self.local_health + 1).min(self.max_local_health);
             self.timers.set(node, Some(now + self.period));
             return;
         }
-        self.findings.push_back(Finding::Ping(node));
+        self.findings.push_back(DetectorOutput::Ping(node));
         if silence >= timeout && !probe.others_asked {
             probe.others_asked = true;
-            self.findings.push_back(Finding::AskOthers(node));
+            self.findings.push_back(DetectorOutput::AskOthers(node));
         }
         let next = (silence + self.probe_timeout / PINGS_PER_PROBE).min(if silence < timeout {
             timeout
@@ -188,7 +188,7 @@ impl Detector {
     fn rest(&mut self, heard: Instant, node: NodeId) {
         let mean = (self.neighbours.len() as f64 / PINGS_PER_PERIOD).max(0.5);
         let drawn = -((f64::from(self.rng.next_u32()) + 1.0) / (f64::from(u32::MAX) + 1.0)).ln();
-        let silence = self.period.mul_f64(mean * drawn.min(MAX_TIMES_MEAN));
+        let silence = self.period.mul_f64(mean * drawn.min(MAX_PING_INTERVAL_FACTOR));
         if let Some(neighbour) = self.neighbours.get_mut(&node) {
             neighbour.timer_set = heard;
         }

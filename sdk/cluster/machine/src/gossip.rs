@@ -14,7 +14,7 @@ const MIN_SENDS: u32 = 3;
 
 /// The queue of news.
 #[derive(Debug, Default)]
-pub(crate) struct News {
+pub(crate) struct GossipQueue {
     /// The number of each member's place in the queue, and how often its news were sent.
     places: BTreeMap<NodeId, (u64, u32)>,
     /// The newest first; those that were sent go to the end. A place whose number is no longer that of its member is void.
@@ -22,7 +22,7 @@ pub(crate) struct News {
     last: u64,
 }
 
-impl News {
+impl GossipQueue {
     /// Something about this member has changed.
     pub(crate) fn add(&mut self, node: NodeId) {
         self.last += 1;
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn the_newest_go_first_and_all_are_sent_often_enough() {
         let node = |n: u8| NodeId::from_bytes([n; 32]);
-        let mut news = News::default();
+        let mut news = GossipQueue::default();
         (0..10).for_each(|n| news.add(node(n)));
         news.add(node(5));
         let (mut sent, mut messages) = (Vec::new(), 0);

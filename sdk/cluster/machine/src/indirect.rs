@@ -10,12 +10,12 @@ const MAX_REQUESTS: usize = 64;
 
 /// Requests of other members to probe a third one for them.
 #[derive(Debug, Default)]
-pub(crate) struct Requests {
+pub(crate) struct IndirectProbes {
     /// By target and asker, with the time when the answer is no longer worth anything.
     until: BTreeMap<(NodeId, NodeId), Instant>,
 }
 
-impl Requests {
+impl IndirectProbes {
     /// Remembers a request until then. False: there are too many.
     pub(crate) fn add(&mut self, now: Instant, until: Instant, asker: NodeId, target: NodeId) -> bool {
         self.until.retain(|_, until| now < *until);
@@ -51,7 +51,7 @@ mod tests {
     fn requests_for_the_dead_make_room_again() {
         let (now, second) = (Instant::now(), Duration::from_secs(1));
         let node = |n: u8| NodeId::from_bytes([n; 32]);
-        let mut requests = Requests::default();
+        let mut requests = IndirectProbes::default();
         for n in 0..64 {
             assert!(requests.add(now, now + second, node(n), node(200)));
         }

@@ -61,8 +61,8 @@ mod wire;
 
 pub use api::{Counters, Event, Input, Output, Reason};
 pub use config::{Config, Quorum};
-pub use delivery::{Fate, Inbox, Outbox, Taken};
-pub use link::{Carried, Link, LinkHealth};
+pub use delivery::{AckRanges, DeliveryOutcome, Inbox, Outbox};
+pub use link::{Link, LinkHealth, LinkTraffic};
 pub use machine::Membership;
 pub use overlay::RINGS;
 pub use record::{MAX_DETAILS, Member, Profile, Standing};
@@ -70,7 +70,7 @@ pub use routing::{
     Candidate, Choice, Hotspot, Hotspots, Key, Nearness, Offer, Outcome, Router, Strategy, Target, Weights,
 };
 pub use sessions::{
-    Host, Presence, SessionAnswer, SessionCounters, SessionMessage, SessionOutput, SessionWish, Sessions,
+    Host, Presence, SessionAnswer, SessionCounters, SessionMessage, SessionOutput, SessionRequest, Sessions,
 };
 pub use state::{
     Change, Digest, MAX_KEY_LEN, MAX_WRITTEN_LEN, SharedState, Stamp, TOMBSTONE_TTL, WriteError,

@@ -10,7 +10,7 @@ const HALF_SCORE_ROUND_TRIP: Duration = Duration::from_millis(100);
 
 /// The traffic of a connection since it was opened.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Carried {
+pub struct LinkTraffic {
     /// Packets sent.
     pub packets: u64,
     /// Of these, lost.
@@ -39,14 +39,14 @@ pub struct LinkHealth {
 #[derive(Debug, Default)]
 pub struct Link {
     round_trips: VecDeque<Duration>,
-    last: Option<(Instant, Carried)>,
+    last: Option<(Instant, LinkTraffic)>,
     loss: f64,
     bytes_per_second: u64,
 }
 
 impl Link {
     /// Takes a new measurement.
-    pub fn measured(&mut self, now: Instant, round_trip: Duration, carried: Carried) {
+    pub fn measured(&mut self, now: Instant, round_trip: Duration, carried: LinkTraffic) {
         if self.round_trips.len() >= MAX_ROUND_TRIPS {
             self.round_trips.pop_front();
         }
@@ -91,7 +91,7 @@ mod tests {
         let (mut link, begun) = (Link::default(), start_of_time());
         assert_eq!(link.health(), None);
         for sample in 0..200_u64 {
-            let carried = Carried { packets: sample * 100, lost: sample * 10, bytes: sample * 5_000 };
+            let carried = LinkTraffic { packets: sample * 100, lost: sample * 10, bytes: sample * 5_000 };
             let round_trip = Duration::from_millis(if sample < 100 || sample == 150 { 500 } else { 100 });
             link.measured(begun + Duration::from_secs(5) * sample as u32, round_trip, carried);
         }
@@ -100,7 +100,7 @@ mod tests {
         assert_eq!((health.lost_per_mille, health.bytes_per_second), (100, 1_000));
         assert_eq!(health.score, 22, "half for the round trip, and 0.9 to the 8th of it");
         // Opened anew.
-        link.measured(begun + Duration::from_secs(1_001), Duration::from_millis(100), Carried::default());
+        link.measured(begun + Duration::from_secs(1_001), Duration::from_millis(100), LinkTraffic::default());
         assert_eq!(link.health(), Some(health));
     }
 }

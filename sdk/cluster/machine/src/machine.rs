@@ -17,8 +17,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use crate::api::{Counters, Event, Input, Output};
 use crate::config::Config;
 use crate::detector::Detector;
-use crate::gossip::News;
-use crate::indirect::Requests;
+use crate::gossip::GossipQueue;
+use crate::indirect::IndirectProbes;
 use crate::overlay::Overlay;
 use crate::partition::{Partition, has_quorum};
 use crate::record::{Claim, Member, Profile, Standing};
@@ -53,8 +53,8 @@ pub struct Membership {
     overlay: Overlay,
     neighbours: BTreeSet<NodeId>,
     detector: Detector,
-    requests: Requests,
-    news: News,
+    requests: IndirectProbes,
+    news: GossipQueue,
     /// When news were last sent to several neighbours.
     last_round: Option<Instant>,
     partition: Partition,
@@ -95,8 +95,8 @@ impl Membership {
             overlay: Overlay::new(id),
             neighbours: BTreeSet::new(),
             detector,
-            requests: Requests::default(),
-            news: News::default(),
+            requests: IndirectProbes::default(),
+            news: GossipQueue::default(),
             last_round: None,
             partition: Partition::default(),
             contacts: BTreeSet::new(),

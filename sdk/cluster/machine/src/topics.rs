@@ -23,12 +23,12 @@ use serde::{Deserialize, Serialize};
 /// How long a message may take after its id, before a neighbour is asked for it: a tree is slower than a direct link.
 const GRAFT_TIMEOUT: Duration = Duration::from_millis(300);
 /// Ids remembered, so that a message is delivered once.
-const MAX_SEEN: usize = 16_384;
+const MAX_SEEN_IDS: usize = 16_384;
 /// Messages remembered for neighbours that ask for them, and their bytes in all.
-const MAX_KEPT: usize = 1_024;
-const MAX_KEPT_LEN: usize = 4 << 20;
+const MAX_CACHED_MESSAGES: usize = 1_024;
+const MAX_CACHED_BYTES: usize = 4 << 20;
 /// Copies that a publisher sends of a new message, besides those for neighbours that had to ask.
-const MAX_FIRST: usize = 6;
+const MAX_PUBLISHER_FAN_OUT: usize = 6;
 /// Announced messages that have not come yet.
 const MAX_MISSING: usize = 4_096;
 
@@ -234,7 +234,7 @@ impl Topics {
 
     /// Passes a message on, and remembers it.
     fn spread(&mut self, message: Published, source: Option<NodeId>) {
-        let mut room = if source.is_none() { MAX_FIRST } else { usize::MAX };
+        let mut room = if source.is_none() { MAX_PUBLISHER_FAN_OUT } else { usize::MAX };
         let others: Vec<(NodeId, Link)> = self.neighbours.iter().map(|(id, link)| (*id, *link)).collect();
         for (to, link) in others.into_iter().filter(|(to, _)| Some(*to) != source) {
             let is_first = link == Link::Eager && room > 0;
@@ -252,7 +252,7 @@ impl Topics {
     fn remember(&mut self, message: Published) {
         self.seen.insert(message.id);
         self.seen_order.push_back(message.id);
-        if self.seen_order.len() > MAX_SEEN
+        if self.seen_order.len() > MAX_SEEN_IDS
             && let Some(oldest) = self.seen_order.pop_front()
         {
             self.seen.remove(&oldest);
@@ -260,7 +260,7 @@ impl Topics {
         self.kept_len += message.payload.len();
         self.kept_order.push_back(message.id);
         self.kept.insert(message.id, message);
-        while self.kept.len() > MAX_KEPT || self.kept_len > MAX_KEPT_LEN {
+        while self.kept.len() > MAX_CACHED_MESSAGES || self.kept_len > MAX_CACHED_BYTES {
             let Some(oldest) = self.kept_order.pop_front().and_then(|id| self.kept.remove(&id)) else {
                 break;
             };
@@ -276,7 +276,7 @@ mod tests {
 
     use super::*;
 
-    const TRIP: Duration = Duration::from_millis(20);
+    const LINK_DELAY: Duration = Duration::from_millis(20);
 
     /// Members with some neighbours each, and links that take a while.
     struct World {
@@ -330,7 +330,7 @@ mod tests {
                         *self.copies.entry(from).or_default() +=
                             usize::from(matches!(gossip, Gossip::Message(_)));
                         self.sent += 1;
-                        self.links.insert((self.now + TRIP, self.sent), (to, from, gossip));
+                        self.links.insert((self.now + LINK_DELAY, self.sent), (to, from, gossip));
                     }
                 }
             }
@@ -383,7 +383,7 @@ mod tests {
         world.check_delivered(5);
         world.copies.clear();
         world.publish(id(1));
-        world.run_for(3 * TRIP);
+        world.run_for(3 * LINK_DELAY);
         world.check_delivered(6);
         let all: usize = world.copies.values().sum();
         assert!(world.copies[&id(1)] <= 8 && all <= 60, "{} of {all}", world.copies[&id(1)]);
@@ -412,15 +412,15 @@ mod tests {
         let mut topics = Topics::new(id(1), 1);
         topics.set_neighbours(&BTreeSet::from([id(1), id(2)]));
         let now = crate::testing::start_of_time();
-        for number in 0..2 * MAX_SEEN as u64 {
+        for number in 0..2 * MAX_SEEN_IDS as u64 {
             let message = MessageId { from: id(3), number: (1, number) };
             topics.handle(now, id(2), Gossip::Have(vec![MessageId { number: (2, number), ..message }]));
             let payload = Bytes::from_static(&[0; 8_192]);
             topics.handle(now, id(2), Gossip::Message(Published { id: message, topic: "t".into(), payload }));
             while topics.poll_output().is_some() {}
         }
-        assert_eq!((topics.seen.len(), topics.seen_order.len()), (MAX_SEEN, MAX_SEEN));
-        assert!(topics.kept.len() <= MAX_KEPT && topics.kept_len <= MAX_KEPT_LEN);
+        assert_eq!((topics.seen.len(), topics.seen_order.len()), (MAX_SEEN_IDS, MAX_SEEN_IDS));
+        assert!(topics.kept.len() <= MAX_CACHED_MESSAGES && topics.kept_len <= MAX_CACHED_BYTES);
         assert_eq!(topics.missing.len(), MAX_MISSING);
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use meetpoint_cluster_machine::{SessionAnswer, SessionCounters, SessionWish};
+use meetpoint_cluster_machine::{SessionAnswer, SessionCounters, SessionRequest};
 
 use super::Cluster;
 use crate::sessions::{MAX_STATE_LEN, SessionError, Stored};
@@ -31,7 +31,7 @@ impl Sessions<'_> {
         if state.len() > MAX_STATE_LEN {
             return Err(SessionError::TooLong(state.len()));
         }
-        self.change(key, SessionWish::Put(state)).await
+        self.change(key, SessionRequest::Put(state)).await
     }
 
     /// The state that was stored last. `None`: there is none.
@@ -39,7 +39,7 @@ impl Sessions<'_> {
     /// # Errors
     /// [`SessionError`].
     pub async fn get(&self, key: &str) -> Result<Option<Bytes>, SessionError> {
-        match self.ask(key, SessionWish::Get).await? {
+        match self.ask(key, SessionRequest::Get).await? {
             SessionAnswer::State(state) => Ok(state),
             SessionAnswer::Stored { .. } | SessionAnswer::Moved | SessionAnswer::Full => {
                 Err(SessionError::Late)
@@ -52,7 +52,7 @@ impl Sessions<'_> {
     /// # Errors
     /// [`SessionError`].
     pub async fn remove(&self, key: &str) -> Result<Stored, SessionError> {
-        self.change(key, SessionWish::Remove).await
+        self.change(key, SessionRequest::Remove).await
     }
 
     /// Sessions are forgotten this long after their last use: an hour if it is not set. All members should have the same.
@@ -66,7 +66,7 @@ impl Sessions<'_> {
         self.0.0.keeper.counters()
     }
 
-    async fn change(&self, key: &str, wish: SessionWish) -> Result<Stored, SessionError> {
+    async fn change(&self, key: &str, wish: SessionRequest) -> Result<Stored, SessionError> {
         match self.ask(key, wish).await? {
             SessionAnswer::Stored { has_backup } => Ok(Stored { has_backup }),
             SessionAnswer::Full => Err(SessionError::Full),
@@ -74,7 +74,7 @@ impl Sessions<'_> {
         }
     }
 
-    async fn ask(&self, key: &str, wish: SessionWish) -> Result<SessionAnswer, SessionError> {
+    async fn ask(&self, key: &str, wish: SessionRequest) -> Result<SessionAnswer, SessionError> {
         self.0.0.keeper.ask(self.0.core(), key, wish).await
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use meetpoint::{Code, ConnectError, NodeId, SendStream};
-use meetpoint_cluster_machine::{Fate, Outbox, Taken};
+use meetpoint_cluster_machine::{AckRanges, DeliveryOutcome, Outbox};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
@@ -111,12 +111,12 @@ impl Sender {
 
     /// The stream is lost, or there was none. Gives the messages that are given up: those that have seen too many losses, and requests if no path
     /// to the member was found, since whoever asks wants to know that soon.
-    fn lost(&self, error: &Lost) -> Vec<(Outgoing, Fate)> {
+    fn lost(&self, error: &Lost) -> Vec<(Outgoing, DeliveryOutcome)> {
         let outbox = &mut self.state.lock().outbox;
         let mut given_up = outbox.lost(MAX_LOSSES);
         if matches!(error, Lost::Connect(ConnectError::Refused(refusal)) if refusal.code == Code::NoPath) {
             let requests = std::iter::from_fn(|| outbox.withdraw(|message| message.request.is_some()));
-            given_up.extend(requests.map(|request| (request, Fate::NotSent)));
+            given_up.extend(requests.map(|request| (request, DeliveryOutcome::NotSent)));
         }
         given_up
     }
@@ -140,12 +140,12 @@ fn cost(len: usize) -> u32 {
     (len + MESSAGE_COST).min(MAX_WAITING_LEN) as u32
 }
 
-fn settle(settled: Vec<(Outgoing, Fate)>) {
+fn settle(settled: Vec<(Outgoing, DeliveryOutcome)>) {
     for (message, fate) in settled {
         message.settle(match fate {
-            Fate::Taken => Ok(()),
-            Fate::NotSent => Err(NotSent::Unreachable.into()),
-            Fate::Unknown => Err(SendError::Unknown),
+            DeliveryOutcome::Taken => Ok(()),
+            DeliveryOutcome::NotSent => Err(NotSent::Unreachable.into()),
+            DeliveryOutcome::Unknown => Err(SendError::Unknown),
         });
     }
 }
@@ -199,7 +199,8 @@ async fn converse(sender: &Sender, messenger: &Messenger) -> Result<(), Lost> {
     let mut reader = Reader::new(recv);
     let welcome = timeout(WELCOME_TIMEOUT, reader.next_as::<Welcome>());
     let welcome: Welcome = welcome.await.map_err(|_elapsed| Lost::Late)??;
-    let settled = sender.state.lock().outbox.connected(welcome.process, &Taken::from_ranges(welcome.taken));
+    let settled =
+        sender.state.lock().outbox.connected(welcome.process, &AckRanges::from_ranges(welcome.taken));
     settle(settled);
     tokio::select! {
         ended = write_messages(sender, &mut send) => ended?,

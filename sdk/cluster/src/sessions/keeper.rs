@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use meetpoint::NodeId;
 use meetpoint_cluster_machine::{
-    Host, Presence, SessionAnswer, SessionCounters, SessionMessage, SessionOutput, SessionWish,
+    Host, Presence, SessionAnswer, SessionCounters, SessionMessage, SessionOutput, SessionRequest,
     Sessions as Machine,
 };
 use parking_lot::Mutex;
@@ -51,7 +51,7 @@ pub(super) enum Talk {
     /// The sender keeps sessions from now on, or hands over what it has. The receiver does too if it answers. Metadata comes later.
     Presence { is_leaving: bool },
     /// The sender's program wants this of a session that belongs to the receiver.
-    Wish { key: String, wish: SessionWish },
+    Wish { key: String, wish: SessionRequest },
     /// For the receiver's machine.
     Letters(Vec<SessionMessage>),
 }
@@ -224,13 +224,13 @@ impl Keeper {
     }
 
     /// Asks this member's machine. `None`: this member has left.
-    pub(super) async fn ask_here(self: &Arc<Self>, key: &str, wish: SessionWish) -> Option<SessionAnswer> {
+    pub(super) async fn ask_here(self: &Arc<Self>, key: &str, wish: SessionRequest) -> Option<SessionAnswer> {
         let (reply, answer) = oneshot::channel();
         self.ask_for(Asker::Program(reply), key, wish);
         answer.await.ok()
     }
 
-    fn ask_for(self: &Arc<Self>, asker: Asker, key: &str, wish: SessionWish) {
+    fn ask_for(self: &Arc<Self>, asker: Asker, key: &str, wish: SessionRequest) {
         let number = self.last.fetch_add(1, Relaxed);
         self.asked.lock().insert(number, asker);
         self.step(|machine| machine.ask(Instant::now(), number, key, wish));

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint::NodeId;
-use meetpoint_cluster_machine::{SessionAnswer, SessionWish};
+use meetpoint_cluster_machine::{SessionAnswer, SessionRequest};
 use thiserror::Error;
 use tokio::time::sleep;
 
@@ -71,7 +71,7 @@ impl Keeper {
         self: &Arc<Self>,
         core: &Core,
         key: &str,
-        wish: SessionWish,
+        wish: SessionRequest,
     ) -> Result<SessionAnswer, SessionError> {
         if key.is_empty() || key.len() > MAX_KEY_LEN {
             return Err(SessionError::Key);
@@ -103,7 +103,7 @@ impl Keeper {
         core: &Core,
         owner: NodeId,
         key: &str,
-        wish: &SessionWish,
+        wish: &SessionRequest,
         until: Instant,
     ) -> Result<Option<SessionAnswer>, SessionError> {
         if owner == core.node.id() {

@@ -19,7 +19,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// What IP, UDP and QUIC put around a datagram: 28 bytes, and a short header, a tag and a frame's type.
 const PACKET_OVERHEAD: u64 = 28 + 31;
 /// A path that was not used for so long has been closed.
-const PATH_IDLE: Duration = Duration::from_secs(30);
+const PATH_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn main() {
     let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
@@ -99,7 +99,7 @@ fn idle<M: Machine>(what: &str, cluster: &mut Cluster<M>) {
     };
     let mut rates: Vec<u64> = rates.map(rate).collect();
     rates.sort_unstable();
-    let paths = (0..members).map(|index| cluster.paths(index, PATH_IDLE)).max().unwrap_or_default();
+    let paths = (0..members).map(|index| cluster.paths(index, PATH_IDLE_TIMEOUT)).max().unwrap_or_default();
     println!(
         "{what}{members} idle members: {} bytes/s sent in the median, {} at most, headers included; {paths} paths at most",
         rates[members / 2],

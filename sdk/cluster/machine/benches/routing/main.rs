@@ -19,9 +19,9 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 const MEMBERS: usize = 20;
 const CALLERS: usize = 10;
 const WORK_MS: f64 = 10.0;
-const WAY: Duration = Duration::from_micros(500);
+const ONE_WAY_DELAY: Duration = Duration::from_micros(500);
 const WARM_UP: Duration = Duration::from_secs(5);
-const LENGTH: Duration = Duration::from_secs(125);
+const RUN_DURATION: Duration = Duration::from_secs(125);
 
 /// What is special about a run.
 #[derive(Clone, Copy, PartialEq)]
@@ -151,7 +151,7 @@ impl Run {
                     load = past[0].1;
                 }
                 let is_more = !queue.is_empty();
-                self.plan(WAY, Event::Answered(call, load));
+                self.plan(ONE_WAY_DELAY, Event::Answered(call, load));
                 if is_more {
                     self.begin(member);
                 }
@@ -168,7 +168,7 @@ impl Run {
     /// Gives the mean and the 99th percentile, in milliseconds.
     fn run(mut self, strategy: &Strategy) -> (f64, f64) {
         let mut next = self.now;
-        while self.now - self.begun < LENGTH {
+        while self.now - self.begun < RUN_DURATION {
             let event = self.events.peek().map(|(std::cmp::Reverse((at, _)), _)| *at);
             if event.is_some_and(|at| at <= next) {
                 let Some((std::cmp::Reverse((at, _)), number)) = self.events.pop() else { break };
@@ -183,7 +183,7 @@ impl Run {
             let target = self.routers[caller].choose(self.now, strategy, None, &[]).expect("a member");
             target.begin();
             let member = usize::from(target.id.as_bytes()[0]) - 1;
-            self.plan(WAY, Event::Arrives(member, Call { target, begun: self.now }));
+            self.plan(ONE_WAY_DELAY, Event::Arrives(member, Call { target, begun: self.now }));
             let gap = self.exponential(1.0 / self.rate());
             next = self.now + gap;
         }

@@ -5,7 +5,7 @@ use std::time::Instant;
 use meetpoint_proto::NodeId;
 
 use super::{Membership, Timer};
-use crate::detector::Finding;
+use crate::detector::DetectorOutput;
 use crate::record::Standing;
 use crate::suspicion;
 use crate::wire::Kind;
@@ -28,9 +28,9 @@ impl Membership {
     pub(super) fn take_findings(&mut self, now: Instant) {
         while let Some(finding) = self.detector.poll_output() {
             match finding {
-                Finding::Ping(node) => self.ping(node),
-                Finding::AskOthers(node) => self.ask_others(node),
-                Finding::Failed(node) => {
+                DetectorOutput::Ping(node) => self.ping(node),
+                DetectorOutput::AskOthers(node) => self.ask_others(node),
+                DetectorOutput::Failed(node) => {
                     self.counters.failed_probes += 1;
                     self.declare(now, node, Standing::Suspect);
                 }

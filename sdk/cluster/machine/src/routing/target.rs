@@ -23,9 +23,9 @@ const SLOW_START: Duration = Duration::from_secs(10);
 const OTHERS_WEIGHT: f64 = 0.5;
 const OTHERS_HALF_LIFE: Duration = Duration::from_millis(30);
 /// The age at which a measured pace counts half.
-const PACE_HALF_LIFE: Duration = Duration::from_secs(1);
+const SERVICE_TIME_HALF_LIFE: Duration = Duration::from_secs(1);
 /// How much the newest answer counts in the average pace: a single long one must not keep callers away.
-const NEWEST_PACE_WEIGHT: f64 = 0.03;
+const NEWEST_SERVICE_TIME_WEIGHT: f64 = 0.03;
 
 /// Where a member is, seen from the caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -159,7 +159,7 @@ impl Target {
     pub(super) fn pace_now(&self, now: Instant, quickest: Duration) -> f64 {
         let (pace, quickest) = (f64::from(self.pace_us.load(Relaxed)), quickest.as_micros() as f64);
         let age = self.micros(now).saturating_sub(self.told_us.load(Relaxed)) as f64;
-        let trust = (-age / PACE_HALF_LIFE.as_micros() as f64).exp2();
+        let trust = (-age / SERVICE_TIME_HALF_LIFE.as_micros() as f64).exp2();
         if pace <= quickest { quickest } else { quickest + (pace - quickest) * trust }
     }
 
@@ -221,7 +221,7 @@ impl Target {
     fn took(&self, latency: Duration, calls: u32) {
         let new = (latency.as_micros() as f64 / f64::from(calls.max(1))).clamp(1.0, u32::MAX.into());
         let before = f64::from(self.pace_us.load(Relaxed));
-        let mean = if before == 0.0 { new } else { before + NEWEST_PACE_WEIGHT * (new - before) };
+        let mean = if before == 0.0 { new } else { before + NEWEST_SERVICE_TIME_WEIGHT * (new - before) };
         self.pace_us.store(mean.max(1.0) as u32, Relaxed);
     }
 }

@@ -41,7 +41,7 @@ pub enum Presence {
 
 /// A request of a program about a session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SessionWish {
+pub enum SessionRequest {
     /// Its state.
     Get,
     /// This as its new state.
@@ -85,7 +85,7 @@ pub(super) struct Version {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionMessage {
     pub(super) key: String,
-    pub(super) about: About,
+    pub(super) about: MessageKind,
 }
 
 impl SessionMessage {
@@ -93,7 +93,9 @@ impl SessionMessage {
     #[must_use]
     pub fn cost(&self) -> usize {
         let state = match &self.about {
-            About::Took { newer: Some((_, state)), .. } | About::Copy { state, .. } => state.as_ref(),
+            MessageKind::Took { newer: Some((_, state)), .. } | MessageKind::Copy { state, .. } => {
+                state.as_ref()
+            }
             _ => None,
         };
         200 + self.key.len() + state.map_or(0, Bytes::len)
@@ -101,7 +103,7 @@ impl SessionMessage {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum About {
+pub(super) enum MessageKind {
     /// The sender is going to own the session, and has this version of it.
     Take { term: Term, known: Version },
     /// Answers that: the receiver takes nothing of smaller terms any more. It had this, if that is newer.

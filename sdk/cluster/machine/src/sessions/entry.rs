@@ -5,7 +5,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use meetpoint_proto::NodeId;
 
-use super::api::{SessionWish, Term, Version};
+use super::api::{SessionRequest, Term, Version};
 
 /// Bytes that an entry counts besides its key and state.
 const ENTRY_COST: usize = 256;
@@ -23,7 +23,7 @@ pub(super) struct Entry {
     /// When it last began to move.
     pub(super) moved: Option<Instant>,
     /// Wishes that wait until it is certain that this member owns the session.
-    pub(super) wishes: Vec<(u64, SessionWish)>,
+    pub(super) requests: Vec<(u64, SessionRequest)>,
     /// Stores that wait for the backup: their counts and numbers.
     pub(super) unsaved: Vec<(u64, u64)>,
 }
@@ -60,7 +60,7 @@ impl Entry {
             role: Role::Copy,
             used: now,
             moved: None,
-            wishes: Vec::new(),
+            requests: Vec::new(),
             unsaved: Vec::new(),
         }
     }
@@ -71,7 +71,7 @@ impl Entry {
     }
 
     pub(super) fn is_asked(&self) -> bool {
-        !self.wishes.is_empty() || !self.unsaved.is_empty()
+        !self.requests.is_empty() || !self.unsaved.is_empty()
     }
 
     pub(super) fn len(&self, key: &str) -> usize {

@@ -1,9 +1,9 @@
 //! Sessions: state that survives the loss of the member that has it.
 //!
 //! Each session has an **owner**, which answers for it, and a **backup** with a copy. Both follow from the session's key and the members
-//! (`place`), so everybody knows whom to ask. When members come or go, sessions move.
+//! (`placement`), so everybody knows whom to ask. When members come or go, sessions move.
 //!
-//! A member becomes the owner by a greater **term** (`own`): it asks all other members for what they have, takes the newest, and copies it to
+//! A member becomes the owner by a greater **term** (`ownership`): it asks all other members for what they have, takes the newest, and copies it to
 //! the backup. Whoever has answered takes nothing of smaller terms any more, so a former owner that was paused or cut off can't store
 //! anything: its backup refuses. Nor does it tell anything old, since it asks the backup before it answers. That is the only way in
 //! which a session moves, whether a member has died, left, returned or is new.
@@ -21,8 +21,8 @@
 
 mod api;
 mod entry;
-mod own;
-mod place;
+mod ownership;
+mod placement;
 mod rebalance;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -31,8 +31,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use meetpoint_proto::{NodeId, Timers};
 
-use api::{About, Version};
-pub use api::{Host, Presence, SessionAnswer, SessionCounters, SessionMessage, SessionOutput, SessionWish};
+pub use api::{
+    Host, Presence, SessionAnswer, SessionCounters, SessionMessage, SessionOutput, SessionRequest,
+};
+use api::{MessageKind, Version};
 use entry::{Entry, Role};
 
 use crate::rank::hash;
@@ -124,7 +126,7 @@ impl Sessions {
     /// The member that a session belongs to if these members do not answer.
     #[must_use]
     pub fn owner_except(&self, key: &str, silent: &[NodeId]) -> Option<NodeId> {
-        place::owner(&self.hosts, hash(key.as_bytes()), silent).map(|host| host.id)
+        placement::owner(&self.hosts, hash(key.as_bytes()), silent).map(|host| host.id)
     }
 
     /// All members that keep sessions, this one included.
@@ -136,19 +138,19 @@ impl Sessions {
     }
 
     /// A program wants something of a session. The answer comes with this number.
-    pub fn ask(&mut self, now: Instant, number: u64, key: &str, wish: SessionWish) {
+    pub fn ask(&mut self, now: Instant, number: u64, key: &str, request: SessionRequest) {
         let can_be_sure = self.is_sure(0);
         let entry = self.entry(now, key);
         entry.used = now;
         let is_taking = match &entry.role {
             Role::Owner(owner) if owner.is_sure || !can_be_sure => {
-                return self.serve(now, key, number, wish);
+                return self.serve(now, key, number, request);
             }
             // A partition has just healed, and the other side may have had an owner too.
             Role::Owner(_) | Role::Copy => false,
             Role::Taking { .. } => true,
         };
-        entry.wishes.push((number, wish));
+        entry.requests.push((number, request));
         if !is_taking {
             self.take(now, key);
         }
@@ -161,15 +163,15 @@ impl Sessions {
         }
         let SessionMessage { key, about } = message;
         match about {
-            About::Take { term, known } => self.asked_for(now, from, &key, term, known),
-            About::Took { term, newer } => self.took(now, from, &key, term, newer),
-            About::Outranked { promised } => self.outranked(now, &key, promised),
-            About::Copy { version, state } => self.keep(now, from, &key, version, state),
-            About::Copied { version, is_kept } => self.copied(now, from, &key, version, is_kept),
-            About::Yours { version } => self.offered(now, from, &key, version),
-            About::Forget { version } => self.forget(&key, version),
-            About::Check { term } => self.asked_whether(now, from, &key, term),
-            About::Checked { term } => self.checked(now, from, &key, term),
+            MessageKind::Take { term, known } => self.asked_for(now, from, &key, term, known),
+            MessageKind::Took { term, newer } => self.took(now, from, &key, term, newer),
+            MessageKind::Outranked { promised } => self.outranked(now, &key, promised),
+            MessageKind::Copy { version, state } => self.keep(now, from, &key, version, state),
+            MessageKind::Copied { version, is_kept } => self.copied(now, from, &key, version, is_kept),
+            MessageKind::Yours { version } => self.offered(now, from, &key, version),
+            MessageKind::Forget { version } => self.forget(&key, version),
+            MessageKind::Check { term } => self.asked_whether(now, from, &key, term),
+            MessageKind::Checked { term } => self.checked(now, from, &key, term),
         }
     }
 
@@ -255,7 +257,7 @@ impl Sessions {
         state.is_none_or(|state| self.held + state.len() <= self.limit)
     }
 
-    fn send(&mut self, to: NodeId, key: &str, about: About) {
+    fn send(&mut self, to: NodeId, key: &str, about: MessageKind) {
         let message = SessionMessage { key: key.to_owned(), about };
         self.outputs.push_back(SessionOutput::Send { to, message });
     }

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use meetpoint_proto::NodeId;
 
-use super::api::{About, Host, Presence, Version};
+use super::api::{Host, MessageKind, Presence, Version};
 use super::entry::{Entry, Owner, Role};
-use super::{Sessions, Timer, place};
+use super::{Sessions, Timer, placement};
 use crate::rank::hash;
 
 /// Time between a change of the members and the first moves, since members often come or change together. Sessions that are asked for do not
@@ -89,7 +89,7 @@ impl Sessions {
             let version = entry.version;
             match to_do {
                 Move::Take => self.take(now, &key),
-                Move::Offer(owner) => self.send(owner, &key, About::Yours { version }),
+                Move::Offer(owner) => self.send(owner, &key, MessageKind::Yours { version }),
             }
         }
     }
@@ -100,9 +100,9 @@ impl Sessions {
             return None;
         }
         let hashed = hash(key.as_bytes());
-        let owner = place::owner(&self.hosts, hashed, &[])?.id;
+        let owner = placement::owner(&self.hosts, hashed, &[])?.id;
         let mute = self.mute(now);
-        let backup = || place::backup(&self.hosts, hashed, owner, mute.as_slice());
+        let backup = || placement::backup(&self.hosts, hashed, owner, mute.as_slice());
         match &entry.role {
             Role::Owner(as_is) if owner == self.own => {
                 (as_is.backup != backup() || as_is.is_sure != self.is_sure(0)).then_some(Move::Take)
@@ -133,7 +133,7 @@ impl Sessions {
                 let is_needed = !owner.is_copied || owner.backup == Some(from);
                 let version = entry.version;
                 if !is_needed {
-                    self.send(from, key, About::Forget { version });
+                    self.send(from, key, MessageKind::Forget { version });
                 }
             }
             Role::Owner(_) | Role::Copy => self.take(now, key),
@@ -170,7 +170,7 @@ impl Sessions {
                 self.entries.get(&key)
             {
                 let (backup, version) = (*backup, *version);
-                self.send(backup, &key, About::Forget { version });
+                self.send(backup, &key, MessageKind::Forget { version });
             }
             self.remove(&key);
         }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint_cluster_machine::{
-    Host, Presence, SessionAnswer, SessionMessage, SessionOutput, SessionWish, Sessions,
+    Host, Presence, SessionAnswer, SessionMessage, SessionOutput, SessionRequest, Sessions,
 };
 use meetpoint_proto::NodeId;
 use rand_chacha::ChaCha8Rng;
@@ -17,7 +17,7 @@ const KEYS: usize = 20;
 const DETECTION_TIME: Duration = Duration::from_secs(1);
 /// Time after which a client asks again.
 const CLIENT_RETRY_INTERVAL: Duration = Duration::from_secs(2);
-const IDLE: Duration = Duration::from_secs(3600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Fault {
@@ -111,7 +111,7 @@ impl World {
 
     fn start(&mut self, name: String, site: &'static str) {
         let id = NodeId::from_bytes([self.processes.len() as u8 + 1; 32]);
-        let machine = Some(Sessions::new(id, IDLE, 1 << 20));
+        let machine = Some(Sessions::new(id, IDLE_TIMEOUT, 1 << 20));
         let process = Process { id, name, site, machine, is_paused: false, side: 0, is_leaving: false };
         self.processes.push(process);
     }
@@ -221,7 +221,7 @@ impl World {
                 self.carry_out(to);
             }
             Due::Asked { to, client, attempt } if !self.processes[to].is_paused => {
-                let wish = SessionWish::Put(Bytes::from(self.clients[client].writing.to_string()));
+                let wish = SessionRequest::Put(Bytes::from(self.clients[client].writing.to_string()));
                 let number = attempt * KEYS as u64 + client as u64;
                 if let Some(machine) = &mut self.processes[to].machine {
                     machine.ask(now, number, &client.to_string(), wish);
@@ -270,7 +270,7 @@ impl World {
     }
 
     /// Asks a member, and waits for the answer.
-    fn ask(&mut self, member: usize, key: &str, wish: SessionWish) -> SessionAnswer {
+    fn ask(&mut self, member: usize, key: &str, wish: SessionRequest) -> SessionAnswer {
         let now = self.now;
         self.machine(member).ask(now, u64::MAX, key, wish);
         self.carry_out(member);
@@ -347,7 +347,7 @@ impl World {
                 })
                 .collect();
             let [owner] = owners[..] else { panic!("{key}: {owners:?}") };
-            let SessionAnswer::State(Some(state)) = self.ask(owner, &key, SessionWish::Get) else {
+            let SessionAnswer::State(Some(state)) = self.ask(owner, &key, SessionRequest::Get) else {
                 panic!("{key} has no state at its owner")
             };
             let state: u64 = std::str::from_utf8(&state).expect("a number").parse().expect("a number");
@@ -399,9 +399,9 @@ fn the_smaller_side_of_a_partition_promises_nothing() {
     world.run(Duration::from_secs(5));
     for (member, has_backup) in [(0, false), (2, true)] {
         let key = world.key_of(member);
-        let stored = world.ask(member, &key, SessionWish::Put(Bytes::from("1")));
+        let stored = world.ask(member, &key, SessionRequest::Put(Bytes::from("1")));
         assert_eq!(stored, SessionAnswer::Stored { has_backup }, "member {member}");
-        world.ask(member, &key, SessionWish::Remove);
+        world.ask(member, &key, SessionRequest::Remove);
     }
     for member in [0, 1] {
         world.processes[member].side = 0;
@@ -416,7 +416,7 @@ fn an_owner_that_was_paused_replaces_nothing() {
     let mut world = World::new(5, &["a", "b", "c"]);
     world.are_resting = true;
     world.run(Duration::from_secs(5));
-    let (key, put) = (world.key_of(0), |state| SessionWish::Put(Bytes::from(state)));
+    let (key, put) = (world.key_of(0), |state| SessionRequest::Put(Bytes::from(state)));
     assert_eq!(world.ask(0, &key, put("1")), SessionAnswer::Stored { has_backup: true });
     world.processes[0].is_paused = true;
     world.run(DETECTION_TIME);
@@ -428,10 +428,10 @@ fn an_owner_that_was_paused_replaces_nothing() {
     // It does not know that yet.
     world.processes[0].is_paused = false;
     assert_eq!(world.ask(0, &key, put("late")), SessionAnswer::Moved);
-    assert_eq!(world.ask(0, &key, SessionWish::Get), SessionAnswer::State(Some(Bytes::from("2"))));
+    assert_eq!(world.ask(0, &key, SessionRequest::Get), SessionAnswer::State(Some(Bytes::from("2"))));
     world.notice();
     world.run(Duration::from_secs(5));
-    assert_eq!(world.ask(0, &key, SessionWish::Get), SessionAnswer::State(Some(Bytes::from("2"))));
+    assert_eq!(world.ask(0, &key, SessionRequest::Get), SessionAnswer::State(Some(Bytes::from("2"))));
 }
 
 #[test]
@@ -439,7 +439,7 @@ fn an_owner_that_was_paused_tells_nothing_old() {
     let mut world = World::new(7, &["a", "b", "c"]);
     world.are_resting = true;
     world.run(Duration::from_secs(5));
-    let (key, put) = (world.key_of(0), |state| SessionWish::Put(Bytes::from(state)));
+    let (key, put) = (world.key_of(0), |state| SessionRequest::Put(Bytes::from(state)));
     world.ask(0, &key, put("1"));
     world.processes[0].is_paused = true;
     world.run(DETECTION_TIME);
@@ -449,7 +449,7 @@ fn an_owner_that_was_paused_tells_nothing_old() {
     assert_eq!(world.ask(heir, &key, put("2")), SessionAnswer::Stored { has_backup: true });
     // It does not know that yet.
     world.processes[0].is_paused = false;
-    assert_eq!(world.ask(0, &key, SessionWish::Get), SessionAnswer::State(Some(Bytes::from("2"))));
+    assert_eq!(world.ask(0, &key, SessionRequest::Get), SessionAnswer::State(Some(Bytes::from("2"))));
 }
 
 /// Between the end of a partition and the moves that follow.
@@ -458,7 +458,7 @@ fn an_owner_that_was_cut_off_tells_nothing_old() {
     let mut world = World::new(6, &["a", "b", "c", "d", "e"]);
     world.are_resting = true;
     world.run(Duration::from_secs(5));
-    let (key, put) = (world.key_of(0), |state| SessionWish::Put(Bytes::from(state)));
+    let (key, put) = (world.key_of(0), |state| SessionRequest::Put(Bytes::from(state)));
     world.ask(0, &key, put("1"));
     let set_side = |world: &mut World, side| {
         (0..2).for_each(|member| world.processes[member].side = side);
@@ -469,9 +469,9 @@ fn an_owner_that_was_cut_off_tells_nothing_old() {
     let owner = world.machine(2).owner(&key);
     let heir = (2..5).find(|member| owner == Some(world.processes[*member].id)).expect("another member");
     assert_eq!(world.ask(heir, &key, put("2")), SessionAnswer::Stored { has_backup: true });
-    assert_eq!(world.ask(0, &key, SessionWish::Get), SessionAnswer::State(Some(Bytes::from("1"))));
+    assert_eq!(world.ask(0, &key, SessionRequest::Get), SessionAnswer::State(Some(Bytes::from("1"))));
     set_side(&mut world, 0);
-    assert_eq!(world.ask(0, &key, SessionWish::Get), SessionAnswer::State(Some(Bytes::from("2"))));
+    assert_eq!(world.ask(0, &key, SessionRequest::Get), SessionAnswer::State(Some(Bytes::from("2"))));
 }
 
 #[test]
@@ -481,9 +481,9 @@ fn sessions_that_nobody_uses_are_forgotten() {
     world.check();
     // The clients have gone.
     world.queue.clear();
-    world.run(IDLE / 2);
+    world.run(IDLE_TIMEOUT / 2);
     assert_eq!((0..2).map(|member| world.machine(member).counters().owned).sum::<usize>(), KEYS);
-    world.run(IDLE);
+    world.run(IDLE_TIMEOUT);
     for member in [0, 1] {
         let counters = world.machine(member).counters();
         assert_eq!((counters.owned, counters.copies), (0, 0));
@@ -493,7 +493,7 @@ fn sessions_that_nobody_uses_are_forgotten() {
 #[test]
 fn what_finds_no_room_is_refused() {
     let mut world = World::new(4, &["a"]);
-    let state = |len| SessionWish::Put(Bytes::from(vec![0; len]));
+    let state = |len| SessionRequest::Put(Bytes::from(vec![0; len]));
     assert_eq!(world.ask(0, "big", state(2 << 20)), SessionAnswer::Full);
     assert_eq!(world.ask(0, "small", state(1 << 10)), SessionAnswer::Stored { has_backup: false });
 }

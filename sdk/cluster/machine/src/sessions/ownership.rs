@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use meetpoint_proto::NodeId;
 
-use super::api::{About, Presence, SessionAnswer, SessionWish, Term, Version};
+use super::api::{MessageKind, Presence, SessionAnswer, SessionRequest, Term, Version};
 use super::entry::{Entry, Owner, Role};
-use super::{ANSWER_TIMEOUT, BUSY_ANSWER_TIMEOUT, Sessions, Timer, UNRESPONSIVE_PERIOD, place};
+use super::{ANSWER_TIMEOUT, BUSY_ANSWER_TIMEOUT, Sessions, Timer, UNRESPONSIVE_PERIOD, placement};
 use crate::rank::hash;
 
 /// Time until the next attempt to own a session that another member wants too: the two leave each other time to find out.
@@ -32,7 +32,7 @@ impl Sessions {
         entry.promised = Some(term);
         entry.role = Role::Taking { waiting, since: now };
         for (host, _) in others {
-            self.send(host, key, About::Take { term, known });
+            self.send(host, key, MessageKind::Take { term, known });
         }
         if is_alone {
             return self.taken(now, key);
@@ -44,18 +44,18 @@ impl Sessions {
     pub(super) fn asked_for(&mut self, now: Instant, from: NodeId, key: &str, term: Term, known: Version) {
         let entry = self.entry(now, key);
         if let Some(promised) = entry.promised.filter(|promised| *promised >= term) {
-            return self.send(from, key, About::Outranked { promised });
+            return self.send(from, key, MessageKind::Outranked { promised });
         }
         let newer = (entry.version > known).then(|| (entry.version, entry.state.clone()));
         if !entry.is_void() {
             // Then it is seen whether the copy is still needed.
             self.rebalance_soon(now);
         }
-        self.send(from, key, About::Took { term, newer });
+        self.send(from, key, MessageKind::Took { term, newer });
         self.outranked(now, key, term);
     }
 
-    /// A member has answered [`About::Take`].
+    /// A member has answered [`MessageKind::Take`].
     pub(super) fn took(
         &mut self,
         now: Instant,
@@ -99,7 +99,7 @@ impl Sessions {
         let mut silent = silent.clone();
         silent.extend(self.mute(now).filter(|mute| !silent.contains(mute)));
         let is_sure = self.is_sure(silent.len());
-        let backup = || place::backup(&self.hosts, hash(key.as_bytes()), self.own, &silent);
+        let backup = || placement::backup(&self.hosts, hash(key.as_bytes()), self.own, &silent);
         let backup = if is_sure { backup() } else { None };
         let is_silent = !silent.is_empty();
         let Some(entry) = self.entries.get_mut(key) else { return };
@@ -110,14 +110,14 @@ impl Sessions {
         }
         entry.role =
             Role::Owner(Owner { backup, is_copied: entry.is_void(), copied: now, checked: now, is_sure });
-        let wishes = std::mem::take(&mut entry.wishes);
+        let requests = std::mem::take(&mut entry.requests);
         self.timers.set(Timer::Late(key.to_owned()), None);
         if is_silent {
             self.rebalance_soon(now);
         }
         self.copy(now, key);
-        for (number, wish) in wishes {
-            self.serve(now, key, number, wish);
+        for (number, request) in requests {
+            self.serve(now, key, number, request);
         }
     }
 
@@ -140,8 +140,8 @@ impl Sessions {
     /// Tells all that wait for an answer to ask the new owner.
     fn send_away(&mut self, key: &str) {
         self.send_away_stores(key);
-        let wishes = self.entries.get_mut(key).map(|entry| std::mem::take(&mut entry.wishes));
-        for (number, _) in wishes.unwrap_or_default() {
+        let requests = self.entries.get_mut(key).map(|entry| std::mem::take(&mut entry.requests));
+        for (number, _) in requests.unwrap_or_default() {
             self.answer(number, SessionAnswer::Moved);
         }
     }
@@ -154,16 +154,16 @@ impl Sessions {
     }
 
     /// Does what a program wants of a session that this member owns.
-    pub(super) fn serve(&mut self, now: Instant, key: &str, number: u64, wish: SessionWish) {
+    pub(super) fn serve(&mut self, now: Instant, key: &str, number: u64, request: SessionRequest) {
         let Some(entry) = self.entries.get(key) else { return };
         let Role::Owner(owner) = &entry.role else { return };
-        let state = match wish {
-            SessionWish::Get if owner.backup.is_some() && now >= owner.checked + READ_LEASE => {
+        let state = match request {
+            SessionRequest::Get if owner.backup.is_some() && now >= owner.checked + READ_LEASE => {
                 return self.check(now, key, number);
             }
-            SessionWish::Get => return self.answer(number, SessionAnswer::State(entry.state.clone())),
-            SessionWish::Put(state) => Some(state),
-            SessionWish::Remove => None,
+            SessionRequest::Get => return self.answer(number, SessionAnswer::State(entry.state.clone())),
+            SessionRequest::Put(state) => Some(state),
+            SessionRequest::Remove => None,
         };
         if !self.has_room(state.as_ref()) {
             return self.answer(number, SessionAnswer::Full);
@@ -184,10 +184,10 @@ impl Sessions {
         else {
             return;
         };
-        let (backup, is_first) = (*backup, entry.wishes.is_empty());
-        entry.wishes.push((number, SessionWish::Get));
+        let (backup, is_first) = (*backup, entry.requests.is_empty());
+        entry.requests.push((number, SessionRequest::Get));
         if is_first {
-            self.send(backup, key, About::Check { term });
+            self.send(backup, key, MessageKind::Check { term });
             self.await_backup(now, key);
         }
     }
@@ -200,8 +200,8 @@ impl Sessions {
             entry.promised
         });
         let about = match promised.filter(|promised| *promised > term) {
-            Some(promised) => About::Outranked { promised },
-            None => About::Checked { term },
+            Some(promised) => MessageKind::Outranked { promised },
+            None => MessageKind::Checked { term },
         };
         self.send(from, key, about);
     }
@@ -219,8 +219,8 @@ impl Sessions {
         if owner.is_copied {
             self.timers.set(Timer::Late(key.to_owned()), None);
         }
-        for (number, wish) in std::mem::take(&mut entry.wishes) {
-            self.serve(now, key, number, wish);
+        for (number, request) in std::mem::take(&mut entry.requests) {
+            self.serve(now, key, number, request);
         }
     }
 
@@ -240,7 +240,7 @@ impl Sessions {
         let Some(backup) = owner.backup else { return self.saved(key, version.count, false) };
         if !is_void {
             owner.is_copied = false;
-            self.send(backup, key, About::Copy { version, state });
+            self.send(backup, key, MessageKind::Copy { version, state });
             self.await_backup(now, key);
         }
     }
@@ -257,7 +257,7 @@ impl Sessions {
         let has_room = self.has_room(state.as_ref());
         let entry = self.entry(now, key);
         if let Some(promised) = entry.promised.filter(|promised| Some(*promised) > version.term) {
-            return self.send(from, key, About::Outranked { promised });
+            return self.send(from, key, MessageKind::Outranked { promised });
         }
         entry.used = now;
         let is_newer = version > entry.version;
@@ -267,7 +267,7 @@ impl Sessions {
         if has_room && is_newer {
             self.set_state(key, version, state);
         }
-        self.send(from, key, About::Copied { version, is_kept: has_room });
+        self.send(from, key, MessageKind::Copied { version, is_kept: has_room });
     }
 
     /// The backup has answered.
@@ -279,7 +279,7 @@ impl Sessions {
         }
         // The backup would have refused if another member owned the session.
         (owner.is_copied, owner.checked) = (version == entry.version, now);
-        let is_asked = !owner.is_copied || !entry.wishes.is_empty();
+        let is_asked = !owner.is_copied || !entry.requests.is_empty();
         let late = is_asked.then_some(now + ANSWER_TIMEOUT);
         self.timers.set(Timer::Late(key.to_owned()), late);
         self.saved(key, version.count, is_kept && self.is_sure(0));
