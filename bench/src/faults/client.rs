@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use meetpoint_tests::binary::request;
-use meetpoint_tests::sim::dice::Dice;
+use meetpoint_tests::sim::rng::SeededRng;
 use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
 use serde_json::{Value as Json, json};
 
@@ -80,15 +80,15 @@ impl Clients {
 
     /// One client, which stays with one server: so each is asked at each moment, also one that only believes that it leads.
     /// Runs until the end.
-    pub(super) fn run(&self, server: SocketAddr, role: Role, mut dice: Dice) {
+    pub(super) fn run(&self, server: SocketAddr, role: Role, mut rng: SeededRng) {
         let mut patience = FIRST_ANSWER_TIMEOUT;
         while !self.has_ended.load(Ordering::Relaxed) {
             let turn = self.gate.read();
-            let (asked, register) = (Instant::now(), dice.below(REGISTERS as u64) as usize);
+            let (asked, register) = (Instant::now(), rng.below(REGISTERS as u64) as usize);
             let at = Place { server, register, patience };
             self.note(register, || match role {
                 Role::Reader => self.read(&at),
-                Role::Writer if dice.chance(DELETIONS_PERMILLE) => self.delete(&at),
+                Role::Writer if rng.chance(DELETIONS_PERMILLE) => self.delete(&at),
                 Role::Writer => self.put(&at),
             });
             drop(turn);

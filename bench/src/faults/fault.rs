@@ -3,7 +3,7 @@
 use std::fmt;
 
 use clap::ValueEnum;
-use meetpoint_tests::sim::dice::Dice;
+use meetpoint_tests::sim::rng::SeededRng;
 
 /// Gives one process another clock. It is in Debian's package `libfaketime`.
 pub(super) const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
@@ -99,7 +99,7 @@ impl fmt::Display for Fault {
 /// Faults of all kinds in random order: each kind comes once before any comes again.
 #[derive(Debug)]
 pub(super) struct Faults {
-    dice: Dice,
+    rng: SeededRng,
     kinds: Vec<Kind>,
     left: Vec<Kind>,
 }
@@ -107,18 +107,18 @@ pub(super) struct Faults {
 impl Faults {
     /// Faults of these kinds, of which there is at least one.
     pub(super) fn new(seed: u64, kinds: Vec<Kind>) -> Self {
-        Self { dice: Dice::new(seed), kinds, left: Vec::new() }
+        Self { rng: SeededRng::new(seed), kinds, left: Vec::new() }
     }
 
     pub(super) fn next(&mut self) -> Fault {
         if self.left.is_empty() {
             self.left.clone_from(&self.kinds);
         }
-        let at = self.dice.below(self.left.len() as u64) as usize;
+        let at = self.rng.below(self.left.len() as u64) as usize;
         let kind = self.left.swap_remove(at);
         let victims = [Victim::Leader, Victim::Other, Victim::All];
         let victims = &victims[..if kind.is_for_all() { 3 } else { 2 }];
-        Fault { kind, victim: self.dice.pick(victims) }
+        Fault { kind, victim: self.rng.pick(victims) }
     }
 }
 

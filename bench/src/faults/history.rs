@@ -200,7 +200,7 @@ fn take_effect(held: Option<Value>, act: Act) -> Option<Option<Value>> {
 
 #[cfg(test)]
 mod tests {
-    use meetpoint_tests::sim::dice::Dice;
+    use meetpoint_tests::sim::rng::SeededRng;
 
     use super::Act::{Delete, MaybeDelete, MaybePut, Put, Read};
     use super::*;
@@ -265,13 +265,13 @@ mod tests {
 
     #[test]
     fn it_agrees_with_a_search_of_all_orders() {
-        let (mut dice, mut refused) = (Dice::new(1), 0);
+        let (mut rng, mut refused) = (SeededRng::new(1), 0);
         for case in 0..5000 {
             let history: Vec<Operation> = (0..6)
                 .map(|number| {
-                    let asked = dice.below(12);
-                    let seen = dice.below(6) as Value;
-                    let act = match dice.below(8) {
+                    let asked = rng.below(12);
+                    let seen = rng.below(6) as Value;
+                    let act = match rng.below(8) {
                         0 | 1 => Put(number),
                         2 => MaybePut(number),
                         3 => MaybeDelete,
@@ -279,7 +279,7 @@ mod tests {
                         5 => Read(None),
                         _ => Read(Some(seen)),
                     };
-                    operation((asked, asked + dice.below(8), act))
+                    operation((asked, asked + rng.below(8), act))
                 })
                 .collect();
             let expected = has_order(&history, None);

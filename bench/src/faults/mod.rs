@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum as _};
 use meetpoint_lab::Lab;
-use meetpoint_tests::sim::dice::Dice;
+use meetpoint_tests::sim::rng::SeededRng;
 
 use self::client::{Acknowledged, Clients, Learnt, Role};
 use self::disk::Disk;
@@ -150,12 +150,12 @@ fn endure(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summary, 
         .map_err(|error| BenchError::Unexpected(format!("--outage {}: {error}", args.outage)))?;
     let clients = Clients::new(group.addresses(), group.token().to_owned());
     let mut rounds = Rounds { group, clients: &clients, outage, summary: Summary::default() };
-    let (mut faults, mut dice) = (Faults::new(args.seed, kinds), Dice::new(!args.seed));
+    let (mut faults, mut rng) = (Faults::new(args.seed, kinds), SeededRng::new(!args.seed));
     thread::scope(|scope| {
         for server in rounds.group.addresses() {
             for role in ROLES {
-                let (clients, dice) = (&clients, Dice::new(dice.throw()));
-                scope.spawn(move || clients.run(server, role, dice));
+                let (clients, rng) = (&clients, SeededRng::new(rng.throw()));
+                scope.spawn(move || clients.run(server, role, rng));
             }
         }
         // Faults begin once clients are at work.
@@ -164,7 +164,7 @@ fn endure(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summary, 
             (1..=args.rounds).try_for_each(|round| {
                 let fault = faults.next();
                 let what = |error| format!("seed {}, round {round}, {fault}: {error}", args.seed);
-                rounds.play(fault, dice.throw()).map_err(|error| BenchError::Unexpected(what(error)))
+                rounds.play(fault, rng.throw()).map_err(|error| BenchError::Unexpected(what(error)))
             })
         } else {
             Err(rounds.group.failed("no server accepts a write, before any fault"))

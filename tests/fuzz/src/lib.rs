@@ -32,7 +32,7 @@ pub use codecs::{Difference, differences, stun_codecs};
 pub use control::{certificate, frames};
 pub use meeting::meeting;
 pub use message::{stun_address, stun_message};
-pub use mutate::{Dice, mutate};
+pub use mutate::{SeededRng, mutate};
 pub use node::{flow, lan, report, router, seed_list};
 pub use relay_client::{is_relayed, relay_client};
 pub use server::{SEED, play, server};

@@ -2,9 +2,9 @@
 
 /// SplitMix64: quick, and the same everywhere.
 #[derive(Debug, Clone)]
-pub struct Dice(u64);
+pub struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     /// The same seed gives the same throws.
     pub const fn new(seed: u64) -> Self {
         Self(seed)
@@ -26,31 +26,31 @@ impl Dice {
 
 /// Changes an input: one to eight times bytes are set, flipped, cut out, doubled, or replaced by pieces of another
 /// input or by one of the words.
-pub fn mutate(dice: &mut Dice, seed: &[u8], other: &[u8], words: &[&[u8]], max_len: usize) -> Vec<u8> {
+pub fn mutate(rng: &mut SeededRng, seed: &[u8], other: &[u8], words: &[&[u8]], max_len: usize) -> Vec<u8> {
     let mut bytes = seed.to_vec();
-    for _ in 0..=dice.below(8) {
-        let at = dice.below(bytes.len() + 1);
-        let end = (at + 1 + dice.below(16)).min(bytes.len());
-        match dice.below(8) {
-            0 => bytes.insert(at, dice.throw() as u8),
-            1 if at < end => bytes[at] = dice.throw() as u8,
-            2 if at < end => bytes[at] ^= 1 << dice.below(8),
+    for _ in 0..=rng.below(8) {
+        let at = rng.below(bytes.len() + 1);
+        let end = (at + 1 + rng.below(16)).min(bytes.len());
+        match rng.below(8) {
+            0 => bytes.insert(at, rng.throw() as u8),
+            1 if at < end => bytes[at] = rng.throw() as u8,
+            2 if at < end => bytes[at] ^= 1 << rng.below(8),
             3 if at < end => drop(bytes.drain(at..end)),
             4 if at < end => {
                 let doubled = bytes[at..end].to_vec();
                 bytes.splice(at..at, doubled);
             }
             5 if !other.is_empty() => {
-                let from = dice.below(other.len());
-                let to = (from + 1 + dice.below(64)).min(other.len());
+                let from = rng.below(other.len());
+                let to = (from + 1 + rng.below(64)).min(other.len());
                 bytes.splice(at..end.max(at), other[from..to].iter().copied());
             }
             6 if !words.is_empty() => {
-                let word = words[dice.below(words.len())];
-                let end = if dice.below(2) == 0 { at } else { (at + word.len()).min(bytes.len()) };
+                let word = words[rng.below(words.len())];
+                let end = if rng.below(2) == 0 { at } else { (at + word.len()).min(bytes.len()) };
                 bytes.splice(at..end, word.iter().copied());
             }
-            _ => bytes.extend((0..dice.below(8)).map(|_| dice.throw() as u8).collect::<Vec<_>>()),
+            _ => bytes.extend((0..rng.below(8)).map(|_| rng.throw() as u8).collect::<Vec<_>>()),
         }
     }
     bytes.truncate(max_len);

@@ -13,17 +13,19 @@ impl World {
     pub(super) fn arrive(&mut self, arrival: Arrival) {
         let at = self.start + self.now;
         match arrival {
-            Arrival::AtGate { site, from, to, payload } => {
-                let mut gates = self.sites[site].gates.iter_mut().rev();
-                if let Some(to) = gates.try_fold(to, |to, gate| gate.inbound(self.now, from, to)) {
+            Arrival::AtMiddlebox { site, from, to, payload } => {
+                let mut middleboxes = self.sites[site].middleboxes.iter_mut().rev();
+                if let Some(to) =
+                    middleboxes.try_fold(to, |to, middlebox| middlebox.inbound(self.now, from, to))
+                {
                     self.at_host(site, from, to, &payload);
                 }
             }
             Arrival::AtHost { site, from, to, payload } => self.at_host(site, from, to, &payload),
             Arrival::Carried { node, carrier, from, payload } => self.carried(node, carrier, from, &payload),
-            Arrival::Word(word) => self.word(word),
+            Arrival::PeerEvent(peer_event) => self.peer_event(peer_event),
             // Nobody is there.
-            Arrival::AtServer { .. } | Arrival::ToServer { .. } if self.meets.is_server_dead => {}
+            Arrival::AtServer { .. } | Arrival::ToServer { .. } if self.introducers.is_server_dead => {}
             Arrival::AtServer { listener, from, payload } => {
                 self.tap.iter_mut().for_each(|tap| tap.push((None, from, payload.clone())));
                 self.note(1, from, &payload);

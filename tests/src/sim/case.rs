@@ -8,10 +8,10 @@ use ed25519_dalek::SigningKey;
 use meetpoint_agent::Input;
 use meetpoint_proto::{Code, Evidence, Filtering, Mapping, NetworkClass};
 
-use super::dice::Dice;
-use super::gate::{GateKind, Ports};
+use super::middlebox::{MiddleboxKind, Ports};
 use super::oracle::{self, Verdict};
-use super::world::{ServerPlace, Weather, World};
+use super::rng::SeededRng;
+use super::world::{Conditions, ServerLocation, World};
 
 /// All mappings, `None` standing for public addresses.
 pub const MAPPINGS: [Mapping; 4] = [
@@ -25,24 +25,24 @@ pub const FILTERS: [Filtering; 3] =
 const PORTS: [Ports; 3] = [Ports::Preserved, Ports::Sequential(1), Ports::Random];
 
 /// A connect request has ended by then: waiting for candidates takes 5 s, a ticket 10 s.
-const CONNECT_LIMIT: Duration = Duration::from_secs(20);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// From the start until both are classified and know their NAT.
-const WARM_LIMIT: Duration = Duration::from_secs(15);
+const WARM_UP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Attempts in lossy weather.
 const ATTEMPTS: u32 = 3;
 /// How long a path is watched after it was found: longer than consent lasts.
-const WATCH: Duration = Duration::from_secs(35);
+const PATH_WATCH_TIME: Duration = Duration::from_secs(35);
 /// Until silence has killed a path that no data goes by.
-const CONSENT_LIMIT: Duration = Duration::from_secs(32);
+const CONSENT_TIMEOUT: Duration = Duration::from_secs(32);
 /// From the loss of a path until it is back: noticing takes up to 30 s, and a ticket that comes before
 /// the new mapping was observed may run out for nothing.
-const REPAIR_LIMIT: Duration = Duration::from_secs(60);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);
 /// Datagrams of one node for one ticket: its own checks, answers to as many of the peer's, and
 /// what it says to the server meanwhile.
 const MAX_SENT: u64 = 2 * 128 + 100;
 
 /// Guesses of one node for one ticket, besides.
-const GUESSED: u64 = 3 * (2 * 1_200 + 200);
+const MAX_GUESSES: u64 = 3 * (2 * 1_200 + 200);
 
 static NODE_KEYS: LazyLock<[SigningKey; 2]> =
     LazyLock::new(|| [1, 2].map(|n| SigningKey::from_bytes(&[n; 32])));
@@ -50,9 +50,9 @@ static NODE_KEYS: LazyLock<[SigningKey; 2]> =
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Setting {
     /// Each behind a gate of its own.
-    TwoSites(GateKind, GateKind),
+    TwoSites(MiddleboxKind, MiddleboxKind),
     /// Both behind one gate.
-    OneSite(GateKind),
+    OneSite(MiddleboxKind),
     /// On one link with the server, which is private.
     PrivateLan,
     /// On one machine with the server.
@@ -69,7 +69,7 @@ pub enum Trial {
     /// Node 0 loses its control connection.
     CutControl,
     /// The gate of node 0 restarts.
-    RestartGate,
+    RestartMiddlebox,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -77,7 +77,7 @@ pub struct Case {
     pub seed: u64,
     pub setting: Setting,
     /// How far and how lossy.
-    pub weather: Weather,
+    pub conditions: Conditions,
     /// The nodes have been classified before one asks for the other.
     pub warm: bool,
     /// How long they then rest before that: mappings must be kept alive.
@@ -108,36 +108,36 @@ pub struct Report {
 impl Case {
     /// The case of a seed.
     pub fn from_seed(seed: u64) -> Self {
-        let mut dice = Dice::new(seed);
-        let mut gate = || GateKind::new(dice.pick(&MAPPINGS), dice.pick(&FILTERS), dice.pick(&PORTS));
-        let (left, right) = (gate(), gate());
-        let setting = match dice.below(20) {
-            0 => Setting::OneSite(GateKind { mapping: Mapping::EndpointIndependent, ..left }),
+        let mut rng = SeededRng::new(seed);
+        let mut middlebox = || MiddleboxKind::new(rng.pick(&MAPPINGS), rng.pick(&FILTERS), rng.pick(&PORTS));
+        let (left, right) = (middlebox(), middlebox());
+        let setting = match rng.below(20) {
+            0 => Setting::OneSite(MiddleboxKind { mapping: Mapping::EndpointIndependent, ..left }),
             1 => Setting::PrivateLan,
             2 => Setting::Loopback,
             _ => Setting::TwoSites(left, right),
         };
-        let weather = Weather {
-            one_way: [dice.below(100), dice.below(100)].map(Duration::from_millis),
-            jitter: Duration::from_millis(dice.pick(&[0, 0, 2, 20])),
-            loss_permille: dice.pick(&[0, 0, 0, 50, 250]),
-            json: dice.chance(100),
+        let conditions = Conditions {
+            one_way: [rng.below(100), rng.below(100)].map(Duration::from_millis),
+            jitter: Duration::from_millis(rng.pick(&[0, 0, 2, 20])),
+            loss_permille: rng.pick(&[0, 0, 0, 50, 250]),
+            json: rng.chance(100),
         };
         Self {
             seed,
             setting,
-            weather,
-            warm: dice.chance(500),
-            rest: Duration::from_secs(if dice.chance(50) { 300 } else { 0 }),
-            mutual: dice.chance(200),
-            trial: match dice.below(100) {
+            conditions,
+            warm: rng.chance(500),
+            rest: Duration::from_secs(if rng.chance(50) { 300 } else { 0 }),
+            mutual: rng.chance(200),
+            trial: match rng.below(100) {
                 0..4 => Trial::Time,
                 4..7 => Trial::CutControl,
-                7..10 => Trial::RestartGate,
+                7..10 => Trial::RestartMiddlebox,
                 _ => Trial::None,
             },
-            twin_lans: dice.chance(200),
-            two_homed: dice.chance(500),
+            twin_lans: rng.chance(200),
+            two_homed: rng.chance(500),
         }
     }
 
@@ -145,7 +145,7 @@ impl Case {
         let mut world = self.world();
         let mut faults = Vec::new();
         if self.warm {
-            world.run_until(WARM_LIMIT, |world| world.nodes.iter().all(|node| self.is_warm(node)));
+            world.run_until(WARM_UP_TIMEOUT, |world| world.nodes.iter().all(|node| self.is_warm(node)));
         }
         let rested = world.now() + self.rest;
         world.run_until(rested, |_| false);
@@ -160,7 +160,7 @@ impl Case {
         if (must && direct_after.is_none()) || (!may && direct_after.is_some()) {
             faults.push(format!("direct: expected {verdict:?}, found {direct_after:?}"));
         }
-        let end = world.now() + WARM_LIMIT;
+        let end = world.now() + WARM_UP_TIMEOUT;
         world.run_until(end, |world| world.nodes.iter().all(|node| self.is_warm(node)));
         if direct_after.is_some() {
             self.try_path(&mut world, &mut faults);
@@ -173,28 +173,28 @@ impl Case {
 
     fn world(&self) -> World {
         let place = match self.setting {
-            Setting::TwoSites(..) | Setting::OneSite(_) => ServerPlace::Internet,
-            Setting::PrivateLan => ServerPlace::Inside([10, 0, 0, 1].into()),
-            Setting::Loopback => ServerPlace::Inside([127, 0, 0, 1].into()),
+            Setting::TwoSites(..) | Setting::OneSite(_) => ServerLocation::Internet,
+            Setting::PrivateLan => ServerLocation::Inside([10, 0, 0, 1].into()),
+            Setting::Loopback => ServerLocation::Inside([127, 0, 0, 1].into()),
         };
-        let mut world = World::new(self.seed, place, self.weather);
+        let mut world = World::new(self.seed, place, self.conditions);
         let key = |node: usize| NODE_KEYS[node].clone();
-        let address = |node: u8, site: u8, gate: GateKind| match gate.mapping {
+        let address = |node: u8, site: u8, middlebox: MiddleboxKind| match middlebox.mapping {
             Mapping::None => IpAddr::from([20, 0, 10 + site, 7 + node]),
             _ if self.twin_lans => IpAddr::from([192, 168, 1, 2 + if site == 0 { node } else { 0 }]),
             _ => IpAddr::from([10, 0, 1 + site, 2 + node]),
         };
         match self.setting {
             Setting::TwoSites(left, right) => {
-                for (node, gate) in [left, right].into_iter().enumerate() {
-                    let site = world.add_site(Some(gate));
-                    world.add_node(site, address(0, site as u8, gate), 24, key(node));
+                for (node, middlebox) in [left, right].into_iter().enumerate() {
+                    let site = world.add_site(Some(middlebox));
+                    world.add_node(site, address(0, site as u8, middlebox), 24, key(node));
                 }
             }
-            Setting::OneSite(gate) => {
-                let site = world.add_site(Some(gate));
+            Setting::OneSite(middlebox) => {
+                let site = world.add_site(Some(middlebox));
                 for node in 0..2 {
-                    world.add_node(site, address(node, 0, gate), 24, key(node.into()));
+                    world.add_node(site, address(node, 0, middlebox), 24, key(node.into()));
                 }
             }
             Setting::PrivateLan | Setting::Loopback => {
@@ -224,7 +224,7 @@ impl Case {
         let has_ended = |world: &World| {
             world.nodes[..sides].iter().all(|node| node.ended.contains_key(&attempt) || node.over.is_some())
         };
-        if !world.run_until(asked + CONNECT_LIMIT, has_ended) {
+        if !world.run_until(asked + CONNECT_TIMEOUT, has_ended) {
             faults.push(format!("attempt {attempt} hangs"));
             return None;
         }
@@ -269,16 +269,16 @@ impl Case {
             Trial::None => return,
             Trial::Time => {}
             Trial::CutControl => world.cut_control(0),
-            Trial::RestartGate => {
-                world.restart_gate(0);
+            Trial::RestartMiddlebox => {
+                world.restart_middlebox(0);
                 let lost = |world: &World| world.nodes[0].paths.is_empty();
-                world.run_until(start + CONSENT_LIMIT, lost);
+                world.run_until(start + CONSENT_TIMEOUT, lost);
                 // With a kept port nothing may have happened, and else the way back takes time.
-                world.run_until(start + REPAIR_LIMIT, have_paths);
+                world.run_until(start + REPAIR_TIMEOUT, have_paths);
             }
         }
-        if self.trial != Trial::RestartGate {
-            world.run_until(start + WATCH, |world| !have_paths(world));
+        if self.trial != Trial::RestartMiddlebox {
+            world.run_until(start + PATH_WATCH_TIME, |world| !have_paths(world));
         }
         if !have_paths(world) && !self.is_lossy() {
             faults.push(format!("{:?}: the path is lost", self.trial));
@@ -287,7 +287,7 @@ impl Case {
 
     fn judge(&self, world: &World, attempts: u32, faults: &mut Vec<String>) {
         for (index, node) in world.nodes.iter().enumerate() {
-            let expect = self.gate(index);
+            let expect = self.middlebox(index);
             let class = expect.map_or(self.inner_class(), oracle::class);
             let is_reachable = class.0 == NetworkClass::PublicReachable;
             // A loss may hide a dial-back, but nothing may invent one.
@@ -303,7 +303,7 @@ impl Case {
             if node.classes.iter().any(is_false) {
                 faults.push(format!("node {index} was falsely called reachable"));
             }
-            let behavior = expect.map(|gate| (Some(gate.mapping), Some(gate.filtering)));
+            let behavior = expect.map(|middlebox| (Some(middlebox.mapping), Some(middlebox.filtering)));
             let found = node.behavior.map(|behavior| (behavior.mapping, behavior.filtering));
             if found != behavior && !(self.is_lossy() && expect.is_some()) {
                 faults.push(format!("node {index}: {found:?}, expected {behavior:?}"));
@@ -313,7 +313,7 @@ impl Case {
             let most = self.rest.as_secs() / 10
                 + MAX_SENT * tickets
                 + if self.trial == Trial::None { 0 } else { MAX_SENT };
-            if node.sent[..2].iter().sum::<u64>() > most + GUESSED {
+            if node.sent[..2].iter().sum::<u64>() > most + MAX_GUESSES {
                 faults.push(format!("node {index} sent {:?} datagrams", node.sent));
             }
             if let Some(over) = &node.over {
@@ -322,10 +322,10 @@ impl Case {
         }
     }
 
-    fn gate(&self, node: usize) -> Option<GateKind> {
+    fn middlebox(&self, node: usize) -> Option<MiddleboxKind> {
         match self.setting {
             Setting::TwoSites(left, right) => Some([left, right][node]),
-            Setting::OneSite(gate) => Some(gate),
+            Setting::OneSite(middlebox) => Some(middlebox),
             Setting::PrivateLan | Setting::Loopback => None,
         }
     }
@@ -346,10 +346,10 @@ impl Case {
     }
 
     fn is_lossy(&self) -> bool {
-        self.weather.loss_permille > 0
+        self.conditions.loss_permille > 0
     }
 
     fn is_warm(&self, node: &super::world::Node) -> bool {
-        node.class.is_some() && (node.behavior.is_some() || self.gate(0).is_none())
+        node.class.is_some() && (node.behavior.is_some() || self.middlebox(0).is_none())
     }
 }

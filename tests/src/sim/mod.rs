@@ -2,7 +2,7 @@
 //! behind model NATs.
 //!
 //! Nothing of ours is modelled but the shells: the machines under test are the ones that ship. What
-//! is modelled is the world around them: NATs by RFC 4787's words ([`gate`]), latency, jitter, loss
+//! is modelled is the world around them: NATs by RFC 4787's words ([`middlebox`]), latency, jitter, loss
 //! and reordering ([`world`]). One seed makes one [`case`], and one case always gives one run, so a
 //! failure is replayed by its seed.
 //!
@@ -12,16 +12,16 @@
 mod arrivals;
 pub mod case;
 mod detours;
-pub mod dice;
-pub mod gate;
-pub mod life;
-pub mod meets;
+pub mod history;
+pub mod introducers;
+pub mod middlebox;
 pub mod nats;
 mod node;
 pub mod oracle;
 mod relays;
+pub mod rng;
 mod shells;
-mod wires;
+mod transport;
 pub mod world;
 
 pub use case::{Case, Report};

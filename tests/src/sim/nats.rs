@@ -2,7 +2,7 @@
 
 use meetpoint_proto::{Filtering, Mapping};
 
-use super::gate::{GateKind, Ports};
+use super::middlebox::{MiddleboxKind, Ports};
 
 /// The first port of a carrier's block.
 const BLOCK_START: u16 = 40_000;
@@ -73,7 +73,7 @@ impl Nat {
     }
 
     /// What all its gates amount to.
-    pub const fn kind(self) -> GateKind {
+    pub const fn kind(self) -> MiddleboxKind {
         use Filtering::{AddressAndPortDependent, AddressDependent, EndpointIndependent};
         let (mapping, filtering, ports) = match self {
             Self::Open => (Mapping::None, EndpointIndependent, Ports::Preserved),
@@ -91,11 +91,11 @@ impl Nat {
             Self::Random => (Mapping::AddressAndPortDependent, AddressAndPortDependent, Ports::Random),
         };
         let early_moves = matches!(self, Self::EarlyInbound);
-        GateKind { early_moves, ..GateKind::new(mapping, filtering, ports) }
+        MiddleboxKind { early_moves, ..MiddleboxKind::new(mapping, filtering, ports) }
     }
 
     /// The gates on the way out, the outermost last.
-    pub fn gates(self) -> Vec<GateKind> {
+    pub fn middleboxes(self) -> Vec<MiddleboxKind> {
         vec![self.kind(); if self == Self::DoubleNat { 2 } else { 1 }]
     }
 

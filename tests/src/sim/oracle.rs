@@ -6,7 +6,7 @@
 
 use meetpoint_proto::{Evidence, Filtering, Mapping, NetworkClass};
 
-use super::gate::{GateKind, Ports};
+use super::middlebox::{MiddleboxKind, Ports};
 
 /// How two nodes can meet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +27,7 @@ pub enum Verdict {
     Relay,
 }
 
-pub fn verdict(a: GateKind, b: GateKind) -> Verdict {
+pub fn verdict(a: MiddleboxKind, b: MiddleboxKind) -> Verdict {
     use Ports::{Block, Random, Sequential};
     if direct(a, b) {
         return Verdict::Direct;
@@ -52,9 +52,9 @@ pub fn verdict(a: GateKind, b: GateKind) -> Verdict {
 }
 
 /// Meet by sending to observed addresses at the same time and learning the peer's real source.
-pub fn direct(a: GateKind, b: GateKind) -> bool {
+pub fn direct(a: MiddleboxKind, b: MiddleboxKind) -> bool {
     use Filtering::{AddressAndPortDependent as Strict, EndpointIndependent as Open};
-    let chasing = |gate: GateKind| gate.mapping == Mapping::AddressAndPortDependent;
+    let chasing = |middlebox: MiddleboxKind| middlebox.mapping == Mapping::AddressAndPortDependent;
     match (is_fixed(a), is_fixed(b)) {
         (true, true) => true,
         (true, false) => a.filtering != Strict,
@@ -66,13 +66,13 @@ pub fn direct(a: GateKind, b: GateKind) -> bool {
     }
 }
 
-fn is_fixed(gate: GateKind) -> bool {
-    matches!(gate.mapping, Mapping::None | Mapping::EndpointIndependent)
+fn is_fixed(middlebox: MiddleboxKind) -> bool {
+    matches!(middlebox.mapping, Mapping::None | Mapping::EndpointIndependent)
 }
 
 /// What the server must find: reachable by proof exactly if the filter lets anybody in.
-pub fn class(gate: GateKind) -> (NetworkClass, Evidence) {
-    match (gate.filtering, gate.mapping) {
+pub fn class(middlebox: MiddleboxKind) -> (NetworkClass, Evidence) {
+    match (middlebox.filtering, middlebox.mapping) {
         (Filtering::EndpointIndependent, _) => (NetworkClass::PublicReachable, Evidence::Proven),
         (_, Mapping::None) => (NetworkClass::PublicUndefined, Evidence::Observed),
         (_, _) => (NetworkClass::Private, Evidence::Observed),

@@ -11,7 +11,7 @@ use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork};
 use meetpoint_turn::{ListenerId, RelayConfig, RelayId, RelayIp, StreamListener, Transport};
 
-use super::wires::{SERVER, SERVER_V6, STUN_PORTS};
+use super::transport::{SERVER, SERVER_V6, STUN_PORTS};
 use super::world::{Arrival, World};
 
 /// Behind those of the datagrams: TCP's, and TLS's.

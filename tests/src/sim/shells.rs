@@ -14,8 +14,8 @@ use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, JoinToken, Presenc
 use meetpoint_turn::{Secrets, StunServer as StunMachine};
 
 use super::relays::{relay_config, stream_listeners};
-use super::wires::{SERVER, STUN_PORTS, listeners};
-use super::world::{Arrival, Connection, FIRST_PROBE_PORT, ServerPlace, World};
+use super::transport::{SERVER, STUN_PORTS, listeners};
+use super::world::{Arrival, Connection, FIRST_PROBE_PORT, ServerLocation, World};
 
 pub(super) const CERTIFICATE_LIFE_S: u64 = 30 * 86_400;
 /// A relay's credential holds for so long at most.
@@ -126,7 +126,7 @@ impl World {
         // SYN, SYN-ACK, and the request behind the ACK.
         let one_way = self.control_one_way(index);
         let source = SocketAddr::new(seen, 33_333);
-        if self.meets.is_server_dead {
+        if self.introducers.is_server_dead {
             self.conns.insert(conn, Connection { node: index, to_server: self.now, to_node: self.now });
             return self.push(one_way * 2, Arrival::ClosedAtNode { conn });
         }
@@ -146,7 +146,7 @@ impl World {
         let Some(conn) = self.nodes[index].conn else {
             return self.violations.push(format!("a message without a connection: {message:?}"));
         };
-        if self.weather.json {
+        if self.conditions.json {
             let text = wire::encode(&message);
             self.nodes[index].traffic.note_tcp(0, text.len());
             message = wire::decode_client(&text).expect("our own message");
@@ -210,7 +210,7 @@ impl World {
     }
 
     fn send_to_node(&mut self, conn: ConnId, mut message: ServerMessage) {
-        if self.weather.json {
+        if self.conditions.json {
             let text = wire::encode(&message);
             if let Some(connection) = self.conns.get(&conn) {
                 self.nodes[connection.node].traffic.note_tcp(1, text.len());
@@ -319,10 +319,10 @@ pub(super) fn stun_machine(secrets: Secrets, seed: [u8; 32], relays: bool) -> St
     StunMachine::new(config, seed).expect("a good configuration")
 }
 
-pub(super) fn cluster(place: ServerPlace) -> ClusterConfig {
-    let is_public = place == ServerPlace::Internet;
+pub(super) fn cluster(place: ServerLocation) -> ClusterConfig {
+    let is_public = place == ServerLocation::Internet;
     // From inside, the server's public address is not the one by which it is found.
-    let ip = if matches!(place, ServerPlace::Both(_)) { SERVER[0] } else { Ipv4Addr::UNSPECIFIED };
+    let ip = if matches!(place, ServerLocation::Both(_)) { SERVER[0] } else { Ipv4Addr::UNSPECIFIED };
     let server = StunServer {
         primary: SocketAddr::new(IpAddr::V4(ip), STUN_PORTS[0]),
         alternate: Some(IpAddr::V4(SERVER[1])),

@@ -17,25 +17,25 @@ use meetpoint_turn::credentials::MAX_SECRETS;
 use meetpoint_turn::{Secret, Secrets, StunServer as StunMachine};
 
 use super::detours::Routes;
-use super::dice::Dice;
-use super::gate::{Gate, GateKind};
-use super::meets::{Meets, Word};
+use super::introducers::{Introducers, PeerEvent};
+use super::middlebox::{Middlebox, MiddleboxKind};
 pub use super::node::{Node, Traffic};
 use super::relays::Relaying;
+use super::rng::SeededRng;
 use super::shells::{CERTIFICATE_LIFE_S, MAX_TOKENS, cluster, join_token, stun_machine};
-use super::wires::SERVER_ONE_WAY;
+use super::transport::SERVER_ONE_WAY;
 
 pub(super) const CONTROL_PORT: u16 = 8080;
 const MAIN_PORT: u16 = 40_000;
 pub(super) const FIRST_PROBE_PORT: u16 = 50_000;
 /// Seconds since 1970 when the world begins.
-pub(super) const BIRTH_UNIX_S: u64 = 1_790_000_000;
+pub(super) const START_UNIX_S: u64 = 1_790_000_000;
 /// A case that takes more steps is a storm.
 const MAX_STEPS: u64 = 200_000;
 
 /// Where the server stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ServerPlace {
+pub enum ServerLocation {
     /// On two public addresses; the cluster is effectively PUBLIC.
     Internet,
     /// On this address of site 0; the cluster is effectively PRIVATE.
@@ -55,7 +55,7 @@ pub struct Claims {
 
 /// The ways of the network.
 #[derive(Debug, Clone, Copy)]
-pub struct Weather {
+pub struct Conditions {
     /// From each site to the middle of the internet.
     pub one_way: [Duration; 2],
     /// Added to each packet, evenly from nothing up to this: it also reorders.
@@ -69,7 +69,7 @@ pub struct Weather {
 /// What arrives where.
 #[derive(Debug)]
 pub(super) enum Arrival {
-    AtGate { site: usize, from: SocketAddr, to: SocketAddr, payload: Vec<u8> },
+    AtMiddlebox { site: usize, from: SocketAddr, to: SocketAddr, payload: Vec<u8> },
     AtHost { site: usize, from: SocketAddr, to: SocketAddr, payload: Vec<u8> },
     AtServer { listener: u8, from: SocketAddr, payload: Vec<u8> },
     ControlAccepted { conn: ConnId, source: SocketAddr },
@@ -85,13 +85,13 @@ pub(super) enum Arrival {
     StreamOpened { node: usize, stream: StreamId },
     Frame { node: usize, stream: StreamId, payload: Vec<u8> },
     Carried { node: usize, carrier: NodeId, from: SocketAddr, payload: Vec<u8> },
-    Word(Word),
+    PeerEvent(PeerEvent),
 }
 
 #[derive(Debug)]
 pub(super) struct Site {
     /// What is passed on the way out, in this order.
-    pub(super) gates: Vec<Gate>,
+    pub(super) middleboxes: Vec<Middlebox>,
     pub(super) one_way: Duration,
     /// UDP by IPv4 does not pass.
     pub(super) is_blocked: bool,
@@ -114,9 +114,9 @@ pub(super) const DATA: &[u8] = b"\x40 data";
 pub struct World {
     pub(super) start: Instant,
     pub(super) now: Duration,
-    pub(super) dice: Dice,
-    pub(super) weather: Weather,
-    pub(super) server_place: ServerPlace,
+    pub(super) rng: SeededRng,
+    pub(super) conditions: Conditions,
+    pub(super) server_location: ServerLocation,
     /// From the server to the middle of the internet.
     pub server_one_way: Duration,
     pub(super) broker: Broker,
@@ -144,7 +144,7 @@ pub struct World {
     /// How long a membership lasts from when it was made or renewed, in seconds.
     pub membership_s: u64,
     /// Nodes that introduce others.
-    pub meets: Meets,
+    pub introducers: Introducers,
     /// Who listens on the line hears here what arrives.
     pub tap: Option<Vec<Tapped>>,
     pub(super) routes: Routes,
@@ -156,32 +156,32 @@ fn secret(number: u32) -> Secret {
 
 impl World {
     /// A world with a server and no nodes.
-    pub fn new(seed: u64, server_place: ServerPlace, weather: Weather) -> Self {
-        Self::build(seed, server_place, weather, false)
+    pub fn new(seed: u64, server_location: ServerLocation, conditions: Conditions) -> Self {
+        Self::build(seed, server_location, conditions, false)
     }
 
     /// The same, with a server that relays, by datagrams and by TCP.
-    pub fn with_relay(seed: u64, server_place: ServerPlace, weather: Weather) -> Self {
-        Self::build(seed, server_place, weather, true)
+    pub fn with_relay(seed: u64, server_location: ServerLocation, conditions: Conditions) -> Self {
+        Self::build(seed, server_location, conditions, true)
     }
 
-    fn build(seed: u64, server_place: ServerPlace, weather: Weather, relays: bool) -> Self {
-        let mut dice = Dice::new(seed);
+    fn build(seed: u64, server_location: ServerLocation, conditions: Conditions, relays: bool) -> Self {
+        let mut rng = SeededRng::new(seed);
         let secrets = Secrets::new(vec![secret(0)]).expect("one secret");
         let mut world = Self {
             start: Instant::now(),
             now: Duration::ZERO,
-            weather,
-            server_place,
+            conditions,
+            server_location,
             server_one_way: SERVER_ONE_WAY,
-            broker: Broker::new(Limits::default(), dice.seed()),
-            stun: stun_machine(secrets.clone(), dice.seed(), relays),
+            broker: Broker::new(Limits::default(), rng.seed()),
+            stun: stun_machine(secrets.clone(), rng.seed(), relays),
             secrets,
             rotations: 0,
             token: join_token(0),
             token_number: 0,
-            cluster: cluster(server_place),
-            dice,
+            cluster: cluster(server_location),
+            rng,
             sites: Vec::new(),
             nodes: Vec::new(),
             conns: BTreeMap::new(),
@@ -195,11 +195,11 @@ impl World {
             relays,
             clock_set_s: 0,
             membership_s: CERTIFICATE_LIFE_S,
-            meets: Meets::default(),
+            introducers: Introducers::default(),
             tap: None,
             routes: Routes::default(),
         };
-        let unix_ms = BIRTH_UNIX_S * 1000;
+        let unix_ms = START_UNIX_S * 1000;
         let at = world.start;
         world.broker.handle(at, meetpoint_broker::Input::Wall { unix_ms });
         world.stun.handle(at, meetpoint_turn::Input::Wall { unix_ms });
@@ -250,7 +250,7 @@ impl World {
 
     /// The server starts anew: it knows of no session, and all its connections break.
     pub fn restart_server(&mut self) {
-        self.broker = Broker::new(Limits::default(), self.dice.seed());
+        self.broker = Broker::new(Limits::default(), self.rng.seed());
         let at = self.start + self.now;
         let unix_ms = self.unix_s() * 1000;
         self.broker.handle(at, meetpoint_broker::Input::Wall { unix_ms });
@@ -273,7 +273,7 @@ impl World {
 
     /// What the server's clock shows, in seconds since 1970.
     pub(super) fn unix_s(&self) -> u64 {
-        (BIRTH_UNIX_S + self.now.as_secs()).saturating_add_signed(self.clock_set_s)
+        (START_UNIX_S + self.now.as_secs()).saturating_add_signed(self.clock_set_s)
     }
 
     /// A new join token; none of those before admits any more. False if there have been too many.
@@ -305,31 +305,31 @@ impl World {
 
     /// A site's gates remember mappings for so long from now on.
     pub fn remember_for(&mut self, site: usize, lifetime: Duration) {
-        self.sites[site].gates.iter_mut().for_each(|gate| gate.remember_for(lifetime));
+        self.sites[site].middleboxes.iter_mut().for_each(|middlebox| middlebox.remember_for(lifetime));
     }
 
     /// Another gate of this kind takes the place of a site's only one, at the same address.
-    pub fn replace_gate(&mut self, site: usize, kind: GateKind) {
+    pub fn replace_middlebox(&mut self, site: usize, kind: MiddleboxKind) {
         let Some(public) = self.external(site) else { return };
-        let next_port = 1024 + self.dice.below(60_000) as u16;
-        self.sites[site].gates = vec![Gate::new(kind, public, next_port)];
+        let next_port = 1024 + self.rng.below(60_000) as u16;
+        self.sites[site].middleboxes = vec![Middlebox::new(kind, public, next_port)];
     }
 
     /// A site's gates forget all mappings, and give other ports from now on.
-    pub fn rebind_gate(&mut self, site: usize) {
-        self.sites[site].gates.iter_mut().for_each(Gate::rebind);
+    pub fn rebind_middlebox(&mut self, site: usize) {
+        self.sites[site].middleboxes.iter_mut().for_each(Middlebox::rebind);
     }
 
     /// A site gets another external address, number `host` of its network.
-    pub fn move_gate(&mut self, site: usize, host: u8) {
-        if let Some(gate) = self.sites[site].gates.last_mut() {
-            gate.move_to([20, 0, 10 + site as u8, host].into());
+    pub fn move_middlebox(&mut self, site: usize, host: u8) {
+        if let Some(middlebox) = self.sites[site].middleboxes.last_mut() {
+            middlebox.move_to([20, 0, 10 + site as u8, host].into());
         }
     }
 
     /// A site's external address, if it has a NAT.
     pub fn external(&self, site: usize) -> Option<IpAddr> {
-        self.sites[site].gates.last().and_then(Gate::public)
+        self.sites[site].middleboxes.last().and_then(Middlebox::public)
     }
 
     /// A node goes to another network, and its control connection breaks.
@@ -341,23 +341,23 @@ impl World {
     }
 
     /// Adds a site; gives its number.
-    pub fn add_site(&mut self, gate: Option<GateKind>) -> usize {
-        self.add_site_behind(gate.as_slice())
+    pub fn add_site(&mut self, middlebox: Option<MiddleboxKind>) -> usize {
+        self.add_site_behind(middlebox.as_slice())
     }
 
     /// The same, with several gates in a row, the outermost last.
-    pub fn add_site_behind(&mut self, kinds: &[GateKind]) -> usize {
+    pub fn add_site_behind(&mut self, kinds: &[MiddleboxKind]) -> usize {
         let site = self.sites.len();
-        let next_port = 1024 + self.dice.below(60_000) as u16;
-        let gate = |(at, kind): (usize, &GateKind)| {
+        let next_port = 1024 + self.rng.below(60_000) as u16;
+        let middlebox = |(at, kind): (usize, &MiddleboxKind)| {
             // Between a home and its carrier addresses are the carrier's own (RFC 6598).
             let carriers = IpAddr::from([100, 64, site as u8, 2 + at as u8]);
             let is_last = at + 1 == kinds.len();
             let public = if is_last { IpAddr::from([20, 0, 10 + site as u8, 1]) } else { carriers };
-            Gate::new(*kind, public, next_port)
+            Middlebox::new(*kind, public, next_port)
         };
-        let gates = kinds.iter().enumerate().map(gate).collect();
-        self.sites.push(Site { gates, one_way: self.weather.one_way[site % 2], is_blocked: false });
+        let middleboxes = kinds.iter().enumerate().map(middlebox).collect();
+        self.sites.push(Site { middleboxes, one_way: self.conditions.one_way[site % 2], is_blocked: false });
         site
     }
 
@@ -393,7 +393,7 @@ impl World {
             version: "sim".to_owned(),
             backoff: BackoffConfig::default(),
         };
-        let agent = Agent::new(config, self.dice.seed());
+        let agent = Agent::new(config, self.rng.seed());
         // On one machine two sockets have two ports.
         let main_port = MAIN_PORT + if ip.is_loopback() { node as u16 } else { 0 };
         self.nodes.push(Node {
@@ -524,13 +524,13 @@ impl World {
     }
 
     /// A site's gates restart: they forget all their mappings.
-    pub fn restart_gate(&mut self, site: usize) {
-        self.sites[site].gates.iter_mut().for_each(Gate::restart);
+    pub fn restart_middlebox(&mut self, site: usize) {
+        self.sites[site].middleboxes.iter_mut().for_each(Middlebox::restart);
     }
 
     fn next_at(&self) -> Option<Duration> {
         let deadlines = self.nodes.iter().map(|node| node.agent.poll_timeout());
-        let introducers = self.meets.machines.values().map(meetpoint_broker::Introducer::poll_timeout);
+        let introducers = self.introducers.machines.values().map(meetpoint_broker::Introducer::poll_timeout);
         let deadlines =
             deadlines.chain(introducers).chain([self.broker.poll_timeout(), self.stun.poll_timeout()]);
         let deadline = deadlines.flatten().min().map(|at| at.saturating_duration_since(self.start));

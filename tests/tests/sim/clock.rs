@@ -6,18 +6,18 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use meetpoint_agent::Input;
 use meetpoint_proto::{Filtering, Mapping};
-use meetpoint_tests::sim::gate::{GateKind, Ports};
-use meetpoint_tests::sim::world::{ServerPlace, Weather, World};
+use meetpoint_tests::sim::middlebox::{MiddleboxKind, Ports};
+use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
 const DAY_S: i64 = 86_400;
 const YEAR_S: i64 = 365 * DAY_S;
-const GATE: GateKind =
-    GateKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
+const MIDDLEBOX: MiddleboxKind =
+    MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
 /// A join and an introduction take less than this.
-const AT_ONCE: Duration = Duration::from_secs(5);
+const MEET_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn add_node(world: &mut World, site: u8) -> usize {
-    world.add_site(Some(GATE));
+    world.add_site(Some(MIDDLEBOX));
     let key = SigningKey::from_bytes(&[site + 1; 32]);
     world.add_node(usize::from(site), IpAddr::from([10, 0, 1 + site, 2]), 24, key)
 }
@@ -29,13 +29,13 @@ fn connect(world: &mut World, from: usize, to: usize) {
 
 /// Two nodes are present when the clock is set first by `before_s`, then, a minute later, by `by_s`.
 fn check(before_s: i64, by_s: i64) {
-    let weather = Weather {
+    let conditions = Conditions {
         one_way: [Duration::from_millis(10); 2],
         jitter: Duration::ZERO,
         loss_permille: 0,
         json: true,
     };
-    let mut world = World::new(3, ServerPlace::Internet, weather);
+    let mut world = World::new(3, ServerLocation::Internet, conditions);
     world.membership_s = DAY_S as u64;
     world.set_clock(before_s);
     let (a, b) = (add_node(&mut world, 0), add_node(&mut world, 1));
@@ -46,7 +46,7 @@ fn check(before_s: i64, by_s: i64) {
         connect(&mut world, from, to);
     }
     let have_met = |world: &World| world.nodes.iter().all(|node| node.paths.len() == 2);
-    let soon = world.now() + AT_ONCE;
+    let soon = world.now() + MEET_TIMEOUT;
     let met = world.run_until(soon, have_met);
     let ended: Vec<_> = world.nodes.iter().map(|node| (&node.ended, &node.over)).collect();
     assert!(met, "set by {by_s} s: {ended:?}");

@@ -6,20 +6,24 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use meetpoint_agent::{Base, Input, Path};
 use meetpoint_proto::{Filtering, Mapping};
-use meetpoint_tests::sim::gate::{GateKind, Ports};
-use meetpoint_tests::sim::world::{ServerPlace, Weather, World};
+use meetpoint_tests::sim::middlebox::{MiddleboxKind, Ports};
+use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
 const ONE_WAY: Duration = Duration::from_millis(5);
-const AFTER: Duration = Duration::from_secs(60);
+const DETOUR_DELAY: Duration = Duration::from_secs(60);
 
 /// All three have paths to each other, and the first two speak.
 fn world(slower_by: Duration) -> World {
-    let weather = Weather { one_way: [ONE_WAY; 2], jitter: Duration::ZERO, loss_permille: 0, json: false };
-    let mut world = World::new(11, ServerPlace::Internet, weather);
-    let gate =
-        GateKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
+    let conditions =
+        Conditions { one_way: [ONE_WAY; 2], jitter: Duration::ZERO, loss_permille: 0, json: false };
+    let mut world = World::new(11, ServerLocation::Internet, conditions);
+    let middlebox = MiddleboxKind::new(
+        Mapping::EndpointIndependent,
+        Filtering::AddressAndPortDependent,
+        Ports::Preserved,
+    );
     for site in 0..3 {
-        world.add_site(Some(gate));
+        world.add_site(Some(middlebox));
         let ip = IpAddr::from([10, 0, 1 + site as u8, 2]);
         world.add_node(site, ip, 24, SigningKey::from_bytes(&[1 + site as u8; 32]));
     }
@@ -30,7 +34,7 @@ fn world(slower_by: Duration) -> World {
         world.input(node, Input::Connect { request: request as u32, peer, wait: true });
     }
     run(&mut world, 5);
-    (0..3).for_each(|node| world.input(node, Input::Detours(Some(AFTER))));
+    (0..3).for_each(|node| world.input(node, Input::Detours(Some(DETOUR_DELAY))));
     world
 }
 

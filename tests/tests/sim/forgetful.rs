@@ -11,8 +11,8 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use meetpoint_agent::{Counters, Input, PathKind};
 use meetpoint_proto::{Filtering, Mapping};
-use meetpoint_tests::sim::gate::{GateKind, Ports};
-use meetpoint_tests::sim::world::{ServerPlace, Traffic, Weather, World};
+use meetpoint_tests::sim::middlebox::{MiddleboxKind, Ports};
+use meetpoint_tests::sim::world::{Conditions, ServerLocation, Traffic, World};
 
 /// From each site to the middle of the internet.
 const ONE_WAY: Duration = Duration::from_millis(12);
@@ -20,9 +20,9 @@ const REQUEST: u32 = 1;
 /// How long the NATs remember a mapping.
 const MAPPING_LIFETIME: Duration = Duration::from_secs(30);
 /// How often they give other ports.
-const REBIND: Duration = Duration::from_secs(60);
+const REBIND_INTERVAL: Duration = Duration::from_secs(60);
 /// How long it goes on.
-const WATCHED: Duration = Duration::from_secs(600);
+const RUN_DURATION: Duration = Duration::from_secs(600);
 /// QUIC's own keepalive: a PING and its acknowledgement, each with a short header, a packet number and a tag.
 const QUIC_INTERVAL: Duration = Duration::from_secs(100);
 const QUIC_PACKET_LEN: u64 = 1 + 8 + 2 + 4 + 16;
@@ -31,25 +31,25 @@ const DATA_LEN: u64 = 6;
 /// How long a connection without a path lasts.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(40);
 /// What an idle node may send in all, in bytes a second, by a direct path and by a relayed one.
-const MOST_SENT_DIRECT: f64 = 45.0;
-const MOST_SENT_RELAYED: f64 = 60.0;
+const MAX_DIRECT_BYTES_PER_S: f64 = 45.0;
+const MAX_RELAYED_BYTES_PER_S: f64 = 60.0;
 /// From the moment that a rebinding was noticed until data goes both ways again, by a direct path and by a relayed one.
-const RESUMED_DIRECT: Duration = Duration::from_secs(1);
-const RESUMED_RELAYED: Duration = Duration::from_secs(2);
+const DIRECT_RESUME_TIMEOUT: Duration = Duration::from_secs(1);
+const RELAYED_RESUME_TIMEOUT: Duration = Duration::from_secs(2);
 /// Within so long a node knows for how long its NAT remembers.
-const MEASURED: Duration = Duration::from_secs(1_200);
+const LIFETIME_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 /// Of 24 rebindings, at different moments, so many are noticed by who was moved, at the least.
-const LEAST_USUAL: usize = 18;
+const MIN_NOTICED_BY_REBOUND_NODE: usize = 18;
 
-const RESTRICTED: GateKind =
-    GateKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
-const SYMMETRIC: GateKind =
-    GateKind::new(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent, Ports::Random);
+const RESTRICTED: MiddleboxKind =
+    MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
+const SYMMETRIC: MiddleboxKind =
+    MiddleboxKind::new(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent, Ports::Random);
 
 /// What was seen of a run.
 #[derive(Debug)]
-struct Seen {
+struct Measurements {
     /// Bytes a second and node: UDP sent and received, TCP sent and received.
     rates: [[f64; 4]; 2],
     /// The longest time without a path, for either node.
@@ -62,12 +62,13 @@ struct Seen {
     resumed: Vec<Duration>,
 }
 
-fn world(gates: [GateKind; 2], relay: bool) -> World {
-    let weather = Weather { one_way: [ONE_WAY; 2], jitter: Duration::ZERO, loss_permille: 0, json: true };
+fn world(middleboxes: [MiddleboxKind; 2], relay: bool) -> World {
+    let conditions =
+        Conditions { one_way: [ONE_WAY; 2], jitter: Duration::ZERO, loss_permille: 0, json: true };
     let make = if relay { World::with_relay } else { World::new };
-    let mut world = make(7, ServerPlace::Internet, weather);
-    for (site, gate) in gates.into_iter().enumerate() {
-        world.add_site(Some(gate));
+    let mut world = make(7, ServerLocation::Internet, conditions);
+    for (site, middlebox) in middleboxes.into_iter().enumerate() {
+        world.add_site(Some(middlebox));
         world.remember_for(site, MAPPING_LIFETIME);
         let ip = IpAddr::from([10, 0, 1 + site as u8, 2]);
         world.add_node(site, ip, 24, SigningKey::from_bytes(&[1 + site as u8; 32]));
@@ -93,8 +94,8 @@ fn rebound(world: &World) -> u64 {
 }
 
 /// True once data has come through both ways, tried again and again for so long. What that costs each node is counted.
-fn exchange(world: &mut World, patience: Duration, extra: &mut u64) -> bool {
-    let end = world.now() + patience;
+fn exchange(world: &mut World, timeout: Duration, extra: &mut u64) -> bool {
+    let end = world.now() + timeout;
     world.nodes.iter_mut().for_each(|node| node.has_data = false);
     while world.now() < end {
         (0..2).for_each(|node| world.send_data(node));
@@ -108,12 +109,12 @@ fn exchange(world: &mut World, patience: Duration, extra: &mut u64) -> bool {
 }
 
 /// Ten minutes of an idle connection. The gates of both sites rebind in turns, every minute each.
-fn watch(world: &mut World) -> Seen {
+fn watch(world: &mut World) -> Measurements {
     let began = world.now();
     let before: Vec<(Traffic, Counters)> =
         world.nodes.iter().map(|node| (node.traffic, *node.agent.counters())).collect();
     let mut without_path = [None; 2];
-    let mut seen = Seen {
+    let mut seen = Measurements {
         rates: [[0.0; 4]; 2],
         pathless: Duration::ZERO,
         tickets: 0,
@@ -122,10 +123,10 @@ fn watch(world: &mut World) -> Seen {
     };
     let (mut pings, mut extra) = (0, 0);
     let (mut next_ping, mut rebinds) = (began + QUIC_INTERVAL, 0);
-    while world.now() < began + WATCHED {
-        let next_rebind = began + REBIND / 2 * (rebinds + 1);
+    while world.now() < began + RUN_DURATION {
+        let next_rebind = began + REBIND_INTERVAL / 2 * (rebinds + 1);
         let known = rebound(world);
-        let next = next_ping.min(next_rebind).min(began + WATCHED).max(world.now());
+        let next = next_ping.min(next_rebind).min(began + RUN_DURATION).max(world.now());
         let noticed = world.run_until(next, |world| {
             for (since, kind) in without_path.iter_mut().zip(kinds(world)) {
                 let start = *since.get_or_insert(world.now());
@@ -136,7 +137,7 @@ fn watch(world: &mut World) -> Seen {
         });
         let noticed = noticed.then(|| world.now());
         if world.now() >= next_rebind {
-            world.rebind_gate((rebinds % 2) as usize);
+            world.rebind_middlebox((rebinds % 2) as usize);
             rebinds += 1;
         }
         if world.now() >= next_ping {
@@ -164,7 +165,7 @@ fn watch(world: &mut World) -> Seen {
             tcp[0] - before.tcp[0],
             tcp[1] - before.tcp[1],
         ];
-        seen.rates[node] = bytes.map(|bytes| bytes as f64 / WATCHED.as_secs_f64());
+        seen.rates[node] = bytes.map(|bytes| bytes as f64 / RUN_DURATION.as_secs_f64());
         let counters = world.nodes[node].agent.counters();
         seen.tickets += counters.tickets - counted.tickets;
         seen.checks[0] += counters.checks_sent - counted.checks_sent;
@@ -174,16 +175,16 @@ fn watch(world: &mut World) -> Seen {
     seen
 }
 
-fn check(gates: [GateKind; 2], relay: bool, kind: PathKind) {
-    let mut world = world(gates, relay);
+fn check(middleboxes: [MiddleboxKind; 2], relay: bool, kind: PathKind) {
+    let mut world = world(middleboxes, relay);
     connect(&mut world, kind);
     let seen = watch(&mut world);
     println!("{kind:?}, relay {relay}: {seen:?}");
     assert!(world.violations.is_empty(), "{:#?}", world.violations);
     assert!(seen.pathless < CONNECTION_TIMEOUT, "{kind:?}: {seen:?}");
     let (soon, most) = match kind {
-        PathKind::Direct => (RESUMED_DIRECT, MOST_SENT_DIRECT),
-        PathKind::Relayed => (RESUMED_RELAYED, MOST_SENT_RELAYED),
+        PathKind::Direct => (DIRECT_RESUME_TIMEOUT, MAX_DIRECT_BYTES_PER_S),
+        PathKind::Relayed => (RELAYED_RESUME_TIMEOUT, MAX_RELAYED_BYTES_PER_S),
     };
     assert!(seen.resumed.iter().all(|took| *took <= soon), "{kind:?}: {seen:?}");
     let most_sent = seen.rates.iter().map(|[udp, _, tcp, _]| udp + tcp).fold(0.0, f64::max);
@@ -214,19 +215,19 @@ fn counted(world: &World) -> [u64; 2] {
 /// the next check, so that as a rule one introduction is enough (each node counts it), or none by a relay that follows.
 #[test]
 fn who_was_moved_notices_first() {
-    for (gates, kind, usual, most) in [
+    for (middleboxes, kind, usual, most) in [
         ([RESTRICTED; 2], PathKind::Direct, [2, 1], [4, 8]),
         ([SYMMETRIC; 2], PathKind::Relayed, [0, 2], [2, 32]),
     ] {
         let mut seen = Vec::new();
         for second in 0..24 {
-            let mut world = world(gates, kind == PathKind::Relayed);
+            let mut world = world(middleboxes, kind == PathKind::Relayed);
             connect(&mut world, kind);
             // The measurement of a NAT's memory keeps silent and looks in a rhythm of its own.
-            assert!(world.run_until(world.now() + MEASURED, knows_memory), "{kind:?}");
+            assert!(world.run_until(world.now() + LIFETIME_DISCOVERY_TIMEOUT, knows_memory), "{kind:?}");
             world.run_until(world.now() + Duration::from_secs(30 + second), |_| false);
             let before = counted(&world);
-            world.rebind_gate(1);
+            world.rebind_middlebox(1);
             world.run_until(world.now() + Duration::from_secs(30), |_| false);
             assert_eq!(kinds(&world), [Some(kind); 2], "{second} s");
             let after = counted(&world);
@@ -237,7 +238,7 @@ fn who_was_moved_notices_first() {
             |most: [u64; 2]| move |[tickets, lost]: &&[u64; 2]| *tickets <= most[0] && *lost <= most[1];
         assert!(seen.iter().all(|seen| within(most)(&seen)), "{kind:?}: {seen:?}");
         let usually = seen.iter().filter(within(usual)).count();
-        assert!(usually >= LEAST_USUAL, "{kind:?}: {usually} of {}: {seen:?}", seen.len());
+        assert!(usually >= MIN_NOTICED_BY_REBOUND_NODE, "{kind:?}: {usually} of {}: {seen:?}", seen.len());
     }
 }
 
@@ -256,7 +257,11 @@ fn what_a_nat_remembers_is_measured() {
         (0..2).for_each(|site| world.remember_for(site, Duration::from_secs(memory_s)));
         world.run_until(Duration::from_secs(20), |_| false);
         let before: Vec<Traffic> = world.nodes.iter().map(|node| node.traffic).collect();
-        assert!(world.run_until(MEASURED, knows_memory), "{memory_s} s: {:?}", world.nodes[0].behavior);
+        assert!(
+            world.run_until(LIFETIME_DISCOVERY_TIMEOUT, knows_memory),
+            "{memory_s} s: {:?}",
+            world.nodes[0].behavior
+        );
         for (node, before) in world.nodes.iter().zip(before) {
             let found = node.behavior.and_then(|nat| nat.lifetime_s).map(u64::from).expect("measured");
             let most = memory_s.min(240);

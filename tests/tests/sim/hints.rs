@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior};
-use meetpoint_tests::sim::gate::{GateKind, Ports};
-use meetpoint_tests::sim::world::{ServerPlace, Weather, World};
+use meetpoint_tests::sim::middlebox::{MiddleboxKind, Ports};
+use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
 /// From each site to the middle of the internet; the server is 1 ms from there.
 const ONE_WAY: Duration = Duration::from_millis(24);
@@ -14,23 +14,24 @@ const ROUND_TRIP: Duration = Duration::from_millis(50);
 /// Timeout for a discovery of the NAT.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
-const SYMMETRIC: GateKind =
-    GateKind::new(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent, Ports::Random);
+const SYMMETRIC: MiddleboxKind =
+    MiddleboxKind::new(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent, Ports::Random);
 
 fn world() -> World {
-    let weather = Weather { one_way: [ONE_WAY; 2], jitter: Duration::ZERO, loss_permille: 0, json: true };
-    World::new(3, ServerPlace::Internet, weather)
+    let conditions =
+        Conditions { one_way: [ONE_WAY; 2], jitter: Duration::ZERO, loss_permille: 0, json: true };
+    World::new(3, ServerLocation::Internet, conditions)
 }
 
 /// What a node found out, and how long after its start the server knew enough to plan with, and all.
 #[derive(Debug)]
-struct Found {
+struct Discovery {
     behavior: NatBehavior,
     planned: Duration,
     known: Duration,
 }
 
-fn add(world: &mut World, number: u8) -> Found {
+fn add(world: &mut World, number: u8) -> Discovery {
     let ip = IpAddr::from([10, 0, 1, 1 + number]);
     let began = world.now();
     let node = world.add_node(0, ip, 24, SigningKey::from_bytes(&[number; 32]));
@@ -43,7 +44,7 @@ fn add(world: &mut World, number: u8) -> Found {
     assert!(world.run_until(end, is_whole), "nothing is found");
     let known = world.now() - began;
     let behavior = world.nodes[node].behavior.expect("found");
-    Found { behavior, planned, known }
+    Discovery { behavior, planned, known }
 }
 
 /// Ports differ from run to run.
@@ -74,16 +75,16 @@ fn the_second_node_behind_a_symmetric_nat_knows_sooner_how_to_meet() {
 fn a_false_hint_changes_no_verdict() {
     let strict = Filtering::AddressAndPortDependent;
     let kinds = [
-        GateKind::new(Mapping::EndpointIndependent, Filtering::EndpointIndependent, Ports::Preserved),
-        GateKind::new(Mapping::EndpointIndependent, Filtering::AddressDependent, Ports::Random),
-        GateKind::new(Mapping::EndpointIndependent, strict, Ports::Rewritten),
-        GateKind {
+        MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::EndpointIndependent, Ports::Preserved),
+        MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::AddressDependent, Ports::Random),
+        MiddleboxKind::new(Mapping::EndpointIndependent, strict, Ports::Rewritten),
+        MiddleboxKind {
             early_moves: true,
-            ..GateKind::new(Mapping::EndpointIndependent, strict, Ports::Preserved)
+            ..MiddleboxKind::new(Mapping::EndpointIndependent, strict, Ports::Preserved)
         },
-        GateKind::new(Mapping::AddressDependent, Filtering::AddressDependent, Ports::Sequential(1)),
-        GateKind::new(Mapping::AddressAndPortDependent, strict, Ports::Sequential(2)),
-        GateKind::new(
+        MiddleboxKind::new(Mapping::AddressDependent, Filtering::AddressDependent, Ports::Sequential(1)),
+        MiddleboxKind::new(Mapping::AddressAndPortDependent, strict, Ports::Sequential(2)),
+        MiddleboxKind::new(
             Mapping::AddressAndPortDependent,
             strict,
             Ports::Block { first: 40_000, reused: false },
@@ -98,7 +99,7 @@ fn a_false_hint_changes_no_verdict() {
             let mut world = world();
             world.add_site(Some(hinted));
             add(&mut world, 1);
-            world.replace_gate(0, kind);
+            world.replace_middlebox(0, kind);
             let misled = add(&mut world, 2);
             assert_eq!(verdict(misled.behavior), verdict(honest.behavior), "{hinted:?} became {kind:?}");
             assert!(misled.known <= honest.known + ROUND_TRIP * 2, "{kind:?}: {misled:?} {honest:?}");

@@ -13,11 +13,10 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use meetpoint_agent::Input;
 use meetpoint_proto::{Allocator, ClusterNetwork, EffectiveNetwork, Mapping, NatDepth};
-use meetpoint_tests::sim::dice::Dice;
-use meetpoint_tests::sim::gate::GateKind;
+use meetpoint_tests::sim::middlebox::MiddleboxKind;
 use meetpoint_tests::sim::nats::Nat;
 use meetpoint_tests::sim::oracle::{self, Verdict};
-use meetpoint_tests::sim::world::{Node, ServerPlace, Weather, World};
+use meetpoint_tests::sim::world::{Conditions, Node, ServerLocation, World};
 use parking_lot::Mutex;
 
 /// How many cases a cell has; a longer run is one variable away.
@@ -26,15 +25,15 @@ const DEFAULT_CASES: u64 = 12;
 /// All round trips of a clear case.
 const ROUND_TRIP: Duration = Duration::from_millis(50);
 /// From the start until both have found out about their NATs.
-const WARM_LIMIT: Duration = Duration::from_secs(15);
+const WARM_UP_TIMEOUT: Duration = Duration::from_secs(15);
 /// A ticket lasts ten seconds; what comes later has failed.
-const CONNECT_LIMIT: Duration = Duration::from_secs(16);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(16);
 /// Attempts in weather in which ten seconds may go by without luck.
 const ATTEMPTS: u32 = 3;
 
 /// What the network does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Sky {
+enum LinkQuality {
     /// All round trips are equal and nothing is lost.
     Clear,
     /// A fifth of all packets is lost.
@@ -43,17 +42,17 @@ enum Sky {
     Rough,
 }
 
-impl Sky {
-    fn weather(self, dice: &mut Dice) -> Weather {
+impl LinkQuality {
+    fn conditions(self, rng: &mut SeededRng) -> Conditions {
         let (one_way, jitter, loss_permille) = match self {
             Self::Clear => ([ROUND_TRIP / 4; 2], 0, 0),
             Self::Lossy => ([ROUND_TRIP / 4; 2], 0, 200),
             Self::Rough => {
-                let ways = [dice.below(75), dice.below(75)].map(Duration::from_millis);
-                (ways, dice.pick(&[0, 2, 20]), dice.pick(&[0, 50, 250]))
+                let ways = [rng.below(75), rng.below(75)].map(Duration::from_millis);
+                (ways, rng.pick(&[0, 2, 20]), rng.pick(&[0, 50, 250]))
             }
         };
-        Weather { one_way, jitter: Duration::from_millis(jitter), loss_permille, json: false }
+        Conditions { one_way, jitter: Duration::from_millis(jitter), loss_permille, json: false }
     }
 }
 
@@ -64,14 +63,14 @@ struct Outcome {
     violations: Vec<String>,
 }
 
-fn play(pair: [Nat; 2], sky: Sky, seed: u64) -> Outcome {
-    let mut dice = Dice::new(seed ^ 0x3A7);
-    let mut world = World::new(seed, ServerPlace::Internet, sky.weather(&mut dice));
+fn play(pair: [Nat; 2], quality: LinkQuality, seed: u64) -> Outcome {
+    let mut rng = SeededRng::new(seed ^ 0x3A7);
+    let mut world = World::new(seed, ServerLocation::Internet, quality.conditions(&mut rng));
     world.server_one_way =
-        if sky == Sky::Rough { Duration::from_millis(dice.below(20)) } else { ROUND_TRIP / 4 };
+        if quality == LinkQuality::Rough { Duration::from_millis(rng.below(20)) } else { ROUND_TRIP / 4 };
     world.set_cluster(ClusterNetwork::Dynamic, EffectiveNetwork::Public, true);
     for (at, nat) in pair.into_iter().enumerate() {
-        let site = world.add_site_behind(&nat.gates());
+        let site = world.add_site_behind(&nat.middleboxes());
         world.block_udp(site, nat.is_blocked());
         let number = at as u8;
         let ip = if nat == Nat::Open { [20, 0, 10 + number, 7] } else { [10, 0, 1 + number, 2] };
@@ -79,12 +78,14 @@ fn play(pair: [Nat; 2], sky: Sky, seed: u64) -> Outcome {
     }
     let is_warm =
         |node: &Node, nat: Nat| node.class.is_some() && (knows_its_nat(node, nat) || nat.is_blocked());
-    world.run_until(WARM_LIMIT, |world| world.nodes.iter().zip(pair).all(|(node, nat)| is_warm(node, nat)));
+    world.run_until(WARM_UP_TIMEOUT, |world| {
+        world.nodes.iter().zip(pair).all(|(node, nat)| is_warm(node, nat))
+    });
     // Nobody asks at the very moment at which everything is known.
-    let idle = world.now() + Duration::from_millis(500 + dice.below(1_000));
+    let idle = world.now() + Duration::from_millis(500 + rng.below(1_000));
     world.run_until(idle, |_| false);
     let mut direct_after = None;
-    let attempts = if sky == Sky::Rough { ATTEMPTS } else { 1 };
+    let attempts = if quality == LinkQuality::Rough { ATTEMPTS } else { 1 };
     for attempt in 1..=attempts {
         direct_after = connect(&mut world, attempt);
         if direct_after.is_some() {
@@ -108,7 +109,7 @@ fn connect(world: &mut World, request: u32) -> Option<Duration> {
     world.input(0, Input::Connect { request, peer, wait: true });
     let both = |world: &World| world.nodes.iter().all(|node| !node.paths.is_empty());
     let failed = |world: &World| matches!(world.nodes[0].ended.get(&request), Some(Err(_)));
-    world.run_until(asked + CONNECT_LIMIT, |world| both(world) || failed(world));
+    world.run_until(asked + CONNECT_TIMEOUT, |world| both(world) || failed(world));
     both(world).then(|| world.now() - asked)
 }
 
@@ -145,7 +146,7 @@ impl Cell {
 
 type Matrix = BTreeMap<[Nat; 2], Cell>;
 
-fn run(sky: Sky) -> Matrix {
+fn run(quality: LinkQuality) -> Matrix {
     let cases = std::env::var(CASES_VARIABLE).map_or(DEFAULT_CASES, |n| n.parse().expect("a number"));
     let pairs: Vec<[Nat; 2]> = Nat::ALL.iter().flat_map(|a| Nat::ALL.map(|b| [*a, b])).collect();
     let (next, matrix) = (AtomicUsize::new(0), Mutex::new(Matrix::new()));
@@ -155,7 +156,7 @@ fn run(sky: Sky) -> Matrix {
             // A cell in which nothing can happen needs no thousands of tries.
             let cases = if verdict(pair) == Verdict::Relay { cases.min(DEFAULT_CASES) } else { cases };
             for seed in 0..cases {
-                let outcome = play(pair, sky, seed);
+                let outcome = play(pair, quality, seed);
                 cell.cases += 1;
                 cell.times.extend(outcome.direct_after);
                 cell.violations.extend(outcome.violations);
@@ -179,9 +180,11 @@ fn verdict(pair: [Nat; 2]) -> Verdict {
 }
 
 /// Rows ask, columns are asked: percent direct, and median and 99th percentile in round trips.
-fn print(sky: Sky, matrix: &Matrix) {
-    let mut text =
-        format!("{sky:?}: percent direct, median and p99 of the time to it (R = {ROUND_TRIP:?})\n{:>7}", "");
+fn print(quality: LinkQuality, matrix: &Matrix) {
+    let mut text = format!(
+        "{quality:?}: percent direct, median and p99 of the time to it (R = {ROUND_TRIP:?})\n{:>7}",
+        ""
+    );
     for nat in Nat::ALL {
         let _ = write!(text, " {:>13}", nat.short());
     }
@@ -212,8 +215,8 @@ fn complaints(matrix: &Matrix, mut expect: impl FnMut([Nat; 2], &Cell) -> Option
 
 #[test]
 fn every_pair_in_clear_weather() {
-    let matrix = run(Sky::Clear);
-    print(Sky::Clear, &matrix);
+    let matrix = run(LinkQuality::Clear);
+    print(LinkQuality::Clear, &matrix);
     let mut by_verdict: BTreeMap<Verdict, Cell> = BTreeMap::new();
     let wrong = complaints(&matrix, |pair, cell| {
         by_verdict.entry(verdict(pair)).or_default().add(cell);
@@ -242,8 +245,8 @@ fn every_pair_in_clear_weather() {
 
 #[test]
 fn every_pair_where_a_fifth_is_lost() {
-    let matrix = run(Sky::Lossy);
-    print(Sky::Lossy, &matrix);
+    let matrix = run(LinkQuality::Lossy);
+    print(LinkQuality::Lossy, &matrix);
     let mut all = Cell::default();
     let wrong = complaints(&matrix, |pair, cell| {
         if verdict(pair) == Verdict::Direct {
@@ -259,8 +262,8 @@ fn every_pair_where_a_fifth_is_lost() {
 
 #[test]
 fn every_pair_in_rough_weather() {
-    let matrix = run(Sky::Rough);
-    print(Sky::Rough, &matrix);
+    let matrix = run(LinkQuality::Rough);
+    print(LinkQuality::Rough, &matrix);
     let mut guessed = Cell::default();
     let wrong = complaints(&matrix, |pair, cell| {
         let holds = match verdict(pair) {
@@ -286,13 +289,20 @@ fn every_type_is_recognised() {
     for nat in Nat::ALL.into_iter().filter(|nat| !nat.is_blocked()) {
         for seed in 0..20 {
             let has_hairpin = seed % 2 == 0;
-            let kinds: Vec<GateKind> =
-                nat.gates().into_iter().map(|kind| GateKind { hairpin: has_hairpin, ..kind }).collect();
-            let mut world = World::new(seed, ServerPlace::Internet, Sky::Clear.weather(&mut Dice::new(seed)));
+            let kinds: Vec<MiddleboxKind> = nat
+                .middleboxes()
+                .into_iter()
+                .map(|kind| MiddleboxKind { hairpin: has_hairpin, ..kind })
+                .collect();
+            let mut world = World::new(
+                seed,
+                ServerLocation::Internet,
+                LinkQuality::Clear.conditions(&mut SeededRng::new(seed)),
+            );
             let site = world.add_site_behind(&kinds);
             let ip = if nat == Nat::Open { [20, 0, 10, 7] } else { [10, 0, 1, 2] };
             world.add_node(site, IpAddr::from(ip), 24, SigningKey::from_bytes(&[1; 32]));
-            world.run_until(WARM_LIMIT, |world| knows_its_nat(&world.nodes[0], nat));
+            world.run_until(WARM_UP_TIMEOUT, |world| knows_its_nat(&world.nodes[0], nat));
             let found = world.nodes[0].behavior.expect("it says what it found");
             let kind = nat.kind();
             assert_eq!(
@@ -332,15 +342,22 @@ fn every_type_is_recognised() {
 fn neighbours_meet_behind_every_type() {
     for nat in Nat::ALL.into_iter().filter(|nat| !nat.is_blocked() && *nat != Nat::Open) {
         for seed in 0..4 {
-            let kinds: Vec<GateKind> =
-                nat.gates().into_iter().map(|kind| GateKind { hairpin: seed % 2 == 0, ..kind }).collect();
-            let mut world = World::new(seed, ServerPlace::Internet, Sky::Clear.weather(&mut Dice::new(seed)));
+            let kinds: Vec<MiddleboxKind> = nat
+                .middleboxes()
+                .into_iter()
+                .map(|kind| MiddleboxKind { hairpin: seed % 2 == 0, ..kind })
+                .collect();
+            let mut world = World::new(
+                seed,
+                ServerLocation::Internet,
+                LinkQuality::Clear.conditions(&mut SeededRng::new(seed)),
+            );
             let site = world.add_site_behind(&kinds);
             for number in [1, 2] {
                 let key = SigningKey::from_bytes(&[number; 32]);
                 world.add_node(site, IpAddr::from([10, 0, 1, 1 + number]), 24, key);
             }
-            world.run_until(WARM_LIMIT, |world| world.nodes.iter().all(|node| node.behavior.is_some()));
+            world.run_until(WARM_UP_TIMEOUT, |world| world.nodes.iter().all(|node| node.behavior.is_some()));
             assert!(connect(&mut world, 1).is_some(), "{nat:?}");
             assert!(world.violations.is_empty(), "{:?}", world.violations);
         }

@@ -9,41 +9,44 @@ use meetpoint_lab::probe::{
     Behavior, Dependence, EarlyInbound, Measurement, PORTS_PER_ADDR, Sightings, classify,
 };
 use meetpoint_lab::{NatKind, SERVER_ADDRS};
-use meetpoint_tests::sim::dice::Dice;
-use meetpoint_tests::sim::gate::Gate;
+use meetpoint_tests::sim::middlebox::Middlebox;
 use meetpoint_tests::sim::nats::Nat;
+use meetpoint_tests::sim::rng::SeededRng;
 
 /// A host behind model gates, and the world outside.
 struct Bench {
-    gates: Vec<Gate>,
-    dice: Dice,
+    middleboxes: Vec<Middlebox>,
+    rng: SeededRng,
     host: Ipv4Addr,
 }
 
 impl Bench {
     fn new(nat: Nat, seed: u64) -> Self {
-        let kinds = nat.gates();
+        let kinds = nat.middleboxes();
         let public = |at: usize| if at + 1 == kinds.len() { [20, 0, 10, 1] } else { [100, 64, 0, 2] };
-        let gate = |(at, kind)| Gate::new(kind, public(at).into(), 30_000);
-        let gates = kinds.iter().copied().enumerate().map(gate).collect();
+        let middlebox = |(at, kind)| Middlebox::new(kind, public(at).into(), 30_000);
+        let middleboxes = kinds.iter().copied().enumerate().map(middlebox).collect();
         let host = if nat == Nat::Open { [20, 0, 10, 7] } else { [10, 0, 1, 2] };
-        Self { gates, dice: Dice::new(seed), host: host.into() }
+        Self { middleboxes, rng: SeededRng::new(seed), host: host.into() }
     }
 
     /// Where the world sees a packet come from.
     fn sighting(&mut self, near: u16, far: SocketAddrV4) -> SocketAddrV4 {
         let from = SocketAddr::from((self.host, near));
-        let dice = &mut self.dice;
-        let mut gates = self.gates.iter_mut();
-        let seen = gates.try_fold(from, |from, gate| gate.outbound(Duration::ZERO, dice, from, far.into()));
+        let rng = &mut self.rng;
+        let mut middleboxes = self.middleboxes.iter_mut();
+        let seen = middleboxes
+            .try_fold(from, |from, middlebox| middlebox.outbound(Duration::ZERO, rng, from, far.into()));
         let Some(SocketAddr::V4(seen)) = seen else { panic!("no port is left") };
         seen
     }
 
     /// Whether a packet of the world's reaches the host.
     fn arrives(&mut self, from: SocketAddrV4, to: SocketAddrV4) -> bool {
-        let mut gates = self.gates.iter_mut().rev();
-        gates.try_fold(SocketAddr::V4(to), |to, gate| gate.inbound(Duration::ZERO, from.into(), to)).is_some()
+        let mut middleboxes = self.middleboxes.iter_mut().rev();
+        middleboxes
+            .try_fold(SocketAddr::V4(to), |to, middlebox| middlebox.inbound(Duration::ZERO, from.into(), to))
+            .is_some()
     }
 
     /// The lab's measurement.

@@ -8,8 +8,8 @@ use ed25519_dalek::SigningKey;
 use meetpoint_agent::{Input, PathKind};
 use meetpoint_proto::{Evidence, Filtering, Mapping, NetworkClass};
 use meetpoint_tests::sim::case::{Case, FILTERS, MAPPINGS, Setting, Trial};
-use meetpoint_tests::sim::gate::{GateKind, Ports};
-use meetpoint_tests::sim::world::{ServerPlace, Weather, World};
+use meetpoint_tests::sim::middlebox::{MiddleboxKind, Ports};
+use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
 /// Names the one case that `replay` plays.
 const SEED_VARIABLE: &str = "MEETPOINT_SIM_SEED";
@@ -65,7 +65,7 @@ fn seeds() {
 fn every_pair_of_gates() {
     let kinds = || {
         MAPPINGS.iter().flat_map(|&mapping| {
-            FILTERS.iter().map(move |&filtering| GateKind::new(mapping, filtering, Ports::Random))
+            FILTERS.iter().map(move |&filtering| MiddleboxKind::new(mapping, filtering, Ports::Random))
         })
     };
     for left in kinds() {
@@ -80,9 +80,12 @@ fn every_pair_of_gates() {
 /// The floor is 1.5 round trips for the first check, 2 until both sides are sure.
 #[test]
 fn warm_nodes_meet_within_two_round_trips() {
-    let gate =
-        GateKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
-    let case = clear(Setting::TwoSites(gate, gate));
+    let middlebox = MiddleboxKind::new(
+        Mapping::EndpointIndependent,
+        Filtering::AddressAndPortDependent,
+        Ports::Preserved,
+    );
+    let case = clear(Setting::TwoSites(middlebox, middlebox));
     let report = case.run();
     assert!(report.faults.is_empty(), "{}", complain(&case, &report.faults));
     // Sites 20 ms from the middle: 42 ms to the server and back, 80 ms between the nodes.
@@ -94,8 +97,9 @@ fn warm_nodes_meet_within_two_round_trips() {
 /// A node that has been idle for longer than any NAT remembers is met like a fresh one.
 #[test]
 fn mappings_are_kept_alive() {
-    let gate = GateKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Random);
-    let case = Case { rest: Duration::from_secs(1_800), ..clear(Setting::TwoSites(gate, gate)) };
+    let middlebox =
+        MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Random);
+    let case = Case { rest: Duration::from_secs(1_800), ..clear(Setting::TwoSites(middlebox, middlebox)) };
     let report = case.run();
     assert!(report.faults.is_empty(), "{}", complain(&case, &report.faults));
 }
@@ -103,11 +107,12 @@ fn mappings_are_kept_alive() {
 /// A stranger that meets a proven node shows that it is open: the node had sent nothing to it, and both say so.
 #[test]
 fn a_stranger_finds_a_node_open() {
-    let open = GateKind::new(Mapping::None, Filtering::EndpointIndependent, Ports::Preserved);
-    let home = GateKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Random);
-    let mut world = World::new(0, ServerPlace::Internet, clear(Setting::Loopback).weather);
-    for (site, gate, ip) in [(0, open, [20, 0, 10, 7]), (1, home, [10, 0, 1, 2])] {
-        world.add_site(Some(gate));
+    let open = MiddleboxKind::new(Mapping::None, Filtering::EndpointIndependent, Ports::Preserved);
+    let home =
+        MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Random);
+    let mut world = World::new(0, ServerLocation::Internet, clear(Setting::Loopback).conditions);
+    for (site, middlebox, ip) in [(0, open, [20, 0, 10, 7]), (1, home, [10, 0, 1, 2])] {
+        world.add_site(Some(middlebox));
         world.add_node(site, ip.into(), 24, SigningKey::from_bytes(&[site as u8 + 1; 32]));
     }
     world.run_until(Duration::from_secs(60), |_| false);
@@ -125,15 +130,18 @@ fn a_stranger_finds_a_node_open() {
 /// else. Where the second's router is one that early packets confuse, and that is known, none may have come meanwhile.
 #[test]
 fn who_is_seen_by_ipv4_later_is_met_directly() {
-    let strict =
-        GateKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
-    let confused = GateKind { early_moves: true, ..strict };
+    let strict = MiddleboxKind::new(
+        Mapping::EndpointIndependent,
+        Filtering::AddressAndPortDependent,
+        Ports::Preserved,
+    );
+    let confused = MiddleboxKind { early_moves: true, ..strict };
     // Where it takes long the observation is tried again every ten seconds.
     for (other, warm_s, limit_s) in [(strict, 0, 2), (strict, 6, 12), (confused, 6, 12)] {
-        let mut world = World::with_relay(7, ServerPlace::Internet, clear(Setting::Loopback).weather);
+        let mut world = World::with_relay(7, ServerLocation::Internet, clear(Setting::Loopback).conditions);
         world.serve_ipv6();
-        for (number, gate) in [strict, other].into_iter().enumerate() {
-            let site = world.add_site(Some(gate));
+        for (number, middlebox) in [strict, other].into_iter().enumerate() {
+            let site = world.add_site(Some(middlebox));
             let (number, key) = (number as u8, SigningKey::from_bytes(&[number as u8 + 1; 32]));
             world.add_node(site, [10, 0, 1 + number, 2].into(), 24, key);
         }
@@ -183,7 +191,7 @@ fn replay() {
 }
 
 fn clear(setting: Setting) -> Case {
-    let weather = Weather {
+    let conditions = Conditions {
         one_way: [Duration::from_millis(20); 2],
         jitter: Duration::ZERO,
         loss_permille: 0,
@@ -192,7 +200,7 @@ fn clear(setting: Setting) -> Case {
     Case {
         seed: 0,
         setting,
-        weather,
+        conditions,
         warm: true,
         rest: Duration::ZERO,
         mutual: false,

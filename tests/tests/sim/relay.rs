@@ -6,10 +6,10 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use meetpoint_agent::{Input, PathKind};
 use meetpoint_proto::{Filtering, Mapping};
-use meetpoint_tests::sim::gate::{GateKind, Ports};
+use meetpoint_tests::sim::middlebox::{MiddleboxKind, Ports};
 use meetpoint_tests::sim::nats::Nat;
 use meetpoint_tests::sim::oracle;
-use meetpoint_tests::sim::world::{ServerPlace, Weather, World};
+use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
 /// From each site to the middle of the internet: 42 ms to the server and back, 80 ms between the nodes.
 const ONE_WAY: Duration = Duration::from_millis(20);
@@ -18,22 +18,22 @@ const REQUEST: u32 = 1;
 /// Where times are told: between a node and the server, and between two nodes.
 const ROUND_TRIP: Duration = Duration::from_millis(50);
 /// From a node to the server, from there to another, and all the way back.
-const RELAYED: Duration = Duration::from_millis(100);
+const RELAYED_ROUND_TRIP: Duration = Duration::from_millis(100);
 
 /// Between two checks to one address: where one comes before the permission it needs, the next one does not.
-const SLACK: Duration = Duration::from_millis(20);
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-const SYMMETRIC: GateKind =
-    GateKind::new(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent, Ports::Random);
-const RESTRICTED: GateKind =
-    GateKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
+const SYMMETRIC: MiddleboxKind =
+    MiddleboxKind::new(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent, Ports::Random);
+const RESTRICTED: MiddleboxKind =
+    MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
 
-fn world(seed: u64, loss_permille: u64, gates: [GateKind; 2]) -> World {
+fn world(seed: u64, loss_permille: u64, middleboxes: [MiddleboxKind; 2]) -> World {
     let jitter = Duration::from_millis(if loss_permille == 0 { 0 } else { 5 });
-    let weather = Weather { one_way: [ONE_WAY; 2], jitter, loss_permille, json: true };
-    let mut world = World::with_relay(seed, ServerPlace::Internet, weather);
-    for (site, gate) in gates.into_iter().enumerate() {
-        world.add_site(Some(gate));
+    let conditions = Conditions { one_way: [ONE_WAY; 2], jitter, loss_permille, json: true };
+    let mut world = World::with_relay(seed, ServerLocation::Internet, conditions);
+    for (site, middlebox) in middleboxes.into_iter().enumerate() {
+        world.add_site(Some(middlebox));
         let ip = IpAddr::from([10, 0, 1 + site as u8, 2]);
         world.add_node(site, ip, 24, SigningKey::from_bytes(&[1 + site as u8; 32]));
     }
@@ -102,12 +102,12 @@ fn equal_world(pair: [Nat; 2]) -> World {
 
 fn nearly_equal_world(seed: u64, jitter: Duration, pair: [Nat; 2]) -> World {
     let quarter = ROUND_TRIP / 4;
-    let weather = Weather { one_way: [quarter; 2], jitter, loss_permille: 0, json: true };
-    let mut world = World::with_relay(seed, ServerPlace::Internet, weather);
+    let conditions = Conditions { one_way: [quarter; 2], jitter, loss_permille: 0, json: true };
+    let mut world = World::with_relay(seed, ServerLocation::Internet, conditions);
     world.server_one_way = quarter;
     world.set_cluster_admitting_relayed();
     for (at, nat) in pair.into_iter().enumerate() {
-        let site = world.add_site_behind(&nat.gates());
+        let site = world.add_site_behind(&nat.middleboxes());
         world.block_udp(site, nat.is_blocked());
         let number = at as u8;
         let ip = if nat == Nat::Open { [20, 0, 10 + number, 7] } else { [10, 0, 1 + number, 2] };
@@ -148,7 +148,11 @@ fn a_relayed_path_takes_one_and_a_half_round_trips() {
         let path = connect(&mut world);
         let names = pair.map(Nat::short);
         println!("{names:?}: path after {path:?}");
-        let longest = if pair == [UdpBlocked, EarlyInbound] { RELAYED * 2 } else { RELAYED * 3 / 2 };
+        let longest = if pair == [UdpBlocked, EarlyInbound] {
+            RELAYED_ROUND_TRIP * 2
+        } else {
+            RELAYED_ROUND_TRIP * 3 / 2
+        };
         if path > longest {
             late.push((names, path));
         }
@@ -176,7 +180,7 @@ fn a_permission_that_comes_late_costs_one_check() {
     }
     println!("path after {slowest:?} at most");
     // Six times from a node to the server or from there, in two parts each.
-    assert!(slowest <= RELAYED * 3 / 2 + SLACK + jitter * 12, "{slowest:?}");
+    assert!(slowest <= RELAYED_ROUND_TRIP * 3 / 2 + CHECK_INTERVAL + jitter * 12, "{slowest:?}");
 }
 
 /// Nobody is warm: nodes that were to meet directly, and can't; and nodes that have just joined.
@@ -415,7 +419,7 @@ fn loss_is_survived() {
 }
 
 /// By so many of the sockets that were opened two nodes meet at the most: by one as a rule, by two now and then.
-const MET_BY: usize = 2;
+const MAX_SUCCESSFUL_SOCKETS: usize = 2;
 
 /// What is opened to be met is closed again, whether somebody was met or not; but for what they were met by.
 #[test]
@@ -435,7 +439,8 @@ fn sockets_of_guesses_are_closed_again() {
         }
         // A ticket lasts ten seconds, and the next attempt comes later than the sockets are closed.
         let end = world.now() + Duration::from_secs(20);
-        let few = |world: &World| world.extra_sockets(spreads) <= if wins { MET_BY } else { 0 };
+        let few =
+            |world: &World| world.extra_sockets(spreads) <= if wins { MAX_SUCCESSFUL_SOCKETS } else { 0 };
         assert!(world.run_until(end, few), "{seed}: {} are open", world.extra_sockets(spreads));
         exchange(&mut world);
         for node in 0..2 {
@@ -489,7 +494,7 @@ fn a_fresh_session_replaces_the_allocation() {
         connect(&mut world);
         wait_for(&mut world, 5, PathKind::Relayed);
         let idle = longest_gaps(&mut world, Duration::from_secs(1));
-        assert!(idle.iter().all(|gap| *gap <= RELAYED * 2), "{names:?}: {idle:?}");
+        assert!(idle.iter().all(|gap| *gap <= RELAYED_ROUND_TRIP * 2), "{names:?}: {idle:?}");
         world.cut_control(0);
         let gaps = longest_gaps(&mut world, Duration::from_secs(30));
         println!("{names:?}: gaps of {gaps:?}, {} addresses", world.relayed_addresses());

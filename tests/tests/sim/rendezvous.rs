@@ -8,9 +8,9 @@ use meetpoint_agent::{Input, PathKind};
 use meetpoint_proto::meet::{AgreementSecret, GuestMessage, Half, IntroducerMessage, Meeting};
 use meetpoint_proto::wire::CertificateText;
 use meetpoint_proto::{Certificate, NetworkClass, NodeId, Signature, TicketId};
-use meetpoint_tests::sim::dice::Dice;
 use meetpoint_tests::sim::nats::Nat;
-use meetpoint_tests::sim::world::{ServerPlace, Weather, World};
+use meetpoint_tests::sim::rng::SeededRng;
+use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
 /// How many seeds are played; a longer run is one variable away.
 const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
@@ -24,29 +24,29 @@ const NATS: [Nat; 6] = [
     Nat::EarlyInbound,
     Nat::DoubleNat,
 ];
-const SETTLED: Duration = Duration::from_secs(20);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(20);
 const ALICE: usize = 0;
 const BOB: usize = 1;
 const CAROL: usize = 2;
 /// Nobody's here, and certainly not a node's.
 const VICTIM: &str = "20.0.99.99:443";
 
-fn weather(one_way_ms: [u64; 2]) -> Weather {
+fn conditions(one_way_ms: [u64; 2]) -> Conditions {
     let one_way = one_way_ms.map(Duration::from_millis);
-    Weather { one_way, jitter: Duration::ZERO, loss_permille: 0, json: true }
+    Conditions { one_way, jitter: Duration::ZERO, loss_permille: 0, json: true }
 }
 
 /// Alice and Bob behind their NATs, connected to Carol in the open; the server has just been killed.
-fn bereft(seed: u64, nats: [Nat; 2], weather: Weather) -> World {
-    let mut world = World::new(seed, ServerPlace::Internet, weather);
+fn world_without_server(seed: u64, nats: [Nat; 2], conditions: Conditions) -> World {
+    let mut world = World::new(seed, ServerLocation::Internet, conditions);
     for (at, nat) in nats.into_iter().chain([Nat::Open]).enumerate() {
-        let (site, number) = (world.add_site_behind(&nat.gates()), at as u8);
+        let (site, number) = (world.add_site_behind(&nat.middleboxes()), at as u8);
         let ip = if nat == Nat::Open { [20, 0, 10 + number, 7] } else { [10, 0, 1 + number, 2] };
         world.add_node(site, IpAddr::from(ip), 24, SigningKey::from_bytes(&[number + 1; 32]));
     }
     let is_warm =
         |world: &World| world.nodes.iter().all(|node| node.class.is_some() && node.behavior.is_some());
-    assert!(world.run_until(SETTLED, is_warm), "the nodes join");
+    assert!(world.run_until(SETTLE_TIMEOUT, is_warm), "the nodes join");
     let class = world.nodes[CAROL].class.map(|(class, _)| class);
     assert!(class.is_some_and(NetworkClass::is_public_and_reachable), "{class:?}");
     for guest in [ALICE, BOB] {
@@ -54,7 +54,7 @@ fn bereft(seed: u64, nats: [Nat; 2], weather: Weather) -> World {
         world.input(guest, Input::Connect { request: 1, peer, wait: true });
     }
     let carol = world.nodes[CAROL].id;
-    let end = world.now() + SETTLED;
+    let end = world.now() + SETTLE_TIMEOUT;
     let are_connected =
         |world: &World| [ALICE, BOB].iter().all(|at| world.nodes[*at].paths.contains_key(&carol));
     assert!(world.run_until(end, are_connected), "both reach the open node");
@@ -74,19 +74,19 @@ fn have_path(world: &World) -> bool {
 
 /// One seed: two NATs, some weather, and one of the two asks by name or id, before or after it has an introducer.
 fn play(seed: u64) -> Result<Duration, String> {
-    let mut dice = Dice::new(seed ^ 0x5EED);
-    let nats = [dice.pick(&NATS), dice.pick(&NATS)];
-    let ways = [1 + dice.below(100), 1 + dice.below(100)];
-    let mut world = bereft(seed, nats, weather(ways));
-    if dice.chance(500) {
+    let mut rng = SeededRng::new(seed ^ 0x5EED);
+    let nats = [rng.pick(&NATS), rng.pick(&NATS)];
+    let ways = [1 + rng.below(100), 1 + rng.below(100)];
+    let mut world = world_without_server(seed, nats, conditions(ways));
+    if rng.chance(500) {
         run(&mut world, 5);
         assert_eq!(world.guests_of(CAROL), [ALICE, BOB], "seed {seed}: both are guests");
     }
-    let asker = dice.pick(&[ALICE, BOB]);
+    let asker = rng.pick(&[ALICE, BOB]);
     let peer = &world.nodes[1 - asker];
-    let peer = if dice.chance(500) { peer.id.to_string() } else { peer.name.clone() };
+    let peer = if rng.chance(500) { peer.id.to_string() } else { peer.name.clone() };
     let asked = world.now();
-    world.input(asker, Input::Connect { request: 2, peer, wait: dice.chance(500) });
+    world.input(asker, Input::Connect { request: 2, peer, wait: rng.chance(500) });
     let have_met = world.run_until(asked + Duration::from_secs(20), have_path);
     let (took, ended) = (world.now() - asked, world.nodes[asker].ended.get(&2).cloned());
     let kind = world.nodes[asker].paths.get(&world.nodes[1 - asker].id).map(|path| path.kind);
@@ -117,11 +117,11 @@ fn pairs_meet_while_the_server_is_dead() {
 /// With guests at their introducer, and all round trips R: two R until both ends have both halves, two more to punch.
 #[test]
 fn warm_guests_meet_within_five_round_trips() {
-    let mut world = bereft(1, [Nat::PortRestricted; 2], weather([25, 25]));
+    let mut world = world_without_server(1, [Nat::PortRestricted; 2], conditions([25, 25]));
     run(&mut world, 5);
     let (asked, peer) = (world.now(), world.nodes[BOB].name.clone());
     world.input(ALICE, Input::Connect { request: 2, peer, wait: false });
-    assert!(world.run_until(asked + SETTLED, have_path));
+    assert!(world.run_until(asked + SETTLE_TIMEOUT, have_path));
     let took = world.now() - asked;
     println!("R = 100 ms: {took:?}");
     assert!(took <= Duration::from_millis(500), "{took:?}");
@@ -130,7 +130,7 @@ fn warm_guests_meet_within_five_round_trips() {
 /// When the server is back, its word counts again, and guests are guests no more.
 #[test]
 fn a_server_that_comes_back_takes_over() {
-    let mut world = bereft(2, [Nat::PortRestricted, Nat::Remap], weather([10, 20]));
+    let mut world = world_without_server(2, [Nat::PortRestricted, Nat::Remap], conditions([10, 20]));
     run(&mut world, 5);
     assert_eq!(world.guests_of(CAROL), [ALICE, BOB]);
     world.revive_server();
@@ -139,7 +139,7 @@ fn a_server_that_comes_back_takes_over() {
     let before = world.nodes[ALICE].agent.counters().meetings;
     let peer = world.nodes[BOB].name.clone();
     world.input(ALICE, Input::Connect { request: 2, peer, wait: false });
-    let end = world.now() + SETTLED;
+    let end = world.now() + SETTLE_TIMEOUT;
     assert!(world.run_until(end, have_path));
     assert_eq!(world.nodes[ALICE].agent.counters().meetings, before, "the server has introduced them");
     assert_eq!(world.violations, [""; 0]);
@@ -148,7 +148,7 @@ fn a_server_that_comes_back_takes_over() {
 /// A node that was not proven to be reachable introduces nobody: its peers are refused, and ask others.
 #[test]
 fn whoever_is_not_proven_introduces_nobody() {
-    let world = bereft(3, [Nat::PortRestricted, Nat::FullCone], weather([10, 10]));
+    let world = world_without_server(3, [Nat::PortRestricted, Nat::FullCone], conditions([10, 10]));
     let now = std::time::Instant::now();
     let serves = world.nodes.iter().map(|node| node.agent.serving(now).is_some());
     assert_eq!(serves.collect::<Vec<bool>>(), [false, true, true], "port-restricted, full cone, open");
@@ -157,36 +157,37 @@ fn whoever_is_not_proven_introduces_nobody() {
 /// In an effectively PRIVATE cluster nobody looks for one, whatever its peers are.
 #[test]
 fn private_nodes_ask_nobody() {
-    let mut world = World::new(4, ServerPlace::Inside([10, 0, 0, 1].into()), weather([1, 1]));
+    let mut world = World::new(4, ServerLocation::Inside([10, 0, 0, 1].into()), conditions([1, 1]));
     world.add_site(None);
     for number in 0..3_u8 {
         world.add_node(0, [10, 0, 0, 2 + number].into(), 24, SigningKey::from_bytes(&[number + 1; 32]));
     }
-    assert!(world.run_until(SETTLED, |world| world.nodes.iter().all(|node| node.class.is_some())));
+    assert!(world.run_until(SETTLE_TIMEOUT, |world| world.nodes.iter().all(|node| node.class.is_some())));
     for guest in [ALICE, BOB] {
         let peer = world.nodes[CAROL].id.to_string();
         world.input(guest, Input::Connect { request: 1, peer, wait: true });
     }
-    let end = world.now() + SETTLED;
+    let end = world.now() + SETTLE_TIMEOUT;
     assert!(world.run_until(end, |world| world.nodes[..2].iter().all(|node| !node.paths.is_empty())));
     world.kill_server();
     let peer = world.nodes[BOB].id.to_string();
     world.input(ALICE, Input::Connect { request: 2, peer, wait: true });
     run(&mut world, 60);
-    assert_eq!((world.meets.looked, have_path(&world)), (0, false));
+    assert_eq!((world.introducers.looked, have_path(&world)), (0, false));
     assert!(world.nodes.iter().all(|node| node.agent.serving(std::time::Instant::now()).is_none()));
 }
 
 /// A world whose Carol says what the test says. Both are her guests, and one has asked for the other.
-struct Liar {
+struct MaliciousIntroducer {
     world: World,
     taken: usize,
 }
 
-impl Liar {
+impl MaliciousIntroducer {
     fn new(asks: bool) -> Self {
-        let mut world = bereft(7, [Nat::PortRestricted, Nat::PortRestricted], weather([10, 10]));
-        world.meets.liar = Some(CAROL);
+        let mut world =
+            world_without_server(7, [Nat::PortRestricted, Nat::PortRestricted], conditions([10, 10]));
+        world.introducers.liar = Some(CAROL);
         run(&mut world, 5);
         if asks {
             let peer = world.nodes[BOB].name.clone();
@@ -200,13 +201,13 @@ impl Liar {
 
     /// What guests have said since it was last asked.
     fn heard(&mut self) -> Vec<(usize, GuestMessage)> {
-        let new = self.world.meets.heard[self.taken..].to_vec();
-        self.taken = self.world.meets.heard.len();
+        let new = self.world.introducers.heard[self.taken..].to_vec();
+        self.taken = self.world.introducers.heard.len();
         new
     }
 
     fn certificate(&self, node: usize) -> CertificateText {
-        let heard = &self.world.meets.heard;
+        let heard = &self.world.introducers.heard;
         let hello = heard.iter().find_map(|(guest, message)| match message {
             GuestMessage::Hello { certificate } if *guest == node => Some((**certificate).clone()),
             _ => None,
@@ -216,7 +217,7 @@ impl Liar {
 
     /// The number of the request that a guest has open.
     fn request(&self, node: usize) -> Vec<u32> {
-        let heard = self.world.meets.heard.iter();
+        let heard = self.world.introducers.heard.iter();
         let connects = heard.filter_map(|(guest, message)| match message {
             GuestMessage::Connect { request, .. } if *guest == node => Some(*request),
             _ => None,
@@ -282,7 +283,7 @@ fn victim() -> SocketAddr {
 /// Carol writes Alice's half herself. What Alice has signed herself is taken.
 #[test]
 fn a_forged_half_is_refused() {
-    let mut liar = Liar::new(false);
+    let mut liar = MaliciousIntroducer::new(false);
     let meeting = liar.meeting(BOB, liar.certificate(ALICE), 1);
     let given = liar.propose(BOB, meeting).expect("a half");
     let half = Half {
@@ -306,7 +307,7 @@ fn a_forged_half_is_refused() {
 /// Alice has signed, and Carol puts another address in.
 #[test]
 fn a_changed_address_is_refused() {
-    let mut liar = Liar::new(true);
+    let mut liar = MaliciousIntroducer::new(true);
     let [of_alice, of_bob] = liar.propose_each_other(1);
     assert!(of_bob.is_some());
     let of_alice = of_alice.expect("a half");
@@ -319,7 +320,7 @@ fn a_changed_address_is_refused() {
 /// Carol has seen Alice's half once, and shows it to Bob again: under the same ticket, after its time.
 #[test]
 fn an_old_half_is_refused() {
-    let mut liar = Liar::new(true);
+    let mut liar = MaliciousIntroducer::new(true);
     let [of_alice, _] = liar.propose_each_other(1);
     let of_alice = of_alice.expect("a half");
     liar.pass(BOB, of_alice.clone());
@@ -335,7 +336,7 @@ fn an_old_half_is_refused() {
 /// The same within another ticket, which Bob has just agreed to.
 #[test]
 fn a_half_of_another_ticket_is_refused() {
-    let mut liar = Liar::new(true);
+    let mut liar = MaliciousIntroducer::new(true);
     let [of_alice, _] = liar.propose_each_other(1);
     let meeting = liar.meeting(BOB, liar.certificate(ALICE), 2);
     liar.propose(BOB, meeting).expect("a half");
@@ -352,7 +353,7 @@ fn a_half_of_another_ticket_is_refused() {
 /// Nobody has asked for anybody, and Carol passes on what both sign.
 #[test]
 fn an_introduction_that_nobody_asked_for_is_refused() {
-    let mut liar = Liar::new(false);
+    let mut liar = MaliciousIntroducer::new(false);
     let [of_alice, of_bob] = liar.propose_each_other(1);
     liar.pass(BOB, of_alice.expect("a half"));
     liar.pass(ALICE, of_bob.expect("a half"));
@@ -363,7 +364,7 @@ fn an_introduction_that_nobody_asked_for_is_refused() {
 /// Carol tells Alice that she sees her at the victim's address.
 #[test]
 fn an_address_that_the_server_never_saw_is_not_signed() {
-    let mut liar = Liar::new(true);
+    let mut liar = MaliciousIntroducer::new(true);
     let honest = liar.meeting(ALICE, liar.certificate(BOB), 1);
     let lie = Meeting { observed: victim(), ..honest.clone() };
     assert!(liar.propose(ALICE, lie).is_none());
@@ -374,7 +375,7 @@ fn an_address_that_the_server_never_saw_is_not_signed() {
 /// Carol has Bob sign one half after the other.
 #[test]
 fn one_peer_is_met_only_so_often() {
-    let mut liar = Liar::new(false);
+    let mut liar = MaliciousIntroducer::new(false);
     let halves = (1..=20).filter(|number| {
         let meeting = liar.meeting(BOB, liar.certificate(ALICE), *number);
         liar.propose(BOB, meeting).is_some()
@@ -402,7 +403,7 @@ fn nobody_signs_for_a_stranger() {
         ("of another cluster", elsewhere, cluster_key, false),
         ("a member", good, cluster_key, true),
     ] {
-        let mut liar = Liar::new(false);
+        let mut liar = MaliciousIntroducer::new(false);
         let meeting = liar.meeting(BOB, certificate.sign(&SigningKey::from_bytes(&key)), 1);
         let given = liar.propose(BOB, meeting);
         assert_eq!((given.is_some(), liar.meetings_refused(BOB) == 0), (is_signed, is_signed), "{what}");
@@ -412,7 +413,7 @@ fn nobody_signs_for_a_stranger() {
 /// Only with nobody's signature is a half refused whatever else is right with it.
 #[test]
 fn an_empty_signature_is_none() {
-    let mut liar = Liar::new(true);
+    let mut liar = MaliciousIntroducer::new(true);
     let [of_alice, _] = liar.propose_each_other(1);
     let half = of_alice.expect("a half");
     liar.pass(BOB, Half { signature: Signature::from_bytes([0; 64]), ..half });

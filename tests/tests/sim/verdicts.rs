@@ -6,18 +6,19 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use meetpoint_agent::Input;
 use meetpoint_proto::{Filtering, Mapping, NatBehavior};
-use meetpoint_tests::sim::gate::{GateKind, Ports};
-use meetpoint_tests::sim::world::{ServerPlace, Weather, World};
+use meetpoint_tests::sim::middlebox::{MiddleboxKind, Ports};
+use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
 const ONE_WAY: Duration = Duration::from_millis(20);
-const RESTRICTED: GateKind =
-    GateKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
+const RESTRICTED: MiddleboxKind =
+    MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
 /// Timeout for a verdict: fifteen Bindings, a dial-back, and whatever is repeated.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn world() -> World {
-    let weather = Weather { one_way: [ONE_WAY; 2], jitter: Duration::ZERO, loss_permille: 0, json: true };
-    let mut world = World::with_relay(5, ServerPlace::Internet, weather);
+    let conditions =
+        Conditions { one_way: [ONE_WAY; 2], jitter: Duration::ZERO, loss_permille: 0, json: true };
+    let mut world = World::with_relay(5, ServerLocation::Internet, conditions);
     world.set_cluster_admitting_relayed();
     world
 }

@@ -9,7 +9,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-use meetpoint_fuzz::{Dice, TARGETS, Target, mutate};
+use meetpoint_fuzz::{SeededRng, TARGETS, Target, mutate};
 
 /// A share when nothing is said: a second or two in all.
 const RUNS_PER_SHARE: usize = 50;
@@ -57,9 +57,9 @@ fn check(name: &str) {
     let runs =
         std::env::var("MEETPOINT_FUZZ_RUNS").map_or(RUNS_PER_SHARE, |text| text.parse().expect("a number"));
     for run_number in 0..runs * target.share as usize {
-        let mut dice = Dice::new(run_number as u64);
-        let (seed, other) = (&corpus[dice.below(corpus.len())], &corpus[dice.below(corpus.len())]);
-        let input = mutate(&mut dice, &seed.1, &other.1, target.words, target.max_len);
+        let mut rng = SeededRng::new(run_number as u64);
+        let (seed, other) = (&corpus[rng.below(corpus.len())], &corpus[rng.below(corpus.len())]);
+        let input = mutate(&mut rng, &seed.1, &other.1, target.words, target.max_len);
         run(target, &format!("change {run_number}"), &input);
     }
 }

@@ -7,9 +7,9 @@ use meetpoint_agent::Socket;
 use meetpoint_proto::EffectiveNetwork;
 use meetpoint_turn::{Listener, ListenerId, ListenerRole};
 
-use super::gate::Gate;
+use super::middlebox::Middlebox;
 use super::relays::is_relayed;
-use super::world::{Arrival, ServerPlace, World};
+use super::world::{Arrival, ServerLocation, World};
 
 /// The server's two public addresses.
 pub(super) const SERVER: [Ipv4Addr; 2] = [Ipv4Addr::new(20, 0, 0, 1), Ipv4Addr::new(20, 0, 0, 2)];
@@ -59,7 +59,7 @@ impl World {
         let (site, from) = (node.site, SocketAddr::new(node.source_ip(to.ip()), port));
         if self.nodes.iter().any(|other| other.site == site && other.has_ip(to.ip())) {
             // Which of two networks of a site is quicker is chance, for each datagram anew.
-            let delay = LAN_ONE_WAY + self.weather.jitter.min(LAN_JITTER) * (self.dice.below(5) as u32);
+            let delay = LAN_ONE_WAY + self.conditions.jitter.min(LAN_JITTER) * (self.rng.below(5) as u32);
             return self.push(delay, Arrival::AtHost { site, from, to, payload });
         }
         if is_private(to.ip()) {
@@ -74,21 +74,22 @@ impl World {
         if self.sites[site].is_blocked {
             return;
         }
-        let (now, dice) = (self.now, &mut self.dice);
-        let depth = self.sites[site].gates.len();
+        let (now, rng) = (self.now, &mut self.rng);
+        let depth = self.sites[site].middleboxes.len();
         // Who forwards a packet with a time to live of one drops it.
         let passed = depth.min(ttl.map_or(depth, |ttl| usize::from(ttl.saturating_sub(1))));
-        let mut gates = self.sites[site].gates.iter_mut().take(passed);
-        let Some(seen) = gates.try_fold(from, |from, gate| gate.outbound(now, dice, from, to)) else {
+        let mut middleboxes = self.sites[site].middleboxes.iter_mut().take(passed);
+        let Some(seen) = middleboxes.try_fold(from, |from, middlebox| middlebox.outbound(now, rng, from, to))
+        else {
             return;
         };
         if ttl.is_some_and(|ttl| usize::from(ttl) <= depth + ROUTERS) {
             return;
         }
-        let outermost = self.sites[site].gates.last();
-        if let Some(gate) = outermost.filter(|gate| gate.public() == Some(to.ip())) {
-            if gate.has_hairpin() {
-                self.push(LAN_ONE_WAY, Arrival::AtGate { site, from: seen, to, payload });
+        let outermost = self.sites[site].middleboxes.last();
+        if let Some(middlebox) = outermost.filter(|middlebox| middlebox.public() == Some(to.ip())) {
+            if middlebox.has_hairpin() {
+                self.push(LAN_ONE_WAY, Arrival::AtMiddlebox { site, from: seen, to, payload });
             }
             return;
         }
@@ -104,7 +105,7 @@ impl World {
         let IpAddr::V4(ip) = self.nodes[index].ip else { return };
         let [a, b, c, _] = ip.octets();
         let site = self.nodes[index].site;
-        let carriers = (1..self.sites[site].gates.len()).map(|at| [100, 64, site as u8, at as u8]);
+        let carriers = (1..self.sites[site].middleboxes.len()).map(|at| [100, 64, site as u8, at as u8]);
         let near = std::iter::once([a, b, c, 1]).chain(carriers);
         let hops = near.chain([FIRST_ROUTER]).map(|ip| Some(IpAddr::from(ip))).collect();
         self.push(self.sites[site].one_way * 2, Arrival::RouteTold { node: index, number, hops });
@@ -117,11 +118,11 @@ impl World {
         let is_server = to.ip() == SERVER_V6 || SERVER.iter().any(|ip| to.ip() == IpAddr::V4(*ip));
         let is_own = self.external(self.nodes[index].site) == Some(to.ip());
         let node = &self.nodes[index];
-        let is_inside = match self.server_place {
-            ServerPlace::Inside(_) => true,
-            ServerPlace::Internet => false,
+        let is_inside = match self.server_location {
+            ServerLocation::Inside(_) => true,
+            ServerLocation::Internet => false,
             // From the moment it is told, and before it was told anything.
-            ServerPlace::Both(_) => node.effective != Some(EffectiveNetwork::Public),
+            ServerLocation::Both(_) => node.effective != Some(EffectiveNetwork::Public),
         };
         let is_fine = match socket {
             Socket::Probe => (is_server || is_own) && node.probe.is_some() && !is_inside,
@@ -142,7 +143,7 @@ impl World {
     /// Carries a datagram over the internet, or loses it.
     pub(super) fn cross(&mut self, first_leg: Duration, from: SocketAddr, to: SocketAddr, payload: Vec<u8>) {
         let delay = first_leg + self.jitter() + self.extra_delay(from, to);
-        if self.dice.chance(self.weather.loss_permille) || self.is_apart(from, to) {
+        if self.rng.chance(self.conditions.loss_permille) || self.is_apart(from, to) {
             return;
         }
         if let Some(listener) = listeners().iter().position(|listener| listener.addr == to) {
@@ -160,20 +161,20 @@ impl World {
         };
         let site = usize::from(ip.octets()[2]).wrapping_sub(10);
         if let Some(one_way) = self.sites.get(site).filter(|site| !site.is_blocked).map(|site| site.one_way) {
-            self.push(delay + one_way, Arrival::AtGate { site, from, to, payload });
+            self.push(delay + one_way, Arrival::AtMiddlebox { site, from, to, payload });
         }
     }
 
     fn jitter(&mut self) -> Duration {
-        let most = self.weather.jitter.as_micros() as u64;
-        Duration::from_micros(self.dice.below(most + 1))
+        let most = self.conditions.jitter.as_micros() as u64;
+        Duration::from_micros(self.rng.below(most + 1))
     }
 
     pub(super) fn control_one_way(&self, node: usize) -> Duration {
-        match self.server_place {
-            ServerPlace::Inside(_) => LAN_ONE_WAY,
-            ServerPlace::Both(_) if self.nodes[node].site == SERVER_SITE => LAN_ONE_WAY,
-            ServerPlace::Internet | ServerPlace::Both(_) => {
+        match self.server_location {
+            ServerLocation::Inside(_) => LAN_ONE_WAY,
+            ServerLocation::Both(_) if self.nodes[node].site == SERVER_SITE => LAN_ONE_WAY,
+            ServerLocation::Internet | ServerLocation::Both(_) => {
                 self.sites[self.nodes[node].site].one_way + self.server_one_way
             }
         }
@@ -186,23 +187,23 @@ impl World {
     /// Where a node finds the server.
     pub(super) fn control_ip(&self, node: usize) -> IpAddr {
         let node = &self.nodes[node];
-        match self.server_place {
-            ServerPlace::Inside(ip) => ip,
-            ServerPlace::Both(_) if node.ip.is_loopback() => node.ip,
-            ServerPlace::Both(ip) if node.site == SERVER_SITE => ip,
-            ServerPlace::Internet | ServerPlace::Both(_) => IpAddr::V4(SERVER[0]),
+        match self.server_location {
+            ServerLocation::Inside(ip) => ip,
+            ServerLocation::Both(_) if node.ip.is_loopback() => node.ip,
+            ServerLocation::Both(ip) if node.site == SERVER_SITE => ip,
+            ServerLocation::Internet | ServerLocation::Both(_) => IpAddr::V4(SERVER[0]),
         }
     }
 
     /// Where the server sees a node's control connection come from.
     pub(super) fn control_source(&self, node: usize) -> IpAddr {
         let node = &self.nodes[node];
-        let is_beside = match self.server_place {
-            ServerPlace::Inside(_) => true,
-            ServerPlace::Both(_) => node.site == SERVER_SITE,
-            ServerPlace::Internet => false,
+        let is_beside = match self.server_location {
+            ServerLocation::Inside(_) => true,
+            ServerLocation::Both(_) => node.site == SERVER_SITE,
+            ServerLocation::Internet => false,
         };
-        let external = self.sites[node.site].gates.last().and_then(Gate::public);
+        let external = self.sites[node.site].middleboxes.last().and_then(Middlebox::public);
         external.filter(|_| !is_beside).unwrap_or(node.ip)
     }
 }

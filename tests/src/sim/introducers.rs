@@ -14,7 +14,7 @@ use super::world::{Arrival, World};
 
 /// What travels between a guest and an introducer, by their numbers.
 #[derive(Debug)]
-pub(super) enum Word {
+pub(super) enum PeerEvent {
     /// The guest's connection is there, or not.
     Opened { guest: usize, host: usize, open: bool },
     /// The introducer hears that it is.
@@ -28,7 +28,7 @@ pub(super) enum Word {
 }
 
 #[derive(Debug, Default)]
-pub struct Meets {
+pub struct Introducers {
     pub(super) is_server_dead: bool,
     pub(super) machines: BTreeMap<usize, Introducer>,
     /// Open connections: guest and introducer.
@@ -44,7 +44,7 @@ pub struct Meets {
 impl World {
     /// The server is killed: all its connections break, and nothing answers any more.
     pub fn kill_server(&mut self) {
-        self.meets.is_server_dead = true;
+        self.introducers.is_server_dead = true;
         let conns: Vec<_> = self.conns.keys().copied().collect();
         for conn in conns {
             self.push(Duration::ZERO, Arrival::ClosedAtNode { conn });
@@ -53,26 +53,26 @@ impl World {
 
     /// It is there again, and knows of no session.
     pub fn revive_server(&mut self) {
-        self.meets.is_server_dead = false;
+        self.introducers.is_server_dead = false;
         self.restart_server();
     }
 
     /// The liar says something to a guest.
     pub fn lie(&mut self, guest: usize, message: IntroducerMessage) {
-        if let Some(host) = self.meets.liar {
+        if let Some(host) = self.introducers.liar {
             self.answer(host, guest, message);
         }
     }
 
     /// Which guests have a connection to an introducer.
     pub fn guests_of(&self, host: usize) -> Vec<usize> {
-        self.meets.lines.iter().filter(|(_, of)| *of == host).map(|(guest, _)| *guest).collect()
+        self.introducers.lines.iter().filter(|(_, of)| *of == host).map(|(guest, _)| *guest).collect()
     }
 
     pub(super) fn meet_command(&mut self, guest: usize, output: Output) {
         match output {
             Output::OpenIntroducer { peer } => {
-                self.meets.looked += 1;
+                self.introducers.looked += 1;
                 let (Some(host), true) = (self.number_of(&peer), self.nodes[guest].paths.contains_key(&peer))
                 else {
                     return self.violations.push("an introducer without a path".to_owned());
@@ -82,16 +82,16 @@ impl World {
                 let serves = self.nodes[host].agent.serving(self.start + self.now).is_some();
                 let open = serves && self.nodes[host].paths.contains_key(&self.nodes[guest].id);
                 if open {
-                    self.meets.lines.insert((guest, host));
-                    self.push(delay, Arrival::Word(Word::Came { guest, host }));
+                    self.introducers.lines.insert((guest, host));
+                    self.push(delay, Arrival::PeerEvent(PeerEvent::Came { guest, host }));
                 }
-                self.push(delay, Arrival::Word(Word::Opened { guest, host, open }));
+                self.push(delay, Arrival::PeerEvent(PeerEvent::Opened { guest, host, open }));
             }
             Output::CloseIntroducer { peer } => {
                 if let Some(host) = self.number_of(&peer) {
-                    self.meets.lines.remove(&(guest, host));
+                    self.introducers.lines.remove(&(guest, host));
                     let delay = self.between(guest, host);
-                    self.push(delay, Arrival::Word(Word::Gone { guest, host }));
+                    self.push(delay, Arrival::PeerEvent(PeerEvent::Gone { guest, host }));
                 }
             }
             Output::ToIntroducer { peer, message } => {
@@ -103,7 +103,7 @@ impl World {
                     }
                 }
                 let delay = self.between(guest, host);
-                self.push(delay, Arrival::Word(Word::Asked { guest, host, message }));
+                self.push(delay, Arrival::PeerEvent(PeerEvent::Asked { guest, host, message }));
             }
             _ => {}
         }
@@ -118,37 +118,38 @@ impl World {
         self.sites[self.nodes[a].site].one_way + self.sites[self.nodes[b].site].one_way
     }
 
-    pub(super) fn word(&mut self, word: Word) {
-        match word {
-            Word::Opened { guest, host, open } => {
-                if open && !self.meets.lines.contains(&(guest, host)) {
+    pub(super) fn peer_event(&mut self, peer_event: PeerEvent) {
+        match peer_event {
+            PeerEvent::Opened { guest, host, open } => {
+                if open && !self.introducers.lines.contains(&(guest, host)) {
                     return;
                 }
                 let peer = self.nodes[host].id;
                 self.input(guest, Input::Introducer { peer, open });
             }
-            Word::Answered { guest, host, message } => {
-                if self.meets.lines.contains(&(guest, host)) {
+            PeerEvent::Answered { guest, host, message } => {
+                if self.introducers.lines.contains(&(guest, host)) {
                     let peer = self.nodes[host].id;
                     self.input(guest, Input::FromIntroducer { peer, message });
                 }
             }
-            Word::Asked { guest, host, message } if self.meets.liar == Some(host) => {
-                self.meets.heard.push((guest, message));
+            PeerEvent::Asked { guest, host, message } if self.introducers.liar == Some(host) => {
+                self.introducers.heard.push((guest, message));
             }
-            Word::Came { host, .. } | Word::Gone { host, .. } if self.meets.liar == Some(host) => {}
-            Word::Came { guest, host } => {
+            PeerEvent::Came { host, .. } | PeerEvent::Gone { host, .. }
+                if self.introducers.liar == Some(host) => {}
+            PeerEvent::Came { guest, host } => {
                 let peer = self.nodes[guest].id;
                 let Some(observed) = self.nodes[host].paths.get(&peer).map(|path| path.pair.remote) else {
                     return;
                 };
                 self.host(host, IntroducerInput::Opened { peer, observed });
             }
-            Word::Gone { guest, host } => {
+            PeerEvent::Gone { guest, host } => {
                 let peer = self.nodes[guest].id;
                 self.host(host, IntroducerInput::Closed { peer });
             }
-            Word::Asked { guest, host, message } => {
+            PeerEvent::Asked { guest, host, message } => {
                 let peer = self.nodes[guest].id;
                 self.host(host, IntroducerInput::Message { peer, message });
             }
@@ -157,7 +158,7 @@ impl World {
 
     fn host(&mut self, host: usize, input: IntroducerInput) {
         let now = self.start + self.now;
-        if !self.meets.machines.contains_key(&host) {
+        if !self.introducers.machines.contains_key(&host) {
             let Some(terms) = self.nodes[host].agent.serving(now) else { return };
             let config = IntroducerConfig {
                 cluster: terms.cluster,
@@ -165,9 +166,9 @@ impl World {
                 revoked: terms.revoked,
                 now_unix_ms: terms.now_unix_ms,
             };
-            self.meets.machines.insert(host, Introducer::new(now, config, self.dice.seed()));
+            self.introducers.machines.insert(host, Introducer::new(now, config, self.rng.seed()));
         }
-        if let Some(machine) = self.meets.machines.get_mut(&host) {
+        if let Some(machine) = self.introducers.machines.get_mut(&host) {
             machine.handle(now, input);
         }
         self.drain_introducer(host);
@@ -175,9 +176,10 @@ impl World {
 
     pub(super) fn introducers_due(&mut self, now: Instant) {
         let is_due = |machine: &Introducer| machine.poll_timeout().is_some_and(|at| at <= now);
-        let due = self.meets.machines.iter().filter(|(_, machine)| is_due(machine)).map(|(host, _)| *host);
+        let due =
+            self.introducers.machines.iter().filter(|(_, machine)| is_due(machine)).map(|(host, _)| *host);
         for host in due.collect::<Vec<usize>>() {
-            if let Some(machine) = self.meets.machines.get_mut(&host) {
+            if let Some(machine) = self.introducers.machines.get_mut(&host) {
                 machine.handle_timeout(now);
             }
             self.drain_introducer(host);
@@ -186,7 +188,7 @@ impl World {
 
     fn drain_introducer(&mut self, host: usize) {
         loop {
-            let output = self.meets.machines.get_mut(&host).and_then(Introducer::poll_output);
+            let output = self.introducers.machines.get_mut(&host).and_then(Introducer::poll_output);
             match output {
                 Some(IntroducerOutput::Send { peer, message }) => {
                     if let Some(guest) = self.number_of(&peer) {
@@ -195,9 +197,9 @@ impl World {
                 }
                 Some(IntroducerOutput::Close { peer }) => {
                     let Some(guest) = self.number_of(&peer) else { continue };
-                    self.meets.lines.remove(&(guest, host));
+                    self.introducers.lines.remove(&(guest, host));
                     let delay = self.between(guest, host);
-                    self.push(delay, Arrival::Word(Word::Opened { guest, host, open: false }));
+                    self.push(delay, Arrival::PeerEvent(PeerEvent::Opened { guest, host, open: false }));
                 }
                 None => return,
             }
@@ -206,7 +208,7 @@ impl World {
 
     fn answer(&mut self, host: usize, guest: usize, message: IntroducerMessage) {
         let delay = self.between(guest, host);
-        self.push(delay, Arrival::Word(Word::Answered { guest, host, message }));
+        self.push(delay, Arrival::PeerEvent(PeerEvent::Answered { guest, host, message }));
     }
 
     /// Where an introducer sees a guest.

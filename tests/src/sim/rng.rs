@@ -1,9 +1,9 @@
 //! The simulator's random numbers: SplitMix64, which is fast and good enough for delays, losses and choices.
 
 #[derive(Debug, Clone)]
-pub struct Dice(u64);
+pub struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     /// The same seed gives the same throws.
     pub fn new(seed: u64) -> Self {
         Self(seed)

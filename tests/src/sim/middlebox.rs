@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use meetpoint_proto::{Filtering, Mapping};
 
-use super::dice::Dice;
+use super::rng::SeededRng;
 
 /// RFC 4787, REQ-5: at least two minutes since the last packet from inside.
-const LIFETIME: Duration = Duration::from_secs(120);
+const MAPPING_LIFETIME: Duration = Duration::from_secs(120);
 /// How long Linux remembers a packet that nothing answered.
 const EARLY_LIFETIME: Duration = Duration::from_secs(30);
 /// Ports of a carrier's block.
@@ -45,7 +45,7 @@ pub enum Ports {
 
 /// A kind of gate. A mapping of `None` is a firewall that translates nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct GateKind {
+pub struct MiddleboxKind {
     /// How the external endpoint is chosen.
     pub mapping: Mapping,
     /// Who is let in.
@@ -59,7 +59,7 @@ pub struct GateKind {
     pub hairpin: bool,
 }
 
-impl GateKind {
+impl MiddleboxKind {
     /// One that early packets do not confuse, with hairpin.
     pub const fn new(mapping: Mapping, filtering: Filtering, ports: Ports) -> Self {
         Self { mapping, filtering, ports, early_moves: false, hairpin: true }
@@ -84,8 +84,8 @@ struct Binding {
 }
 
 #[derive(Debug)]
-pub struct Gate {
-    kind: GateKind,
+pub struct Middlebox {
+    kind: MiddleboxKind,
     /// The external address of a NAT; `None` for a firewall.
     public: Option<IpAddr>,
     mappings: BTreeMap<(SocketAddr, DestinationKey), SocketAddr>,
@@ -99,11 +99,11 @@ pub struct Gate {
     shift: u16,
 }
 
-impl Gate {
-    pub fn new(kind: GateKind, public: IpAddr, next_port: u16) -> Self {
+impl Middlebox {
+    pub fn new(kind: MiddleboxKind, public: IpAddr, next_port: u16) -> Self {
         let public = (kind.mapping != Mapping::None).then_some(public);
         let (mappings, bindings, early) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Self { kind, public, mappings, bindings, early, next_port, lifetime: LIFETIME, shift: 0 }
+        Self { kind, public, mappings, bindings, early, next_port, lifetime: MAPPING_LIFETIME, shift: 0 }
     }
 
     /// Remembers mappings for so long from now on.
@@ -144,7 +144,7 @@ impl Gate {
     pub fn outbound(
         &mut self,
         now: Duration,
-        dice: &mut Dice,
+        rng: &mut SeededRng,
         from: SocketAddr,
         to: SocketAddr,
     ) -> Option<SocketAddr> {
@@ -159,10 +159,10 @@ impl Gate {
         let known = self.known(now, from, key);
         let mut slot = match known {
             Some(slot) => slot,
-            None => self.bind(now, dice, from, key, self.kind.ports)?,
+            None => self.bind(now, rng, from, key, self.kind.ports)?,
         };
         if self.is_spoiled(now, slot, to) {
-            slot = self.bind(now, dice, from, own, Ports::Random)?;
+            slot = self.bind(now, rng, from, own, Ports::Random)?;
         }
         let binding = self.bindings.get_mut(&slot)?;
         binding.sent_to.insert(to, now);
@@ -216,14 +216,14 @@ impl Gate {
     fn bind(
         &mut self,
         now: Duration,
-        dice: &mut Dice,
+        rng: &mut SeededRng,
         from: SocketAddr,
         key: DestinationKey,
         ports: Ports,
     ) -> Option<Slot> {
         let external = match self.public {
             None => from,
-            Some(public) => self.free_port(now, dice, SocketAddr::new(public, from.port()), key, ports)?,
+            Some(public) => self.free_port(now, rng, SocketAddr::new(public, from.port()), key, ports)?,
         };
         let slot = self.slot(external, key);
         if let Some(dead) = self.bindings.remove(&slot) {
@@ -238,7 +238,7 @@ impl Gate {
     fn free_port(
         &mut self,
         now: Duration,
-        dice: &mut Dice,
+        rng: &mut SeededRng,
         wanted: SocketAddr,
         key: DestinationKey,
         ports: Ports,
@@ -248,8 +248,8 @@ impl Gate {
             Ports::Preserved => wanted.port().wrapping_add(self.shift),
             Ports::Rewritten => (wanted.port() ^ REWRITE_MASK).wrapping_add(self.shift),
             Ports::Sequential(_) => self.next_port,
-            Ports::Block { first, .. } => first + dice.below(BLOCK_SIZE.into()) as u16,
-            Ports::Random => random_port(dice),
+            Ports::Block { first, .. } => first + rng.below(BLOCK_SIZE.into()) as u16,
+            Ports::Random => random_port(rng),
         };
         for _ in 0..=u16::MAX {
             let external = SocketAddr::new(wanted.ip(), port);
@@ -264,8 +264,8 @@ impl Gate {
                 Ports::Preserved | Ports::Rewritten => next(port, 1),
                 Ports::Sequential(step) => next(port, step),
                 Ports::Block { first, .. } if self.is_exhausted(now, first) => return None,
-                Ports::Block { first, .. } => first + dice.below(BLOCK_SIZE.into()) as u16,
-                Ports::Random => random_port(dice),
+                Ports::Block { first, .. } => first + rng.below(BLOCK_SIZE.into()) as u16,
+                Ports::Random => random_port(rng),
             };
         }
         None
@@ -292,8 +292,8 @@ impl Binding {
     }
 }
 
-fn random_port(dice: &mut Dice) -> u16 {
-    FIRST_PORT + dice.below(64_512) as u16
+fn random_port(rng: &mut SeededRng) -> u16 {
+    FIRST_PORT + rng.below(64_512) as u16
 }
 
 #[cfg(test)]
@@ -318,17 +318,18 @@ mod tests {
         for mapping in mappings {
             for filtering in filters {
                 for ports in [Ports::Preserved, Ports::Sequential(1), Ports::Random] {
-                    let kind = GateKind::new(mapping, filtering, ports);
-                    let mut dice = Dice::new(7);
-                    let mut gate = Gate::new(kind, "20.0.9.1".parse().unwrap(), 30_000);
+                    let kind = MiddleboxKind::new(mapping, filtering, ports);
+                    let mut rng = SeededRng::new(7);
+                    let mut middlebox = Middlebox::new(kind, "20.0.9.1".parse().unwrap(), 30_000);
                     let now = Duration::ZERO;
-                    let external = gate.outbound(now, &mut dice, inside, first).unwrap();
-                    let letting = |gate: &mut Gate, from| gate.inbound(now, from, external).is_some();
-                    assert!(letting(&mut gate, first), "{kind:?}");
-                    assert_eq!(letting(&mut gate, same_ip), filtering != F::AddressAndPortDependent);
-                    assert_eq!(letting(&mut gate, other), filtering == F::EndpointIndependent);
-                    let to_same_ip = gate.outbound(now, &mut dice, inside, same_ip).unwrap();
-                    let to_other = gate.outbound(now, &mut dice, inside, other).unwrap();
+                    let external = middlebox.outbound(now, &mut rng, inside, first).unwrap();
+                    let letting =
+                        |middlebox: &mut Middlebox, from| middlebox.inbound(now, from, external).is_some();
+                    assert!(letting(&mut middlebox, first), "{kind:?}");
+                    assert_eq!(letting(&mut middlebox, same_ip), filtering != F::AddressAndPortDependent);
+                    assert_eq!(letting(&mut middlebox, other), filtering == F::EndpointIndependent);
+                    let to_same_ip = middlebox.outbound(now, &mut rng, inside, same_ip).unwrap();
+                    let to_other = middlebox.outbound(now, &mut rng, inside, other).unwrap();
                     assert_eq!(to_same_ip == external, mapping != M::AddressAndPortDependent);
                     let keeps = matches!(mapping, M::None | M::EndpointIndependent);
                     assert_eq!(to_other == external, keeps);
@@ -340,14 +341,15 @@ mod tests {
 
     #[test]
     fn a_mapping_ends_after_silence() {
-        let kind = GateKind::new(Mapping::EndpointIndependent, Filtering::EndpointIndependent, Ports::Random);
-        let mut dice = Dice::new(7);
-        let mut gate = Gate::new(kind, "20.0.9.1".parse().unwrap(), 30_000);
+        let kind =
+            MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::EndpointIndependent, Ports::Random);
+        let mut rng = SeededRng::new(7);
+        let mut middlebox = Middlebox::new(kind, "20.0.9.1".parse().unwrap(), 30_000);
         let (inside, to) = (addr("10.0.0.2:4000"), addr("20.0.0.1:1"));
-        let external = gate.outbound(Duration::ZERO, &mut dice, inside, to).unwrap();
-        assert!(gate.inbound(LIFETIME - Duration::from_millis(1), to, external).is_some());
-        assert!(gate.inbound(LIFETIME, to, external).is_none());
-        assert_ne!(gate.outbound(LIFETIME, &mut dice, inside, to), Some(external));
+        let external = middlebox.outbound(Duration::ZERO, &mut rng, inside, to).unwrap();
+        assert!(middlebox.inbound(MAPPING_LIFETIME - Duration::from_millis(1), to, external).is_some());
+        assert!(middlebox.inbound(MAPPING_LIFETIME, to, external).is_none());
+        assert_ne!(middlebox.outbound(MAPPING_LIFETIME, &mut rng, inside, to), Some(external));
     }
 
     /// A plain Linux router: who knocks before he is expected spoils the mapping towards himself, and no other.
@@ -355,21 +357,21 @@ mod tests {
     fn an_early_packet_moves_the_mapping_towards_its_sender() {
         let strict = Filtering::AddressAndPortDependent;
         for early_moves in [false, true] {
-            let kind = GateKind {
+            let kind = MiddleboxKind {
                 early_moves,
-                ..GateKind::new(Mapping::EndpointIndependent, strict, Ports::Preserved)
+                ..MiddleboxKind::new(Mapping::EndpointIndependent, strict, Ports::Preserved)
             };
-            let (mut dice, now) = (Dice::new(7), Duration::ZERO);
-            let mut gate = Gate::new(kind, "20.0.9.1".parse().unwrap(), 30_000);
+            let (mut rng, now) = (SeededRng::new(7), Duration::ZERO);
+            let mut middlebox = Middlebox::new(kind, "20.0.9.1".parse().unwrap(), 30_000);
             let inside = addr("10.0.0.2:4000");
             let (server, early, late) = (addr("20.0.0.1:1"), addr("20.0.0.2:1"), addr("20.0.0.3:1"));
-            let mapped = gate.outbound(now, &mut dice, inside, server).unwrap();
-            assert_eq!(gate.inbound(now, early, mapped), None);
-            let moved = gate.outbound(now, &mut dice, inside, early).unwrap();
+            let mapped = middlebox.outbound(now, &mut rng, inside, server).unwrap();
+            assert_eq!(middlebox.inbound(now, early, mapped), None);
+            let moved = middlebox.outbound(now, &mut rng, inside, early).unwrap();
             assert_eq!(moved == mapped, !early_moves);
-            assert_eq!(gate.outbound(now, &mut dice, inside, early), Some(moved), "it stays there");
-            assert_eq!(gate.inbound(now, early, moved), Some(inside));
-            assert_eq!(gate.outbound(now, &mut dice, inside, late), Some(mapped));
+            assert_eq!(middlebox.outbound(now, &mut rng, inside, early), Some(moved), "it stays there");
+            assert_eq!(middlebox.inbound(now, early, moved), Some(inside));
+            assert_eq!(middlebox.outbound(now, &mut rng, inside, late), Some(mapped));
         }
     }
 
@@ -379,15 +381,17 @@ mod tests {
         for reused in [false, true] {
             let ports = Ports::Block { first: 40_000, reused };
             let symmetric = Mapping::AddressAndPortDependent;
-            let kind = GateKind::new(symmetric, Filtering::AddressAndPortDependent, ports);
-            let (mut dice, now) = (Dice::new(7), Duration::ZERO);
-            let mut gate = Gate::new(kind, "20.0.9.1".parse().unwrap(), 30_000);
+            let kind = MiddleboxKind::new(symmetric, Filtering::AddressAndPortDependent, ports);
+            let (mut rng, now) = (SeededRng::new(7), Duration::ZERO);
+            let mut middlebox = Middlebox::new(kind, "20.0.9.1".parse().unwrap(), 30_000);
             let mut seen = BTreeSet::new();
             let mut served = 0;
             for port in 1..=2_000 {
                 let to = SocketAddr::from(([20, 0, 0, 1], port));
-                let Some(external) = gate.outbound(now, &mut dice, addr("10.0.0.2:4000"), to) else { break };
-                assert_eq!(gate.inbound(now, to, external), Some(addr("10.0.0.2:4000")));
+                let Some(external) = middlebox.outbound(now, &mut rng, addr("10.0.0.2:4000"), to) else {
+                    break;
+                };
+                assert_eq!(middlebox.inbound(now, to, external), Some(addr("10.0.0.2:4000")));
                 seen.insert(external.port());
                 served += 1;
             }

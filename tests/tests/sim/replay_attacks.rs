@@ -7,11 +7,11 @@ use ed25519_dalek::SigningKey;
 use meetpoint_agent::{Counters, Input, PathKind};
 use meetpoint_proto::{Filtering, Mapping};
 use meetpoint_stun::{CHANNEL_HEADER_LEN, read_channel_data};
-use meetpoint_tests::sim::gate::{GateKind, Ports};
-use meetpoint_tests::sim::world::{ServerPlace, Weather, World};
+use meetpoint_tests::sim::middlebox::{MiddleboxKind, Ports};
+use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
-const SYMMETRIC: GateKind =
-    GateKind::new(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent, Ports::Random);
+const SYMMETRIC: MiddleboxKind =
+    MiddleboxKind::new(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent, Ports::Random);
 /// Where the server relays.
 const SERVER: &str = "20.0.0.1:3478";
 /// Somewhere else on the internet.
@@ -32,13 +32,13 @@ struct Tapped {
 
 impl Tapped {
     fn new() -> Self {
-        let weather = Weather {
+        let conditions = Conditions {
             one_way: [Duration::from_millis(10); 2],
             jitter: Duration::ZERO,
             loss_permille: 0,
             json: false,
         };
-        let mut world = World::with_relay(5, ServerPlace::Internet, weather);
+        let mut world = World::with_relay(5, ServerLocation::Internet, conditions);
         for site in 0..2_u8 {
             world.add_site(Some(SYMMETRIC));
             let key = SigningKey::from_bytes(&[site + 1; 32]);

@@ -19,15 +19,15 @@ use meetpoint_proto::{
 };
 
 use super::case::FILTERS;
-use super::dice::Dice;
-use super::gate::{GateKind, Ports};
-use super::world::{Claims, ServerPlace, Weather, World};
+use super::middlebox::{MiddleboxKind, Ports};
+use super::rng::SeededRng;
+use super::world::{Claims, Conditions, ServerLocation, World};
 
 const SERVER_ON_LAN: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
 /// Sites by their numbers: the server's LAN, a home, and public hosts behind a firewall.
-const LAN: usize = 0;
-const HOME: usize = 1;
-const HOSTS: usize = 2;
+const LAN_SITE: usize = 0;
+const HOME_SITE: usize = 1;
+const HOSTS_SITE: usize = 2;
 /// Steps of one life.
 const STEPS: u64 = 12;
 /// Nodes at once.
@@ -35,20 +35,20 @@ const MAX_ALIVE: usize = 4;
 /// Nodes in all.
 const MAX_NODES: usize = 10;
 /// From the rules: whoever fails has so long to pass.
-const MINUTE: Duration = Duration::from_secs(60);
+const PROBATION: Duration = Duration::from_secs(60);
 /// How long a node that joins may take to be seen by STUN.
 const STUN_TIMEOUT: Duration = Duration::from_secs(10);
 /// A join, with the first delay after a broken connection.
-const JOIN: Duration = Duration::from_secs(6);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(6);
 /// From a change until a node's class is what it will be: its mapping is refreshed every 20 s, a dial-back follows
 /// the one before after 10 s, and takes 2 s.
-const SETTLED: Duration = Duration::from_secs(45);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Until a node's new mapping is seen.
-const NOTICED: Duration = Duration::from_secs(22);
+const REMAP_NOTICE_TIMEOUT: Duration = Duration::from_secs(22);
 /// A second way to break a connection within this would let the node wait for long.
-const STABLE: Duration = Duration::from_secs(40);
+const MIN_STABLE_TIME: Duration = Duration::from_secs(40);
 /// How late a verdict may be.
-const LATE: Duration = Duration::from_secs(8);
+const MAX_VERDICT_DELAY: Duration = Duration::from_secs(8);
 
 static KEYS: LazyLock<Vec<SigningKey>> =
     LazyLock::new(|| (0..MAX_NODES).map(|n| SigningKey::from_bytes(&[n as u8 + 100; 32])).collect());
@@ -94,7 +94,7 @@ struct Seed {
 
 /// Whether a node is, and will be, a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum Expectation {
     /// A member, from then on as what the rules say.
     In { settled: Duration },
     /// A member till `from` (if it had been one before), gone by `by`.
@@ -103,7 +103,7 @@ enum Fate {
 
 /// A node as the model sees it.
 #[derive(Debug, Clone, Copy)]
-struct Subject {
+struct ModelNode {
     site: usize,
     ip: IpAddr,
     declared: Option<NetworkType>,
@@ -112,30 +112,30 @@ struct Subject {
     /// Where its control connection comes from.
     source: IpAddr,
     joined: Duration,
-    fate: Fate,
+    expectation: Expectation,
 }
 
-pub struct Life {
+pub struct History {
     seed: u64,
     flaw: Flaw,
-    dice: Dice,
+    rng: SeededRng,
     world: World,
     kind: ClusterNetwork,
-    gates: [GateKind; 3],
+    middleboxes: [MiddleboxKind; 3],
     blocked: [bool; 3],
     external_host: [u8; 3],
     seeds: Vec<Seed>,
     admit_relayed: bool,
     token: usize,
     /// By the world's numbers; those that are out stay.
-    subjects: Vec<Subject>,
+    subjects: Vec<ModelNode>,
     story: Vec<String>,
     outcomes: BTreeSet<String>,
     divergences: Vec<String>,
 }
 
 #[derive(Debug)]
-pub struct LifeReport {
+pub struct HistoryReport {
     pub story: Vec<String>,
     /// As what nodes were in, or why they were out, at a time when the model was certain of it.
     pub outcomes: BTreeSet<String>,
@@ -143,25 +143,26 @@ pub struct LifeReport {
     pub divergences: Vec<String>,
 }
 
-impl Life {
+impl History {
     /// The life of a seed, with a model that makes this mistake.
     pub fn new(seed: u64, flaw: Flaw) -> Self {
-        let mut dice = Dice::new(seed ^ 0x11FE);
-        let one_way = [dice.below(60), dice.below(60)].map(Duration::from_millis);
-        let weather = Weather { one_way, jitter: Duration::ZERO, loss_permille: 0, json: dice.chance(50) };
-        let mut world = World::new(seed, ServerPlace::Both(SERVER_ON_LAN), weather);
+        let mut rng = SeededRng::new(seed ^ 0x11FE);
+        let one_way = [rng.below(60), rng.below(60)].map(Duration::from_millis);
+        let conditions =
+            Conditions { one_way, jitter: Duration::ZERO, loss_permille: 0, json: rng.chance(50) };
+        let mut world = World::new(seed, ServerLocation::Both(SERVER_ON_LAN), conditions);
         let ports = [Ports::Preserved, Ports::Sequential(1), Ports::Random];
         let translations = [Mapping::EndpointIndependent, Mapping::AddressAndPortDependent];
-        let gates = [LAN, HOME, HOSTS].map(|site| {
-            let mapping = if site == HOSTS { Mapping::None } else { dice.pick(&translations) };
-            GateKind::new(mapping, dice.pick(&FILTERS), dice.pick(&ports))
+        let middleboxes = [LAN_SITE, HOME_SITE, HOSTS_SITE].map(|site| {
+            let mapping = if site == HOSTS_SITE { Mapping::None } else { rng.pick(&translations) };
+            MiddleboxKind::new(mapping, rng.pick(&FILTERS), rng.pick(&ports))
         });
-        let blocked = [100, 200, 150].map(|permille| dice.chance(permille));
-        for (gate, blocked) in gates.into_iter().zip(blocked) {
-            let site = world.add_site(Some(gate));
+        let blocked = [100, 200, 150].map(|permille| rng.chance(permille));
+        for (middlebox, blocked) in middleboxes.into_iter().zip(blocked) {
+            let site = world.add_site(Some(middlebox));
             world.block_udp(site, blocked);
         }
-        let kind = dice.pick(&[
+        let kind = rng.pick(&[
             ClusterNetwork::Dynamic,
             ClusterNetwork::Dynamic,
             ClusterNetwork::Dynamic,
@@ -171,36 +172,39 @@ impl Life {
         let public = match kind {
             ClusterNetwork::Private => false,
             ClusterNetwork::Public => true,
-            ClusterNetwork::Dynamic => dice.chance(400),
+            ClusterNetwork::Dynamic => rng.chance(400),
         };
-        let mut life = Self {
+        let mut history = Self {
             seed,
             flaw,
             world,
             kind,
-            gates,
+            middleboxes,
             blocked,
             external_host: [1; 3],
             seeds: vec![Seed { public, is_up: true }],
-            admit_relayed: dice.chance(300),
+            admit_relayed: rng.chance(300),
             token: 0,
             subjects: Vec::new(),
             story: Vec::new(),
             outcomes: BTreeSet::new(),
             divergences: Vec::new(),
-            dice,
+            rng,
         };
-        life.note(&format!("{kind}, gates {gates:?}, blocked {blocked:?}, relayed {}", life.admit_relayed));
-        life.configure(Vec::new());
-        life
+        history.note(&format!(
+            "{kind}, gates {middleboxes:?}, blocked {blocked:?}, relayed {}",
+            history.admit_relayed
+        ));
+        history.configure(Vec::new());
+        history
     }
 
-    pub fn run(mut self) -> LifeReport {
+    pub fn run(mut self) -> HistoryReport {
         for _ in 0..3 {
             self.new_node();
         }
         for _ in 0..STEPS {
-            let pause = self.dice.pick(&[3, 25, 100]);
+            let pause = self.rng.pick(&[3, 25, 100]);
             self.rest(Duration::from_secs(pause));
             self.compare();
             if !self.divergences.is_empty() {
@@ -212,8 +216,8 @@ impl Life {
         self.compare();
         let Self { seed, mut story, outcomes, mut divergences, mut world, .. } = self;
         divergences.append(&mut world.violations);
-        story.insert(0, format!("life {seed}"));
-        LifeReport { story, outcomes, divergences }
+        story.insert(0, format!("history {seed}"));
+        HistoryReport { story, outcomes, divergences }
     }
 
     fn note(&mut self, text: &str) {
@@ -221,15 +225,15 @@ impl Life {
     }
 
     fn step(&mut self) {
-        match self.dice.below(16) {
+        match self.rng.below(16) {
             0..=2 => self.add_seed(),
             3 | 4 => self.remove_seed(),
             5 => self.kill_seed(),
             6 => self.toggle_relaying(),
             7 | 8 => self.new_node(),
             9 => self.move_node(),
-            10 => self.move_gate(),
-            11 => self.restart_gate(),
+            10 => self.move_middlebox(),
+            11 => self.restart_middlebox(),
             12 => self.cut(),
             13 => self.restart_server(),
             14 => {
@@ -253,7 +257,7 @@ impl Life {
     }
 
     fn add_seed(&mut self) {
-        let public = self.dice.chance(500);
+        let public = self.rng.chance(500);
         let mut seeds = self.seeds.clone();
         seeds.push(Seed { public, is_up: true });
         self.change_seeds(seeds, &format!("a seed is added, public: {public}"));
@@ -262,13 +266,13 @@ impl Life {
     fn remove_seed(&mut self) {
         let mut seeds = self.seeds.clone();
         if !seeds.is_empty() {
-            seeds.remove(self.dice.below(seeds.len() as u64) as usize);
+            seeds.remove(self.rng.below(seeds.len() as u64) as usize);
             self.change_seeds(seeds, "a seed is deleted");
         }
     }
 
     fn kill_seed(&mut self) {
-        let at = self.dice.below(self.seeds.len() as u64) as usize;
+        let at = self.rng.below(self.seeds.len() as u64) as usize;
         if let Some(seed) = self.seeds.get_mut(at) {
             seed.is_up = !seed.is_up;
             self.note("a seed goes down, or comes up");
@@ -320,25 +324,28 @@ impl Life {
     // What happens to nodes.
 
     fn alive(&self) -> Vec<usize> {
-        let lives = |at: &usize| !matches!(self.subjects[*at].fate, Fate::Leaving { by, .. } if by <= self.world.now());
-        (0..self.subjects.len()).filter(lives).collect()
+        let is_alive = |at: &usize| !matches!(self.subjects[*at].expectation, Expectation::Leaving { by, .. } if by <= self.world.now());
+        (0..self.subjects.len()).filter(is_alive).collect()
     }
 
     /// One that has been connected for long enough.
     fn pick_stable(&mut self) -> Option<usize> {
         let now = self.world.now();
-        let stable: Vec<usize> =
-            self.alive().into_iter().filter(|at| now >= self.subjects[*at].joined + STABLE).collect();
-        (!stable.is_empty()).then(|| self.dice.pick(&stable))
+        let stable: Vec<usize> = self
+            .alive()
+            .into_iter()
+            .filter(|at| now >= self.subjects[*at].joined + MIN_STABLE_TIME)
+            .collect();
+        (!stable.is_empty()).then(|| self.rng.pick(&stable))
     }
 
     fn somewhere(&mut self, number: usize) -> (usize, IpAddr) {
         let host = 20 + number as u8;
-        match self.dice.below(7) {
-            0 => (LAN, Ipv4Addr::LOCALHOST.into()),
-            1 | 2 => (LAN, [10, 0, 0, host].into()),
-            3 | 4 => (HOME, [10, 0, 1, host].into()),
-            _ => (HOSTS, [20, 0, 12, host].into()),
+        match self.rng.below(7) {
+            0 => (LAN_SITE, Ipv4Addr::LOCALHOST.into()),
+            1 | 2 => (LAN_SITE, [10, 0, 0, host].into()),
+            3 | 4 => (HOME_SITE, [10, 0, 1, host].into()),
+            _ => (HOSTS_SITE, [20, 0, 12, host].into()),
         }
     }
 
@@ -349,10 +356,10 @@ impl Life {
         }
         let (site, ip) = self.somewhere(number);
         let declared =
-            self.dice.pick(&[None, None, None, Some(NetworkType::Private), Some(NetworkType::Public)]);
-        let named = match self.dice.below(6) {
+            self.rng.pick(&[None, None, None, Some(NetworkType::Private), Some(NetworkType::Public)]);
+        let named = match self.rng.below(6) {
             0 => self.world.external(site).or(Some(ip)),
-            1 if self.dice.chance(300) => Some([20, 66, 66, 66].into()),
+            1 if self.rng.chance(300) => Some([20, 66, 66, 66].into()),
             _ => None,
         };
         let node_addr = named.map(|ip| SocketAddr::new(ip, 40_000));
@@ -361,8 +368,8 @@ impl Life {
         self.world.add_node_as(site, ip, 24, KEYS[number].clone(), claims);
         let source = self.world.source(number);
         let (joined, token) = (self.world.now(), self.token);
-        let fate = Fate::In { settled: joined + SETTLED };
-        self.subjects.push(Subject { site, ip, declared, named, token, source, joined, fate });
+        let expectation = Expectation::In { settled: joined + SETTLE_TIMEOUT };
+        self.subjects.push(ModelNode { site, ip, declared, named, token, source, joined, expectation });
         self.joins(number);
     }
 
@@ -386,25 +393,25 @@ impl Life {
 
     /// A site's external address changes under its hosts: what they send comes from elsewhere, while their control
     /// connections go on (by another line).
-    fn move_gate(&mut self) {
-        let site = self.dice.pick(&[LAN, HOME]);
+    fn move_middlebox(&mut self) {
+        let site = self.rng.pick(&[LAN_SITE, HOME_SITE]);
         self.external_host[site] += 1;
         self.note(&format!("site {site} gets another external address"));
-        self.world.move_gate(site, self.external_host[site]);
+        self.world.move_middlebox(site, self.external_host[site]);
         self.new_mappings(site);
     }
 
-    fn restart_gate(&mut self) {
-        let site = self.dice.pick(&[LAN, HOME, HOSTS]);
+    fn restart_middlebox(&mut self) {
+        let site = self.rng.pick(&[LAN_SITE, HOME_SITE, HOSTS_SITE]);
         self.note(&format!("the gate of site {site} restarts"));
-        self.world.restart_gate(site);
+        self.world.restart_middlebox(site);
         self.new_mappings(site);
     }
 
     fn new_mappings(&mut self, site: usize) {
         for at in self.alive() {
             if self.subjects[at].site == site && self.is_observed(at) {
-                self.changed(at, NOTICED, false);
+                self.changed(at, REMAP_NOTICE_TIMEOUT, false);
             }
         }
     }
@@ -420,7 +427,7 @@ impl Life {
     fn restart_server(&mut self) {
         let now = self.world.now();
         let alive = self.alive();
-        if alive.iter().all(|at| now >= self.subjects[*at].joined + STABLE) {
+        if alive.iter().all(|at| now >= self.subjects[*at].joined + MIN_STABLE_TIME) {
             self.note("the server restarts");
             self.world.restart_server();
             alive.into_iter().for_each(|at| self.joins(at));
@@ -478,7 +485,7 @@ impl Life {
     }
 
     fn finding(&self, site: usize) -> StunOutcome {
-        match self.gates[site].filtering {
+        match self.middleboxes[site].filtering {
             Filtering::EndpointIndependent => StunOutcome::Proven,
             Filtering::AddressDependent if self.flaw == Flaw::RestrictedIsOpen => StunOutcome::Proven,
             Filtering::AddressDependent | Filtering::AddressAndPortDependent => StunOutcome::Answered,
@@ -497,40 +504,46 @@ impl Life {
         let source = subject.source;
         subject.joined = now;
         let is_revoked = subject.token != self.token && self.flaw != Flaw::TokensLast;
-        let leaving = |from, by, reason| Fate::Leaving { from: now + from, by: now + by + LATE, reason };
-        self.subjects[at].fate = match (self.answer(at, source), self.expected(at)) {
-            (Admission::Reject(reason), _) => leaving(Duration::ZERO, JOIN, reason),
-            _ if is_revoked => leaving(Duration::ZERO, JOIN, Code::BadToken),
+        let leaving = |from, by, reason| Expectation::Leaving {
+            from: now + from,
+            by: now + by + MAX_VERDICT_DELAY,
+            reason,
+        };
+        self.subjects[at].expectation = match (self.answer(at, source), self.expected(at)) {
+            (Admission::Reject(reason), _) => leaving(Duration::ZERO, JOIN_TIMEOUT, reason),
+            _ if is_revoked => leaving(Duration::ZERO, JOIN_TIMEOUT, Code::BadToken),
             (Admission::Discover(discovery), Err(Code::Unreachable)) if !discovery.must_prove => {
                 leaving(STUN_TIMEOUT, STUN_TIMEOUT, Code::Unreachable)
             }
-            (_, Err(reason)) => leaving(MINUTE, MINUTE, reason),
-            (_, Ok(_)) => Fate::In { settled: now + SETTLED },
+            (_, Err(reason)) => leaving(PROBATION, PROBATION, reason),
+            (_, Ok(_)) => Expectation::In { settled: now + SETTLE_TIMEOUT },
         };
     }
 
     /// Something changed for a member where it is; it shows after `delay`.
     fn changed(&mut self, at: usize, delay: Duration, anew: bool) {
         let now = self.world.now();
-        if matches!(self.subjects[at].fate, Fate::Leaving { by, .. } if by <= now) {
+        if matches!(self.subjects[at].expectation, Expectation::Leaving { by, .. } if by <= now) {
             return;
         }
-        let probation = if self.flaw == Flaw::NoProbation { Duration::ZERO } else { MINUTE };
-        let fate = match (self.subjects[at].fate, self.expected(at)) {
-            (_, Ok(_)) => Fate::In { settled: now + SETTLED },
+        let probation = if self.flaw == Flaw::NoProbation { Duration::ZERO } else { PROBATION };
+        let expectation = match (self.subjects[at].expectation, self.expected(at)) {
+            (_, Ok(_)) => Expectation::In { settled: now + SETTLE_TIMEOUT },
             // Nobody has judged it yet: it joins into the cluster as it is now.
-            (Fate::In { .. }, Err(Code::Unreachable))
+            (Expectation::In { .. }, Err(Code::Unreachable))
                 if !anew && now < self.subjects[at].joined + STUN_TIMEOUT =>
             {
                 return self.joins_as_from(at, self.subjects[at].joined);
             }
-            (Fate::Leaving { from, by, .. }, Err(reason)) if !anew => Fate::Leaving { from, by, reason },
+            (Expectation::Leaving { from, by, .. }, Err(reason)) if !anew => {
+                Expectation::Leaving { from, by, reason }
+            }
             (_, Err(reason)) => {
                 let from = now + probation;
-                Fate::Leaving { from, by: from + delay + LATE, reason }
+                Expectation::Leaving { from, by: from + delay + MAX_VERDICT_DELAY, reason }
             }
         };
-        self.subjects[at].fate = fate;
+        self.subjects[at].expectation = expectation;
     }
 
     // How the two are held against each other.
@@ -542,9 +555,9 @@ impl Life {
     /// Time passes; more of it if a verdict is due any moment.
     fn rest(&mut self, pause: Duration) {
         let mut end = self.world.now() + pause;
-        let due = |subject: &Subject, end: Duration| {
-            let Fate::Leaving { from, by, .. } = subject.fate else { return None };
-            (from < end + LATE && end <= by).then_some(by + LATE)
+        let due = |subject: &ModelNode, end: Duration| {
+            let Expectation::Leaving { from, by, .. } = subject.expectation else { return None };
+            (from < end + MAX_VERDICT_DELAY && end <= by).then_some(by + MAX_VERDICT_DELAY)
         };
         while let Some(later) = self.subjects.iter().find_map(|subject| due(subject, end)) {
             end = later;
@@ -562,17 +575,17 @@ impl Life {
                 self.diverge(&format!("node {at}: {difference}"));
             }
             let now = self.world.now();
-            match self.subjects[at].fate {
-                Fate::In { settled } if settled <= now => {
+            match self.subjects[at].expectation {
+                Expectation::In { settled } if settled <= now => {
                     if let Ok(Found { class, evidence, relayed }) = self.expected(at) {
                         let how = if relayed { "relayed" } else { evidence.as_str() };
                         self.outcomes.insert(format!("{class} {how}"));
                     }
                 }
-                Fate::Leaving { by, reason, .. } if by < now => {
+                Expectation::Leaving { by, reason, .. } if by < now => {
                     self.outcomes.insert(reason.as_str().to_owned());
                 }
-                Fate::In { .. } | Fate::Leaving { .. } => {}
+                Expectation::In { .. } | Expectation::Leaving { .. } => {}
             }
         }
     }
@@ -582,7 +595,7 @@ impl Life {
         let (subject, node, session) = (&self.subjects[at], &self.world.nodes[at], self.world.session(at));
         let server = session.as_ref().map(|session| (session.class, session.relayed));
         let own = (node.class, node.relayed);
-        if let Fate::Leaving { by, reason, .. } = subject.fate
+        if let Expectation::Leaving { by, reason, .. } = subject.expectation
             && by < now
         {
             let told = match &node.over {
@@ -593,7 +606,7 @@ impl Life {
             return (!is_out)
                 .then(|| format!("is out ({reason}); the server has {server:?}, it heard {told:?}"));
         }
-        if now < subject.joined + JOIN {
+        if now < subject.joined + JOIN_TIMEOUT {
             return None;
         }
         let Some(server) = server.filter(|_| node.over.is_none()) else {
@@ -603,7 +616,7 @@ impl Life {
         if (server != own && server.0.is_some()) || node.effective != Some(self.world.effective()) {
             return Some(format!("the server has {server:?}, it was told {own:?}, {:?}", node.effective));
         }
-        let Fate::In { settled } = subject.fate else { return None };
+        let Expectation::In { settled } = subject.expectation else { return None };
         let expected = self.expected(at);
         let found = server.0.map(|(class, evidence)| Found { class, evidence, relayed: server.1 });
         // A peer may have met it unsolicited by then.

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use meetpoint_tests::sim::life::{Flaw, Life, LifeReport};
+use meetpoint_tests::sim::history::{Flaw, History, HistoryReport};
 use parking_lot::Mutex;
 
 /// Names the one life that `replay` plays.
 const SEED_VARIABLE: &str = "MEETPOINT_SIM_SEED";
-/// How many lives `lives` plays; a longer run is one variable away.
+/// How many lives `histories` plays; a longer run is one variable away.
 const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
-const DEFAULT_LIVES: u64 = 1_000;
+const DEFAULT_HISTORIES: u64 = 1_000;
 /// Lives in which each of the model's mistakes must be noticed.
-const FLAWED_LIVES: u64 = 150;
+const FLAWED_HISTORIES: u64 = 150;
 
 /// What becomes of nodes in some life, or the lives show too little.
 const OUTCOMES: [&str; 14] = [
@@ -33,26 +33,26 @@ const OUTCOMES: [&str; 14] = [
     "loopback_in_public_cluster",
 ];
 
-fn complain(seed: u64, report: &LifeReport) -> String {
-    let LifeReport { story, divergences, .. } = report;
+fn complain(seed: u64, report: &HistoryReport) -> String {
+    let HistoryReport { story, divergences, .. } = report;
     format!(
-        "{}\n{divergences:#?}\nreplay: {SEED_VARIABLE}={seed} cargo test -p meetpoint-tests --test sim life::replay -- --nocapture",
+        "{}\n{divergences:#?}\nreplay: {SEED_VARIABLE}={seed} cargo test -p meetpoint-tests --test sim history::replay -- --nocapture",
         story.join("\n"),
     )
 }
 
 /// Lives the seeds from 0 on two threads; gives those in which the model and the rest were not of one mind, and all
 /// that became of nodes.
-fn live(lives: u64, flaw: Flaw, enough: usize) -> (Vec<(u64, String)>, BTreeSet<String>) {
+fn run_histories(histories: u64, flaw: Flaw, enough: usize) -> (Vec<(u64, String)>, BTreeSet<String>) {
     let (next, found) = (AtomicU64::new(0), Mutex::new(Vec::new()));
     let outcomes = Mutex::new(BTreeSet::new());
     let play = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= lives || found.lock().len() >= enough {
+            if seed >= histories || found.lock().len() >= enough {
                 return;
             }
-            let mut report = Life::new(seed, flaw).run();
+            let mut report = History::new(seed, flaw).run();
             outcomes.lock().append(&mut report.outcomes);
             if !report.divergences.is_empty() {
                 found.lock().push((seed, complain(seed, &report)));
@@ -69,23 +69,23 @@ fn live(lives: u64, flaw: Flaw, enough: usize) -> (Vec<(u64, String)>, BTreeSet<
 }
 
 #[test]
-fn lives() {
-    let lives = std::env::var(CASES_VARIABLE).map_or(DEFAULT_LIVES, |n| n.parse().expect("a number"));
+fn histories() {
+    let histories = std::env::var(CASES_VARIABLE).map_or(DEFAULT_HISTORIES, |n| n.parse().expect("a number"));
     let start = Instant::now();
-    let (found, outcomes) = live(lives, Flaw::None, usize::MAX);
-    println!("{lives} lives in {:.2?}", start.elapsed());
+    let (found, outcomes) = run_histories(histories, Flaw::None, usize::MAX);
+    println!("{histories} histories in {:.2?}", start.elapsed());
     let seeds: Vec<u64> = found.iter().map(|(seed, _)| *seed).collect();
-    assert!(found.is_empty(), "{} lives diverge: {seeds:?}; the first:\n{}", found.len(), found[0].1);
+    assert!(found.is_empty(), "{} histories diverge: {seeds:?}; the first:\n{}", found.len(), found[0].1);
     let missing: Vec<&str> =
         OUTCOMES.iter().copied().filter(|outcome| !outcomes.contains(*outcome)).collect();
-    assert!(missing.is_empty() || lives < DEFAULT_LIVES, "{missing:?} never happened");
+    assert!(missing.is_empty() || histories < DEFAULT_HISTORIES, "{missing:?} never happened");
 }
 
 /// The comparison sees: whatever mistake the model makes, some life shows it.
 #[test]
 fn each_mistake_is_noticed() {
     for flaw in Flaw::ALL {
-        assert!(!live(FLAWED_LIVES, flaw, 1).0.is_empty(), "{flaw:?} went unnoticed");
+        assert!(!run_histories(FLAWED_HISTORIES, flaw, 1).0.is_empty(), "{flaw:?} went unnoticed");
     }
 }
 
@@ -94,7 +94,7 @@ fn each_mistake_is_noticed() {
 fn replay() {
     let Ok(seed) = std::env::var(SEED_VARIABLE) else { return };
     let seed = seed.parse().expect("a number");
-    let report = Life::new(seed, Flaw::None).run();
+    let report = History::new(seed, Flaw::None).run();
     println!("{}", report.story.join("\n"));
     assert!(report.divergences.is_empty(), "{}", complain(seed, &report));
 }
