@@ -216,7 +216,7 @@ fn towards(server: SocketAddrV4) -> Result<Ipv4Addr, BenchError> {
         Ok(socket)
     };
     let socket = probe().map_err(BenchError::io(format!("finding a way to {server}")))?;
-    super::wire::local_addr(&socket).map(|addr| *addr.ip())
+    super::socket::local_addr(&socket).map(|addr| *addr.ip())
 }
 
 fn sources(text: &str) -> Result<Sources, String> {

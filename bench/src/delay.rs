@@ -26,7 +26,7 @@ use nix::sys::socket::{
 };
 use nix::sys::time::TimeSpec;
 
-use super::{BenchError, said};
+use super::{BenchError, run_command};
 
 /// Room at each port for a few thousand frames that the thread has not come to yet.
 const BUFFER_BYTES: usize = 8 << 20;
@@ -34,7 +34,7 @@ const BUFFER_BYTES: usize = 8 << 20;
 /// the hardware.
 const FRAME_BYTES: usize = 2048;
 /// How soon the thread notices that it is to end.
-const IDLE: Duration = Duration::from_millis(50);
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// `PACKET_OUTGOING` of packet(7): the thread's own frame.
 const OUTGOING: u8 = 4;
 
@@ -60,12 +60,12 @@ type Mac = [u8; 6];
 
 /// What two machines send each other by IPv4 takes longer by so much.
 #[derive(Debug, Clone, Copy)]
-pub struct Slower {
+pub struct SlowRoute {
     pub between: [Ipv4Addr; 2],
     pub by: Duration,
 }
 
-impl Slower {
+impl SlowRoute {
     fn is_for(&self, frame: &[u8]) -> bool {
         let [one, other] = self.between.map(|addr| addr.octets());
         let ends = IPV4_ENDS.map(|place| frame.get(place));
@@ -82,16 +82,16 @@ pub struct SlowSwitch {
 
 impl SlowSwitch {
     /// Slows down the public network between the machines that are there by now.
-    pub fn replace(lab: &Lab, one_way: Duration, slower: Option<Slower>) -> Result<Self, BenchError> {
+    pub fn replace(lab: &Lab, one_way: Duration, slower: Option<SlowRoute>) -> Result<Self, BenchError> {
         for (machine, device) in lab.public_machines() {
             // What a virtual device leaves to the hardware, a packet socket would see unfinished: checksums
             // that are still missing, and segments that are still one.
-            said(machine.command(TOOL).args(["-K", device, "tx", "off"]))?;
+            run_command(machine.command(TOOL).args(["-K", device, "tx", "off"]))?;
         }
         let switch = lab.switch();
         let ports = switch.run_in(open_ports)?.map_err(BenchError::os("the slow switch"))?;
         for (name, _) in &ports {
-            said(switch.command("ip").args(["link", "set", name, "nomaster"]))?;
+            run_command(switch.command("ip").args(["link", "set", name, "nomaster"]))?;
         }
         let sockets = ports.into_iter().map(|(_, socket)| socket).collect();
         let stop = Arc::new(AtomicBool::new(false));
@@ -114,7 +114,8 @@ impl Drop for SlowSwitch {
 
 /// The shortest of several round trips to the server, as `ping` has it.
 pub fn round_trip(from: &Host, to: IpAddr) -> Result<Duration, BenchError> {
-    let text = said(from.command("ping").args(["-n", "-q", "-c", "5", "-i", "0.05", &to.to_string()]))?;
+    let text =
+        run_command(from.command("ping").args(["-n", "-q", "-c", "5", "-i", "0.05", &to.to_string()]))?;
     let least =
         text.rsplit_once("= ").and_then(|(_, figures)| figures.split('/').next()?.parse::<f64>().ok());
     least.map(|ms| Duration::from_secs_f64(ms / 1e3)).ok_or(BenchError::Unexpected(text))
@@ -148,7 +149,7 @@ struct Frame {
 struct Forwarder {
     ports: Vec<OwnedFd>,
     one_way: Duration,
-    slower: Option<Slower>,
+    slower: Option<SlowRoute>,
     /// The port behind which each address was seen.
     learnt: BTreeMap<Mac, usize>,
     /// In the order in which they are due.
@@ -157,7 +158,7 @@ struct Forwarder {
 }
 
 impl Forwarder {
-    fn new(ports: Vec<OwnedFd>, one_way: Duration, slower: Option<Slower>, stop: Arc<AtomicBool>) -> Self {
+    fn new(ports: Vec<OwnedFd>, one_way: Duration, slower: Option<SlowRoute>, stop: Arc<AtomicBool>) -> Self {
         Self { ports, one_way, slower, learnt: BTreeMap::new(), waiting: VecDeque::new(), stop }
     }
 
@@ -174,11 +175,12 @@ impl Forwarder {
     /// Until a frame comes or is due.
     fn wait(&self) {
         let now = Instant::now();
-        let next = self.waiting.front().map_or(IDLE, |frame| frame.due.saturating_duration_since(now));
+        let next =
+            self.waiting.front().map_or(STOP_POLL_INTERVAL, |frame| frame.due.saturating_duration_since(now));
         let mut fds: Vec<PollFd<'_>> =
             self.ports.iter().map(|port| PollFd::new(port.as_fd(), PollFlags::POLLIN)).collect();
         // Whatever it says, the ports are looked at, and they are not waited for.
-        let _ = ppoll(&mut fds, Some(TimeSpec::from_duration(next.min(IDLE))), None);
+        let _ = ppoll(&mut fds, Some(TimeSpec::from_duration(next.min(STOP_POLL_INTERVAL))), None);
     }
 
     fn receive(&mut self, port: usize) {

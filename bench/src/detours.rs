@@ -11,7 +11,7 @@ use clap::Args;
 use meetpoint_lab::{Host, Lab, NatKind, Process};
 
 use super::BenchError;
-use super::delay::{SlowSwitch, Slower};
+use super::delay::{SlowRoute, SlowSwitch};
 use super::meter::machine;
 use super::program::program;
 use meetpoint_tests::binary::STEP_TIMEOUT;
@@ -20,7 +20,7 @@ const PORT: &str = "4369";
 /// Requests of which the median counts.
 const REQUESTS: usize = 9;
 /// A way has to be quicker for a minute, and is looked for every ten seconds.
-const MOST: Duration = Duration::from_secs(100);
+const DETOUR_TIMEOUT: Duration = Duration::from_secs(100);
 /// A request that takes longer is lost.
 const LOST_AFTER: Duration = Duration::from_secs(10);
 
@@ -95,7 +95,7 @@ pub fn run(args: &DetoursArgs) -> Result<(), BenchError> {
     let program = program(args.meetpoint.as_deref())?;
     let mut lab = Lab::new()?;
     let [one, other] = [lab.node(NatKind::PortRestricted)?, lab.node(NatKind::PortRestricted)?];
-    let slower = Slower {
+    let slower = SlowRoute {
         between: [one.public_addr(), other.public_addr()],
         by: Duration::from_millis(args.slower_by) / 2,
     };
@@ -121,8 +121,8 @@ pub fn run(args: &DetoursArgs) -> Result<(), BenchError> {
         if explained.contains("carol") {
             break explained;
         }
-        if begun.elapsed() > MOST {
-            return Err(BenchError::Unexpected(format!("no detour after {MOST:?}: {explained}")));
+        if begun.elapsed() > DETOUR_TIMEOUT {
+            return Err(BenchError::Unexpected(format!("no detour after {DETOUR_TIMEOUT:?}: {explained}")));
         }
         ada.request("bea")?;
     };

@@ -16,12 +16,12 @@ use super::BenchError;
 use super::exchange::{Answer, Exchange};
 use super::histogram::Histogram;
 use super::meter::{Lap, Meter, Stopwatch};
-use super::wire::Wire;
+use super::socket::BatchSocket;
 
 /// A request that was not answered by then is lost, and asked anew under another number.
 pub const LOST_AFTER: Duration = Duration::from_millis(250);
 /// How often it is looked for lost ones.
-const SWEEP: Duration = Duration::from_millis(25);
+const LOSS_SWEEP_INTERVAL: Duration = Duration::from_millis(25);
 /// Requests that one client may have under way in an open loop: a quarter of a second at 16,000 a second.
 const OPEN_WINDOW: u16 = 4096;
 /// The low bits of a request's number name its slot.
@@ -29,7 +29,7 @@ const SLOT_BITS: u32 = 16;
 
 /// When requests are asked.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Pace {
+pub enum LoadModel {
     /// Always so many under way for each client.
     Closed { window: u16 },
     /// So many a second, all clients together.
@@ -78,13 +78,13 @@ struct Slot {
 
 /// A client with a socket of its own.
 struct Lane {
-    wire: Wire,
+    wire: BatchSocket,
     slots: Vec<Slot>,
     free: Vec<u16>,
 }
 
 impl Lane {
-    fn new(wire: Wire, window: u16) -> Self {
+    fn new(wire: BatchSocket, window: u16) -> Self {
         let slots = (0..window).map(|_| Slot { turn: 0, asked_at: None }).collect();
         Self { wire, slots, free: (0..window).collect() }
     }
@@ -151,33 +151,38 @@ pub type Change = fn(&mut [u8]);
 /// Clients, peers, and what they talk about.
 pub struct Engine<E> {
     exchange: E,
-    wires: Vec<Wire>,
-    peers: Vec<Wire>,
+    wires: Vec<BatchSocket>,
+    peers: Vec<BatchSocket>,
     change: Change,
 }
 
 impl<E: Exchange> Engine<E> {
     /// Takes one connected socket for each client.
-    pub fn new(exchange: E, clients: Vec<Wire>) -> Self {
+    pub fn new(exchange: E, clients: Vec<BatchSocket>) -> Self {
         Self { exchange, wires: clients, peers: vec![], change: |_| {} }
     }
 
     /// Adds peers, which send back what they get after `change` has seen it.
-    pub fn with_peers(mut self, peers: Vec<Wire>, change: Change) -> Self {
+    pub fn with_peers(mut self, peers: Vec<BatchSocket>, change: Change) -> Self {
         self.peers = peers;
         self.change = change;
         self
     }
 
     /// Runs, and gives what was counted in the measured part.
-    pub fn run(mut self, pace: Pace, span: Span, server: Option<&Meter>) -> Result<Tally, BenchError> {
-        let window = match pace {
-            Pace::Closed { window } => window,
-            Pace::Open { .. } => OPEN_WINDOW,
+    pub fn run(
+        mut self,
+        load_model: LoadModel,
+        span: Span,
+        server: Option<&Meter>,
+    ) -> Result<Tally, BenchError> {
+        let window = match load_model {
+            LoadModel::Closed { window } => window,
+            LoadModel::Open { .. } => OPEN_WINDOW,
         };
         let wires = std::mem::take(&mut self.wires);
         let mut lanes: Vec<_> = wires.into_iter().map(|wire| Lane::new(wire, window)).collect();
-        let mut schedule = Schedule::new(pace);
+        let mut schedule = Schedule::new(load_model);
         self.turn(&mut lanes, &mut schedule, span.warm_up, &mut Tally::default())?;
         let stopwatch = Stopwatch::start(server)?;
         let mut tally = Tally::default();
@@ -201,7 +206,7 @@ impl<E: Exchange> Engine<E> {
         while now < end {
             if now >= next_sweep {
                 lanes.iter_mut().for_each(|lane| lane.sweep(now, tally));
-                next_sweep = now + SWEEP;
+                next_sweep = now + LOSS_SWEEP_INTERVAL;
             }
             let next_due = schedule.ask(now, lanes, &mut self.exchange, tally);
             for lane in &mut *lanes {
@@ -222,7 +227,12 @@ impl<E: Exchange> Engine<E> {
 }
 
 /// Waits until a socket can be read or the time has come; `ready` then says which of the lanes and peers can.
-fn wait(lanes: &[Lane], peers: &[Wire], until: Instant, ready: &mut Vec<bool>) -> Result<(), BenchError> {
+fn wait(
+    lanes: &[Lane],
+    peers: &[BatchSocket],
+    until: Instant,
+    ready: &mut Vec<bool>,
+) -> Result<(), BenchError> {
     let wires = lanes.iter().map(|lane| &lane.wire).chain(peers);
     let mut fds: Vec<_> = wires.map(|wire| PollFd::new(wire.as_fd(), PollFlags::POLLIN)).collect();
     let timeout = TimeSpec::from_duration(until.saturating_duration_since(Instant::now()));
@@ -243,10 +253,10 @@ enum Schedule {
 }
 
 impl Schedule {
-    fn new(pace: Pace) -> Self {
-        match pace {
-            Pace::Closed { .. } => Self::Closed,
-            Pace::Open { per_s } => {
+    fn new(load_model: LoadModel) -> Self {
+        match load_model {
+            LoadModel::Closed { .. } => Self::Closed,
+            LoadModel::Open { per_s } => {
                 Self::Open { interval: Duration::from_secs_f64(1.0 / per_s), due: None, lane: 0 }
             }
         }

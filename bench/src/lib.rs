@@ -5,7 +5,7 @@
 //!
 //! * [`workload`]: the kinds of work, one module each. [`engine`] drives most of them.
 //! * [`exchange`]: requests whose answers are checked to the last byte. Wrong and lost ones are counted and shown.
-//! * [`wire`]: UDP in batches, so that the clients cost less than the server they measure.
+//! * [`socket`]: UDP in batches, so that the clients cost less than the server they measure.
 //! * [`turn`]: a client's requests. [`meter`]: what the kernel says that the server used.
 //! * [`priority`]: which threads run first. [`servers`]: the servers and their namespaces. [`compare`]: the rounds.
 //!   [`table`]: what is printed. [`program`]: which program is measured.
@@ -45,9 +45,9 @@ pub mod run;
 pub mod sdk;
 pub mod servers;
 pub mod services;
+pub mod socket;
 pub mod table;
 pub mod turn;
-pub mod wire;
 pub mod workload;
 
 use std::io;
@@ -76,7 +76,7 @@ pub enum BenchError {
 }
 
 /// Runs a command; gives what it prints.
-fn said(command: &mut Command) -> Result<String, BenchError> {
+fn run_command(command: &mut Command) -> Result<String, BenchError> {
     let output = command.output().map_err(BenchError::io(format!("{command:?}")))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     if output.status.success() {

@@ -8,7 +8,7 @@ fn main() -> ExitCode {
     use meetpoint_bench::args::{Cli, Command};
     use meetpoint_bench::{
         blocks, detours, etcd, faults, forgetful, joins, matrix, members, messages, reach, run, sdk,
-        services, wire,
+        services, socket,
     };
 
     let outcome = match Cli::parse().command {
@@ -30,7 +30,7 @@ fn main() -> ExitCode {
         Command::Reach(args) => reach::run(&args),
         Command::Sdk(args) => sdk::run(&args),
         Command::Forgetful(args) => forgetful::run(&args),
-        Command::Echo { listen } => wire::serve_echo(listen),
+        Command::Echo { listen } => socket::serve_echo(listen),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use nix::unistd::gettid;
 
-use super::{BenchError, said};
+use super::{BenchError, run_command};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Priority {
@@ -29,5 +29,5 @@ pub fn set_priority(priority: Priority) -> Result<(), BenchError> {
     };
     // Debian's package util-linux.
     let mut chrt = Command::new("chrt");
-    said(chrt.args(flags).arg(gettid().to_string())).map(drop)
+    run_command(chrt.args(flags).arg(gettid().to_string())).map(drop)
 }

@@ -110,13 +110,13 @@ fn transfer(port: &str, megabytes: usize) -> Result<Duration, BenchError> {
     send().map_err(failed)
 }
 
-struct Place<'a> {
+struct Setup<'a> {
     program: &'a Path,
     server: &'a Server,
     folder: &'a Path,
 }
 
-impl Place<'_> {
+impl Setup<'_> {
     fn meetpoint(&self, args: &[&str]) -> Command {
         let mut command = Command::new(self.program);
         command.env("XDG_CONFIG_HOME", self.folder.join(args[0]));
@@ -201,7 +201,7 @@ pub fn run(args: &ReachArgs) -> Result<(), BenchError> {
     let program = program(args.meetpoint.as_deref())?;
     let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
     let server = Server::on_loopback_by(&program, &folder.path().join("data"), &[]);
-    let place = Place { program: &program, server: &server, folder: folder.path() };
+    let setup = Setup { program: &program, server: &server, folder: folder.path() };
     let made = || -> std::io::Result<()> {
         let mut large = std::fs::File::create(folder.path().join("large"))?;
         for part in 0..args.megabytes {
@@ -217,9 +217,9 @@ pub fn run(args: &ReachArgs) -> Result<(), BenchError> {
     println!("{}\n\n| | Meetpoint | ssh, rsync |\n|---|---|---|", machine());
     let large = format!("{} MB", args.megabytes);
     for (what, [ours, theirs]) in [
-        (format!("{large} through a tunnel: `forward`, `ssh -L`"), place.tunnels(args.megabytes)?),
-        (format!("a file of {large}: `send`, `rsync`"), place.files("large")?),
-        (format!("{SMALL_FILES} files of {} KB", SMALL_LEN / 1_000), place.files("small")?),
+        (format!("{large} through a tunnel: `forward`, `ssh -L`"), setup.tunnels(args.megabytes)?),
+        (format!("a file of {large}: `send`, `rsync`"), setup.files("large")?),
+        (format!("{SMALL_FILES} files of {} KB", SMALL_LEN / 1_000), setup.files("small")?),
     ] {
         let shown =
             |cost: &Cost| format!("{:.2} s, {:.2} s CPU", cost.took.as_secs_f64(), cost.cpu.as_secs_f64());

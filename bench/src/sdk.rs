@@ -16,13 +16,13 @@ use clap::Args;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 
-use super::{BenchError, said};
+use super::{BenchError, run_command};
 
 /// The features that a program may want.
 pub const FEATURES: [&str; 5] = ["dns", "mdns", "portmap", "rendezvous", "webrtc"];
 
 /// Crates at most by default, which is meeting peers and no more; and with every feature.
-pub const MOST_CRATES: [usize; 2] = [120, 190];
+pub const MAX_CRATES: [usize; 2] = [120, 190];
 
 /// A node that says hello.
 const PROGRAM: &str = r#"
@@ -74,11 +74,11 @@ pub struct Built {
 pub fn run(args: &SdkArgs) -> Result<(), BenchError> {
     let all: Vec<&str> = FEATURES.to_vec();
     let counts = [crates(&args.sdk, &[])?.len(), crates(&args.sdk, &["--features", &all.join(",")])?.len()];
-    println!("{}", said(Command::new("rustc").arg("--version"))?);
+    println!("{}", run_command(Command::new("rustc").arg("--version"))?);
     println!();
     println!("| | default | with {} |\n|---|---|---|", all.join(", "));
     println!("| crates | {} | {} |", counts[0], counts[1]);
-    println!("| at most | {} | {} |", MOST_CRATES[0], MOST_CRATES[1]);
+    println!("| at most | {} | {} |", MAX_CRATES[0], MAX_CRATES[1]);
     if args.no_build {
         return Ok(());
     }
@@ -103,7 +103,7 @@ fn cargo() -> OsString {
 pub fn crates(sdk: &Path, args: &[&str]) -> Result<BTreeSet<String>, BenchError> {
     let mut command = Command::new(cargo());
     command.args(["tree", "--locked", "--offline", "--package", "meetpoint", "--edges", "normal"]);
-    let text = said(command.args(["--prefix", "none"]).args(args).current_dir(sdk))?;
+    let text = run_command(command.args(["--prefix", "none"]).args(args).current_dir(sdk))?;
     // A crate that was shown before is marked.
     Ok(text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
 }
@@ -129,7 +129,7 @@ pub fn build(sdk: &Path, features: &[&str]) -> Result<Built, BenchError> {
     command.args(["build", "--release", "--offline", "--quiet"]).current_dir(folder.path());
     command.env("CARGO_TARGET_DIR", folder.path().join("target")).env_remove("RUSTFLAGS");
     let (started, before) = (Instant::now(), children()?);
-    said(&mut command)?;
+    run_command(&mut command)?;
     let (elapsed, processors) = (started.elapsed(), children()?.saturating_sub(before));
     let program = folder.path().join("target/release/hello");
     let size = fs::metadata(&program).map_err(BenchError::io("the program"))?.len();

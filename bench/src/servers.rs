@@ -15,7 +15,7 @@ use meetpoint_turn::Secret;
 use super::meter::Meter;
 use super::turn::{Credentials, await_relay, await_server};
 use super::workload::{Sources, Target, Workload};
-use super::{BenchError, said};
+use super::{BenchError, run_command};
 
 // These look public on purpose: relays refuse peers that are not. Nothing leaves the machine.
 const SERVER_IP: Ipv4Addr = Ipv4Addr::new(21, 0, 0, 1);
@@ -25,14 +25,14 @@ const PEER_IP: Ipv4Addr = Ipv4Addr::new(21, 0, 0, 3);
 const SOURCES: Sources = Sources { first: Ipv4Addr::new(22, 0, 0, 1), count: 8192 };
 const SOURCES_BLOCK: &str = "22.0.0.0/16";
 /// Routed to the server's namespace, which has no such address and forwards nothing.
-const NOBODY_IP: Ipv4Addr = Ipv4Addr::new(23, 0, 0, 1);
+const BLACKHOLE_IP: Ipv4Addr = Ipv4Addr::new(23, 0, 0, 1);
 const PORT: u16 = 3478;
 const HTTP_PORT: u16 = 8080;
-const CABLE: &str = "bench";
+const VETH_NAME: &str = "bench";
 /// The secret of coturn's credentials.
 const SECRET: &str = "a secret of the benchmark alone";
 /// Servers start in less than a second; a busy machine may take longer.
-const START: Duration = Duration::from_secs(20);
+const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What coturn's documentation advises for production, with time-limited credentials, and nothing logged.
 pub const COTURN_FLAGS: [&str; 16] = [
@@ -77,7 +77,7 @@ pub enum Kind {
     Coturn { program: PathBuf, args: Vec<String> },
     /// `meetpoint serve`.
     Meetpoint { program: PathBuf, args: Vec<String> },
-    /// This program's own [`serve_echo`](super::wire::serve_echo): the least that can be done with a packet.
+    /// This program's own [`serve_echo`](super::socket::serve_echo): the least that can be done with a packet.
     Echo,
 }
 
@@ -158,12 +158,13 @@ impl MeasuredServer {
             local: CLIENT_IP,
             peer: PEER_IP,
             sources: Some(SOURCES),
-            nobody: Some(SocketAddrV4::new(NOBODY_IP, PORT)),
+            nobody: Some(SocketAddrV4::new(BLACKHOLE_IP, PORT)),
         };
-        let mut awaited = client.run_in(|| await_server(&target.socket(CLIENT_IP)?, START))?;
+        let mut awaited = client.run_in(|| await_server(&target.socket(CLIENT_IP)?, START_TIMEOUT))?;
         target.credentials = contestant.credentials(data)?;
         if let (Ok(()), Some(credentials)) = (&awaited, &target.credentials) {
-            awaited = client.run_in(|| await_relay(|| target.socket(CLIENT_IP), credentials, START))?;
+            awaited =
+                client.run_in(|| await_relay(|| target.socket(CLIENT_IP), credentials, START_TIMEOUT))?;
         }
         if let Err(error) = awaited {
             let _ = process.terminate();
@@ -188,19 +189,21 @@ impl MeasuredServer {
 
 /// Lays the cable between the two namespaces, and gives its ends their addresses.
 fn connect(server: &str, client: &str) -> Result<(), BenchError> {
-    ip(&["link", "add", CABLE, "netns", server, "type", "veth", "peer", "name", CABLE, "netns", client])?;
+    ip(&[
+        "link", "add", VETH_NAME, "netns", server, "type", "veth", "peer", "name", VETH_NAME, "netns", client,
+    ])?;
     let addr = |ip: Ipv4Addr| format!("{ip}/24");
     for (namespace, addrs) in [(server, &[SERVER_IP][..]), (client, &[CLIENT_IP, PEER_IP])] {
         for own in addrs {
-            ip(&["-n", namespace, "addr", "add", &addr(*own), "dev", CABLE])?;
+            ip(&["-n", namespace, "addr", "add", &addr(*own), "dev", VETH_NAME])?;
         }
-        ip(&["-n", namespace, "link", "set", CABLE, "addrgenmode", "none", "up"])?;
+        ip(&["-n", namespace, "link", "set", VETH_NAME, "addrgenmode", "none", "up"])?;
     }
     ip(&["-n", server, "route", "add", SOURCES_BLOCK, "via", &CLIENT_IP.to_string()])?;
-    ip(&["-n", client, "route", "add", &NOBODY_IP.to_string(), "via", &SERVER_IP.to_string()])?;
+    ip(&["-n", client, "route", "add", &BLACKHOLE_IP.to_string(), "via", &SERVER_IP.to_string()])?;
     ip(&["-n", client, "route", "add", "local", SOURCES_BLOCK, "dev", "lo"])
 }
 
 fn ip(args: &[&str]) -> Result<(), BenchError> {
-    said(Command::new("ip").args(args)).map(drop)
+    run_command(Command::new("ip").args(args)).map(drop)
 }

@@ -15,7 +15,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::BenchError;
 use super::exchange::{CHANNEL, transaction, xor_address};
-use super::wire::MAX_DATAGRAM_LEN;
+use super::socket::MAX_DATAGRAM_LEN;
 
 /// UDP, as REQUESTED-TRANSPORT has it (RFC 8656, section 18.8).
 const UDP: [u8; 4] = [17, 0, 0, 0];
@@ -230,9 +230,9 @@ pub fn challenge(socket: &UdpSocket) -> Result<Challenge, BenchError> {
 }
 
 /// Waits until something at the other end of the socket answers a Binding request in any way.
-pub fn await_server(socket: &UdpSocket, patience: Duration) -> Result<(), BenchError> {
+pub fn await_server(socket: &UdpSocket, timeout: Duration) -> Result<(), BenchError> {
     let request = Writer::new(Class::Request, BINDING, transaction(0)).finish();
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     let mut buffer = [0; MAX_DATAGRAM_LEN];
     while Instant::now() < deadline {
         // Refused as long as nobody listens, which is what is waited for.
@@ -241,16 +241,16 @@ pub fn await_server(socket: &UdpSocket, patience: Duration) -> Result<(), BenchE
             return Ok(());
         }
     }
-    Err(BenchError::Unexpected(format!("the server does not answer within {patience:?}")))
+    Err(BenchError::Unexpected(format!("the server does not answer within {timeout:?}")))
 }
 
 /// Waits until a server grants an allocation: it may answer before it has read its users. The allocation is released.
 pub fn await_relay(
     open: impl Fn() -> Result<UdpSocket, BenchError>,
     credentials: &Credentials,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(), BenchError> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
         // A new client each time: what a server thinks of the last one must not matter.
         let outcome = open().and_then(|socket| Client::allocate(socket, credentials.of(0))?.release());
@@ -278,9 +278,9 @@ fn ask(socket: &UdpSocket, request: &[u8]) -> Result<Vec<u8>, BenchError> {
     Err(BenchError::Unexpected("the server does not answer".to_owned()))
 }
 
-fn readable(socket: &UdpSocket, patience: Duration) -> Result<bool, BenchError> {
+fn readable(socket: &UdpSocket, timeout: Duration) -> Result<bool, BenchError> {
     let mut fds = [PollFd::new(socket.as_fd(), PollFlags::POLLIN)];
-    let timeout = PollTimeout::try_from(patience).unwrap_or(PollTimeout::MAX);
+    let timeout = PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX);
     let count = poll(&mut fds, timeout).map_err(BenchError::os("waiting"))?;
     Ok(count > 0)
 }

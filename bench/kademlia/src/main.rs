@@ -14,7 +14,7 @@ use libp2p::{Swarm, SwarmBuilder, noise, tcp, yamux};
 /// As many as have a record by default.
 const NODES: usize = 20;
 /// Records on their way at a time.
-const AT_ONCE: usize = 64;
+const MAX_IN_FLIGHT: usize = 64;
 
 type Node = Swarm<Behaviour<MemoryStore>>;
 
@@ -61,7 +61,7 @@ async fn publish(node: &mut Node, blocks: std::ops::Range<usize>) {
             node.behaviour_mut().start_providing(key).expect("room");
         }
     };
-    (0..AT_ONCE).for_each(|_| next(node));
+    (0..MAX_IN_FLIGHT).for_each(|_| next(node));
     while waiting > 0 {
         let event = node.select_next_some().await;
         if let SwarmEvent::Behaviour(Event::OutboundQueryProgressed { result, .. }) = event

@@ -14,8 +14,8 @@ use meetpoint_tests::sim::rng::SeededRng;
 use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
 use serde_json::{Value as Json, json};
 
-use super::RECOVERY;
-use super::history::{Act, Operation, Value};
+use super::RECOVERY_TIMEOUT;
+use super::history::{Action, Operation, Value};
 
 /// Registers: a cluster has at most 32 seeds that wait for approval.
 pub(super) const REGISTERS: usize = 8;
@@ -27,7 +27,7 @@ const MAX_ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
 const OPERATION_INTERVAL: Duration = Duration::from_millis(10);
 const DELETIONS_PERMILLE: u64 = 150;
 /// The first address that stands for a value. Nobody is asked there, and the servers' network ends before it.
-const FIRST: Ipv4Addr = Ipv4Addr::new(21, 0, 0, 0);
+const FIRST_VALUE_ADDR: Ipv4Addr = Ipv4Addr::new(21, 0, 0, 0);
 
 /// What a client does. One that also writes would not read while a write hangs.
 #[derive(Debug, Clone, Copy)]
@@ -54,11 +54,11 @@ pub(super) struct Clients {
     /// Each operation holds it for reading.
     gate: RwLock<()>,
     last_value: AtomicU32,
-    learnt: Mutex<Learnt>,
+    learnt: Mutex<Observations>,
 }
 
 #[derive(Debug, Default, Clone)]
-pub(super) struct Learnt {
+pub(super) struct Observations {
     pub(super) histories: [Vec<Operation>; REGISTERS],
     pub(super) acknowledged: Vec<Acknowledged>,
     /// Writes that may have been done.
@@ -81,19 +81,19 @@ impl Clients {
     /// One client, which stays with one server: so each is asked at each moment, also one that only believes that it leads.
     /// Runs until the end.
     pub(super) fn run(&self, server: SocketAddr, role: Role, mut rng: SeededRng) {
-        let mut patience = FIRST_ANSWER_TIMEOUT;
+        let mut timeout = FIRST_ANSWER_TIMEOUT;
         while !self.has_ended.load(Ordering::Relaxed) {
             let turn = self.gate.read();
             let (asked, register) = (Instant::now(), rng.below(REGISTERS as u64) as usize);
-            let at = Place { server, register, patience };
+            let at = RegisterTarget { server, register, timeout };
             self.note(register, || match role {
                 Role::Reader => self.read(&at),
                 Role::Writer if rng.chance(DELETIONS_PERMILLE) => self.delete(&at),
                 Role::Writer => self.put(&at),
             });
             drop(turn);
-            let is_answered = asked.elapsed() < patience;
-            patience = if is_answered { FIRST_ANSWER_TIMEOUT } else { MAX_ANSWER_TIMEOUT.min(patience * 2) };
+            let is_answered = asked.elapsed() < timeout;
+            timeout = if is_answered { FIRST_ANSWER_TIMEOUT } else { MAX_ANSWER_TIMEOUT.min(timeout * 2) };
             thread::sleep(OPERATION_INTERVAL);
         }
     }
@@ -109,13 +109,13 @@ impl Clients {
     }
 
     /// All that clients know so far.
-    pub(super) fn learnt(&self) -> Learnt {
+    pub(super) fn learnt(&self) -> Observations {
         self.learnt.lock().clone()
     }
 
     /// Waits until one more write is acknowledged. False if there is none.
     pub(super) fn await_write(&self) -> bool {
-        let (count, deadline) = (self.acknowledged(), Instant::now() + RECOVERY);
+        let (count, deadline) = (self.acknowledged(), Instant::now() + RECOVERY_TIMEOUT);
         while self.acknowledged() == count {
             if Instant::now() > deadline {
                 return false;
@@ -133,61 +133,61 @@ impl Clients {
     pub(super) fn read_all(&self) -> bool {
         self.servers.iter().all(|server| {
             (0..REGISTERS).all(|register| {
-                let at = Place { server: *server, register, patience: MAX_ANSWER_TIMEOUT };
+                let at = RegisterTarget { server: *server, register, timeout: MAX_ANSWER_TIMEOUT };
                 self.note(register, || self.read(&at))
             })
         })
     }
 
     /// Keeps what an operation has shown. False if that is nothing.
-    fn note(&self, register: usize, operate: impl FnOnce() -> Option<Act>) -> bool {
+    fn note(&self, register: usize, operate: impl FnOnce() -> Option<Action>) -> bool {
         let asked = self.began.elapsed();
-        let act = operate();
+        let action = operate();
         let (at, answered) = (Instant::now(), self.began.elapsed());
-        let Some(act) = act else { return false };
+        let Some(action) = action else { return false };
         let mut learnt = self.learnt.lock();
-        learnt.histories[register].push(Operation { asked, answered, act });
-        match act {
-            Act::Put(value) => learnt.acknowledged.push(Acknowledged { at, value: Some(value) }),
-            Act::Delete(_) => learnt.acknowledged.push(Acknowledged { at, value: None }),
-            Act::Read(_) => {}
-            Act::MaybePut(_) | Act::MaybeDelete => learnt.unclear += 1,
+        learnt.histories[register].push(Operation { asked, answered, action });
+        match action {
+            Action::Put(value) => learnt.acknowledged.push(Acknowledged { at, value: Some(value) }),
+            Action::Delete(_) => learnt.acknowledged.push(Acknowledged { at, value: None }),
+            Action::Read(_) => {}
+            Action::MaybePut(_) | Action::MaybeDelete => learnt.unclear += 1,
         }
         true
     }
 
-    fn put(&self, at: &Place) -> Option<Act> {
+    fn put(&self, at: &RegisterTarget) -> Option<Action> {
         let value = self.last_value.fetch_add(1, Ordering::Relaxed) + 1;
         let seed = json!({ "host": address(value), "port": 8080, "approved": false });
         match self.ask(at, "PUT", &seed.to_string()) {
-            Answer::Done(_) => Some(Act::Put(value)),
-            Answer::Absent | Answer::Unclear => Some(Act::MaybePut(value)),
+            Answer::Done(_) => Some(Action::Put(value)),
+            Answer::Absent | Answer::Unclear => Some(Action::MaybePut(value)),
             Answer::Refused => None,
         }
     }
 
-    fn delete(&self, at: &Place) -> Option<Act> {
+    fn delete(&self, at: &RegisterTarget) -> Option<Action> {
         match self.ask(at, "DELETE", "") {
             Answer::Done(changed) => {
-                Some(value(&changed["seed"]["host"]).map_or(Act::MaybeDelete, Act::Delete))
+                Some(value(&changed["seed"]["host"]).map_or(Action::MaybeDelete, Action::Delete))
             }
-            Answer::Absent => Some(Act::Read(None)),
-            Answer::Unclear => Some(Act::MaybeDelete),
+            Answer::Absent => Some(Action::Read(None)),
+            Answer::Unclear => Some(Action::MaybeDelete),
             Answer::Refused => None,
         }
     }
 
-    fn read(&self, at: &Place) -> Option<Act> {
+    fn read(&self, at: &RegisterTarget) -> Option<Action> {
         match self.ask(at, "GET", "") {
-            Answer::Done(seed) => value(&seed["host"]).map(|value| Act::Read(Some(value))),
-            Answer::Absent => Some(Act::Read(None)),
+            Answer::Done(seed) => value(&seed["host"]).map(|value| Action::Read(Some(value))),
+            Answer::Absent => Some(Action::Read(None)),
             Answer::Unclear | Answer::Refused => None,
         }
     }
 
-    fn ask(&self, at: &Place, method: &str, body: &str) -> Answer {
+    fn ask(&self, at: &RegisterTarget, method: &str, body: &str) -> Answer {
         let path = format!("/v1/clusters/default/seeds/register{}", at.register);
-        let Ok(stream) = connect(at.server, at.patience) else { return Answer::Refused };
+        let Ok(stream) = connect(at.server, at.timeout) else { return Answer::Refused };
         match ask(stream, &self.token, method, &path, body) {
             Ok((200..300, body)) => Answer::Done(body),
             Ok((404, body)) if body["code"] == "unknown_seed" => Answer::Absent,
@@ -199,10 +199,10 @@ impl Clients {
 }
 
 /// A register at a server, and how long to wait for it.
-struct Place {
+struct RegisterTarget {
     server: SocketAddr,
     register: usize,
-    patience: Duration,
+    timeout: Duration,
 }
 
 enum Answer {
@@ -222,9 +222,9 @@ pub(super) fn servers(server: SocketAddr, token: &str) -> Option<Vec<Json>> {
     items.filter(|_| status == 200)
 }
 
-fn connect(server: SocketAddr, patience: Duration) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect_timeout(&server, patience)?;
-    stream.set_read_timeout(Some(patience))?;
+fn connect(server: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect_timeout(&server, timeout)?;
+    stream.set_read_timeout(Some(timeout))?;
     Ok(stream)
 }
 
@@ -235,12 +235,12 @@ fn ask(stream: TcpStream, token: &str, method: &str, path: &str, body: &str) -> 
 }
 
 fn address(value: Value) -> String {
-    Ipv4Addr::from_bits(FIRST.to_bits() + value).to_string()
+    Ipv4Addr::from_bits(FIRST_VALUE_ADDR.to_bits() + value).to_string()
 }
 
 /// The value that an address stands for.
 fn value(address: &Json) -> Option<Value> {
-    address.as_str()?.parse::<Ipv4Addr>().ok()?.to_bits().checked_sub(FIRST.to_bits())
+    address.as_str()?.parse::<Ipv4Addr>().ok()?.to_bits().checked_sub(FIRST_VALUE_ADDR.to_bits())
 }
 
 /// The values that entries of the audit log tell of.

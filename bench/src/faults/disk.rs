@@ -15,14 +15,14 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::sched::{CloneFlags, setns, unshare};
 
-use crate::{BenchError, said};
+use crate::{BenchError, run_command};
 
 /// A server takes no change with less than 64 MiB free.
 const SIZE_BYTES: u64 = 256 << 20;
 /// A copy of what was on the disk, beside it.
-const SAVED: &str = "saved";
+const SAVED_COPY: &str = "saved";
 /// Takes all space.
-const FILLER: &str = "filler";
+const FILLER_FILE: &str = "filler";
 const SMALLEST_BYTES: i64 = 4096;
 /// Timeout for the kernel to detach a loop device, which it does in the background.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(30);
@@ -59,7 +59,7 @@ impl Disk {
         if is_own {
             let file = File::create(&image).and_then(|file| file.set_len(SIZE_BYTES));
             file.map_err(BenchError::io("a file for a disk"))?;
-            said(Command::new("/sbin/mkfs.ext4").args(["-q", "-m", "0"]).arg(&image))?;
+            run_command(Command::new("/sbin/mkfs.ext4").args(["-q", "-m", "0"]).arg(&image))?;
         }
         Ok(Self { image, dir, log, is_own })
     }
@@ -67,7 +67,7 @@ impl Disk {
     /// Why a server can't have its own disk on this machine, if so.
     pub(super) fn trial(folder: &Path, host: &Host) -> Result<(), BenchError> {
         let disk = Self::new(folder, true)?;
-        said(&mut disk.command(host, Path::new("true"))).map(drop)?;
+        run_command(&mut disk.command(host, Path::new("true"))).map(drop)?;
         disk.await_detached()
     }
 
@@ -83,12 +83,12 @@ impl Disk {
 
     /// Remembers what is on it.
     pub(super) fn save(&self) -> Result<(), BenchError> {
-        replace(self.content(), &self.log.with_file_name(SAVED))
+        replace(self.content(), &self.log.with_file_name(SAVED_COPY))
     }
 
     /// Has again what was there when it was saved.
     pub(super) fn set_back(&self) -> Result<(), BenchError> {
-        replace(&self.log.with_file_name(SAVED), self.content())
+        replace(&self.log.with_file_name(SAVED_COPY), self.content())
     }
 
     /// Where the server keeps its data, as it sees it.
@@ -118,7 +118,7 @@ impl Disk {
 
     /// Takes all space that is left.
     pub(super) fn fill(&self, pid: u32) -> Result<(), BenchError> {
-        let filler = File::create(self.seen_from_here(pid, &self.dir.join(FILLER)));
+        let filler = File::create(self.seen_from_here(pid, &self.dir.join(FILLER_FILE)));
         let filler = filler.map_err(BenchError::io("a file that fills a disk"))?;
         let (mut len, mut next) = (0, SIZE_BYTES.cast_signed());
         while next >= SMALLEST_BYTES {
@@ -133,7 +133,7 @@ impl Disk {
 
     /// Gives the space back. The server may have ended meanwhile.
     pub(super) fn free(&self, pid: u32) -> Result<(), BenchError> {
-        match fs::remove_file(self.seen_from_here(pid, &self.dir.join(FILLER))) {
+        match fs::remove_file(self.seen_from_here(pid, &self.dir.join(FILLER_FILE))) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(BenchError::io("freeing a disk")(error))
             }
@@ -144,7 +144,7 @@ impl Disk {
     /// Loses what was not synced. The server must be stopped, so that it acknowledges nothing after that.
     pub(super) fn power_off(&self, pid: u32) -> Result<(), BenchError> {
         let disk = self.seen_from_here(pid, &self.dir);
-        said(Command::new("perl").args(["-e", POWER_OFF]).arg(disk)).map(drop)
+        run_command(Command::new("perl").args(["-e", POWER_OFF]).arg(disk)).map(drop)
     }
 
     /// Waits until the kernel has let go of the image, after the end of the server.
@@ -171,8 +171,8 @@ impl Disk {
 }
 
 fn replace(from: &Path, to: &Path) -> Result<(), BenchError> {
-    said(Command::new("rm").arg("-rf").arg(to))?;
-    said(Command::new("cp").args(["-a", "--sparse=always"]).args([from, to])).map(drop)
+    run_command(Command::new("rm").arg("-rf").arg(to))?;
+    run_command(Command::new("cp").args(["-a", "--sparse=always"]).args([from, to])).map(drop)
 }
 
 /// Runs a closure on a fresh thread that sees the disks of a process.

@@ -16,14 +16,14 @@ use nix::unistd::Pid;
 
 use super::disk::{Disk, run_beside};
 use super::fault::{Fault, Kind, Victim};
-use super::{RECOVERY, client};
-use crate::{BenchError, said};
+use super::{RECOVERY_TIMEOUT, client};
+use crate::{BenchError, run_command};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const HTTP_PORT: u16 = 8080;
 const RAFT_PORT: u16 = 8081;
 /// Lines of a server's log in an error.
-const LAST_LINES: usize = 40;
+const LOG_TAIL_LINES: usize = 40;
 
 /// All rows of a registry, by table.
 pub(super) type Rows = BTreeMap<String, Vec<String>>;
@@ -96,11 +96,11 @@ impl Server {
                 "chain to {{ type filter hook output priority 0; ip daddr {{ {others} }} drop; }}\n"
             );
         }
-        said(self.host.command("nft").arg(rules + "}")).map(drop)
+        run_command(self.host.command("nft").arg(rules + "}")).map(drop)
     }
 
     fn reconnect(&self) -> Result<(), BenchError> {
-        said(self.host.command("nft").arg("delete table ip apart")).map(drop)
+        run_command(self.host.command("nft").arg("delete table ip apart")).map(drop)
     }
 }
 
@@ -213,7 +213,7 @@ impl Group {
     }
 
     /// Has a fault happen, and mends it after this time. `choice` says which of the other servers it is.
-    pub(super) fn suffer(&mut self, fault: Fault, choice: u64, outage: Duration) -> Result<(), BenchError> {
+    pub(super) fn inject(&mut self, fault: Fault, choice: u64, outage: Duration) -> Result<(), BenchError> {
         let (leader, count) = (self.leader()?, self.servers.len());
         let victims: Vec<usize> = match fault.victim {
             Victim::Leader => vec![leader],
@@ -303,7 +303,7 @@ impl Group {
         for (number, server) in self.servers.iter().enumerate() {
             let log = server.disk.log();
             let lines: Vec<&str> = log.lines().collect();
-            let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
+            let last = &lines[lines.len().saturating_sub(LOG_TAIL_LINES)..];
             text += &format!("\n--- server {number}, {} ---\n{}", server.host.addr(), last.join("\n"));
         }
         BenchError::Unexpected(text)
@@ -312,7 +312,7 @@ impl Group {
 
 /// Asks until there is an answer, or no hope.
 fn await_some<T>(ask: impl Fn() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + RECOVERY;
+    let deadline = Instant::now() + RECOVERY_TIMEOUT;
     loop {
         let answer = ask();
         if answer.is_some() || Instant::now() > deadline {

@@ -21,7 +21,7 @@ const PRECISION: Duration = Duration::from_millis(1);
 
 /// What a client did, and learnt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Act {
+pub enum Action {
     Put(Value),
     /// This value was there.
     Delete(Value),
@@ -39,12 +39,12 @@ pub struct Operation {
     pub asked: Duration,
     /// Without a meaning if it is not known whether the operation was done.
     pub answered: Duration,
-    pub act: Act,
+    pub action: Action,
 }
 
 /// No order explains this answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Unexplained(pub Operation);
+pub struct NotLinearizable(pub Operation);
 
 /// Operations under way that have taken effect, and what the register holds.
 type State = (BTreeSet<usize>, Option<Value>);
@@ -56,19 +56,19 @@ type States = BTreeMap<State, usize>;
 /// Checks the operations on one register, which is empty at first.
 ///
 /// # Errors
-/// [`Unexplained`] names the first answer that fits no order.
-pub fn check(operations: &[Operation]) -> Result<(), Unexplained> {
+/// [`NotLinearizable`] names the first answer that fits no order.
+pub fn check(operations: &[Operation]) -> Result<(), NotLinearizable> {
     explain(operations, Duration::ZERO)
 }
 
 /// The same, where an answer to a read may be as old as this.
-fn explain(operations: &[Operation], age: Duration) -> Result<(), Unexplained> {
+fn explain(operations: &[Operation], age: Duration) -> Result<(), NotLinearizable> {
     let operations = settle(operations);
     let mut moments: Vec<(Duration, bool, usize)> = Vec::new();
     for (at, operation) in operations.iter().enumerate() {
-        let age = if matches!(operation.act, Act::Read(_)) { age } else { Duration::ZERO };
+        let age = if matches!(operation.action, Action::Read(_)) { age } else { Duration::ZERO };
         moments.push((operation.asked.saturating_sub(age), false, at));
-        if operation.act != Act::MaybeDelete {
+        if operation.action != Action::MaybeDelete {
             moments.push((operation.answered, true, at));
         }
     }
@@ -81,9 +81,9 @@ fn explain(operations: &[Operation], age: Duration) -> Result<(), Unexplained> {
             states = answer(at, &operations, &under_way, deletions, states);
             under_way.remove(&at);
             if states.is_empty() {
-                return Err(Unexplained(operations[at]));
+                return Err(NotLinearizable(operations[at]));
             }
-        } else if operations[at].act == Act::MaybeDelete {
+        } else if operations[at].action == Action::MaybeDelete {
             deletions += 1;
         } else {
             under_way.insert(at);
@@ -97,8 +97,8 @@ fn explain(operations: &[Operation], age: Duration) -> Result<(), Unexplained> {
 /// How old answers to reads were at most: zero if the history is linearizable.
 ///
 /// # Errors
-/// [`Unexplained`] if no age explains them.
-pub fn age(operations: &[Operation]) -> Result<Duration, Unexplained> {
+/// [`NotLinearizable`] if no age explains them.
+pub fn age(operations: &[Operation]) -> Result<Duration, NotLinearizable> {
     if check(operations).is_ok() {
         return Ok(Duration::ZERO);
     }
@@ -125,15 +125,15 @@ pub fn age(operations: &[Operation]) -> Result<Duration, Unexplained> {
 fn settle(operations: &[Operation]) -> Vec<Operation> {
     let mut seen: BTreeMap<Value, Duration> = BTreeMap::new();
     for operation in operations {
-        if let Act::Read(Some(value)) | Act::Delete(value) = operation.act {
+        if let Action::Read(Some(value)) | Action::Delete(value) = operation.action {
             let first = seen.entry(value).or_insert(operation.answered);
             *first = operation.answered.min(*first);
         }
     }
     let settled = operations.iter().filter_map(|operation| {
-        let Act::MaybePut(value) = operation.act else { return Some(*operation) };
+        let Action::MaybePut(value) = operation.action else { return Some(*operation) };
         let answered = operation.asked.max(*seen.get(&value)?);
-        Some(Operation { answered, act: Act::Put(value), ..*operation })
+        Some(Operation { answered, action: Action::Put(value), ..*operation })
     });
     settled.collect()
 }
@@ -157,7 +157,7 @@ fn answer(
             continue;
         }
         for at in under_way.difference(&done) {
-            if let Some(held) = take_effect(held, operations[*at].act) {
+            if let Some(held) = take_effect(held, operations[*at].action) {
                 let done = done.iter().copied().chain([*at]).collect();
                 left.push(((read(done, held, operations, under_way), held), used));
             }
@@ -176,7 +176,7 @@ fn read<'a>(
     operations: &[Operation],
     under_way: impl IntoIterator<Item = &'a usize>,
 ) -> BTreeSet<usize> {
-    done.extend(under_way.into_iter().filter(|at| operations[**at].act == Act::Read(held)));
+    done.extend(under_way.into_iter().filter(|at| operations[**at].action == Action::Read(held)));
     done
 }
 
@@ -189,12 +189,12 @@ fn is_better(states: &mut States, state: State, used: usize) -> bool {
 }
 
 /// What the register holds afterwards, if the answer fits what it held.
-fn take_effect(held: Option<Value>, act: Act) -> Option<Option<Value>> {
-    match act {
-        Act::Put(value) | Act::MaybePut(value) => Some(Some(value)),
-        Act::Delete(found) => (held == Some(found)).then_some(None),
-        Act::Read(found) => (held == found).then_some(held),
-        Act::MaybeDelete => Some(None),
+fn take_effect(held: Option<Value>, action: Action) -> Option<Option<Value>> {
+    match action {
+        Action::Put(value) | Action::MaybePut(value) => Some(Some(value)),
+        Action::Delete(found) => (held == Some(found)).then_some(None),
+        Action::Read(found) => (held == found).then_some(held),
+        Action::MaybeDelete => Some(None),
     }
 }
 
@@ -202,18 +202,18 @@ fn take_effect(held: Option<Value>, act: Act) -> Option<Option<Value>> {
 mod tests {
     use meetpoint_tests::sim::rng::SeededRng;
 
-    use super::Act::{Delete, MaybeDelete, MaybePut, Put, Read};
+    use super::Action::{Delete, MaybeDelete, MaybePut, Put, Read};
     use super::*;
 
-    fn operation((asked, answered, act): (u64, u64, Act)) -> Operation {
-        Operation { asked: Duration::from_secs(asked), answered: Duration::from_secs(answered), act }
+    fn operation((asked, answered, action): (u64, u64, Action)) -> Operation {
+        Operation { asked: Duration::from_secs(asked), answered: Duration::from_secs(answered), action }
     }
 
     #[test]
     fn histories() {
-        let check = |what: &str, history: &[(u64, u64, Act)], unexplained: Option<usize>| {
+        let check = |what: &str, history: &[(u64, u64, Action)], unexplained: Option<usize>| {
             let history: Vec<Operation> = history.iter().copied().map(operation).collect();
-            let expected = unexplained.map_or(Ok(()), |at| Err(Unexplained(history[at])));
+            let expected = unexplained.map_or(Ok(()), |at| Err(NotLinearizable(history[at])));
             assert_eq!(check(&history), expected, "{what}");
         };
         check("nothing", &[], None);
@@ -240,26 +240,26 @@ mod tests {
 
     #[test]
     fn an_old_answer_has_an_age() {
-        let age = |history: &[(u64, u64, Act)]| {
+        let age = |history: &[(u64, u64, Action)]| {
             age(&history.iter().copied().map(operation).collect::<Vec<_>>()).map(|age| age.as_millis())
         };
         assert_eq!(age(&[(0, 1, Put(1)), (2, 3, Read(Some(1)))]), Ok(0));
         // The second write may have taken effect as late as its answer came.
         assert_eq!(age(&[(0, 1, Put(1)), (2, 3, Put(2)), (5, 6, Read(Some(1)))]), Ok(2000));
         let lost = [(0, 1, Put(1)), (2, 3, Read(Some(7)))];
-        assert_eq!(age(&lost), Err(Unexplained(operation(lost[1]))));
+        assert_eq!(age(&lost), Err(NotLinearizable(operation(lost[1]))));
     }
 
     /// Tries all orders, and for each unanswered operation whether it was done.
     fn has_order(left: &[Operation], held: Option<Value>) -> bool {
-        let is_maybe = |operation: &Operation| matches!(operation.act, MaybePut(_) | MaybeDelete);
+        let is_maybe = |operation: &Operation| matches!(operation.action, MaybePut(_) | MaybeDelete);
         let must = || left.iter().filter(|operation| !is_maybe(operation));
         let Some(first_answer) = must().map(|operation| operation.answered).min() else { return true };
         (0..left.len()).any(|at| {
             let mut rest = left.to_vec();
             let next = rest.remove(at);
             next.asked <= first_answer
-                && take_effect(held, next.act).is_some_and(|held| has_order(&rest, held))
+                && take_effect(held, next.action).is_some_and(|held| has_order(&rest, held))
         })
     }
 
@@ -271,7 +271,7 @@ mod tests {
                 .map(|number| {
                     let asked = rng.below(12);
                     let seen = rng.below(6) as Value;
-                    let act = match rng.below(8) {
+                    let action = match rng.below(8) {
                         0 | 1 => Put(number),
                         2 => MaybePut(number),
                         3 => MaybeDelete,
@@ -279,7 +279,7 @@ mod tests {
                         5 => Read(None),
                         _ => Read(Some(seen)),
                     };
-                    operation((asked, asked + rng.below(8), act))
+                    operation((asked, asked + rng.below(8), action))
                 })
                 .collect();
             let expected = has_order(&history, None);

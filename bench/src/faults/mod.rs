@@ -21,17 +21,17 @@ use clap::{Args, ValueEnum as _};
 use meetpoint_lab::Lab;
 use meetpoint_tests::sim::rng::SeededRng;
 
-use self::client::{Acknowledged, Clients, Learnt, Role};
+use self::client::{Acknowledged, Clients, Observations, Role};
 use self::disk::Disk;
 pub use self::fault::Kind;
 use self::fault::{Fault, Faults, Victim};
 use self::group::{Group, Rows};
-use self::history::{Operation, Unexplained, Value};
+use self::history::{NotLinearizable, Operation, Value};
 use super::BenchError;
 use super::program::program;
 
 /// For all servers to be well again after a fault, on a busy machine.
-const RECOVERY: Duration = Duration::from_secs(90);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 /// The clients of each server.
 const ROLES: [Role; 3] = [Role::Reader, Role::Writer, Role::Writer];
 
@@ -139,13 +139,13 @@ pub fn play(args: &FaultsArgs, program: &Path, lab: &mut Lab) -> Result<Summary,
         }
         let count = args.servers.parse().unwrap_or(3);
         let group = Group::start(lab, program, folder, count, trial.is_ok())?;
-        endure(args, group, kinds)
+        run_rounds(args, group, kinds)
     });
     played?
 }
 
 /// Has the faults happen while clients are at work.
-fn endure(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summary, BenchError> {
+fn run_rounds(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summary, BenchError> {
     let outage = Duration::try_from_secs_f64(args.outage)
         .map_err(|error| BenchError::Unexpected(format!("--outage {}: {error}", args.outage)))?;
     let clients = Clients::new(group.addresses(), group.token().to_owned());
@@ -186,7 +186,7 @@ impl Rounds<'_> {
     /// One fault, and a look at all servers after it.
     fn play(&mut self, fault: Fault, choice: u64) -> Result<(), BenchError> {
         let began = Instant::now();
-        self.group.suffer(fault, choice, self.outage)?;
+        self.group.inject(fault, choice, self.outage)?;
         self.group.restart_ended()?;
         if !self.clients.await_write() {
             return Err(self.group.failed("no server accepts a write"));
@@ -197,7 +197,7 @@ impl Rounds<'_> {
         if !self.clients.read_all() {
             return Err(self.group.failed("a server does not answer"));
         }
-        let Learnt { histories, acknowledged: writes, unclear } = self.clients.learnt();
+        let Observations { histories, acknowledged: writes, unclear } = self.clients.learnt();
         drop(paused);
         let gap = longest_gap(&writes, began);
         eprintln!("{fault}: {} writes acknowledged so far, none for {gap:.1?}", writes.len());
@@ -225,7 +225,7 @@ impl Rounds<'_> {
     /// There must be an order that explains all answers so far. Those to reads may be old, which is counted.
     fn check_order(&mut self, histories: &[Vec<Operation>]) -> Result<(), BenchError> {
         for (register, history) in histories.iter().enumerate() {
-            let age = history::age(history).map_err(|Unexplained(operation)| {
+            let age = history::age(history).map_err(|NotLinearizable(operation)| {
                 let what = format!("no order explains an answer about register {register}: {operation:?}");
                 self.group.failed(&what)
             })?;

@@ -5,10 +5,10 @@ use std::process::Command;
 
 use meetpoint_lab::Process;
 
-use super::RECOVERY;
+use super::RECOVERY_TIMEOUT;
 use super::fault::{FAKETIME, Kind};
 use super::group::Group;
-use crate::{BenchError, said};
+use crate::{BenchError, run_command};
 
 /// Root, and a user whose files the servers can't read.
 const OWNERS: [&str; 2] = ["0:0", "65534:65534"];
@@ -76,7 +76,7 @@ impl Group {
             Command::new("chown")
         };
         let seen = server.pid().map_or(data.clone(), |pid| server.disk.seen_from_here(pid, &data));
-        said(give.args(["-R", owner]).arg(seen)).map(drop)
+        run_command(give.args(["-R", owner]).arg(seen)).map(drop)
     }
 
     fn back_up(&self, victim: usize) -> Result<(), BenchError> {
@@ -91,7 +91,7 @@ impl Group {
             &server,
             "--admin-token-file",
         ]);
-        said(command.arg(token)).map(drop)
+        run_command(command.arg(token)).map(drop)
     }
 
     /// The server has to refuse it: only all together can go back. Then its operator gives it an empty directory.
@@ -101,15 +101,15 @@ impl Group {
         server.end()?;
         let data = server.disk.data();
         let mut restore = server.disk.command(&server.host, &self.program);
-        said(restore.args(["restore", "--force"]).arg(backup).arg("--data").arg(&data))?;
+        run_command(restore.args(["restore", "--force"]).arg(backup).arg("--data").arg(&data))?;
         server.disk.await_detached()?;
-        let refused = Process::spawn("a restored server", &mut self.serve(victim))?.wait(RECOVERY)?;
+        let refused = Process::spawn("a restored server", &mut self.serve(victim))?.wait(RECOVERY_TIMEOUT)?;
         if refused.code() != Some(2) {
             return Err(self.failed(&format!("a restored server is to be refused, but: {refused}")));
         }
         let server = &self.servers[victim];
         server.disk.await_detached()?;
-        said(server.disk.command(&server.host, Path::new("rm")).arg("-rf").arg(data))?;
+        run_command(server.disk.command(&server.host, Path::new("rm")).arg("-rf").arg(data))?;
         server.disk.await_detached()?;
         self.run(victim)
     }

@@ -25,7 +25,7 @@ use super::program::program;
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server};
 
 /// How long nodes have to find out about their NATs, meet, and fall silent, before anything is counted.
-const SETTLING: Duration = Duration::from_secs(10);
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 /// The first echo over a connection is of so many bytes, all others of less: a second one means a second connection.
 const FIRST_ECHO_BYTES: u64 = 64 * 1024;
 
@@ -120,7 +120,7 @@ pub fn measure(
         sites.push((host, router));
     }
     let whole = Duration::from_secs(args.seconds.into());
-    let idle = format!("{}ms", (SETTLING + whole).as_millis());
+    let idle = format!("{}ms", (SETTLE_TIME + whole).as_millis());
     let (url, token) = (server.url(), server.join_token());
     let start = |host: &Host, name: &str, more: &[&str]| {
         Node::start(host.command(program), &url, name, Some(&token), more)
@@ -131,7 +131,7 @@ pub fn measure(
     alice.event("echo");
     let connected = Instant::now();
     let first = newest_path(&mut alice);
-    std::thread::sleep(SETTLING.saturating_sub(connected.elapsed()));
+    std::thread::sleep(SETTLE_TIME.saturating_sub(connected.elapsed()));
     let before = counts(&sites)?;
     let began = Instant::now();
     let rebinds = rebind_in_turns(&mut sites, args, began)?;

@@ -11,7 +11,7 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, recv, sendto, socket,
 };
 
-use crate::{BenchError, said};
+use crate::{BenchError, run_command};
 
 /// Ethernet's header, which is not counted.
 const ETHERNET_LEN: u64 = 14;
@@ -114,7 +114,7 @@ impl Router {
                  add rule ip nat_lab to_world oifname \"wan\" meta l4proto udp snat to {wan} : udp sport ^ {mask}; \
                  add rule ip nat_lab to_world oifname \"wan\" masquerade"
             );
-            said(self.host.command("nft").arg(rules))?;
+            run_command(self.host.command("nft").arg(rules))?;
         }
         match self.forgotten {
             Forgotten::All => self

@@ -15,7 +15,7 @@ use crate::BenchError;
 use crate::histogram::Histogram;
 
 /// A hundred times a second: a stall that matters is seen, and the disk has little more to do.
-const PERIOD: Duration = Duration::from_millis(10);
+const SYNC_INTERVAL: Duration = Duration::from_millis(10);
 /// A page of the registry's log.
 const PAGE: [u8; 4096] = [0x5a; 4096];
 
@@ -39,7 +39,7 @@ impl Disk {
                 let begun = Instant::now();
                 file.sync_data()?;
                 seen.record(begun.elapsed());
-                std::thread::sleep(PERIOD);
+                std::thread::sleep(SYNC_INTERVAL);
             }
             Ok(seen)
         });

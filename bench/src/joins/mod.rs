@@ -5,9 +5,9 @@
 //! an address of its own out of 127/8, and a key of its own; a join is one that the server has stored durably before it
 //! answered. UDP has no part in it: the cluster is effectively PRIVATE.
 
-mod board;
 mod disk;
 mod node;
+mod stats;
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -20,9 +20,9 @@ use meetpoint_tests::binary;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
-use self::board::Board;
 use self::disk::Disk;
 use self::node::{Node, Server};
+use self::stats::JoinStats;
 use super::BenchError;
 use super::histogram::Histogram;
 use super::meter::{Meter, machine};
@@ -84,7 +84,7 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     let mut host = Host::start(args)?;
     let all = std::iter::once(&host.server).chain(&host.followers).map(|server| server.http).collect();
     let server = Arc::new(Server::new(all, &host.server.join_token(), args.tls)?);
-    let board = Arc::new(Board::default());
+    let stats = Arc::new(JoinStats::default());
     // Dropped, they end.
     let mut nodes = JoinSet::new();
 
@@ -101,64 +101,64 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     let begun = Instant::now();
     for (number, node) in (0..).zip(starting) {
         let due = begun + Duration::from_secs_f64(f64::from(number) / args.rate);
-        nodes.spawn(node.run(due, Arc::clone(&board)));
+        nodes.spawn(node.run(due, Arc::clone(&stats)));
     }
-    all_present(&board, args.nodes, begun + START_TIMEOUT).await?;
+    all_present(&stats, args.nodes, begun + START_TIMEOUT).await?;
     let elapsed = begun.elapsed();
-    let (joined, syncs) = (board.take(), disk.seen()?);
+    let (joined, syncs) = (stats.take(), disk.seen()?);
     let cost = host.meter.cpu()? - cpu;
     let mut figures = joins(&joined, &syncs, elapsed, cost, args);
     if args.followers > 0 {
         let cost = (host.cpu_of_all()? - cpu_of_all).as_secs_f64() * 1e6;
         figures.push(figure("CPU us each, all servers", cost / f64::from(args.nodes), 0));
     }
-    say("first joins", &figures);
+    print_figures("first joins", &figures);
 
     let cpu = host.meter.cpu()?;
     tokio::time::sleep(hold).await;
     let idle = (host.meter.cpu()? - cpu).as_secs_f64() / hold.as_secs_f64();
-    say("held", &held(before, host.meter.resident_bytes()?, idle, args));
+    print_figures("held", &held(before, host.meter.resident_bytes()?, idle, args));
 
     if args.followers > 0 {
-        return killed(host, &board, args).await;
+        return killed(host, &stats, args).await;
     }
     let told = Instant::now();
     host.restart(args)?;
     let up = Instant::now();
-    all_present(&board, args.nodes, up + START_TIMEOUT).await?;
+    all_present(&stats, args.nodes, up + START_TIMEOUT).await?;
     let back = Instant::now();
     let cost = host.meter.cpu()?;
-    say("restart", &restarted(told, up, back, cost, args));
+    print_figures("restart", &restarted(told, up, back, cost, args));
     Ok(())
 }
 
 /// The leading server is killed, and the nodes come back to the others.
-async fn killed(mut host: Host, board: &Board, args: &JoinsArgs) -> Result<(), BenchError> {
-    board.take();
+async fn killed(mut host: Host, stats: &JoinStats, args: &JoinsArgs) -> Result<(), BenchError> {
+    stats.take();
     let begun = Instant::now();
     host.server.process.kill()?;
-    while board.present() == args.nodes as usize && begun.elapsed() < START_TIMEOUT {
+    while stats.present() == args.nodes as usize && begun.elapsed() < START_TIMEOUT {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    all_present(board, args.nodes, begun + START_TIMEOUT).await?;
+    all_present(stats, args.nodes, begun + START_TIMEOUT).await?;
     let all_back = begun.elapsed();
-    let away = board.take().away;
+    let away = stats.take().away;
     let seconds = |share| away.quantile(share, 0).unwrap_or(START_TIMEOUT).as_secs_f64();
     let figures = [
         figure("away p50 s", seconds(0.5), 2),
         figure("away p99 s", seconds(0.99), 2),
         figure("all back after s", all_back.as_secs_f64(), 2),
     ];
-    say("leading server killed", &figures);
+    print_figures("leading server killed", &figures);
     Ok(())
 }
 
-fn say(what: &str, figures: &[Figure]) {
+fn print_figures(what: &str, figures: &[Figure]) {
     println!("\n{what}\n{}", list(figures));
 }
 
 fn joins(
-    board: &board::Seen,
+    stats: &stats::Samples,
     syncs: &Histogram,
     elapsed: Duration,
     cost: Duration,
@@ -166,7 +166,7 @@ fn joins(
 ) -> Vec<Figure> {
     let nodes = f64::from(args.nodes);
     let of = |seen: &Histogram, share| seen.quantile(share, 0).unwrap_or(START_TIMEOUT).as_secs_f64() * 1e3;
-    let millis = |share: f64| of(&board.joins, share);
+    let millis = |share: f64| of(&stats.joins, share);
     vec![
         figure("joins", nodes, 0),
         figure("joins/s asked for", args.rate, 0),
@@ -175,7 +175,7 @@ fn joins(
         figure("p99 ms", millis(0.99), 1),
         figure("p99.9 ms", millis(0.999), 1),
         figure("server CPU us each", cost.as_secs_f64() * 1e6 / nodes, 0),
-        figure("connections lost meanwhile", board.lost as f64, 0),
+        figure("connections lost meanwhile", stats.lost as f64, 0),
         figure("the disk's own sync, p50 ms", of(syncs, 0.5), 1),
         figure("the disk's slowest sync ms", of(syncs, 1.0), 1),
     ]
@@ -199,10 +199,10 @@ fn restarted(told: Instant, up: Instant, back: Instant, cost: Duration, args: &J
 }
 
 /// Waits until so many are members.
-async fn all_present(board: &Board, nodes: u32, until: Instant) -> Result<(), BenchError> {
-    while board.present() < nodes as usize {
+async fn all_present(stats: &JoinStats, nodes: u32, until: Instant) -> Result<(), BenchError> {
+    while stats.present() < nodes as usize {
         if Instant::now() > until {
-            let (present, refused) = (board.present(), board.take().refused);
+            let (present, refused) = (stats.present(), stats.take().refused);
             let detail = format!("{present} of {nodes} nodes are there; refused: {refused:?}");
             return Err(BenchError::Unexpected(detail));
         }

@@ -18,7 +18,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-use super::board::Board;
+use super::stats::JoinStats;
 use crate::BenchError;
 
 /// Ten thousand nodes must not take the memory that the server's are measured in.
@@ -97,11 +97,11 @@ impl Node {
     }
 
     /// Joins when it is due, and stays until it is dropped or refused for good.
-    pub(super) async fn run(mut self, due: Instant, board: Arc<Board>) {
+    pub(super) async fn run(mut self, due: Instant, stats: Arc<JoinStats>) {
         tokio::time::sleep_until(due.into()).await;
         self.agent.handle_timeout(Instant::now());
         let mut first = Some(due);
-        while self.perform(&board, &mut first).await {
+        while self.perform(&stats, &mut first).await {
             match self.next().await {
                 Next::Frame(Some(Message::Text(text))) => match decode_server(&text) {
                     Ok(message) => self.feed(Input::ControlMessage(message)),
@@ -115,7 +115,7 @@ impl Node {
     }
 
     /// Does what the agent says; false when it has ended.
-    async fn perform(&mut self, board: &Board, first: &mut Option<Instant>) -> bool {
+    async fn perform(&mut self, stats: &JoinStats, first: &mut Option<Instant>) -> bool {
         while let Some(output) = self.agent.poll_output() {
             match output {
                 Output::OpenControl { server } => self.open(server).await,
@@ -132,21 +132,21 @@ impl Node {
                 Output::Event(Event::Joined { .. }) => {
                     self.is_member = true;
                     let away = self.away_since.take().map(|since| since.elapsed());
-                    board.joined(first.take().map(|due| due.elapsed()), away);
+                    stats.joined(first.take().map(|due| due.elapsed()), away);
                 }
                 Output::Event(Event::Disconnected { refusal, .. }) => {
-                    board.refused(refusal.as_ref());
+                    stats.refused(refusal.as_ref());
                     if std::mem::take(&mut self.is_member) {
-                        board.left();
+                        stats.left();
                         self.away_since = Some(Instant::now());
                     }
                 }
                 Output::Ended(ended) => {
                     if let meetpoint_agent::Ended::Rejected(refusal) = ended {
-                        board.refused(Some(&refusal));
+                        stats.refused(Some(&refusal));
                     }
                     if self.is_member {
-                        board.left();
+                        stats.left();
                     }
                     return false;
                 }

@@ -10,15 +10,15 @@ use super::kind::{Kind, Prospect, prospect};
 use meetpoint_tests::binary::Node;
 
 /// For a node to join and to find out about its NAT.
-const WARM_UP: Duration = Duration::from_secs(30);
+const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// For a first path, by whatever way.
-const FIRST_PATH: Duration = Duration::from_secs(15);
+const FIRST_PATH_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a pair that has a path by relay is given for a direct one, where its NATs allow one.
-const UPGRADE: Duration = Duration::from_secs(10);
+const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 /// And where they do not: long enough that a direct path that should be impossible would show.
-const NO_UPGRADE: Duration = Duration::from_secs(3);
+const NO_UPGRADE_WAIT: Duration = Duration::from_secs(3);
 
-pub(super) struct Place<'a> {
+pub(super) struct Setup<'a> {
     pub(super) program: &'a Path,
     pub(super) token: String,
 }
@@ -64,10 +64,10 @@ impl fmt::Display for Meeting {
 }
 
 /// Has a pair meet once.
-pub(super) fn meet(place: &Place<'_>, pair: &Pair<'_>) -> Meeting {
+pub(super) fn meet(setup: &Setup<'_>, pair: &Pair<'_>) -> Meeting {
     let (one, other) = (format!("one-{}", pair.number), format!("other-{}", pair.number));
     let start = |side: &(Kind, Host), name: &str, args: &[&str]| {
-        Node::start(side.1.command(place.program), &side.0.url(), name, Some(&place.token), args)
+        Node::start(side.1.command(setup.program), &side.0.url(), name, Some(&setup.token), args)
     };
     let mut waits = start(pair.other, &other, &["--echo"]);
     warm_up(&mut waits, pair.other.0);
@@ -80,19 +80,19 @@ pub(super) fn meet(place: &Place<'_>, pair: &Pair<'_>) -> Meeting {
 
 /// Waits until a node knows what it can find out.
 fn warm_up(node: &mut Node, kind: Kind) {
-    node.event_within("classified", WARM_UP);
+    node.event_within("classified", WARM_UP_TIMEOUT);
     if kind.passes_udp() {
-        node.event_within("behavior", WARM_UP);
+        node.event_within("behavior", WARM_UP_TIMEOUT);
     }
 }
 
 /// When the first path was there, and when the first direct one.
 fn watch(node: &mut Node, allowed: Prospect) -> (Option<f64>, Option<f64>) {
     let (upgrade, mut first) = match allowed {
-        Prospect::Direct | Prospect::Likely => (UPGRADE, None),
-        Prospect::Unlikely | Prospect::Relay => (NO_UPGRADE, None),
+        Prospect::Direct | Prospect::Likely => (UPGRADE_TIMEOUT, None),
+        Prospect::Unlikely | Prospect::Relay => (NO_UPGRADE_WAIT, None),
     };
-    let mut until = Instant::now() + FIRST_PATH;
+    let mut until = Instant::now() + FIRST_PATH_TIMEOUT;
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let Ok(path) = node.next_event("path", left) else { return (first, None) };

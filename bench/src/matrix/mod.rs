@@ -16,7 +16,7 @@ use std::time::Duration;
 use clap::Args;
 use meetpoint_lab::{Host, Lab, SERVER_ADDRS, SERVER_ADDRS_V6};
 
-use self::meeting::{Pair, Place, meet};
+use self::meeting::{Pair, Setup, meet};
 use super::BenchError;
 use super::meter::machine;
 use super::program::program;
@@ -88,7 +88,7 @@ pub fn measure(program: &std::path::Path, args: &MatrixArgs) -> Result<Vec<Meeti
     let _slow = slow_down(&lab, &ones, Duration::from_millis(args.round_trip))?;
     let data = tempfile::tempdir().map_err(BenchError::io("a directory for the server"))?;
     let server = serve(&lab, program, &data.path().join("data"));
-    let place = Place { program, token: server.join_token() };
+    let setup = Setup { program, token: server.join_token() };
     let mut meetings = Vec::new();
     for round in 0..args.rounds {
         for shift in 0..kinds.len() {
@@ -99,7 +99,7 @@ pub fn measure(program: &std::path::Path, args: &MatrixArgs) -> Result<Vec<Meeti
                 })
                 .collect();
             let together = std::thread::scope(|scope| {
-                let running: Vec<_> = pairs.iter().map(|pair| scope.spawn(|| meet(&place, pair))).collect();
+                let running: Vec<_> = pairs.iter().map(|pair| scope.spawn(|| meet(&setup, pair))).collect();
                 running.into_iter().map(std::thread::ScopedJoinHandle::join).collect::<Result<Vec<_>, _>>()
             });
             let together = together.map_err(|_| BenchError::Unexpected("a meeting broke".to_owned()))?;

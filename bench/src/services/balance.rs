@@ -8,29 +8,31 @@ use tokio::time::sleep;
 
 use super::ServicesArgs;
 use super::load::{self, Caller, quantile, unanswered};
+use super::pool::{WorkerPool, WorkerProfile};
 use super::proxy::{Clients, Proxy};
-use super::staff::{Skill, Staff};
 use crate::BenchError;
 
 const WORKERS: usize = 20;
-const WORK: Duration = Duration::from_millis(10);
-const SLOWER: u32 = 10;
+const WORK_PER_CALL: Duration = Duration::from_millis(10);
+const SLOWDOWN_FACTOR: u32 = 10;
 /// Of what all can do together.
-const LOAD: f64 = 0.7;
+const UTILIZATION: f64 = 0.7;
 /// The first calls teach the callers, and are not counted.
 const WARM_UP: Duration = Duration::from_secs(3);
 
 pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
-    let mut skills = vec![Skill { slots: 1, work: WORK }; WORKERS];
-    skills[0].work *= SLOWER;
-    let all: f64 = skills.iter().map(|skill| 1.0 / skill.work.as_secs_f64()).sum();
-    let (rate, length) = (all * LOAD, WARM_UP + Duration::from_secs_f64(args.seconds));
-    let staff = Staff::hire(&skills).await?;
-    println!("\n{WORKERS} members, one {SLOWER} times slower, {rate:.0} calls/s of {WORK:?} each\n");
+    let mut profiles = vec![WorkerProfile { slots: 1, work: WORK_PER_CALL }; WORKERS];
+    profiles[0].work *= SLOWDOWN_FACTOR;
+    let all: f64 = profiles.iter().map(|profile| 1.0 / profile.work.as_secs_f64()).sum();
+    let (rate, length) = (all * UTILIZATION, WARM_UP + Duration::from_secs_f64(args.seconds));
+    let pool = WorkerPool::launch(&profiles).await?;
+    println!(
+        "\n{WORKERS} members, one {SLOWDOWN_FACTOR} times slower, {rate:.0} calls/s of {WORK_PER_CALL:?} each\n"
+    );
     println!("| members are picked by | median | p99 | without an answer |\n|---|---|---|---|");
-    let by_member = Caller::Member { member: staff.caller.clone(), is_repeatable: true };
+    let by_member = Caller::Member { member: pool.caller.clone(), is_repeatable: true };
     let (by_member, proxy) =
-        (Arc::new(by_member), Proxy::start(&args.haproxy, staff.folder.path(), &staff.ports()).await?);
+        (Arc::new(by_member), Proxy::start(&args.haproxy, pool.folder.path(), &pool.ports()).await?);
     let by_proxy = Arc::new(Caller::Proxy(Clients::new(proxy.port)));
     for (name, strategy) in [
         ("Meetpoint, adaptive", Some(Strategy::Adaptive)),
@@ -41,7 +43,7 @@ pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
     ] {
         let caller = match strategy {
             Some(strategy) => {
-                staff.caller.set_routing_strategy(strategy);
+                pool.caller.set_routing_strategy(strategy);
                 &by_member
             }
             None => &by_proxy,

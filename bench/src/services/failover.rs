@@ -8,24 +8,24 @@ use nix::sys::signal::Signal;
 use tokio::time::sleep;
 
 use super::load::{self, Caller, Sample, disturbed_for, quantile, unanswered};
+use super::pool::{WorkerPool, WorkerProfile};
 use super::proxy::{Clients, Proxy};
-use super::staff::{Skill, Staff};
 use super::{ServicesArgs, failed};
 use crate::BenchError;
 use crate::meter::Meter;
 
 const WORKERS: usize = 10;
-const SKILL: Skill = Skill { slots: 100, work: Duration::from_millis(2) };
+const PROFILE: WorkerProfile = WorkerProfile { slots: 100, work: Duration::from_millis(2) };
 /// When it happens, after the load has begun.
-const EVENT: Duration = Duration::from_secs(5);
+const EVENT_TIME: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
-    let staff = Staff::hire(&[SKILL; WORKERS]).await?;
-    let proxy = Proxy::start(&args.haproxy, staff.folder.path(), &staff.ports()).await?;
-    let member = |is_repeatable| Arc::new(Caller::Member { member: staff.caller.clone(), is_repeatable });
+    let pool = WorkerPool::launch(&[PROFILE; WORKERS]).await?;
+    let proxy = Proxy::start(&args.haproxy, pool.folder.path(), &pool.ports()).await?;
+    let member = |is_repeatable| Arc::new(Caller::Member { member: pool.caller.clone(), is_repeatable });
     let by_proxy = Arc::new(Caller::Proxy(Clients::new(proxy.port)));
     let after = Duration::from_secs_f64(args.seconds);
-    println!("\n{WORKERS} members, {:.0} calls/s of {:?} each\n", args.rate, SKILL.work);
+    println!("\n{WORKERS} members, {:.0} calls/s of {:?} each\n", args.rate, PROFILE.work);
     println!(
         "| | without an answer | p99 before | longest after | back to normal after |\n|---|---|---|---|---|"
     );
@@ -40,8 +40,8 @@ pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
     {
         let victim = format!("worker{number}");
         let kill = async {
-            sleep(EVENT).await;
-            let killed = staff.signal(&victim, Signal::SIGKILL);
+            sleep(EVENT_TIME).await;
+            let killed = pool.signal(&victim, Signal::SIGKILL);
             sleep(after).await;
             killed
         };
@@ -49,15 +49,15 @@ pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
         killed?;
         print(name, &samples);
         // The next one begins with all of them.
-        let supervised = tokio::time::timeout(Duration::from_secs(3), staff.supervise()).await;
+        let supervised = tokio::time::timeout(Duration::from_secs(3), pool.supervise()).await;
         supervised.unwrap_or(Ok(()))?;
-        staff.are_there(WORKERS).await?;
+        pool.await_workers(WORKERS).await?;
     }
 
     let caller = member(false);
     let join = async {
-        sleep(EVENT).await;
-        let joined = staff.start("newcomer".to_owned(), SKILL);
+        sleep(EVENT_TIME).await;
+        let joined = pool.start("newcomer".to_owned(), PROFILE);
         sleep(after).await;
         joined
     };
@@ -67,16 +67,16 @@ pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
 
     let mut back = 0;
     let restart = async {
-        sleep(EVENT).await;
+        sleep(EVENT_TIME).await;
         let step = |step| back += usize::from(matches!(step, RestartStep::Back { .. }));
-        let restarted = staff.caller.rolling_restart().only("services").run(step).await;
+        let restarted = pool.caller.rolling_restart().only("services").run(step).await;
         sleep(Duration::from_secs(2)).await;
         restarted.map_err(failed)
     };
     let supervised = async {
         tokio::select! {
             restarted = restart => restarted,
-            supervised = staff.supervise() => supervised,
+            supervised = pool.supervise() => supervised,
         }
     };
     let (samples, restarted) = load::run(&caller, args.rate, supervised).await;
@@ -91,13 +91,14 @@ pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
 }
 
 fn print(name: &str, samples: &[Sample]) {
-    let (before, after): (Vec<Sample>, Vec<Sample>) = samples.iter().partition(|sample| sample.at < EVENT);
+    let (before, after): (Vec<Sample>, Vec<Sample>) =
+        samples.iter().partition(|sample| sample.at < EVENT_TIME);
     println!(
         "| {name} | {} of {} | {:.1} ms | {:.0} ms | {:.1} s |",
         unanswered(samples),
         samples.len(),
         quantile(&before, 0.99).as_secs_f64() * 1e3,
         quantile(&after, 1.0).as_secs_f64() * 1e3,
-        disturbed_for(samples, EVENT).as_secs_f64(),
+        disturbed_for(samples, EVENT_TIME).as_secs_f64(),
     );
 }

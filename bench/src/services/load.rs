@@ -90,7 +90,7 @@ pub(super) fn unanswered(samples: &[Sample]) -> usize {
 
 /// How long after `event` the last tenth of a second was whose 99th percentile is above twice the usual one.
 pub(super) fn disturbed_for(samples: &[Sample], event: Duration) -> Duration {
-    const STEP: Duration = Duration::from_millis(100);
+    const WINDOW: Duration = Duration::from_millis(100);
     let calm: Vec<Sample> = samples.iter().copied().filter(|sample| sample.at < event).collect();
     let usual = quantile(&calm, 0.99);
     let last = samples.iter().map(|sample| sample.at).max().unwrap_or_default();
@@ -98,11 +98,11 @@ pub(super) fn disturbed_for(samples: &[Sample], event: Duration) -> Duration {
     let mut at = event;
     while at < last {
         let within: Vec<Sample> =
-            samples.iter().copied().filter(|sample| (at..at + STEP).contains(&sample.at)).collect();
+            samples.iter().copied().filter(|sample| (at..at + WINDOW).contains(&sample.at)).collect();
         if quantile(&within, 0.99) > usual * 2 {
-            disturbed = at + STEP - event;
+            disturbed = at + WINDOW - event;
         }
-        at += STEP;
+        at += WINDOW;
     }
     disturbed
 }

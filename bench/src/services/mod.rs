@@ -1,16 +1,16 @@
 //! Services of a cluster with real processes: which member gets a call, and what callers notice when members die, come or restart. Beside
 //! HAProxy in front of the same processes.
 //!
-//! * `worker`: a member that works for others, and answers HTTP too. `staff`: many of them.
+//! * `worker`: a member that works for others, and answers HTTP too. `pool`: many of them.
 //! * `load`: calls that come whether the earlier ones are answered or not. `proxy`: HAProxy and its clients.
 //! * `balance`, `failover`: the two comparisons. `sessions`, `transactions`: what must not be lost.
 
 mod balance;
 mod failover;
 mod load;
+mod pool;
 mod proxy;
 mod sessions;
-mod staff;
 mod transactions;
 mod worker;
 
@@ -27,7 +27,7 @@ pub use worker::{WorkerArgs, run as work};
 pub struct ServicesArgs {
     /// Only this; may be repeated.
     #[arg(long, value_enum, value_name = "WHAT")]
-    only: Vec<What>,
+    only: Vec<Scenario>,
     /// Seconds of load for each figure.
     #[arg(long, default_value_t = 15.0)]
     seconds: f64,
@@ -41,7 +41,7 @@ pub struct ServicesArgs {
 
 /// What to measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum What {
+enum Scenario {
     /// 20 members, one of them ten times slower, at 70 % of what they can do.
     Balance,
     /// A member is killed, another one joins, and all are restarted in turn.
@@ -60,15 +60,15 @@ pub fn run(args: &ServicesArgs) -> Result<(), BenchError> {
     let runtime = tokio::runtime::Runtime::new().map_err(BenchError::io("the runtime"))?;
     println!("{}", machine());
     runtime.block_on(async {
-        for what in What::value_variants() {
+        for what in Scenario::value_variants() {
             if !args.only.is_empty() && !args.only.contains(what) {
                 continue;
             }
             match what {
-                What::Balance => balance::run(args).await?,
-                What::Failover => failover::run(args).await?,
-                What::Sessions => sessions::run().await?,
-                What::Transactions => transactions::run().await?,
+                Scenario::Balance => balance::run(args).await?,
+                Scenario::Failover => failover::run(args).await?,
+                Scenario::Sessions => sessions::run().await?,
+                Scenario::Transactions => transactions::run().await?,
             }
         }
         Ok(())

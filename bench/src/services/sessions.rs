@@ -10,49 +10,49 @@ use nix::sys::signal::Signal;
 use tokio::time::{sleep, timeout};
 
 use super::failed;
-use super::staff::{Skill, Staff};
+use super::pool::{WorkerPool, WorkerProfile};
 use crate::BenchError;
 
 const WORKERS: usize = 10;
 const SESSIONS: usize = 10_000;
 /// Sessions that are written or read at the same time.
-const AT_ONCE: usize = 200;
-const SKILL: Skill = Skill { slots: 100, work: Duration::from_millis(1) };
+const CONCURRENCY: usize = 200;
+const PROFILE: WorkerProfile = WorkerProfile { slots: 100, work: Duration::from_millis(1) };
 /// Timeout for each member to say what it has.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The others have declared a member dead by then.
-const STOPPED: Duration = Duration::from_secs(10);
+const PAUSE_DURATION: Duration = Duration::from_secs(10);
 
 pub(super) async fn run() -> Result<(), BenchError> {
-    let staff = Staff::hire(&[SKILL; WORKERS]).await?;
+    let pool = WorkerPool::launch(&[PROFILE; WORKERS]).await?;
     println!("\n{SESSIONS} sessions at {WORKERS} members and the caller\n");
     println!("| | states lost | all were served again after |\n|---|---|---|");
-    let unsafe_ = write(&staff.caller, "1").await?;
+    let unsafe_ = write(&pool.caller, "1").await?;
     if unsafe_ > 0 {
         return Err(failed(format!("{unsafe_} sessions have no backup")));
     }
-    staff.signal("worker1", Signal::SIGKILL)?;
-    let (lost, took) = read(&staff.caller, "1").await?;
+    pool.signal("worker1", Signal::SIGKILL)?;
+    let (lost, took) = read(&pool.caller, "1").await?;
     println!("| a member is killed | {lost} | {:.2} s |", took.as_secs_f64());
 
-    staff.signal("worker2", Signal::SIGSTOP)?;
+    pool.signal("worker2", Signal::SIGSTOP)?;
     let begun = Instant::now();
-    let without = write(&staff.caller, "2").await?;
+    let without = write(&pool.caller, "2").await?;
     let took = begun.elapsed();
-    sleep(STOPPED.saturating_sub(took)).await;
-    staff.signal("worker2", Signal::SIGCONT)?;
-    staff.are_there(WORKERS - 1).await?;
-    let (stale, _) = read(&staff.caller, "2").await?;
+    sleep(PAUSE_DURATION.saturating_sub(took)).await;
+    pool.signal("worker2", Signal::SIGCONT)?;
+    pool.await_workers(WORKERS - 1).await?;
+    let (stale, _) = read(&pool.caller, "2").await?;
     println!(
-        "| a member is stopped for {STOPPED:?}, while all are written ({without} without a backup) | {stale} | {:.2} s |",
+        "| a member is stopped for {PAUSE_DURATION:?}, while all are written ({without} without a backup) | {stale} | {:.2} s |",
         took.as_secs_f64()
     );
     let begun = Instant::now();
-    let mut counts = owners(&staff).await?;
+    let mut counts = owners(&pool).await?;
     while counts != (SESSIONS, SESSIONS) && begun.elapsed() < REPORT_TIMEOUT {
         sleep(POLL_INTERVAL).await;
-        counts = owners(&staff).await?;
+        counts = owners(&pool).await?;
     }
     println!(
         "\n{} sessions have an owner and {} a copy, {:.1} s later",
@@ -73,7 +73,7 @@ async fn write(caller: &Cluster, state: &'static str) -> Result<usize, BenchErro
         let stored = caller.sessions().put(&key(session), state).await.map_err(failed)?;
         Ok::<_, BenchError>(usize::from(!stored.has_backup))
     });
-    let written: Vec<_> = writes.buffer_unordered(AT_ONCE).collect().await;
+    let written: Vec<_> = writes.buffer_unordered(CONCURRENCY).collect().await;
     written.into_iter().sum()
 }
 
@@ -84,19 +84,19 @@ async fn read(caller: &Cluster, state: &'static str) -> Result<(usize, Duration)
         let found = caller.sessions().get(&key(session)).await.map_err(failed)?;
         Ok::<_, BenchError>(usize::from(found.as_deref() != Some(state.as_bytes())))
     });
-    let read: Vec<_> = reads.buffer_unordered(AT_ONCE).collect().await;
+    let read: Vec<_> = reads.buffer_unordered(CONCURRENCY).collect().await;
     Ok((read.into_iter().sum::<Result<usize, _>>()?, begun.elapsed()))
 }
 
 /// How many sessions have an owner, and how many a copy, as the members say.
-async fn owners(staff: &Arc<Staff>) -> Result<(usize, usize), BenchError> {
-    let own = staff.caller.sessions().counters();
+async fn owners(pool: &Arc<WorkerPool>) -> Result<(usize, usize), BenchError> {
+    let own = pool.caller.sessions().counters();
     let (mut owned, mut copies) = (own.owned, own.copies);
-    for name in staff.names().into_iter().filter(|name| name != "worker1") {
+    for name in pool.names().into_iter().filter(|name| name != "worker1") {
         let asked = async {
             loop {
                 // One that was stopped is not reached at once.
-                if let Ok(answer) = staff.caller.call(&format!("sessions of {name}"), "").await {
+                if let Ok(answer) = pool.caller.call(&format!("sessions of {name}"), "").await {
                     return answer;
                 }
             }

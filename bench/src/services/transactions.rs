@@ -11,29 +11,30 @@ use nix::sys::signal::Signal;
 use tokio::time::sleep;
 
 use super::failed;
-use super::staff::{Skill, Staff};
+use super::pool::{WorkerPool, WorkerProfile};
 use crate::BenchError;
 
 const WORKERS: usize = 10;
 const TRANSACTIONS: usize = 10_000;
-const AT_ONCE: usize = 100;
-const SKILL: Skill = Skill { slots: 100, work: Duration::from_millis(1) };
+const CONCURRENCY: usize = 100;
+const PROFILE: WorkerProfile = WorkerProfile { slots: 100, work: Duration::from_millis(1) };
 /// Time between two faults.
 const FAULT_INTERVAL: Duration = Duration::from_millis(300);
 /// A member that is stopped goes on after this time.
-const STOPPED: Duration = Duration::from_secs(2);
+const PAUSE_DURATION: Duration = Duration::from_secs(2);
 /// How long a transaction may be in doubt at most.
 const IN_DOUBT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn run() -> Result<(), BenchError> {
-    let staff = Staff::hire(&[SKILL; WORKERS]).await?;
+    let pool = WorkerPool::launch(&[PROFILE; WORKERS]).await?;
     let begun = Instant::now();
-    let transactions = iter(0..TRANSACTIONS).map(|number| transfer(&staff, number)).buffer_unordered(AT_ONCE);
+    let transactions =
+        iter(0..TRANSACTIONS).map(|number| transfer(&pool, number)).buffer_unordered(CONCURRENCY);
     let mut faults = 0;
     let outcomes: Vec<_> = tokio::select! {
         outcomes = transactions.collect::<Vec<_>>() => outcomes,
-        failed = trouble(&staff, &mut faults) => return failed,
-        failed = staff.supervise() => return failed,
+        failed = inject_faults(&pool, &mut faults) => return failed,
+        failed = pool.supervise() => return failed,
     };
     let took = begun.elapsed();
     let committed: BTreeSet<String> = outcomes
@@ -44,14 +45,14 @@ pub(super) async fn run() -> Result<(), BenchError> {
         .map(|id| id.to_string())
         .collect();
     // Whoever is still stopped goes on.
-    for name in staff.names() {
-        let _ = staff.signal(&name, Signal::SIGCONT);
+    for name in pool.names() {
+        let _ = pool.signal(&name, Signal::SIGCONT);
     }
     let ended = Instant::now();
     let (mut doubtful, mut mixed) = (usize::MAX, 0);
     while doubtful > 0 && ended.elapsed() < IN_DOUBT_TIMEOUT {
-        let _ = tokio::time::timeout(Duration::from_millis(200), staff.supervise()).await;
-        (doubtful, mixed) = compare(&staff, &committed)?;
+        let _ = tokio::time::timeout(Duration::from_millis(200), pool.supervise()).await;
+        (doubtful, mixed) = compare(&pool, &committed)?;
     }
     println!(
         "\n{TRANSACTIONS} transactions over three members each in {took:.1?}, {} of them committed, with {faults} members killed or stopped: \
@@ -62,8 +63,8 @@ pub(super) async fn run() -> Result<(), BenchError> {
     if doubtful + mixed > 0 { Err(failed("transactions did not end as they should")) } else { Ok(()) }
 }
 
-async fn transfer(staff: &Arc<Staff>, number: usize) -> Result<Option<TransactionId>, BenchError> {
-    let mut transaction = staff.caller.transaction().within(Duration::from_secs(2));
+async fn transfer(pool: &Arc<WorkerPool>, number: usize) -> Result<Option<TransactionId>, BenchError> {
+    let mut transaction = pool.caller.transaction().within(Duration::from_secs(2));
     for part in 0..3 {
         transaction = transaction.add(&format!("worker{}", (number + part * 3) % WORKERS), "notes", "");
     }
@@ -75,27 +76,27 @@ async fn transfer(staff: &Arc<Staff>, number: usize) -> Result<Option<Transactio
 }
 
 /// Kills members, and stops others for a while.
-async fn trouble(staff: &Staff, faults: &mut usize) -> Result<(), BenchError> {
+async fn inject_faults(pool: &WorkerPool, faults: &mut usize) -> Result<(), BenchError> {
     loop {
         sleep(FAULT_INTERVAL).await;
         let victim = format!("worker{}", *faults * 7 % WORKERS);
         let fault = if faults.is_multiple_of(2) { Signal::SIGKILL } else { Signal::SIGSTOP };
-        staff.signal(&victim, fault)?;
+        pool.signal(&victim, fault)?;
         *faults += 1;
         if fault == Signal::SIGSTOP {
-            sleep(STOPPED).await;
-            staff.signal(&victim, Signal::SIGCONT)?;
+            sleep(PAUSE_DURATION).await;
+            pool.signal(&victim, Signal::SIGCONT)?;
         }
     }
 }
 
 /// Reads what the members have noted: how many transactions are in doubt somewhere, and how many have ended in two ways, or in another one
 /// than the coordinator was told.
-fn compare(staff: &Staff, committed: &BTreeSet<String>) -> Result<(usize, usize), BenchError> {
+fn compare(pool: &WorkerPool, committed: &BTreeSet<String>) -> Result<(usize, usize), BenchError> {
     let mut ends: BTreeMap<String, BTreeSet<bool>> = BTreeMap::new();
     let mut doubtful = BTreeSet::new();
-    for name in staff.names() {
-        let text = std::fs::read_to_string(staff.notes(&name)).map_err(BenchError::io("the notes"))?;
+    for name in pool.names() {
+        let text = std::fs::read_to_string(pool.notes(&name)).map_err(BenchError::io("the notes"))?;
         let mut prepared = BTreeSet::new();
         for (what, id) in text.lines().filter_map(|line| line.split_once(' ')) {
             if what == "prepared" {

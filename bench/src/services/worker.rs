@@ -72,7 +72,7 @@ pub fn run(args: &WorkerArgs) -> Result<(), BenchError> {
             TcpListener::bind(("127.0.0.1", args.port)).await.map_err(failed)?,
             work.clone(),
         ));
-        member.participant("notes", Notes::open(&args.notes)?).await.map_err(failed)?;
+        member.participant("notes", OutcomeLog::open(&args.notes)?).await.map_err(failed)?;
         member.sessions().get("any").await.map_err(failed)?;
         let here = member.clone();
         let look = move |_| {
@@ -129,12 +129,12 @@ async fn answer(mut stream: TcpStream, work: Arc<Work>) -> std::io::Result<()> {
 }
 
 /// What became of each transaction, a line each. It outlives the process.
-struct Notes {
+struct OutcomeLog {
     file: Mutex<File>,
     unfinished: Vec<TransactionId>,
 }
 
-impl Notes {
+impl OutcomeLog {
     fn open(path: &PathBuf) -> Result<Self, BenchError> {
         let text = std::fs::read_to_string(path).unwrap_or_default();
         let mut unfinished = BTreeSet::new();
@@ -154,7 +154,7 @@ impl Notes {
     }
 }
 
-impl Participant for Notes {
+impl Participant for OutcomeLog {
     async fn prepare(&self, id: TransactionId, _: Bytes) -> Result<(), String> {
         self.write("prepared", id);
         Ok(())

@@ -13,8 +13,8 @@ use crate::BenchError;
 use crate::engine::Tally;
 use crate::exchange::transaction;
 use crate::meter::Stopwatch;
+use crate::socket::MAX_DATAGRAM_LEN;
 use crate::turn::{Challenge, Identity, allocate, release};
-use crate::wire::MAX_DATAGRAM_LEN;
 
 const SOCKETS: usize = 8;
 /// A request that was not answered by then counts as lost, and is sent again.

@@ -17,18 +17,18 @@ use std::io::IoSlice;
 
 use super::{Figure, Settings, Sources, Target, figure, trips};
 use crate::BenchError;
-use crate::engine::{Pace, Tally};
+use crate::engine::{LoadModel, Tally};
 use crate::exchange::payload;
 use crate::priority::{Priority, set_priority};
+use crate::socket::{MAX_DATAGRAM_LEN, open};
 use crate::turn::{Challenge, Identity, allocate, challenge};
-use crate::wire::{MAX_DATAGRAM_LEN, open};
 
-pub(super) const SLOWER: &str = "good clients' p99, flood / quiet";
+pub(super) const SLOWDOWN: &str = "good clients' p99, flood / quiet";
 
 /// Round trips a second of the good clients: what a few calls need.
 const GOOD_PER_S: f64 = 4000.0;
 /// How often a batch is sent.
-const TICK: Duration = Duration::from_micros(100);
+const BATCH_INTERVAL: Duration = Duration::from_micros(100);
 /// Kinds of packets, sent in turn.
 const KINDS: usize = 4;
 /// The kind whose answers cannot be told from each other, because there must be none.
@@ -42,14 +42,14 @@ const TAG_LEN: usize = 20;
 
 /// Packets and bytes of one kind, there and back.
 #[derive(Debug, Clone, Copy, Default)]
-struct Weighed {
+struct TrafficCounts {
     sent: u64,
     sent_bytes: u64,
     back: u64,
     back_bytes: u64,
 }
 
-impl Weighed {
+impl TrafficCounts {
     /// Length of an answer by that of its request.
     fn each(&self) -> f64 {
         let [there, back] = [(self.sent_bytes, self.sent), (self.back_bytes, self.back)]
@@ -69,8 +69,8 @@ pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure
     let missing = || BenchError::Unexpected("give --sources: addresses to send the flood from".to_owned());
     let sources = target.sources.ok_or_else(missing)?;
     let packets = Duration::from_secs_f64(settings.flood_packets as f64 / f64::from(settings.flood_per_s));
-    let pace = Pace::Open { per_s: GOOD_PER_S };
-    let good = || trips::through_channels(target, settings, pace, settings.span);
+    let load_model = LoadModel::Open { per_s: GOOD_PER_S };
+    let good = || trips::through_channels(target, settings, load_model, settings.span);
     // A nonce that was good for somebody else is the best that a spoofer has.
     let templates = templates(challenge(&target.socket(target.local)?)?);
     let flood = |server| Flood::new(server, sources, templates.clone());
@@ -83,11 +83,11 @@ pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure
     let memory = || Ok::<_, BenchError>([meter.resident_bytes()? as f64, meter.anonymous_bytes()? as f64]);
     let before = memory()?;
     let begun = Instant::now();
-    let (under_flood, weighed) = beside(|| flood(target.server), settings.flood_per_s, packets, good)?;
+    let (under_flood, counts) = beside(|| flood(target.server), settings.flood_per_s, packets, good)?;
     let seconds = begun.elapsed().as_secs_f64();
     let after = memory()?;
     let growth = [after[0] - before[0], after[1] - before[1]];
-    Ok(figures(&quiet, &under_flood, &weighed, growth, seconds, sources))
+    Ok(figures(&quiet, &under_flood, &counts, growth, seconds, sources))
 }
 
 /// Does something while a flood runs, which lasts at least that long.
@@ -96,7 +96,7 @@ fn beside<T>(
     per_s: u32,
     at_least: Duration,
     work: impl FnOnce() -> Result<T, BenchError>,
-) -> Result<(T, [Weighed; KINDS]), BenchError> {
+) -> Result<(T, [TrafficCounts; KINDS]), BenchError> {
     let over = AtomicBool::new(false);
     let begun = Instant::now();
     thread::scope(|scope| {
@@ -107,8 +107,8 @@ fn beside<T>(
         let done = before_all(work);
         thread::sleep(at_least.saturating_sub(begun.elapsed()));
         over.store(true, Ordering::Relaxed);
-        let weighed = flood.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        Ok((done?, weighed?))
+        let counts = flood.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        Ok((done?, counts?))
     })
 }
 
@@ -123,16 +123,16 @@ fn before_all<T>(work: impl FnOnce() -> Result<T, BenchError>) -> Result<T, Benc
 fn figures(
     quiet: &Tally,
     under_flood: &Tally,
-    weighed: &[Weighed; KINDS],
+    counts: &[TrafficCounts; KINDS],
     [resident, anonymous]: [f64; 2],
     seconds: f64,
     sources: Sources,
 ) -> Vec<Figure> {
-    let sum = |of: fn(&Weighed) -> u64| weighed.iter().map(of).sum::<u64>() as f64;
+    let sum = |of: fn(&TrafficCounts) -> u64| counts.iter().map(of).sum::<u64>() as f64;
     let (sent, back) = (sum(|kind| kind.sent), sum(|kind| kind.back));
     let bytes = [sum(|kind| kind.sent_bytes), sum(|kind| kind.back_bytes)];
     let micros = |tally: &Tally| tally.quantile(0.99).as_secs_f64() * 1e6;
-    let [binding, unauthorized, forged, garbage] = weighed;
+    let [binding, unauthorized, forged, garbage] = counts;
     vec![
         figure("packets/s", sent / seconds, 0),
         figure("packets", sent, 0),
@@ -149,7 +149,7 @@ fn figures(
         figure("answers to garbage", garbage.back as f64, 0),
         figure("quiet p99 us", micros(quiet), 0),
         figure("p99 us under flood", micros(under_flood), 0),
-        figure(SLOWER, micros(under_flood) / micros(quiet), 2),
+        figure(SLOWDOWN, micros(under_flood) / micros(quiet), 2),
         figure("good lost", (under_flood.lost + under_flood.unasked) as f64, 0),
         figure(trips::WRONG, under_flood.wrong as f64, 0),
     ]
@@ -162,7 +162,7 @@ struct Flood {
     sources: Sources,
     templates: [Vec<u8>; KINDS],
     number: u64,
-    weighed: [Weighed; KINDS],
+    counts: [TrafficCounts; KINDS],
 }
 
 impl Flood {
@@ -173,11 +173,11 @@ impl Flood {
             sources,
             templates,
             number: 0,
-            weighed: [Weighed::default(); KINDS],
+            counts: [TrafficCounts::default(); KINDS],
         })
     }
 
-    fn run(mut self, per_s: u32, over: &AtomicBool) -> Result<[Weighed; KINDS], BenchError> {
+    fn run(mut self, per_s: u32, over: &AtomicBool) -> Result<[TrafficCounts; KINDS], BenchError> {
         let begun = Instant::now();
         while !over.load(Ordering::Relaxed) {
             let due = (begun.elapsed().as_secs_f64() * f64::from(per_s)) as u64;
@@ -185,12 +185,12 @@ impl Flood {
                 self.send()?;
             }
             self.receive()?;
-            thread::sleep(TICK);
+            thread::sleep(BATCH_INTERVAL);
         }
         // What is still on its way counts as well.
-        thread::sleep(100 * TICK);
+        thread::sleep(100 * BATCH_INTERVAL);
         self.receive()?;
-        Ok(self.weighed)
+        Ok(self.counts)
     }
 
     fn send(&mut self) -> Result<(), BenchError> {
@@ -209,8 +209,8 @@ impl Flood {
         match sendmsg(self.socket.as_raw_fd(), &slices, &control, MsgFlags::MSG_DONTWAIT, Some(&self.server))
         {
             Ok(len) => {
-                self.weighed[kind].sent += 1;
-                self.weighed[kind].sent_bytes += len as u64;
+                self.counts[kind].sent += 1;
+                self.counts[kind].sent_bytes += len as u64;
                 Ok(())
             }
             Err(Errno::EAGAIN | Errno::ENOBUFS | Errno::ECONNREFUSED) => Ok(()),
@@ -225,8 +225,8 @@ impl Flood {
                 Some(&[kind, MARK]) if usize::from(kind) < GARBAGE && len >= HEADER_LEN => usize::from(kind),
                 _ => GARBAGE,
             };
-            self.weighed[kind].back += 1;
-            self.weighed[kind].back_bytes += len as u64;
+            self.counts[kind].back += 1;
+            self.counts[kind].back_bytes += len as u64;
         }
         Ok(())
     }

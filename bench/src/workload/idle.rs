@@ -7,16 +7,16 @@ use super::{Figure, Settings, Target, figure};
 use crate::BenchError;
 use crate::turn::Client;
 
-pub(super) const EACH: &str = "resident bytes each";
+pub(super) const BYTES_PER_ALLOCATION: &str = "resident bytes each";
 
 /// Allocations that come and go before anything is measured: a server's first ones also pay for its threads' heaps.
-const WARM_UP: u32 = 64;
+const WARM_UP_ALLOCATIONS: u32 = 64;
 /// The discard port, of a peer that need not be there.
 const PEER_PORT: u16 = 9;
 
 pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
     let meter = target.meter()?;
-    release(allocate(target, WARM_UP)?)?;
+    release(allocate(target, WARM_UP_ALLOCATIONS)?)?;
     thread::sleep(settings.span.warm_up);
     let before = meter.resident_bytes()?;
     let clients = allocate(target, settings.idle)?;
@@ -28,7 +28,7 @@ pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure
     let growth = held as f64 - before as f64;
     Ok(vec![
         figure("allocations", f64::from(settings.idle), 0),
-        figure(EACH, growth / f64::from(settings.idle), 0),
+        figure(BYTES_PER_ALLOCATION, growth / f64::from(settings.idle), 0),
         figure("resident MiB before", mib(before), 2),
         figure("with them", mib(held), 2),
         figure("after their release", mib(after), 2),

@@ -13,8 +13,8 @@ use clap::ValueEnum;
 use super::BenchError;
 use super::engine::Span;
 use super::meter::Meter;
+use super::socket::{BatchSocket, open};
 use super::turn::Credentials;
-use super::wire::{Wire, open};
 
 /// A kind of work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -100,8 +100,8 @@ impl Target {
         Ok(socket)
     }
 
-    fn wires(&self, count: usize) -> Result<Vec<Wire>, BenchError> {
-        (0..count).map(|_| self.socket(self.local).map(Wire::new)).collect()
+    fn wires(&self, count: usize) -> Result<Vec<BatchSocket>, BenchError> {
+        (0..count).map(|_| self.socket(self.local).map(BatchSocket::new)).collect()
     }
 
     fn credentials(&self) -> Result<&Credentials, BenchError> {
@@ -149,8 +149,8 @@ pub(super) const fn figure(name: &'static str, value: f64, decimals: usize) -> F
 pub const fn key_figure(workload: Workload) -> &'static str {
     match workload {
         Workload::Binding | Workload::Channel | Workload::Send | Workload::Cycle => trips::CPU,
-        Workload::Idle => idle::EACH,
-        Workload::Flood => flood::SLOWER,
+        Workload::Idle => idle::BYTES_PER_ALLOCATION,
+        Workload::Flood => flood::SLOWDOWN,
         Workload::Latency => trips::P99,
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::{Figure, Settings, Target, figure};
 use crate::BenchError;
-use crate::engine::{Change, Engine, Pace, Span, Tally};
+use crate::engine::{Change, Engine, LoadModel, Span, Tally};
 use crate::exchange::{Binding, Channel, Exchange, Indication, MIN_PAYLOAD_LEN, Plain};
 use crate::meter::Meter;
+use crate::socket::{BatchSocket, local_addr, open};
 use crate::turn::Client;
-use crate::wire::{Wire, local_addr, open};
 
 pub(super) const CPU: &str = "server CPU us each";
 pub(super) const WRONG: &str = "wrong";
@@ -25,16 +25,16 @@ const RELAY_WINDOW: u16 = 16;
 const RELAY_LEN: usize = 120;
 
 pub(super) fn binding(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
-    let pace = Pace::Closed { window: BINDING_WINDOW };
+    let load_model = LoadModel::Closed { window: BINDING_WINDOW };
     if target.credentials.is_none() {
         let engine = Engine::new(Plain { len: BINDING_LEN }, target.wires(BINDING_SOCKETS)?);
-        return report(&engine.run(pace, settings.span, target.meter.as_ref())?, target);
+        return report(&engine.run(load_model, settings.span, target.meter.as_ref())?, target);
     }
     let sockets: Vec<_> =
         (0..BINDING_SOCKETS).map(|_| target.socket(target.local)).collect::<Result<_, _>>()?;
     let own = sockets.iter().map(local_addr).collect::<Result<_, _>>()?;
-    let engine = Engine::new(Binding { own }, sockets.into_iter().map(Wire::new).collect());
-    report(&engine.run(pace, settings.span, target.meter.as_ref())?, target)
+    let engine = Engine::new(Binding { own }, sockets.into_iter().map(BatchSocket::new).collect());
+    report(&engine.run(load_model, settings.span, target.meter.as_ref())?, target)
 }
 
 pub(super) fn channel(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
@@ -42,30 +42,30 @@ pub(super) fn channel(target: &Target, settings: &Settings) -> Result<Vec<Figure
 }
 
 fn closed_channel(target: &Target, settings: &Settings) -> Result<Tally, BenchError> {
-    let pace = Pace::Closed { window: RELAY_WINDOW };
+    let load_model = LoadModel::Closed { window: RELAY_WINDOW };
     if target.credentials.is_none() {
         let engine = Engine::new(Plain { len: RELAY_LEN }, target.wires(RELAY_CLIENTS)?);
-        return engine.run(pace, settings.span, target.meter.as_ref());
+        return engine.run(load_model, settings.span, target.meter.as_ref());
     }
-    through_channels(target, settings, pace, settings.span)
+    through_channels(target, settings, load_model, settings.span)
 }
 
 /// Through a channel, at any pace.
 pub(super) fn through_channels(
     target: &Target,
     settings: &Settings,
-    pace: Pace,
+    load_model: LoadModel,
     span: Span,
 ) -> Result<Tally, BenchError> {
     let relayed = Relayed::new(target, true)?;
-    relayed.run(Channel { len: RELAY_LEN }, pace, span, settings.tamper, target.meter.as_ref())
+    relayed.run(Channel { len: RELAY_LEN }, load_model, span, settings.tamper, target.meter.as_ref())
 }
 
 pub(super) fn indication(target: &Target, settings: &Settings) -> Result<Vec<Figure>, BenchError> {
     let relayed = Relayed::new(target, false)?;
     let exchange = Indication { len: RELAY_LEN, peers: relayed.peer_addrs.clone() };
-    let pace = Pace::Closed { window: RELAY_WINDOW };
-    let tally = relayed.run(exchange, pace, settings.span, settings.tamper, target.meter.as_ref())?;
+    let load_model = LoadModel::Closed { window: RELAY_WINDOW };
+    let tally = relayed.run(exchange, load_model, settings.span, settings.tamper, target.meter.as_ref())?;
     report(&tally, target)
 }
 
@@ -74,14 +74,14 @@ pub(super) fn latency(target: &Target, settings: &Settings) -> Result<Vec<Figure
         Some(per_s) => per_s,
         None => closed_channel(target, settings)?.per_s() / 2.0,
     };
-    let tally = through_channels(target, settings, Pace::Open { per_s }, settings.span)?;
+    let tally = through_channels(target, settings, LoadModel::Open { per_s }, settings.span)?;
     report(&tally, target)
 }
 
 /// Clients with an allocation each, and a peer each that the server lets through.
 struct Relayed {
     clients: Vec<Client>,
-    peers: Vec<Wire>,
+    peers: Vec<BatchSocket>,
     peer_addrs: Vec<SocketAddrV4>,
 }
 
@@ -100,7 +100,7 @@ impl Relayed {
                 client.permit(peer_addr)?;
             }
             relayed.clients.push(client);
-            relayed.peers.push(Wire::new(peer));
+            relayed.peers.push(BatchSocket::new(peer));
             relayed.peer_addrs.push(peer_addr);
         }
         Ok(relayed)
@@ -109,15 +109,15 @@ impl Relayed {
     fn run<E: Exchange>(
         self,
         exchange: E,
-        pace: Pace,
+        load_model: LoadModel,
         span: Span,
         tamper: bool,
         meter: Option<&Meter>,
     ) -> Result<Tally, BenchError> {
         let change: Change = if tamper { flip_a_bit } else { |_| {} };
-        let wires = self.clients.iter().map(|client| client.socket().map(Wire::new));
+        let wires = self.clients.iter().map(|client| client.socket().map(BatchSocket::new));
         let engine = Engine::new(exchange, wires.collect::<Result<_, _>>()?);
-        let tally = engine.with_peers(self.peers, change).run(pace, span, meter)?;
+        let tally = engine.with_peers(self.peers, change).run(load_model, span, meter)?;
         self.clients.into_iter().try_for_each(Client::release)?;
         Ok(tally)
     }

@@ -9,7 +9,7 @@ use meetpoint_bench::meter::Meter;
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 
 /// What a small virtual machine can spare. The pages of the program are not counted: they are not those of an optimised build.
-const MOST_BYTES_AT_REST: u64 = 32 << 20;
+const MAX_BYTES_AT_REST: u64 = 32 << 20;
 
 #[test]
 fn a_server_at_rest_is_small() {
@@ -31,7 +31,7 @@ fn a_server_at_rest_is_small() {
     await_ready(&server);
     let with_nodes = meter.anonymous_bytes().expect("its memory");
     println!("{idle} bytes, with {} nodes {with_nodes}", nodes.len());
-    assert!(idle.max(with_nodes) < MOST_BYTES_AT_REST, "{idle} bytes, with nodes {with_nodes}");
+    assert!(idle.max(with_nodes) < MAX_BYTES_AT_REST, "{idle} bytes, with nodes {with_nodes}");
 }
 
 /// Waits until the server has tried everything it is for, and found that it works.

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use meetpoint_bench::sdk::{FEATURES, MOST_CRATES, crates, source};
+use meetpoint_bench::sdk::{FEATURES, MAX_CRATES, crates, source};
 
 #[test]
 fn the_sdk_stays_small() {
     let sdk: &Path = &source();
-    let [most_by_default, most_with_all] = MOST_CRATES;
+    let [most_by_default, most_with_all] = MAX_CRATES;
     let default = crates(sdk, &[]).unwrap();
     println!("{} crates by default, at most {most_by_default}", default.len());
     for feature in FEATURES {

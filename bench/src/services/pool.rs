@@ -24,7 +24,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How a worker works.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Skill {
+pub(super) struct WorkerProfile {
     pub(super) slots: usize,
     pub(super) work: Duration,
 }
@@ -33,7 +33,7 @@ struct Worker {
     process: Child,
     name: String,
     port: u16,
-    skill: Skill,
+    profile: WorkerProfile,
 }
 
 impl Drop for Worker {
@@ -45,42 +45,42 @@ impl Drop for Worker {
 }
 
 /// A server, workers, and a member that calls them.
-pub(super) struct Staff {
+pub(super) struct WorkerPool {
     pub(super) caller: Cluster,
     workers: Mutex<Vec<Worker>>,
     server: Mutex<Server>,
     pub(super) folder: TempDir,
 }
 
-impl Staff {
-    pub(super) async fn hire(skills: &[Skill]) -> Result<Arc<Self>, BenchError> {
+impl WorkerPool {
+    pub(super) async fn launch(profiles: &[WorkerProfile]) -> Result<Arc<Self>, BenchError> {
         let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
         let server = Server::on_loopback_by(&program(None)?, &folder.path().join("data"), &[]);
         let builder = Node::builder(&server.url()).name("caller").join_token(server.join_token());
         let caller = Cluster::start(builder.start().await.map_err(failed)?).map_err(failed)?;
-        let staff = Arc::new(Self { caller, workers: Mutex::default(), server: Mutex::new(server), folder });
-        for (number, skill) in skills.iter().enumerate() {
-            staff.start(format!("worker{number}"), *skill)?;
+        let pool = Arc::new(Self { caller, workers: Mutex::default(), server: Mutex::new(server), folder });
+        for (number, profile) in profiles.iter().enumerate() {
+            pool.start(format!("worker{number}"), *profile)?;
         }
-        staff.are_there(skills.len()).await?;
-        Ok(staff)
+        pool.await_workers(profiles.len()).await?;
+        Ok(pool)
     }
 
-    pub(super) fn start(&self, name: String, skill: Skill) -> Result<(), BenchError> {
+    pub(super) fn start(&self, name: String, profile: WorkerProfile) -> Result<(), BenchError> {
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
         let port = port.map_err(BenchError::io("a free port"))?.port();
-        let worker = self.spawn(name, port, skill)?;
+        let worker = self.spawn(name, port, profile)?;
         self.workers.lock().push(worker);
         Ok(())
     }
 
-    fn spawn(&self, name: String, port: u16, skill: Skill) -> Result<Worker, BenchError> {
+    fn spawn(&self, name: String, port: u16, profile: WorkerProfile) -> Result<Worker, BenchError> {
         let own = std::env::current_exe().map_err(BenchError::io("this program"))?;
         let (url, token) = {
             let server = self.server.lock();
             (server.url(), server.join_token())
         };
-        let numbers = [usize::from(port), skill.slots, skill.work.as_micros() as usize]
+        let numbers = [usize::from(port), profile.slots, profile.work.as_micros() as usize]
             .map(|number| number.to_string());
         let mut command = Command::new(own);
         command
@@ -89,7 +89,7 @@ impl Staff {
             .arg(self.notes(&name))
             .stdin(Stdio::null());
         let process = command.spawn().map_err(BenchError::io("a worker"))?;
-        Ok(Worker { process, name, port, skill })
+        Ok(Worker { process, name, port, profile })
     }
 
     /// Where a worker notes transactions.
@@ -98,7 +98,7 @@ impl Staff {
     }
 
     /// Waits until so many workers offer their service.
-    pub(super) async fn are_there(&self, workers: usize) -> Result<(), BenchError> {
+    pub(super) async fn await_workers(&self, workers: usize) -> Result<(), BenchError> {
         let offers = |member: &meetpoint_cluster::Member| {
             member
                 .metadata
@@ -139,7 +139,7 @@ impl Staff {
                 workers.extract_if(.., has_ended).collect()
             };
             for worker in ended {
-                let again = self.spawn(worker.name.clone(), worker.port, worker.skill)?;
+                let again = self.spawn(worker.name.clone(), worker.port, worker.profile)?;
                 self.workers.lock().push(again);
             }
             sleep(Duration::from_millis(50)).await;

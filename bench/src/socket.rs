@@ -74,7 +74,7 @@ impl Outbox {
 }
 
 /// A connected socket: it hears nobody but its peer. No address is copied for a datagram, hence the headers of `()`.
-pub struct Wire {
+pub struct BatchSocket {
     socket: UdpSocket,
     inbox: Inbox,
     outbox: Outbox,
@@ -83,13 +83,13 @@ pub struct Wire {
     outgoing: MultiHeaders<()>,
 }
 
-impl AsFd for Wire {
+impl AsFd for BatchSocket {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.socket.as_fd()
     }
 }
 
-impl Wire {
+impl BatchSocket {
     /// Takes a socket that is non-blocking and connected.
     pub fn new(socket: UdpSocket) -> Self {
         Self {

@@ -14,13 +14,13 @@ const MAX_KINDS: usize = 16;
 
 /// Counts members, and remembers what was seen.
 #[derive(Debug, Default)]
-pub(super) struct Board {
+pub(super) struct JoinStats {
     present: AtomicUsize,
-    seen: Mutex<Seen>,
+    seen: Mutex<Samples>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct Samples {
     /// From the moment a first join was due to its welcome.
     pub(super) joins: Histogram,
     /// From the end of a member's connection to its next welcome.
@@ -30,7 +30,7 @@ pub(super) struct Seen {
     pub(super) refused: BTreeMap<String, u64>,
 }
 
-impl Board {
+impl JoinStats {
     pub(super) fn joined(&self, first_after: Option<Duration>, away: Option<Duration>) {
         self.present.fetch_add(1, Ordering::Relaxed);
         if let Some(after) = first_after {
@@ -60,11 +60,11 @@ impl Board {
     }
 
     /// What was seen since the last time.
-    pub(super) fn take(&self) -> Seen {
+    pub(super) fn take(&self) -> Samples {
         self.with(std::mem::take)
     }
 
-    fn with<T>(&self, work: impl FnOnce(&mut Seen) -> T) -> T {
+    fn with<T>(&self, work: impl FnOnce(&mut Samples) -> T) -> T {
         work(&mut self.seen.lock())
     }
 }
