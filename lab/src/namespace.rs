@@ -29,15 +29,15 @@ const PREFIX: &str = "mp";
 const CLAIM_DIR: &str = "/run/meetpoint-lab";
 
 /// The letters of a lab's word: 32 bits in hexadecimal.
-const WORD_LEN: usize = 8;
+const ID_LEN: usize = 8;
 
 /// Words that are drawn until one is free: each draw fails by chance once in four billion.
-const DRAWS: u32 = 8;
+const MAX_ID_ATTEMPTS: u32 = 8;
 
 /// A lab's word, which is its own for as long as this lives.
 #[derive(Debug)]
 pub(super) struct Claim {
-    word: String,
+    id: String,
     /// Locked.
     _file: File,
 }
@@ -49,7 +49,7 @@ impl Claim {
         fs::create_dir_all(CLAIM_DIR).map_err(failed)?;
         sweep();
         let mut last = io::ErrorKind::AlreadyExists.into();
-        for _ in 0..DRAWS {
+        for _ in 0..MAX_ID_ATTEMPTS {
             match Self::draw() {
                 Ok(claim) => return Ok(claim),
                 Err(error) => last = error,
@@ -59,34 +59,34 @@ impl Claim {
     }
 
     fn draw() -> io::Result<Self> {
-        let mut random = [0; WORD_LEN / 2];
+        let mut random = [0; ID_LEN / 2];
         getrandom::fill(&mut random).map_err(io::Error::other)?;
-        let word = format!("{:08x}", u32::from_be_bytes(random));
-        let path = claim_path(&word);
+        let id = format!("{:08x}", u32::from_be_bytes(random));
+        let path = claim_path(&id);
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
         file.lock()?;
         // Another lab may have removed the file between the two calls, because it was not locked yet.
         if fs::metadata(&path)?.st_ino() == file.metadata()?.st_ino() {
-            Ok(Self { word, _file: file })
+            Ok(Self { id, _file: file })
         } else {
             Err(io::ErrorKind::AlreadyExists.into())
         }
     }
 
-    pub(super) fn word(&self) -> &str {
-        &self.word
+    pub(super) fn id(&self) -> &str {
+        &self.id
     }
 }
 
 impl Drop for Claim {
     fn drop(&mut self) {
         // The next sweep removes what is left.
-        let _ = fs::remove_file(claim_path(&self.word));
+        let _ = fs::remove_file(claim_path(&self.id));
     }
 }
 
-fn claim_path(word: &str) -> PathBuf {
-    Path::new(CLAIM_DIR).join(word)
+fn claim_path(id: &str) -> PathBuf {
+    Path::new(CLAIM_DIR).join(id)
 }
 
 /// A named network namespace whose loopback is up. Dropping it kills what still runs inside and removes the name; the
@@ -98,7 +98,7 @@ pub(super) struct Namespace {
 
 impl Namespace {
     pub(super) fn create(tools: &Tools, claim: &Claim, role: &str) -> Result<Self, LabError> {
-        let name = format!("{PREFIX}{}-{role}", claim.word());
+        let name = format!("{PREFIX}{}-{role}", claim.id());
         match tools.ip(None, &format!("netns add {name}\n")) {
             Err(LabError::Tool { reason, .. }) if reason.contains("Operation not permitted") => {
                 return Err(LabError::Refused { reason });
@@ -125,15 +125,15 @@ impl Drop for Namespace {
 /// lab's, or one's whose claim can't be seen from here, and stays.
 fn sweep() {
     let claims = fs::read_dir(CLAIM_DIR).into_iter().flatten().flatten();
-    for word in claims.filter_map(|entry| entry.file_name().into_string().ok()) {
-        let path = claim_path(&word);
+    for id in claims.filter_map(|entry| entry.file_name().into_string().ok()) {
+        let path = claim_path(&id);
         let Ok(claim) = File::open(&path) else { continue };
         if claim.try_lock().is_err() {
             continue;
         }
         let names = fs::read_dir(NAMESPACE_DIR).into_iter().flatten().flatten();
         for name in names.filter_map(|entry| entry.file_name().into_string().ok()) {
-            if owner(&name) == Some(&word) {
+            if owner(&name) == Some(&id) {
                 remove(&name);
             }
         }
@@ -144,9 +144,9 @@ fn sweep() {
 
 /// The word in a lab's namespace name, and `None` for every other name.
 fn owner(name: &str) -> Option<&str> {
-    let (word, role) = name.strip_prefix(PREFIX)?.split_once('-')?;
-    let is_word = word.len() == WORD_LEN && word.bytes().all(|byte| byte.is_ascii_hexdigit());
-    (is_word && !role.is_empty()).then_some(word)
+    let (id, role) = name.strip_prefix(PREFIX)?.split_once('-')?;
+    let is_id = id.len() == ID_LEN && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    (is_id && !role.is_empty()).then_some(id)
 }
 
 /// Runs a closure on a fresh thread inside a namespace and hands back what it returns; its panic becomes the caller's.

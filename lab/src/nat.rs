@@ -123,7 +123,7 @@ impl NatKind {
                 {declarations}
                 chain from_afar {{
                     type filter hook prerouting priority raw;
-                    {FAR_AWAY}
+                    {DROP_EXPIRING_TTL}
                 }}
                 chain to_router {{
                     type filter hook input priority filter; policy drop;
@@ -224,7 +224,7 @@ struct Recipe {
 /// Between any two sites of an internet lie routers, and this lab's public network has none. What would have died at
 /// one of them, because it had one hop left to live when it got there, dies before the kernel that it must not reach
 /// takes note of it.
-const FAR_AWAY: &str = r#"iifname "wan" ip ttl 1 drop"#;
+const DROP_EXPIRING_TTL: &str = r#"iifname "wan" ip ttl 1 drop"#;
 
 const OUTGOING_UDP: &str = r#"oifname "wan" meta l4proto udp"#;
 

@@ -114,7 +114,7 @@ pub enum ProbeError {
 ///
 /// [`ProbeError`] if the lab's own conditions do not hold; what the NAT does is never an error.
 pub fn measure(server: &Host, node: &Host) -> Result<Measurement, ProbeError> {
-    let world = World::open(server)?;
+    let world = PublicSockets::open(server)?;
     let near = bind(node)?;
     if !world.hears_anything(&near)? {
         return Ok(Measurement::Blocked);
@@ -165,14 +165,14 @@ pub(super) fn expect(
 }
 
 /// Where the world saw one socket come from, for each of its own sockets.
-pub type Sightings = [[SocketAddrV4; PORTS_PER_ADDR]; SERVER_ADDRS.len()];
+pub type ObservedAddrs = [[SocketAddrV4; PORTS_PER_ADDR]; SERVER_ADDRS.len()];
 
 /// The public end of the probe: several sockets on each of two addresses.
-struct World {
+struct PublicSockets {
     sockets: [[UdpSocket; PORTS_PER_ADDR]; SERVER_ADDRS.len()],
 }
 
-impl World {
+impl PublicSockets {
     fn open(server: &Host) -> Result<Self, ProbeError> {
         let sockets = server.run_in(|| {
             try_each(SERVER_ADDRS, |addr| try_each([addr; PORTS_PER_ADDR], |addr| UdpSocket::bind((addr, 0))))
@@ -192,7 +192,7 @@ impl World {
     }
 
     /// RFC 4787 section 4.1: sends from one socket to every public one, in order.
-    fn mappings(&self, near: &UdpSocket) -> Result<Sightings, ProbeError> {
+    fn mappings(&self, near: &UdpSocket) -> Result<ObservedAddrs, ProbeError> {
         let mut seen = [[SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0); PORTS_PER_ADDR]; SERVER_ADDRS.len()];
         for (far, seen) in self.sockets.iter().flatten().zip(seen.iter_mut().flatten()) {
             *seen = sighting(near, far)?;
@@ -275,7 +275,7 @@ fn try_each<T, U, const N: usize>(items: [T; N], f: impl FnMut(T) -> io::Result<
 
 /// Judges mapping and allocator by what each public socket saw of one socket bound to `local`.
 #[must_use]
-pub fn classify(local: SocketAddrV4, seen: &Sightings) -> (Dependence, Allocator) {
+pub fn classify(local: SocketAddrV4, seen: &ObservedAddrs) -> (Dependence, Allocator) {
     let same_on_each_addr = seen.iter().all(|addr| addr.iter().all(|sighting| *sighting == addr[0]));
     let mapping = match (same_on_each_addr, seen[0][0] == seen[1][0]) {
         (true, true) => Dependence::Nothing,

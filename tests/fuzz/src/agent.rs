@@ -39,7 +39,7 @@ const MAX_SENT: usize = 2000;
 /// Plays with a node as the bytes say.
 pub fn agent(bytes: &[u8]) {
     let mut input = Input::new(bytes);
-    let mut play = Play::new();
+    let mut play = Harness::new();
     for _ in 0..MAX_STEPS {
         if input.is_empty() {
             break;
@@ -49,7 +49,7 @@ pub fn agent(bytes: &[u8]) {
     }
 }
 
-struct Play {
+struct Harness {
     node: Rig,
     peer: Rig,
     /// All the datagrams both have sent, to be sent again with changes.
@@ -60,7 +60,7 @@ struct Play {
     sent: usize,
 }
 
-impl Play {
+impl Harness {
     fn new() -> Self {
         let (mut node, mut peer) = (Rig::new(1), Rig::new(2));
         node.join_with(|welcome| welcome.stun = Some(Rig::stun_access()));

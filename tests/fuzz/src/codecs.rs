@@ -10,7 +10,7 @@ use stun_types::attribute::{Attribute as _, AttributeStaticType as _};
 
 use crate::input::Input;
 use crate::message::is_fingerprint_right;
-use crate::wire::{self, HEADER_LEN, INTEGRITY, INTEGRITY_SHA256, Seen, is_ending, u16_at};
+use crate::wire::{self, HEADER_LEN, INTEGRITY, INTEGRITY_SHA256, RawMessage, is_ending, u16_at};
 
 /// Attributes that hold an address in the form of XOR-MAPPED-ADDRESS.
 const ADDRESSES: [u16; 3] = [attr::XOR_MAPPED_ADDRESS, attr::XOR_PEER_ADDRESS, attr::XOR_RELAYED_ADDRESS];
@@ -162,7 +162,7 @@ fn refused(bytes: &[u8]) -> Option<Difference> {
     if len < whole.len() {
         return Some(Difference::BytesBehind);
     }
-    match Seen::read(&whole) {
+    match RawMessage::read(&whole) {
         Some(_) if whole != bytes => Some(Difference::FirstBits),
         Some(seen) => {
             let mut fingerprints =
@@ -181,7 +181,7 @@ fn is_broken_behind_integrity(bytes: &[u8]) -> bool {
     (HEADER_LEN..bytes.len()).step_by(4).any(|end| {
         let mut whole = bytes[..end].to_vec();
         whole[2..4].copy_from_slice(&((end - HEADER_LEN) as u16).to_be_bytes());
-        Seen::read(&whole)
+        RawMessage::read(&whole)
             .is_some_and(|seen| seen.attributes.iter().any(|attribute| is_ending(attribute.kind)))
     })
 }
@@ -226,7 +226,7 @@ fn attributes_agree(
     if renamed != read {
         different.push(Difference::OldNumber);
     }
-    let seen = Seen::read(bytes).expect("all three have read it");
+    let seen = RawMessage::read(bytes).expect("all three have read it");
     let endings: Vec<u16> = seen.attributes.iter().skip(read.len()).map(|attribute| attribute.kind).collect();
     let place =
         |kind| [INTEGRITY, INTEGRITY_SHA256, wire::FINGERPRINT].iter().position(|ending| *ending == kind);

@@ -3,13 +3,13 @@
 use meetpoint_turn::message::{Class, Message, TransactionId, message_type};
 use meetpoint_turn::{IntegrityKey, IntegrityKind, Writer, attr, read_xor_address};
 
-use crate::wire::{self, FINGERPRINT, INTEGRITY, INTEGRITY_SHA256, Seen};
+use crate::wire::{self, FINGERPRINT, INTEGRITY, INTEGRITY_SHA256, RawMessage};
 
 const CLASSES: [Class; 4] = [Class::Request, Class::Indication, Class::Success, Class::Error];
 
 /// Reads the bytes as a datagram.
 pub fn stun_message(bytes: &[u8]) {
-    let expected = Seen::read(bytes).filter(|seen| is_fingerprint_right(seen, bytes));
+    let expected = RawMessage::read(bytes).filter(|seen| is_fingerprint_right(seen, bytes));
     let Ok(message) = Message::parse(bytes) else {
         assert!(expected.is_none(), "a good message is refused");
         return;
@@ -36,7 +36,7 @@ pub fn stun_message(bytes: &[u8]) {
 }
 
 /// FINGERPRINT is right, and the last of all, wherever it stands (RFC 8489, section 14.7).
-pub(crate) fn is_fingerprint_right(seen: &Seen<'_>, bytes: &[u8]) -> bool {
+pub(crate) fn is_fingerprint_right(seen: &RawMessage<'_>, bytes: &[u8]) -> bool {
     let mut fingerprints = seen.attributes.iter().filter(|attribute| attribute.kind == FINGERPRINT);
     fingerprints.all(|last| last.end == bytes.len() && last.value == wire::fingerprint(&bytes[..last.at]))
 }

@@ -20,7 +20,7 @@ const MAX_ADDRESSES: usize = 4;
 /// Longer than any explanation of two names of the longest kind.
 const MAX_SENTENCE_LEN: usize = 1_000;
 /// Room in a datagram, as small as makes several parts of short packets.
-const ROOM: usize = 40;
+const MAX_PART_LEN: usize = 40;
 /// Packets of one play.
 const MAX_PACKETS: usize = 12;
 
@@ -157,7 +157,7 @@ pub fn flow(bytes: &[u8]) {
         let len = usize::from(input.byte()) * 2;
         let packet = vec![at.to_le_bytes()[0]; len];
         let number = first.wrapping_add(u32::try_from(at).expect("a few"));
-        let parts = Packets::parts(7, number, &packet, ROOM).expect("room enough");
+        let parts = Packets::parts(7, number, &packet, MAX_PART_LEN).expect("room enough");
         under_way.extend(parts.into_iter().map(|part| (at, part)));
         packets.push(packet);
     }
@@ -169,7 +169,7 @@ pub fn flow(bytes: &[u8]) {
         if what == 1 {
             continue;
         }
-        assert!(part.len() <= ROOM);
+        assert!(part.len() <= MAX_PART_LEN);
         let (flow, part) = fuzzing::datagram(part);
         assert_eq!(flow, Some(7));
         if let Some(packet) = receiver.take(part) {

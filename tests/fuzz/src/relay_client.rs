@@ -38,7 +38,7 @@ pub fn relay_client(bytes: &[u8]) {
 /// The same; true if the node came so far as to tell of a relayed address.
 pub fn is_relayed(bytes: &[u8]) -> bool {
     let mut input = Input::new(bytes);
-    let mut play = Play::new();
+    let mut play = Harness::new();
     for _ in 0..MAX_STEPS {
         if input.is_empty() {
             break;
@@ -49,7 +49,7 @@ pub fn is_relayed(bytes: &[u8]) -> bool {
     play.is_relayed
 }
 
-struct Play {
+struct Harness {
     node: Rig,
     server: StunServer,
     /// What the server has said and the node has not heard.
@@ -60,7 +60,7 @@ struct Play {
     is_relayed: bool,
 }
 
-impl Play {
+impl Harness {
     #[allow(clippy::expect_used, reason = "this configuration is one")]
     fn new() -> Self {
         let secrets = Secrets::new(vec![Secret::new(b"the server's one secret").expect("long enough")]);

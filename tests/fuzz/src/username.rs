@@ -13,7 +13,7 @@ use meetpoint_turn::{
 };
 use sha1::Sha1;
 
-use crate::wire::Seen;
+use crate::wire::RawMessage;
 
 const SECRET: &[u8] = b"north wind and sun";
 const REALM: &str = "meetpoint";
@@ -32,12 +32,12 @@ pub fn username(bytes: &[u8]) {
     let now = Instant::now();
     server.handle(now, Input::Wall { unix_ms: NOW_UNIX_S * 1000 });
     let (challenge, _) = ask(&mut server, now, &request(b"1:anybody", None).finish());
-    let nonce = Seen::read(&challenge).and_then(|seen| seen.get(attr::NONCE).map(<[u8]>::to_vec));
+    let nonce = RawMessage::read(&challenge).and_then(|seen| seen.get(attr::NONCE).map(<[u8]>::to_vec));
 
     let mut writer = request(bytes, nonce.as_deref());
     writer.integrity(&key(bytes));
     let (answer, observed) = ask(&mut server, now, &writer.finish());
-    let answer = Seen::read(&answer).expect("answers are messages");
+    let answer = RawMessage::read(&answer).expect("answers are messages");
     let is_in = answer.class() == 2;
     assert_eq!(is_in, is_valid(bytes), "{}", bytes.escape_ascii());
     assert_eq!(observed.as_deref().map(str::as_bytes), is_in.then_some(bytes));

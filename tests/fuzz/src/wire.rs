@@ -21,7 +21,7 @@ pub(crate) struct Attribute<'a> {
 
 /// A message whose lengths add up.
 #[derive(Debug, Clone)]
-pub(crate) struct Seen<'a> {
+pub(crate) struct RawMessage<'a> {
     pub(crate) kind: u16,
     pub(crate) id: [u8; 12],
     /// All of them, also those that mean nothing where they stand.
@@ -36,7 +36,7 @@ pub(crate) fn is_ending(kind: u16) -> bool {
     [INTEGRITY, INTEGRITY_SHA256, FINGERPRINT].contains(&kind)
 }
 
-impl<'a> Seen<'a> {
+impl<'a> RawMessage<'a> {
     /// Reads header and attributes (RFC 8489, sections 5 and 14). FINGERPRINT is not looked at.
     pub(crate) fn read(bytes: &'a [u8]) -> Option<Self> {
         if bytes.len() < HEADER_LEN || bytes[0] >= 0x40 || bytes[4..8] != COOKIE {

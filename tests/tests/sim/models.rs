@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::time::Duration;
 
 use meetpoint_lab::probe::{
-    Behavior, Dependence, EarlyInbound, Measurement, PORTS_PER_ADDR, Sightings, classify,
+    Behavior, Dependence, EarlyInbound, Measurement, ObservedAddrs, PORTS_PER_ADDR, classify,
 };
 use meetpoint_lab::{NatKind, SERVER_ADDRS};
 use meetpoint_tests::sim::middlebox::Middlebox;
@@ -52,7 +52,7 @@ impl Bench {
     /// The lab's measurement.
     fn measure(&mut self) -> Measurement {
         let world = SERVER_ADDRS.map(|addr| [0, 1, 2, 3].map(|n| SocketAddrV4::new(addr, 7_000 + n)));
-        let seen: Sightings = world.map(|row| row.map(|far| self.sighting(50_000, far)));
+        let seen: ObservedAddrs = world.map(|row| row.map(|far| self.sighting(50_000, far)));
         let local = SocketAddrV4::new(self.host, 50_000);
         let (mapping, allocator) = classify(local, &seen);
         let [[known, same_addr, ..], [other_addr, ..]] = world;

@@ -11,11 +11,11 @@
 //! * what the operator sees is what the model knows;
 //! * once the timers ran nothing is due, and at the end all comes to rest with nothing held.
 //!
-//! `setup` has the players, `question` what clients send, `model` what the outside knows, `judge` the rules above.
+//! `setup` has the players, `request` what clients send, `model` what the outside knows, `oracle` the rules above.
 
-mod judge;
 mod model;
-mod question;
+mod oracle;
+mod request;
 mod setup;
 mod steps;
 
@@ -26,9 +26,9 @@ use std::time::Instant;
 use meetpoint_turn::{Config, Input as Event, ListenerId, Output, Relay, RelayId, StunServer};
 
 use crate::input::Input;
-use judge::{Answer, Budgets, Relayed, cargo};
 use model::{Client, Model, Socket, source_key};
-use question::{Grant, Nonce, Question};
+use oracle::{Answer, Budgets, Relayed, relay_payload};
+use request::{ClientDatagram, Grant, Nonce};
 use setup::{CLIENTS, NOW_UNIX_S, PORTS, RELAY_IP4, RELAY_IP6, STREAM, Setup, WITHHELD_PORT, addr};
 
 /// What the server draws its random numbers from.
@@ -64,7 +64,7 @@ pub fn play(bytes: &[u8], make: impl FnOnce(Config, Instant) -> StunServer) {
 }
 
 /// An Allocate with good credentials.
-struct Asked {
+struct PendingAllocate {
     client: Client,
     id: [u8; 12],
     grant: Grant,
@@ -94,7 +94,7 @@ struct World {
     /// Names that are no longer in use.
     closed: Vec<RelayId>,
     tokens: Vec<Vec<u8>>,
-    asked: Vec<Asked>,
+    asked: Vec<PendingAllocate>,
     /// Targets of dial-backs, and the probes they may still get.
     dialled: BTreeMap<SocketAddr, u32>,
     model: Model,
@@ -176,12 +176,12 @@ impl World {
     }
 
     /// Sends a client's datagram and judges what becomes of it.
-    fn ask(&mut self, client: Client, question: &Question) -> Outcome {
+    fn ask(&mut self, client: Client, question: &ClientDatagram) -> Outcome {
         let (listener, source) = client;
         let bytes = &question.bytes[..];
         if let (Some(grant), Some(id)) = (&question.grant, bytes.get(8..20)) {
             let id = id.try_into().expect("12 bytes");
-            self.asked.push(Asked { client, id, grant: grant.clone() });
+            self.asked.push(PendingAllocate { client, id, grant: grant.clone() });
         }
         let relayed = if self.setup.is_copying {
             self.server.handle(self.now, Event::Datagram { listener, local: None, source, payload: bytes });
@@ -190,7 +190,7 @@ impl World {
             self.server.datagram(self.now, listener, None, source, bytes).map(|relay| owned(&relay))
         };
         let mut outputs = self.outputs();
-        let is_cargo = cargo(bytes).is_some();
+        let is_cargo = relay_payload(bytes).is_some();
         let relayed = relayed.or_else(|| is_cargo.then(|| copied(&mut outputs)).flatten());
         if let Some(relayed) = relayed {
             assert_eq!(outputs, [], "relaying answers nothing");
@@ -200,7 +200,7 @@ impl World {
         self.answered(client, question, outputs)
     }
 
-    fn answered(&mut self, client: Client, question: &Question, outputs: Vec<Output>) -> Outcome {
+    fn answered(&mut self, client: Client, question: &ClientDatagram, outputs: Vec<Output>) -> Outcome {
         let mut outputs = outputs.into_iter();
         let answer = match outputs.next() {
             None => return Outcome::Silence,

@@ -10,10 +10,10 @@ use meetpoint_turn::{AllocationId, Input as Event, ListenerId, RelayId, Writer, 
 
 use crate::input::Input;
 use crate::server::model::Client;
-use crate::server::question::{Manner, Nonce, Question, damage};
+use crate::server::request::{ClientDatagram, Nonce, Signing, damage};
 use crate::server::setup::{CLIENTS, PEERS, addr, is_forbidden, is_relay_ip, node, secrets};
 use crate::server::{Outcome, World};
-use crate::wire::Seen;
+use crate::wire::RawMessage;
 
 /// Times at which something ends, and what lies around them.
 const WAITS_S: [u64; 16] = [1, 4, 5, 29, 30, 31, 299, 300, 301, 599, 600, 601, 900, 1199, 3599, 3600];
@@ -51,14 +51,14 @@ impl World {
     fn short_life(&mut self, input: &mut Input<'_>) {
         let (client, peer) = (input.below(CLIENTS.len()), addr(PEERS[input.below(5)]));
         let number = [0x40, input.byte() % 4, 0, 0];
-        self.signed(client, ALLOCATE, Manner::PLAIN, input, |_, writer| {
+        self.signed(client, ALLOCATE, Signing::PLAIN, input, |_, writer| {
             writer.attribute(attr::REQUESTED_TRANSPORT, &UDP);
             writer.attribute(attr::ADDITIONAL_ADDRESS_FAMILY, &[2, 0, 0, 0]);
         });
         while let Some(id) = self.ordered.front().copied() {
             self.shell_opened(id);
         }
-        self.signed(client, CHANNEL_BIND, Manner::PLAIN, input, |_, writer| {
+        self.signed(client, CHANNEL_BIND, Signing::PLAIN, input, |_, writer| {
             writer.attribute(attr::CHANNEL_NUMBER, &number);
             writer.xor_address(attr::XOR_PEER_ADDRESS, peer);
         });
@@ -77,50 +77,50 @@ impl World {
         }
     }
 
-    fn transaction(&mut self, manner: Manner) -> TransactionId {
-        self.transactions += u32::from(!manner.repeats_transaction());
+    fn transaction(&mut self, signing: Signing) -> TransactionId {
+        self.transactions += u32::from(!signing.repeats_transaction());
         let mut id = *b"transactions";
         id[..4].copy_from_slice(&self.transactions.to_be_bytes());
         TransactionId(id)
     }
 
     /// Sees to it that a client has a nonce, if it is to have one.
-    fn learn(&mut self, index: usize, manner: Manner) {
+    fn learn(&mut self, index: usize, signing: Signing) {
         let now_s = self.unix_s().unwrap_or_default();
         let known = self.nonces[index].as_ref();
         let is_fresh =
             known.is_some_and(|nonce| nonce.unix_s <= now_s && now_s - nonce.unix_s < NONCE_LIFE_S);
-        if is_fresh || manner.keeps_nonce() || !manner.is_signed() {
+        if is_fresh || signing.keeps_nonce() || !signing.is_signed() {
             return;
         }
-        let id = self.transaction(Manner::PLAIN);
-        let mut writer = Manner::start(ALLOCATE, id);
+        let id = self.transaction(Signing::PLAIN);
+        let mut writer = Signing::start(ALLOCATE, id);
         writer.attribute(attr::REQUESTED_TRANSPORT, &UDP);
         let bytes = writer.finish().to_vec();
-        let outcome = self.ask(self.client(index), &Question { bytes, grant: None });
+        let outcome = self.ask(self.client(index), &ClientDatagram { bytes, grant: None });
         let Outcome::Answered(answer) = outcome else { return };
-        let seen = Seen::read(&answer.bytes).expect("an answer");
+        let seen = RawMessage::read(&answer.bytes).expect("an answer");
         let nonce =
             seen.get(attr::NONCE).map(|bytes| Nonce { of: index, bytes: bytes.to_vec(), unix_s: now_s });
         self.nonces[index] = nonce.or(self.nonces[index].take());
     }
 
-    /// Sends a request as `manner` says.
+    /// Sends a request as `signing` says.
     fn signed(
         &mut self,
         index: usize,
         method: u16,
-        manner: Manner,
+        signing: Signing,
         input: &mut Input<'_>,
         write: impl FnOnce(&mut Input<'_>, &mut Writer),
     ) {
-        self.learn(index, manner);
-        let id = self.transaction(manner);
-        let mut writer = Manner::start(method, id);
+        self.learn(index, signing);
+        let id = self.transaction(signing);
+        let mut writer = Signing::start(method, id);
         write(input, &mut writer);
         // Who has no nonce may try another's.
         let nonce = self.nonces[index].as_ref().or_else(|| self.nonces.iter().flatten().next());
-        let question = manner.finish(writer, index, nonce, input);
+        let question = signing.finish(writer, index, nonce, input);
         let client = self.client(index);
         self.ask(client, &question);
         if self.setup.is_prompt {
@@ -131,9 +131,9 @@ impl World {
     }
 
     fn allocate(&mut self, input: &mut Input<'_>) {
-        let (index, manner) = (input.below(CLIENTS.len()), Manner::read(input));
+        let (index, signing) = (input.below(CLIENTS.len()), Signing::read(input));
         let token = self.tokens.last().cloned().unwrap_or_else(|| vec![0; 8]);
-        self.signed(index, ALLOCATE, manner, input, |input, writer| {
+        self.signed(index, ALLOCATE, signing, input, |input, writer| {
             writer.attribute(attr::REQUESTED_TRANSPORT, &UDP);
             match input.below(10) {
                 0 => writer.attribute(attr::EVEN_PORT, &[0x80]),
@@ -153,8 +153,8 @@ impl World {
     }
 
     fn refresh(&mut self, input: &mut Input<'_>) {
-        let (index, manner) = (input.below(CLIENTS.len()), Manner::read(input));
-        self.signed(index, REFRESH, manner, input, |input, writer| match input.below(6) {
+        let (index, signing) = (input.below(CLIENTS.len()), Signing::read(input));
+        self.signed(index, REFRESH, signing, input, |input, writer| match input.below(6) {
             0 | 1 => writer.attribute(attr::LIFETIME, &[0; 4]),
             2 => writer.attribute(attr::LIFETIME, &input.array::<4>()),
             3 => {
@@ -166,9 +166,9 @@ impl World {
     }
 
     fn create_permission(&mut self, input: &mut Input<'_>) {
-        let (index, manner) = (input.below(CLIENTS.len()), Manner::read(input));
+        let (index, signing) = (input.below(CLIENTS.len()), Signing::read(input));
         let peers: Vec<_> = (0..input.below(5)).map(|_| self.peer(input)).collect();
-        self.signed(index, CREATE_PERMISSION, manner, input, |_, writer| {
+        self.signed(index, CREATE_PERMISSION, signing, input, |_, writer| {
             peers.iter().for_each(|peer| writer.xor_address(attr::XOR_PEER_ADDRESS, *peer));
         });
     }
@@ -181,9 +181,9 @@ impl World {
     }
 
     fn channel_bind(&mut self, input: &mut Input<'_>) {
-        let (index, manner) = (input.below(CLIENTS.len()), Manner::read(input));
+        let (index, signing) = (input.below(CLIENTS.len()), Signing::read(input));
         let (number, peer) = (Self::number(input), self.peer(input));
-        self.signed(index, CHANNEL_BIND, manner, input, |_, writer| {
+        self.signed(index, CHANNEL_BIND, signing, input, |_, writer| {
             let [high, low] = number.to_be_bytes();
             writer.attribute(attr::CHANNEL_NUMBER, &[high, low, 0, 0]);
             writer.xor_address(attr::XOR_PEER_ADDRESS, peer);
@@ -199,7 +199,7 @@ impl World {
     fn send(&mut self, input: &mut Input<'_>) {
         let (index, peer) = (input.below(CLIENTS.len()), self.peer(input));
         let (data, oddity) = (Self::payload(input), input.byte());
-        let id = self.transaction(Manner::PLAIN);
+        let id = self.transaction(Signing::PLAIN);
         let mut writer = Writer::new(Class::Indication, SEND, id);
         writer.xor_address(attr::XOR_PEER_ADDRESS, peer);
         if oddity == 1 {
@@ -237,7 +237,7 @@ impl World {
             let is_outside = !is_relay_ip(peer.ip()) && !is_forbidden(peer);
             self.setup.is_generous && is_permitted && has_family && is_outside
         });
-        let outcome = self.ask(client, &Question { bytes, grant: None });
+        let outcome = self.ask(client, &ClientDatagram { bytes, grant: None });
         assert!(matches!(outcome, Outcome::Relayed) || !is_due, "{peer:?} is not reached");
     }
 
@@ -320,8 +320,8 @@ impl World {
 
     /// A Binding, with what RFC 5780 adds.
     fn bind(&mut self, input: &mut Input<'_>) {
-        let (index, manner) = (input.below(CLIENTS.len()), Manner::read(input));
-        self.signed(index, BINDING, manner, input, |input, writer| {
+        let (index, signing) = (input.below(CLIENTS.len()), Signing::read(input));
+        self.signed(index, BINDING, signing, input, |input, writer| {
             let wishes = input.byte();
             if wishes & 1 != 0 {
                 writer.attribute(attr::CHANGE_REQUEST, &[0, 0, 0, input.byte()]);
@@ -344,7 +344,7 @@ impl World {
         let at = input.byte();
         let listener = if at < 8 { ListenerId(at) } else { listener };
         let len = usize::from(input.byte());
-        let question = Question { bytes: input.take(len).to_vec(), grant: None };
+        let question = ClientDatagram { bytes: input.take(len).to_vec(), grant: None };
         self.ask((listener, source), &question);
     }
 

@@ -6,7 +6,7 @@ use meetpoint_turn::{IntegrityKind, Secret, Writer, attr};
 
 use crate::input::Input;
 use crate::server::setup::{CLIENTS, NOW_UNIX_S, REALM, SECRETS, user};
-use crate::wire::{Seen, is_ending};
+use crate::wire::{RawMessage, is_ending};
 
 /// PASSWORD-ALGORITHMS as the server offers it: SHA-256 and MD5 (RFC 8489, section 14.11).
 const ALGORITHMS: [u8; 8] = [0, 2, 0, 0, 0, 1, 0, 0];
@@ -30,7 +30,7 @@ pub(super) struct Grant {
 
 /// A datagram to send.
 #[derive(Debug, Clone)]
-pub(super) struct Question {
+pub(super) struct ClientDatagram {
     pub(super) bytes: Vec<u8>,
     /// Good credentials, if what they protect is unharmed.
     pub(super) grant: Option<Grant>,
@@ -38,9 +38,9 @@ pub(super) struct Question {
 
 /// How a request is signed; one byte of the input.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Manner(u8);
+pub(super) struct Signing(u8);
 
-impl Manner {
+impl Signing {
     /// Good credentials, the old way: for what has to work before anything interesting can.
     pub(super) const PLAIN: Self = Self(0);
 
@@ -89,7 +89,7 @@ impl Manner {
         client: usize,
         nonce: Option<&Nonce>,
         input: &mut Input<'_>,
-    ) -> Question {
+    ) -> ClientDatagram {
         let mut grant = None;
         if let (true, Some(nonce)) = (self.is_signed(), nonce) {
             grant = self.sign(&mut writer, client, nonce);
@@ -103,7 +103,7 @@ impl Manner {
             damage(&mut bytes, input);
             grant = grant.filter(|_| protected(&bytes) == whole);
         }
-        Question { bytes, grant }
+        ClientDatagram { bytes, grant }
     }
 
     fn sign(self, writer: &mut Writer, client: usize, nonce: &Nonce) -> Option<Grant> {
@@ -138,7 +138,7 @@ impl Manner {
 /// The part that an integrity attribute protects, with that attribute; without the header's length, which is not part
 /// of what it says.
 fn protected(bytes: &[u8]) -> Option<Vec<u8>> {
-    let seen = Seen::read(bytes)?;
+    let seen = RawMessage::read(bytes)?;
     let first = seen.attributes.iter().find(|attribute| is_ending(attribute.kind))?;
     Some([&bytes[..2], &bytes[4..first.end]].concat())
 }

@@ -11,10 +11,10 @@ use meetpoint_turn::{ListenerId, RelayId, attr};
 
 use crate::server::World;
 use crate::server::model::{Client, Gauge, source_key};
-use crate::server::question::Grant;
+use crate::server::request::Grant;
 use crate::server::setup::{STREAM, is_forbidden, is_relay_ip};
 use crate::wire::{
-    FINGERPRINT, HEADER_LEN, INTEGRITY, INTEGRITY_SHA256, Seen, fingerprint, u16_at, xor_address,
+    FINGERPRINT, HEADER_LEN, INTEGRITY, INTEGRITY_SHA256, RawMessage, fingerprint, u16_at, xor_address,
 };
 
 const REQUEST: u8 = 0;
@@ -42,7 +42,7 @@ pub(super) enum Relayed {
 }
 
 /// What a client's datagram asks to be relayed: the peer, if it names one, and the bytes.
-pub(super) struct Cargo<'a> {
+pub(super) struct RelayPayload<'a> {
     number: Option<u16>,
     peer: Option<SocketAddr>,
     data: &'a [u8],
@@ -65,32 +65,36 @@ impl Budgets {
 }
 
 /// Reads ChannelData (RFC 8656, section 12.4) or a Send indication.
-pub(super) fn cargo(bytes: &[u8]) -> Option<Cargo<'_>> {
+pub(super) fn relay_payload(bytes: &[u8]) -> Option<RelayPayload<'_>> {
     if (0x40..0x80).contains(bytes.first()?) {
         let (header, rest) = bytes.split_at_checked(4)?;
         let len = usize::from(u16_at(header, 2));
         let is_whole = (len..len + 4).contains(&rest.len());
-        return is_whole.then(|| Cargo { number: Some(u16_at(header, 0)), peer: None, data: &rest[..len] });
+        return is_whole.then(|| RelayPayload {
+            number: Some(u16_at(header, 0)),
+            peer: None,
+            data: &rest[..len],
+        });
     }
-    let seen = Seen::read(bytes).filter(|seen| (seen.class(), seen.method()) == (INDICATION, SEND))?;
+    let seen = RawMessage::read(bytes).filter(|seen| (seen.class(), seen.method()) == (INDICATION, SEND))?;
     let peer = *seen.addresses(attr::XOR_PEER_ADDRESS).iter().flatten().next()?;
-    Some(Cargo { number: None, peer: Some(peer), data: seen.get(attr::DATA)? })
+    Some(RelayPayload { number: None, peer: Some(peer), data: seen.get(attr::DATA)? })
 }
 
 impl World {
     /// A client's datagram was relayed.
     pub(super) fn judge_relayed(&mut self, client: Client, datagram: &[u8], relayed: &Relayed) {
-        let cargo = cargo(datagram).expect("only ChannelData and Send are relayed");
-        let bound = cargo.number.and_then(|number| self.model.peer_of(self.now, client, number));
-        let peer = cargo.peer.or(bound).expect("a channel that is bound");
+        let relay_payload = relay_payload(datagram).expect("only ChannelData and Send are relayed");
+        let bound = relay_payload.number.and_then(|number| self.model.peer_of(self.now, client, number));
+        let peer = relay_payload.peer.or(bound).expect("a channel that is bound");
         assert!(self.model.permits(self.now, client, peer), "no permission for {peer}");
         let own = self.model.relayed_for(client, peer).expect("a relayed address of the peer's family");
-        self.model.count(self.now, client, cargo.data.len(), self.setup);
+        self.model.count(self.now, client, relay_payload.data.len(), self.setup);
         match relayed {
             Relayed::ToPeer { from, to, payload } => {
                 let socket = self.model.sockets.get(from).expect("a socket");
                 assert!(socket.is_open && socket.seen == own, "{socket:?} is not {own}");
-                assert_eq!((*to, &payload[..]), (peer, cargo.data));
+                assert_eq!((*to, &payload[..]), (peer, relay_payload.data));
                 assert!(!is_forbidden(*to), "{to} is nobody's peer");
             }
             Relayed::ToClient(answer) => {
@@ -99,7 +103,7 @@ impl World {
                     self.model.may_meet(self.now, client, owner),
                     "{client:?} was not introduced to {owner:?}"
                 );
-                self.judge_delivered(owner, own, cargo.data, answer);
+                self.judge_delivered(owner, own, relay_payload.data, answer);
             }
         }
     }
@@ -117,7 +121,7 @@ impl World {
             assert_eq!(answer.bytes, [&head[..], data, &[0; 3][..padding]].concat());
             return;
         }
-        let seen = Seen::read(&answer.bytes).expect("a message");
+        let seen = RawMessage::read(&answer.bytes).expect("a message");
         assert_eq!((seen.class(), seen.method()), (INDICATION, DATA));
         assert_eq!(seen.addresses(attr::XOR_PEER_ADDRESS), [Some(peer)]);
         assert_eq!((seen.get(attr::DATA), seen.attributes.len()), (Some(data), 2));
@@ -137,8 +141,8 @@ impl World {
             assert_eq!(question[4..20], answer.bytes[4..20]);
             return assert!(answer.bytes.len() <= 20 + 3 * 24);
         }
-        let asked = Seen::read(question).expect("only messages are answered");
-        let told = Seen::read(&answer.bytes).expect("answers are messages");
+        let asked = RawMessage::read(question).expect("only messages are answered");
+        let told = RawMessage::read(&answer.bytes).expect("answers are messages");
         assert_eq!((asked.class(), asked.method(), asked.id), (REQUEST, told.method(), told.id));
         assert!(matches!(told.class(), SUCCESS | ERROR));
         self.judge_place(client, &asked, &told, answer);
@@ -160,7 +164,13 @@ impl World {
     }
 
     /// An answer goes where its question came from, but for what RFC 5780 lets a client ask.
-    fn judge_place(&mut self, client: Client, asked: &Seen<'_>, told: &Seen<'_>, answer: &Answer) {
+    fn judge_place(
+        &mut self,
+        client: Client,
+        asked: &RawMessage<'_>,
+        told: &RawMessage<'_>,
+        answer: &Answer,
+    ) {
         let is_discovery = (told.class(), told.method()) == (SUCCESS, BINDING);
         let port = asked.get(attr::RESPONSE_PORT).filter(|_| is_discovery).map(|value| u16_at(value, 0));
         let (listener, source) = client;
@@ -179,7 +189,7 @@ impl World {
     }
 
     /// A good credential, and a nonce of at most two epochs.
-    fn judge_grant(&self, told: &Seen<'_>, grant: &Grant) {
+    fn judge_grant(&self, told: &RawMessage<'_>, grant: &Grant) {
         let unix_s = self.unix_s().expect("no time, no credentials");
         assert!(self.secrets.contains(&grant.secret), "a secret that was dropped");
         let epochs = (unix_s / 300).checked_sub(grant.nonce.unix_s / 300);
@@ -189,7 +199,14 @@ impl World {
     }
 
     /// What one gets who may have written another's address on his question.
-    fn judge_len(&mut self, client: Client, asked: &Seen<'_>, len: usize, told: &Seen<'_>, answer: &Answer) {
+    fn judge_len(
+        &mut self,
+        client: Client,
+        asked: &RawMessage<'_>,
+        len: usize,
+        told: &RawMessage<'_>,
+        answer: &Answer,
+    ) {
         let told_len = answer.bytes.len();
         assert!(told_len <= len.max(MAX_UNPROVEN_LEN), "{told_len} bytes for {len}");
         // Who has a connection receives where he sends from.
@@ -212,7 +229,13 @@ impl World {
         }
     }
 
-    fn judge_success(&mut self, client: Client, asked: &Seen<'_>, told: &Seen<'_>, grant: Option<&Grant>) {
+    fn judge_success(
+        &mut self,
+        client: Client,
+        asked: &RawMessage<'_>,
+        told: &RawMessage<'_>,
+        grant: Option<&Grant>,
+    ) {
         let (now, limits) = (self.now, self.setup.limits().relay);
         let seen = SocketAddr::new(client.1.ip().to_canonical(), client.1.port());
         let user = grant.map(|grant| &grant.user[..]);
@@ -249,7 +272,7 @@ impl World {
 
     /// ICMP is told to who has a permission for whom it is about.
     pub(super) fn judge_icmp(&mut self, owner: Client, peer: SocketAddr, answer: &Answer) {
-        let told = Seen::read(&answer.bytes).expect("a message");
+        let told = RawMessage::read(&answer.bytes).expect("a message");
         assert_eq!(((answer.listener, answer.to), told.class(), told.method()), (owner, INDICATION, DATA));
         assert_eq!(told.addresses(attr::XOR_PEER_ADDRESS), [Some(peer)]);
         assert!(told.has(attr::ICMP) && !told.has(attr::DATA));
@@ -259,7 +282,7 @@ impl World {
 
     /// An Allocate is answered once its sockets are open, or could not be opened.
     pub(super) fn judge_allocate(&mut self, answer: &Answer) {
-        let told = Seen::read(&answer.bytes).expect("answers are messages");
+        let told = RawMessage::read(&answer.bytes).expect("answers are messages");
         assert_eq!(told.method(), ALLOCATE);
         let client = (answer.listener, answer.to);
         // One transaction may have been asked for by several users; the session says who was the first.
