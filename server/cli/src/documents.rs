@@ -10,10 +10,10 @@ use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Large folders without documents of ours.
-const NOT_OURS: [&str; 2] = ["target", "node_modules"];
+/// Large folders that hold none of this project's documents.
+const SKIPPED_FOLDERS: [&str; 2] = ["target", "node_modules"];
 
-/// A document.
+/// A Markdown file of the repository, without the lines that open and close code blocks.
 struct Document {
     path: PathBuf,
     lines: Vec<Line>,
@@ -46,7 +46,7 @@ fn collect(folder: &Path, found: &mut Vec<PathBuf>) {
         let path = entry.expect("an entry").path();
         let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
         if path.is_dir() {
-            if !name.starts_with('.') && !NOT_OURS.contains(&name) {
+            if !name.starts_with('.') && !SKIPPED_FOLDERS.contains(&name) {
                 collect(&path, found);
             }
         } else if path.extension() == Some(OsStr::new("md")) {
@@ -72,7 +72,7 @@ impl Document {
     }
 
     /// File and line number, for messages.
-    fn place(&self, line: &Line) -> String {
+    fn location(&self, line: &Line) -> String {
         let path = self.path.strip_prefix(root()).unwrap_or(&self.path);
         format!("{}:{}", path.display(), line.number)
     }

@@ -8,10 +8,10 @@ use meetpoint_proto::Code;
 
 use super::{Document, root};
 
-/// Headers of the tables whose rows begin with a quoted message.
-const QUOTING: [&str; 2] = ["| you see ", "| it says "];
+/// The header of the tables whose rows begin with a quoted message.
+const MESSAGE_TABLE_HEADER: &str = "| message ";
 /// Messages of the system or of libraries.
-const NOT_OURS: [&str; 3] =
+const EXTERNAL_MESSAGES: [&str; 3] =
     ["Connection refused", "Address already in use", "Cannot assign requested address"];
 
 fn page() -> Document {
@@ -46,14 +46,13 @@ fn unknown_quotes(page: &Document, sources: &str) -> Vec<String> {
     let mut quotes = false;
     let mut found = Vec::new();
     for line in &page.lines {
-        quotes =
-            line.text.starts_with('|') && (quotes || QUOTING.iter().any(|head| line.text.starts_with(head)));
+        quotes = line.text.starts_with('|') && (quotes || line.text.starts_with(MESSAGE_TABLE_HEADER));
         let cell = line.text.split(" | ").next().filter(|cell| quotes && cell.starts_with("| `"));
         let Some((quoted, _)) = cell.and_then(|cell| cell.strip_prefix("| `")?.split_once('`')) else {
             continue;
         };
-        if !NOT_OURS.contains(&quoted) && !sources.contains(quoted) {
-            found.push(format!("{}: {quoted}", page.place(line)));
+        if !EXTERNAL_MESSAGES.contains(&quoted) && !sources.contains(quoted) {
+            found.push(format!("{}: {quoted}", page.location(line)));
         }
     }
     found

@@ -12,12 +12,12 @@ const SHELLS: [&str; 4] = [CONSOLE, "sh", "bash", "shell"];
 /// A block with commands, marked by a prompt, and their output.
 const CONSOLE: &str = "console";
 /// An ellipsis in a command line.
-const MORE: &str = "...";
+const ELLIPSIS: &str = "...";
 
 /// A command line in a document, and whether it is complete.
 #[derive(Debug, Clone)]
-struct Shown {
-    place: String,
+struct CommandLine {
+    location: String,
     words: Vec<String>,
     is_whole: bool,
 }
@@ -74,15 +74,15 @@ fn after_cargo(words: &[String]) -> Option<&[String]> {
 /// Joins lines that end with a backslash with the next one.
 fn joined<'a>(lines: impl Iterator<Item = &'a Line>) -> Vec<(&'a Line, String)> {
     let mut whole: Vec<(&Line, String)> = Vec::new();
-    let mut goes_on = false;
+    let mut is_continued = false;
     for line in lines {
         let text = line.text.trim_end();
         let (part, more) = text.strip_suffix('\\').map_or((text, false), |part| (part, true));
-        match whole.last_mut().filter(|_| goes_on) {
+        match whole.last_mut().filter(|_| is_continued) {
             Some((_, former)) => former.push_str(part),
             None => whole.push((line, part.to_owned())),
         }
-        goes_on = more;
+        is_continued = more;
     }
     whole
 }
@@ -99,7 +99,7 @@ fn alternatives(words: &[String]) -> Vec<Vec<String>> {
     all
 }
 
-fn shown(document: &Document) -> Vec<Shown> {
+fn command_lines(document: &Document) -> Vec<CommandLine> {
     let is_shell = |line: &&Line| line.code.as_deref().is_some_and(|word| SHELLS.contains(&word));
     // In a console block, commands follow a prompt; the rest is output.
     let is_typed = |line: &Line, text: &str| line.code.as_deref() != Some(CONSOLE) || text.starts_with("$ ");
@@ -107,22 +107,26 @@ fn shown(document: &Document) -> Vec<Shown> {
     let lines = joined(document.lines.iter().filter(is_shell));
     for (line, text) in lines.into_iter().filter(|(line, text)| is_typed(line, text)) {
         let all = commands(&text).into_iter().filter_map(|words| arguments(&words));
-        found.extend(all.map(|words| Shown { place: document.place(line), words, is_whole: true }));
+        found.extend(all.map(|words| CommandLine {
+            location: document.location(line),
+            words,
+            is_whole: true,
+        }));
     }
     for line in document.lines.iter().filter(|line| line.code.is_none()) {
         let (spans, _) = line.spans();
         for span in spans.into_iter().filter(|span| span.starts_with("meetpoint ")) {
             let words = span.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
             let words = arguments(&words).unwrap_or_default();
-            let place = document.place(line);
-            let some = |words| Shown { place: place.clone(), words, is_whole: false };
+            let location = document.location(line);
+            let some = |words| CommandLine { location: location.clone(), words, is_whole: false };
             found.extend(alternatives(&words).into_iter().map(some));
         }
     }
     found
 }
 
-/// The program's command line, with each value a text: so that placeholders do not hide what comes after them.
+/// The program's command line, accepting any text as a value, so that a placeholder does not hide errors after it.
 fn lenient(command: Command) -> Command {
     command
         .mut_args(|arg| {
@@ -135,24 +139,24 @@ fn lenient(command: Command) -> Command {
 /// A value that stands for another: `NAME`, `mpj1...`, `HOST:PORT`, `$URL`.
 fn is_placeholder(value: &str) -> bool {
     let mut words = value.split(|c: char| !c.is_ascii_alphanumeric());
-    value.contains(MORE)
+    value.contains(ELLIPSIS)
         || value.contains('$')
         || words.any(|word| word.len() > 1 && word.bytes().all(|b| b.is_ascii_uppercase()))
 }
 
-/// The words without those that only say that there is more: at the end, or where no flag waits for a value.
-fn without_more(words: &[String]) -> Vec<String> {
+/// The words without ellipses, except those that stand for the value of a flag and are not the last word.
+fn without_ellipses(words: &[String]) -> Vec<String> {
     let is_value = |at: usize| {
         let follows_flag = at.checked_sub(1).is_some_and(|before| words[before].starts_with("--"));
         follows_flag && at + 1 < words.len()
     };
-    let kept = words.iter().enumerate().filter(|(at, word)| *word != MORE || is_value(*at));
+    let kept = words.iter().enumerate().filter(|(at, word)| *word != ELLIPSIS || is_value(*at));
     kept.map(|(_, word)| word.clone()).collect()
 }
 
 /// The error in a command line, if there is one.
-fn wrong(shown: &Shown) -> Option<String> {
-    let kept = without_more(&shown.words);
+fn parse_error(shown: &CommandLine) -> Option<String> {
+    let kept = without_ellipses(&shown.words);
     let is_part = !shown.is_whole || kept.len() < shown.words.len();
     let words = [vec!["meetpoint".to_owned()], kept].concat();
     for command in [lenient(Cli::command()), Cli::command()] {
@@ -161,7 +165,7 @@ fn wrong(shown: &Shown) -> Option<String> {
             Some(ContextValue::String(value)) => value,
             _ => "",
         };
-        let is_forgiven = match error.kind() {
+        let is_tolerated = match error.kind() {
             ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => true,
             ErrorKind::MissingRequiredArgument
             | ErrorKind::MissingSubcommand
@@ -171,28 +175,28 @@ fn wrong(shown: &Shown) -> Option<String> {
             ErrorKind::InvalidValue | ErrorKind::ValueValidation => is_placeholder(value),
             _ => false,
         };
-        if !is_forgiven {
-            return Some(format!("{}: {}: {error}", shown.place, words.join(" ")));
+        if !is_tolerated {
+            return Some(format!("{}: {}: {error}", shown.location, words.join(" ")));
         }
     }
     None
 }
 
 #[test]
-fn every_command_line_is_one_that_the_program_takes() {
-    let shown = all().iter().flat_map(shown).collect::<Vec<_>>();
-    let wrong = shown.iter().filter_map(wrong).collect::<Vec<_>>();
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(shown.len() > 40, "command lines are not found: {}", shown.len());
+fn every_documented_command_line_parses() {
+    let lines = all().iter().flat_map(command_lines).collect::<Vec<_>>();
+    let errors = lines.iter().filter_map(parse_error).collect::<Vec<_>>();
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
+    assert!(lines.len() > 40, "command lines are not found: {}", lines.len());
 }
 
 #[test]
-fn what_is_wrong_is_found() {
+fn invalid_command_lines_are_detected() {
     let check = |line: &str, is_whole: bool, expect: bool| {
         let words =
             commands(line).iter().find_map(|words| arguments(words)).expect("a command of the program");
-        let shown = Shown { place: "here".to_owned(), words, is_whole };
-        assert_eq!(wrong(&shown).is_some(), expect, "{line}: {:?}", wrong(&shown));
+        let shown = CommandLine { location: "here".to_owned(), words, is_whole };
+        assert_eq!(parse_error(&shown).is_some(), expect, "{line}: {:?}", parse_error(&shown));
     };
     check("$ meetpoint serve --seed main@203.0.113.10:8080 --data /tmp/x", true, false);
     check("$ meetpoint serve --sed main@203.0.113.10:8080", true, true);

@@ -28,7 +28,7 @@ fn targets(text: &str) -> Vec<&str> {
     ends.map(|(target, _)| target.split_whitespace().next().unwrap_or_default()).collect()
 }
 
-fn is_elsewhere(target: &str) -> bool {
+fn is_external(target: &str) -> bool {
     ["http://", "https://", "mailto:"].iter().any(|scheme| target.starts_with(scheme))
 }
 
@@ -51,10 +51,10 @@ fn every_link_has_a_target() {
     for document in &documents {
         for line in document.lines.iter().filter(|line| line.code.is_none()) {
             let (_, prose) = line.spans();
-            for target in targets(&prose).into_iter().filter(|target| !is_elsewhere(target)) {
+            for target in targets(&prose).into_iter().filter(|target| !is_external(target)) {
                 count += 1;
                 let why = broken(&document.path, target, &anchors);
-                wrong.extend(why.map(|why| format!("{}: {target}: {why}", document.place(line))));
+                wrong.extend(why.map(|why| format!("{}: {target}: {why}", document.location(line))));
             }
         }
     }

@@ -12,31 +12,59 @@ use super::root;
 use crate::args::Cli;
 
 /// With this variable, the test writes the document instead of comparing it.
-const UPDATE: &str = "MEETPOINT_UPDATE";
-/// Commands with their own section. Flags that at least [`SHARED`] of the other commands have are listed in another
-/// one.
+const UPDATE_VARIABLE: &str = "MEETPOINT_UPDATE";
+/// Commands with their own section.
 const PROGRAMS: [&str; 2] = ["serve", "node"];
-/// See [`PROGRAMS`].
-const SHARED: usize = 3;
+/// A flag of the other commands is listed if at least this many of them have it.
+const MIN_COMMANDS_PER_SHARED_FLAG: usize = 3;
 /// No flag accepts this value. The error message names the allowed ones.
-const NONSENSE: &str = "?\u{1}";
+const INVALID_VALUE: &str = "?\u{1}";
 
-const INTRODUCTION: &str = "# Configuration
+/// The start of the page, up to the rows of [`COMMON_FLAGS`].
+const HEAD: &str = "# Configuration
 
-Every setting is a flag, and nearly every flag can also be set by an environment variable. This page is generated from the
-flags' help texts: `MEETPOINT_UPDATE=1 cargo test -p meetpoint-cli configuration` writes it again. `meetpoint serve --help` prints
-the same.
+## Common settings
 
+Most servers need only these flags of `meetpoint serve`. [deployment.md](deployment.md) has complete command lines.
+
+| flag | variable | set it to |
+| --- | --- | --- |
 ";
 
-const HABITS: &str = "* A flag that may be repeated is a comma-separated list in its variable: `MEETPOINT_STUN=203.0.113.10:3478,203.0.113.11:3478`.
-* A flag without a value is `true` or `false` in its variable: `MEETPOINT_OPEN_JOIN=true`.
-* An empty value counts as not set, and so does what Kubernetes puts into variables for a service called `meetpoint` (`tcp://10.0.0.1:8080`). White space and quotes around a variable's value are removed, because `docker run --env-file` passes them on.
+/// The flags of `serve` that most operators set, each with its purpose.
+const COMMON_FLAGS: [(&str, &str); 10] = [
+    ("seed", "give the address at which nodes reach this server. A public address makes the cluster public"),
+    ("stun", "choose the STUN addresses. With two, nodes can classify their NAT"),
+    ("relay-ip", "relay for nodes without a direct path. Without it the server relays nothing"),
+    ("admit-relayed", "admit nodes whose network blocks UDP"),
+    ("external-ip", "give the public address of a machine behind a NAT, as in most clouds"),
+    ("http", "serve the control channel, REST and the dashboard on another address or port than 8080"),
+    ("data", "keep the registry, keys and tokens elsewhere than in `./meetpoint-data`"),
+    (
+        "tls-cert",
+        "use your own certificate, with `--tls-key`. Browsers need a publicly trusted one for TURN over TLS",
+    ),
+    (
+        "trusted-proxy",
+        "run behind a reverse proxy. Without it all clients share the proxy's address and limits",
+    ),
+    ("metrics", "let Prometheus read `/metrics` without a token, on a private address"),
+];
+
+/// The rules for all flags.
+const RULES: &str = "
+## How settings are read
+
+Every setting is a flag, and nearly every flag has an environment variable. The tables below are generated from the help texts
+(`meetpoint serve --help`) by `MEETPOINT_UPDATE=1 cargo test -p meetpoint-cli configuration`.
+
+* A flag takes precedence over its variable, the variable over the file of `--config`, and the file over the default.
+* The variable of a repeatable flag is a comma-separated list: `MEETPOINT_STUN=203.0.113.10:3478,203.0.113.11:3478`.
+* The variable of a flag without a value is `true` or `false`: `MEETPOINT_OPEN_JOIN=true`.
+* An empty value counts as not set. So do the values that Kubernetes sets for a service called `meetpoint` (`tcp://10.0.0.1:8080`).
+* White space and quotes around a variable's value are removed, because `docker run --env-file` passes them on.
 * Put secrets into files or variables, not into flags: other users of a machine can see its command lines.
 * An invalid value is refused at the start, with exit code 2 and a message that names the flag.
-";
-
-const LOG: &str = "* `MEETPOINT_LOG` sets what is logged: a level (`debug`), or a list of `module=level`. If it is not set: `warn,meetpoint=info`.
 ";
 
 /// A flag as the page shows it.
@@ -80,7 +108,7 @@ fn allowed(path: &[&str], arg: &Arg) -> String {
     let one = match names.collect::<Vec<_>>() {
         _ if !takes_values => String::new(),
         names if !names.is_empty() => names.join(", "),
-        _ => complaint(path, arg).unwrap_or_default(),
+        _ => expected_values(path, arg).unwrap_or_default(),
     };
     let is_list = matches!(arg.get_action(), ArgAction::Append)
         || arg.get_num_args().is_some_and(|range| range.max_values() > ValueRange::SINGLE.max_values());
@@ -90,9 +118,9 @@ fn allowed(path: &[&str], arg: &Arg) -> String {
 }
 
 /// The values that a flag expects, as its error message tells them.
-fn complaint(path: &[&str], arg: &Arg) -> Option<String> {
-    let nonsense = format!("--{}={NONSENSE}", arg.get_long()?);
-    let words = ["meetpoint"].iter().chain(path).map(|word| (*word).to_owned()).chain([nonsense]);
+fn expected_values(path: &[&str], arg: &Arg) -> Option<String> {
+    let invalid = format!("--{}={INVALID_VALUE}", arg.get_long()?);
+    let words = ["meetpoint"].iter().chain(path).map(|word| (*word).to_owned()).chain([invalid]);
     let error = Cli::command().try_get_matches_from(words).err()?;
     let source = error.source()?;
     if source.is::<std::num::ParseIntError>() {
@@ -162,12 +190,13 @@ fn shared(page: &mut String, command: &Command) {
     page.push_str(
         "\n## The operator's commands\n\nThese flags are shared by most of them. `meetpoint COMMAND --help` lists all flags of a command.\n",
     );
-    let shared = by_name.into_iter().map(|(_, all)| all).filter(|all| all.len() >= SHARED);
-    table(page, shared.filter_map(usual));
+    let shared =
+        by_name.into_iter().map(|(_, all)| all).filter(|all| all.len() >= MIN_COMMANDS_PER_SHARED_FLAG);
+    table(page, shared.filter_map(most_common));
 }
 
 /// The version of a flag that most commands have.
-fn usual(all: Vec<Flag>) -> Option<Flag> {
+fn most_common(all: Vec<Flag>) -> Option<Flag> {
     let mut count: BTreeMap<String, usize> = BTreeMap::new();
     for flag in &all {
         *count.entry(flag.meaning.clone()).or_default() += 1;
@@ -175,18 +204,17 @@ fn usual(all: Vec<Flag>) -> Option<Flag> {
     all.into_iter().rev().max_by_key(|flag| count[&flag.meaning])
 }
 
-/// The rules for all flags.
+/// The table of common flags, and the rules for all flags.
 fn introduction(command: &Command) -> String {
-    let serve = command.find_subcommand("serve").into_iter().flat_map(flags);
-    let all = serve.chain(command.get_arguments()).collect::<Vec<_>>();
-    let order = if all.iter().any(|arg| arg.get_long() == Some("config")) {
-        "* A flag takes precedence over its variable, that over the file of `--config`, and that over the default."
-    } else {
-        "* A flag takes precedence over its variable, and that over the default."
-    };
-    let is_log = |arg: &&Arg| arg.get_env().is_some_and(|name| name == "MEETPOINT_LOG");
-    let log = if all.iter().any(is_log) { "" } else { LOG };
-    format!("{INTRODUCTION}{order}\n{HABITS}{log}")
+    let serve = command.find_subcommand("serve").expect("a command");
+    let mut page = HEAD.to_owned();
+    for (long, purpose) in COMMON_FLAGS {
+        let arg = flags(serve).find(|arg| arg.get_long() == Some(long));
+        let variable =
+            arg.and_then(Arg::get_env).unwrap_or_else(|| panic!("`serve` has no --{long} with a variable"));
+        let _ = writeln!(page, "| `--{long}` | `{}` | {purpose} |", variable.to_string_lossy());
+    }
+    page + RULES
 }
 
 fn page() -> String {
@@ -206,12 +234,12 @@ fn page() -> String {
 #[test]
 fn the_configuration_reference_is_generated_from_the_flags() {
     let (path, page) = (root().join("docs/configuration.md"), page());
-    if std::env::var_os(UPDATE).is_some() {
+    if std::env::var_os(UPDATE_VARIABLE).is_some() {
         fs::write(&path, &page).expect("the document is written");
     }
     let written = fs::read_to_string(&path).unwrap_or_default();
     assert!(
         written == page,
-        "docs/configuration.md differs from the flags: {UPDATE}=1 cargo test -p meetpoint-cli configuration"
+        "docs/configuration.md differs from the flags: {UPDATE_VARIABLE}=1 cargo test -p meetpoint-cli configuration"
     );
 }
