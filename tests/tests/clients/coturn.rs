@@ -213,7 +213,7 @@ fn coturns_tools_agree() {
             (Err(why), Run::Measured(Expected::Unharmed)) => Outcome::Fails(why.clone()),
             _ => outcome,
         };
-        let command = format!("`{} {}`", case.tool.short_name(), case.options).replace(" `", "`");
+        let command = format!("`{} {}`", case.tool.program(), case.options).replace(" `", "`");
         table.row(&[&command, &format!("{}{}", case.shows, case.from)], &outcome);
     }
     table.hold();
