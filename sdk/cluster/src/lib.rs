@@ -94,3 +94,8 @@ pub use transactions::{
 #[cfg(all(doctest, feature = "seed"))]
 #[doc = include_str!("../../../docs/cluster.md")]
 struct Guide;
+
+/// The examples of the reference page compile.
+#[cfg(all(doctest, feature = "seed"))]
+#[doc = include_str!("../../../docs/cluster-reference.md")]
+struct Reference;
