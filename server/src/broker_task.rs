@@ -84,7 +84,8 @@ impl BrokerTask {
         access: &AccessLimits,
         seed: [u8; 32],
         service: Arc<Service>,
-        (Requests(requests), stun): (Requests, StunChannels),
+        Requests(requests): Requests,
+        stun: StunChannels,
         tasks: TaskTracker,
     ) -> Self {
         let (answer_sender, answers) = mpsc::channel(MAX_WAITING_ANSWERS);

@@ -144,7 +144,8 @@ pub(crate) struct Targets<'a> {
 impl ConfigReloader {
     pub(crate) fn new(
         config: &ServeConfig,
-        (identity, data): (Arc<Identity>, Arc<DataDir>),
+        identity: Arc<Identity>,
+        data: Arc<DataDir>,
         tokens: Arc<ApiTokens>,
         service: Arc<Service>,
     ) -> Self {

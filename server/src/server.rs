@@ -1,31 +1,30 @@
-//! Puts the server together, runs it, and takes it down in order.
+//! The whole server: builds its parts, runs them, and shuts them down in order.
 
 mod address_notifier;
+mod background;
 mod error;
 mod info;
 mod leader_context;
 mod reloads;
 mod sockets;
 mod start;
+mod tasks;
 mod upkeep;
 
-use std::io;
+use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_broker::RelayAccess;
-use meetpoint_proto::SeedAddr;
+use futures_util::FutureExt as _;
 use serde_json::json;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
-use crate::addresses::AddressWatch;
 use crate::api_tokens::ApiTokens;
 use crate::blocks::Blocks;
-use crate::broker_channel::{self, BrokerHandle, Requests};
+use crate::broker_channel::{self, BrokerHandle};
 use crate::broker_task::BrokerTask;
 use crate::clock::UnixMs;
 use crate::config::ServeConfig;
@@ -33,36 +32,31 @@ use crate::config_reload::{ConfigReloader, ConfigSource};
 use crate::data_dir::DataDir;
 use crate::data_dir::files;
 use crate::drain::{Drain, Draining};
-use crate::http::handoff::ConnectionHandoff;
+use crate::http::App;
 use crate::http::node::Member;
 use crate::http::raft_group::RaftGroup;
-use crate::http::serve::Listener;
-use crate::http::{self, App};
-use crate::identity::{Identity, Reloader};
+use crate::http::serve::{Listener, PROTOCOLS};
+use crate::http::state::{Access, AppState, Diagnostics, Keys, Stun};
+use crate::identity::Identity;
 use crate::metrics::Metrics;
 use crate::random;
 use crate::relay::{self, RelayHandle, TurnEnds, TurnServer};
 use crate::reload_handle::ReloadHandle;
-use crate::secrets;
-use crate::seeds::registrar::Registrar;
-use crate::seeds::revocation_push::RevocationPusher;
-use crate::seeds::seed_identity::SeedIdentity;
-use crate::seeds::verifier::Verifier;
-use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Established, Service};
+use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Service};
 use crate::store::{self, Store};
-use crate::stun_channel::StunChannels;
 
-use address_notifier::AddressNotifier;
+use background::Background;
 pub use error::{RunError, StartError};
 pub use info::Info;
 pub(crate) use info::probe_address;
-use info::{own_seed, reachable_ips, stun_ports, url, warnings};
+use info::{own_seed, stun_ports};
 pub(crate) use leader_context::LeaderContext;
-use sockets::{Open, Sockets, start_turn};
+use sockets::{Sockets, start_turn};
 use start::{
-    check_data, decide, establish, note_start, open_service, register_join_token, registrar, seed_identity,
+    check_data, decide, establish, note_start, open_service, seed_identity, service_context,
+    usable_join_token,
 };
-use upkeep::Upkeep;
+use tasks::{Supervisor, Tasks};
 
 /// How long connections and running requests may take to end by themselves.
 const GRACEFUL_STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -74,36 +68,17 @@ const HALT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A server that has its sockets and its data directory, and does not serve yet.
 pub struct Server {
     info: Info,
-    address_notifier: AddressNotifier,
-    upkeep: Upkeep,
+    app: App,
     store: Store,
     writer_ended: store::Ended,
-    service: Arc<Service>,
-    /// `None`: it runs already.
+    /// `None` if the STUN and TURN server runs already, because this server is one of several.
     turn: Option<TurnServer>,
     broker: BrokerTask,
-    app: App,
-    listener: Listener,
-    metrics_listener: Option<Listener>,
-    reloader: Reloader,
+    listeners: Vec<Listener>,
+    background: Background,
     reload: ReloadHandle,
-    verifier: Verifier,
-    revocation_pusher: RevocationPusher,
-    registrar: Option<Registrar>,
     tasks: Tasks,
     _data: Arc<DataDir>,
-}
-
-/// The server's tasks, and the two stages in which they are told to end.
-struct Tasks {
-    /// Tasks that run as long as the server: writer, STUN, broker, listener, watch over the certificate.
-    core: TaskTracker,
-    /// Connections and joins.
-    work: TaskTracker,
-    /// First stage: no new connections; the nodes are told.
-    soft: CancellationToken,
-    /// Second stage: everything that still runs ends.
-    hard: CancellationToken,
 }
 
 impl Server {
@@ -128,154 +103,77 @@ impl Server {
         if leader_context.is_none() {
             check_data(&config.data).await?;
         }
-        let open = leader_context.as_ref().map(open_sockets).transpose()?;
-        let (replicas, raft_group) = leader_context
-            .map(|leader_context| (leader_context.replicas, leader_context.raft_group))
-            .unwrap_or_default();
-        let addresses = match &open {
-            Some(open) => open.turn.addresses.clone(),
-            None => AddressWatch::start(&config).await?,
-        };
-        let sockets = Sockets::bind(&config, open, addresses)?;
+        let sockets = Sockets::open(&config, leader_context.as_ref()).await?;
+        let (replicas, raft_group) =
+            leader_context.map(|context| (context.replicas, context.raft_group)).unwrap_or_default();
         let given_identity = config.tls.as_ref().map(Identity::load).transpose()?;
-        let (kind, verdict) = decide(&config, &sockets).await?;
+        let decision = decide(&config, &sockets).await?;
+
         let data = Arc::new(DataDir::open(&config.data)?);
         let identity = Arc::new(given_identity.map_or_else(|| Identity::load_or_make(&data), Ok)?);
         service::backup::remove_leftovers(&data)?;
-        let tasks = Tasks::new();
+        let tasks = Tasks::default();
         let (store, writer_ended) = Store::open(&data.file(files::REGISTRY), &tasks.core, replicas).await?;
-        if let Some(own) = config.tls.as_ref().and(own_seed(&config, &verdict)) {
+        if let Some(own) = config.tls.as_ref().and(own_seed(&config, &decision.verdict)) {
             identity.set_host(own.host.clone());
         }
         let started = UnixMs::now();
-        let Established { effective, returned } = establish(&store, started, kind, &verdict).await?;
-        note_start(&store, started, &config, (kind, effective), &verdict).await?;
-        let (broker, requests) = broker_channel::channel();
-        let is_leaderless = raft_group.leaderless_since.is_some();
-        let service =
-            open_service(&config, &sockets, (&store, &data), &broker, is_leaderless, &tasks.core).await?;
-        let seed_identity = Arc::new(seed_identity(&config, &sockets, &verdict, &data)?);
-        let registrar = registrar(&config, &verdict, &seed_identity);
-        // A proxy's address says nothing about this server's.
-        let own_seed = own_seed(&config, &verdict).filter(|_| !verdict.is_proxied).cloned();
-        let join_token = secrets::join_token(&config, &data, identity.fingerprint())?;
-        let is_usable = register_join_token(&service, started, &join_token).await?;
-        let (api_tokens, new_admin_token) = ApiTokens::establish(&config, &data)?;
-        let info = Info {
-            http: sockets.http_shown,
-            http_ips: reachable_ips(&sockets),
-            url: url(&config, &sockets, &verdict),
-            stun: sockets.listen_addrs.stun_servers(sockets.external()),
-            metrics: sockets.metrics.as_ref().and_then(|socket| socket.local_addr().ok()),
-            stun_tcp: sockets.listen_addrs.tcp.clone(),
-            stun_tls: sockets.listen_addrs.tls.clone(),
-            effective,
-            kind,
-            fingerprint: identity.fingerprint(),
-            certificate_sha256: identity.certificate_sha256(),
-            join_token: is_usable.then_some(join_token),
-            new_admin_token,
-            warnings: warnings(&config, &sockets, (&verdict, effective, returned), is_usable),
-        };
-        let core = Core {
-            store,
-            writer_ended,
-            service,
-            broker: (broker, requests),
-            api_tokens: Arc::new(api_tokens),
-            identity,
-            seed_identity,
-            own_seed,
-            registrar,
-            started,
-            raft_group,
-        };
-        let server = Self::assemble(&config, sockets, info, core, tasks, data)?;
-        // Before anything is printed, so that the operator finds the dashboard's address below the warnings.
-        server.info.log();
-        Ok(server)
-    }
+        let cluster = establish(&store, started, &decision).await?;
+        note_start(&store, started, &config, &decision, cluster.effective).await?;
+        let (handle, requests) = broker_channel::channel();
+        let context = service_context(&config, &sockets, &data, &handle, &raft_group);
+        let service = open_service(&config, &store, context, &tasks.core).await?;
 
-    fn assemble(
-        config: &ServeConfig,
-        sockets: Sockets,
-        info: Info,
-        core: Core,
-        tasks: Tasks,
-        data: Arc<DataDir>,
-    ) -> Result<Self, StartError> {
-        let Core {
-            store,
-            writer_ended,
-            service,
-            broker: (handle, broker_requests),
-            api_tokens,
-            identity,
-            seed_identity,
-            own_seed,
-            registrar,
-            started,
-            raft_group,
-        } = core;
-        let stun_probe = probe_address(&sockets.listen_addrs);
-        let Sockets { http, http_addr, metrics, turn, listen_addrs, addresses, .. } = sockets;
-        let keys = service.cache().relay_keys();
+        let seed_identity = Arc::new(seed_identity(&config, &sockets, &decision.verdict, &data)?);
+        let join_token = usable_join_token(&config, &data, &identity, &service, started).await?;
+        let (api_tokens, admin_token) = ApiTokens::establish(&config, &data)?;
+        let info = Info::new(&config, &sockets, &decision, cluster, &identity, join_token, admin_token);
+        let keys = Keys { identity, seed_identity, api_tokens: Arc::new(api_tokens) };
+
+        let Sockets { http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, .. } = sockets;
         let (turn, TurnEnds { inboxes, relay, channels }) =
-            start_turn(config, http_addr, turn, &identity, keys, &addresses)?;
-        let channels = (broker_requests, channels);
-        let broker = broker_of(config, &service, channels, relay, &tasks)?;
-        let files = (Arc::clone(&identity), Arc::clone(&data));
-        let config_reloader =
-            ConfigReloader::new(config, files, Arc::clone(&api_tokens), Arc::clone(&service));
-        let instruments = (store.times(), service.events().lag(), broker.meetings());
-        let app = App::new(http::Parts {
-            machines: RelayHandle::new(inboxes),
-            is_relaying: config.relay.is_some(),
-            metrics: Metrics::new(instruments, config.data.clone()),
+            start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
+        let (limits, access, work) = (config.limits, &config.access_limits, tasks.work.clone());
+        let mut broker =
+            BrokerTask::new(limits, access, random::bytes()?, Arc::clone(&service), requests, channels, work);
+        broker.relay(relay);
+
+        let metrics =
+            Metrics::new(store.times(), service.events().lag(), broker.meetings(), config.data.clone());
+        let app = App::new(AppState {
             blocks: blocks(&config.data, &raft_group, &service, &handle),
-            service: Arc::clone(&service),
-            broker: handle,
-            api_tokens,
-            identity: Arc::clone(&identity),
-            seed_identity: Arc::clone(&seed_identity),
-            warnings: info.warnings.clone(),
-            addresses: addresses.clone(),
-            tasks: tasks.work.clone(),
-            shutdown: tasks.soft.clone(),
-            halt: tasks.hard.clone(),
-            stun_probe,
-            stun_ports: stun_ports(&info),
-            drain: Drain::new(config.drain_timeout),
-            config_reloader: Arc::new(config_reloader),
-            limits: config.access_limits.clone(),
-            raft_group,
+            config_reloader: config_reloader(&config, &keys, &data, &service),
+            stun: Stun {
+                machines: RelayHandle::new(inboxes),
+                is_relaying: config.relay.is_some(),
+                probe_addr: probe_address(&listen_addrs),
+                ports: stun_ports(&info),
+                addresses,
+            },
+            access: Access::new(access),
+            diagnostics: Diagnostics::new(metrics, info.warnings.clone()),
+            lifecycle: tasks.lifecycle(Drain::new(config.drain_timeout)),
             member: Member::default(),
+            broker: handle,
+            service,
+            raft_group,
+            keys,
         });
-        let (listener, metrics_listener) = listeners(&app, http, metrics, config.access_limits.head_timeout)?;
-        let (blocks, audit_retention) = (Arc::clone(&app.blocks), config.audit_retention);
+        let listeners = listeners(&app, http, metrics_socket, access.head_timeout)?;
+        let background = Background::new(&config, &app, &decision.verdict, listen_addrs, &data, started);
+        // Logged before the caller prints anything, so that the operator finds the dashboard's address below the warnings.
+        info.log();
+        let reload = ReloadHandle::default();
         Ok(Self {
             info,
-            address_notifier: AddressNotifier {
-                addresses,
-                listen_addrs,
-                own_seed,
-                service: Arc::clone(&service),
-                broker: app.broker.clone(),
-            },
-            upkeep: Upkeep { service: Arc::clone(&service), blocks, started, audit_retention },
+            app,
             store,
             writer_ended,
             turn,
             broker,
-            app,
-            listener,
-            metrics_listener,
-            reloader: Reloader { identity, data: Arc::clone(&data) },
-            reload: ReloadHandle::default(),
-            revocation_pusher: RevocationPusher::new(&service, &seed_identity),
-            verifier: Verifier::new(Arc::clone(&service), seed_identity, config.seed_timing),
-            service,
-            registrar,
+            listeners,
+            background,
+            reload,
             tasks,
             _data: data,
         })
@@ -290,7 +188,7 @@ impl Server {
     /// Asks the running server to drain: to tell the nodes to move, and then to end.
     #[must_use]
     pub fn drain(&self) -> Drain {
-        self.app.drain.clone()
+        self.app.lifecycle.drain.clone()
     }
 
     /// Sets where a reload reads the configuration from. Without it a reload reads only the certificate and the tokens.
@@ -307,7 +205,7 @@ impl Server {
     }
 
     pub(crate) fn service(&self) -> &Arc<Service> {
-        &self.service
+        &self.app.service
     }
 
     /// What the operator is told.
@@ -322,53 +220,26 @@ impl Server {
     /// [`RunError`] if a part of the server ended by itself or did not end when told.
     pub async fn run(self, shutdown: CancellationToken) -> Result<(), RunError> {
         let Self {
-            address_notifier,
-            upkeep,
-            store,
-            mut writer_ended,
-            service,
-            turn,
-            broker,
-            app,
-            listener,
-            metrics_listener,
-            reloader,
-            reload,
-            verifier,
-            revocation_pusher,
-            registrar,
-            tasks,
-            _data,
-            ..
+            app, store, writer_ended, turn, broker, listeners, background, reload, tasks, _data, ..
         } = self;
         let Tasks { core, work, soft, hard } = tasks;
+        let mut supervisor = Supervisor::new(&core);
+        supervisor.watch(writer_ended.map(|_| "registry"));
+        supervisor.watch(app.service.publisher_ended().map(|()| "publisher of commits"));
         let turn = core.spawn(relay::run(turn, work.clone(), soft.clone(), hard.clone()));
-        let broker = core.spawn(broker.run(soft.clone(), hard.clone()));
-        let http = core.spawn(listener.run());
-        if let Some(listener) = metrics_listener {
-            core.spawn(listener.run());
+        supervisor.watch(turn.map(|part| part.unwrap_or("STUN server")));
+        supervisor.spawn("broker", broker.run(soft.clone(), hard.clone()));
+        for listener in listeners {
+            supervisor.spawn("listener", listener.run());
         }
-        let reloads = core.spawn(reloads::follow(app.clone(), reload, soft.clone()));
+        supervisor.spawn("watch over the configuration", reloads::follow(app.clone(), reload, soft.clone()));
+        supervisor.spawn("feed of block changes", Arc::clone(&app.blocks).tell_news(soft.clone()));
+        background.spawn(&mut supervisor, &soft);
         let drained = core.spawn(draining(&app).run(soft.clone()));
-        let reloader = core.spawn(reloader.run(soft.clone()));
-        let verifier = core.spawn(verifier.run(soft.clone()));
-        core.spawn(revocation_pusher.run(soft.clone()));
-        if let Some(registrar) = registrar {
-            core.spawn(registrar.run(soft.clone()));
-        }
-        core.spawn(address_notifier.run(soft.clone()));
-        core.spawn(upkeep.run(soft.clone()));
-        core.spawn(Arc::clone(&app.blocks).tell_news(soft.clone()));
         let outcome = tokio::select! {
             () = shutdown.cancelled() => Ok(()),
-            ended = turn => Err(RunError::TaskEnded(ended.unwrap_or("STUN server"))),
-            _ = broker => Err(RunError::TaskEnded("broker")),
-            _ = http => Err(RunError::TaskEnded("listener")),
-            _ = reloader => Err(RunError::TaskEnded("watch over the certificate")),
-            _ = reloads => Err(RunError::TaskEnded("watch over the configuration")),
-            _ = drained => Ok(()),
-            _ = verifier => Err(RunError::TaskEnded("watch over the seeds")),
-            _ = &mut writer_ended => Err(RunError::TaskEnded("registry")),
+            drained = drained => drained.map(drop).map_err(|_| RunError::TaskEnded("drain")),
+            error = supervisor.first_end() => Err(error),
         };
         info!("shutting down");
         soft.cancel();
@@ -377,9 +248,9 @@ impl Server {
             warn!("some connections did not end in time and are cut off");
         }
         hard.cancel();
-        note_stop(&service, &outcome).await;
+        note_stop(&app.service, &outcome).await;
         // The writer ends when the last reference to the registry is dropped.
-        drop((app, service));
+        drop(app);
         store.close().await;
         core.close();
         match timeout(HALT_TIMEOUT, core.wait()).await {
@@ -400,105 +271,40 @@ fn blocks(data: &Path, raft_group: &RaftGroup, service: &Arc<Service>, broker: &
     blocks
 }
 
-/// The broker, which tells nodes of this relay.
-fn broker_of(
+fn config_reloader(
     config: &ServeConfig,
+    keys: &Keys,
+    data: &Arc<DataDir>,
     service: &Arc<Service>,
-    channels: (Requests, StunChannels),
-    relay: RelayAccess,
-    tasks: &Tasks,
-) -> Result<BrokerTask, StartError> {
-    let (limits, seed, work) = (config.limits, random::bytes()?, tasks.work.clone());
-    let mut broker =
-        BrokerTask::new(limits, &config.access_limits, seed, Arc::clone(service), channels, work);
-    broker.relay(relay);
-    Ok(broker)
-}
-
-/// What one of several servers uses whether or not it leads.
-fn open_sockets(leader_context: &LeaderContext) -> io::Result<Open> {
-    let metrics = leader_context.metrics.as_ref().map(|metrics| metrics.try_clone()).transpose()?;
-    Ok(Open { http: leader_context.http.try_clone()?, metrics, turn: leader_context.turn.clone() })
+) -> Arc<ConfigReloader> {
+    let (identity, tokens) = (Arc::clone(&keys.identity), Arc::clone(&keys.api_tokens));
+    Arc::new(ConfigReloader::new(config, identity, Arc::clone(data), tokens, Arc::clone(service)))
 }
 
 fn draining(app: &App) -> Draining {
     Draining {
-        order: app.drain.clone(),
+        order: app.lifecycle.drain.clone(),
         broker: app.broker.clone(),
-        machines: app.machines.clone(),
+        machines: app.stun.machines.clone(),
         config_reloader: Arc::clone(&app.config_reloader),
     }
 }
 
-/// The listener for clients, and that of `--metrics`.
+/// The listener for clients, and the listener of `--metrics` if there is one.
 fn listeners(
     app: &App,
-    http: std::net::TcpListener,
-    metrics: Option<std::net::TcpListener>,
+    http: TcpListener,
+    metrics: Option<TcpListener>,
     head_timeout: Duration,
-) -> Result<(Listener, Option<Listener>), StartError> {
-    let handoff = app.raft_group.handoff.clone();
-    let listener = listener_on(app, http, http::router(app.clone()), handoff, head_timeout)?;
-    let only_metrics = |socket| {
-        listener_on(
-            app,
-            socket,
-            http::metrics_router(app.clone()),
-            ConnectionHandoff::default(),
-            head_timeout,
-        )
-    };
-    Ok((listener, metrics.map(only_metrics).transpose()?))
-}
-
-/// A listener; all listeners share one limit on connections.
-fn listener_on(
-    app: &App,
-    socket: std::net::TcpListener,
-    router: axum::Router,
-    handoff: ConnectionHandoff,
-    head_timeout: Duration,
-) -> Result<Listener, StartError> {
-    Ok(Listener {
-        socket: tokio::net::TcpListener::from_std(socket)?,
-        tls: app.identity.server_config(&http::serve::PROTOCOLS)?,
-        plain: Arc::clone(&app.plain),
-        router,
-        limiter: Arc::clone(&app.connections),
-        proxies: Arc::clone(&app.proxies),
-        handoff,
-        head_timeout,
-        tasks: app.tasks.clone(),
-        stop: app.shutdown.clone(),
-        halt: app.halt.clone(),
-    })
-}
-
-/// The parts that [`Server::bind`] has made before it assembles the tasks.
-struct Core {
-    store: Store,
-    writer_ended: store::Ended,
-    service: Arc<Service>,
-    broker: (BrokerHandle, Requests),
-    api_tokens: Arc<ApiTokens>,
-    identity: Arc<Identity>,
-    seed_identity: Arc<SeedIdentity>,
-    /// The seed of the flags that is this server.
-    own_seed: Option<SeedAddr>,
-    registrar: Option<Registrar>,
-    started: UnixMs,
-    raft_group: RaftGroup,
-}
-
-impl Tasks {
-    fn new() -> Self {
-        Self {
-            core: TaskTracker::new(),
-            work: TaskTracker::new(),
-            soft: CancellationToken::new(),
-            hard: CancellationToken::new(),
-        }
+) -> Result<Vec<Listener>, StartError> {
+    let tls = || app.keys.identity.server_config(&PROTOCOLS);
+    let http = tokio::net::TcpListener::from_std(http)?;
+    let mut listeners = vec![Listener::for_clients(app, http, tls()?, head_timeout)];
+    if let Some(metrics) = metrics {
+        let metrics = tokio::net::TcpListener::from_std(metrics)?;
+        listeners.push(Listener::for_metrics(app, metrics, tls()?, head_timeout));
     }
+    Ok(listeners)
 }
 
 /// The last entry of this run in the audit log. The server ends even if the registry does not take it.

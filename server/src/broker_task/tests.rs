@@ -62,9 +62,16 @@ pub(crate) async fn rig() -> Rig {
     let service = Arc::new(Service::open(store.clone(), now, context, &tasks).await.unwrap());
     let (_, observations) = mpsc::channel(1);
     let (requests, stun_requests) = mpsc::channel(1);
-    let channels = (broker_requests, StunChannels { observations, requests });
-    let task =
-        BrokerTask::new(Limits::default(), &access(), [3; 32], Arc::clone(&service), channels, tasks.clone());
+    let channels = StunChannels { observations, requests };
+    let task = BrokerTask::new(
+        Limits::default(),
+        &access(),
+        [3; 32],
+        Arc::clone(&service),
+        broker_requests,
+        channels,
+        tasks.clone(),
+    );
     let halt = CancellationToken::new();
     tasks.spawn(task.run(CancellationToken::new(), halt.clone()));
     Rig { handle, halt, cluster, stun: stun_requests, store, service, dir }

@@ -69,7 +69,7 @@ pub(super) struct CreatedApiToken {
     )
 )]
 pub(super) async fn list(_: Reader, State(app): State<App>) -> Json<ApiTokenList> {
-    let views = app.api_tokens.views(UnixMs::now()).into_iter().map(|view| ApiTokenView {
+    let views = app.keys.api_tokens.views(UnixMs::now()).into_iter().map(|view| ApiTokenView {
         role: view.role.as_str(),
         source: match view.source {
             Source::Data => "data",
@@ -102,7 +102,7 @@ pub(super) async fn replace(
     if overlap_s > MAX_OVERLAP_S {
         return Err(Problem::new(ProblemCode::Invalid, format!("overlap_s: at most {MAX_OVERLAP_S}")));
     }
-    let (tokens, service) = (Arc::clone(&app.api_tokens), Arc::clone(&app.service));
+    let (tokens, service) = (Arc::clone(&app.keys.api_tokens), Arc::clone(&app.service));
     let overlap_ms = i64::try_from(overlap_s * 1000).unwrap_or(i64::MAX);
     let change = async move { tokens.replace(&service, UnixMs::now(), &actor, role, overlap_ms).await };
     let made = app.finish(change).await?;
@@ -128,7 +128,7 @@ pub(super) async fn drop_before(
     Path(role): Path<String>,
 ) -> Result<StatusCode, Problem> {
     let role = known(&role)?;
-    let (tokens, service) = (Arc::clone(&app.api_tokens), Arc::clone(&app.service));
+    let (tokens, service) = (Arc::clone(&app.keys.api_tokens), Arc::clone(&app.service));
     app.finish(async move { tokens.drop_before(&service, UnixMs::now(), &actor, role).await }).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -32,7 +32,7 @@ const REPR_DIGEST: HeaderName = HeaderName::from_static("repr-digest");
     )
 )]
 pub(super) async fn make(Admin(actor): Admin, State(app): State<App>) -> Result<Response, Problem> {
-    let (service, fingerprint) = (std::sync::Arc::clone(&app.service), app.identity.fingerprint());
+    let (service, fingerprint) = (std::sync::Arc::clone(&app.service), app.keys.identity.fingerprint());
     let backup = async move { service.backup(UnixMs::now(), actor, fingerprint).await };
     let backup = app.finish(backup).await?;
     let digest = format!("sha-256=:{}:", BASE64.encode(&backup.sha256));

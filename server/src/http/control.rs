@@ -73,7 +73,7 @@ pub(super) async fn upgrade(
         .max_write_buffer_size(MAX_WRITE_BUFFER_BYTES)
         .max_frame_size(MAX_FRAME_BYTES)
         .max_message_size(MAX_FRAME_BYTES);
-    let (tasks, halt) = (app.tasks.clone(), app.halt.clone());
+    let (tasks, halt) = (app.lifecycle.tasks.clone(), app.lifecycle.halt.clone());
     let mut response = upgrade.on_upgrade(move |socket| {
         // Each layer around a future may hold it twice: what lasts is boxed, once.
         let served = Box::pin(serve(socket, app, addr::unmap(source), via.map(|Extension(via)| via)));
@@ -144,13 +144,14 @@ enum End {
 /// Counts the connection among those that have not joined, or says why it can't be taken. A source with too many failed joins is
 /// not refused here: only after the node has signed is it known whether it is a member.
 fn enter(app: &App, source: SocketAddr) -> Result<ConnectionPermit, Refusal> {
-    if let Some(until) = app.drain.until() {
+    if let Some(until) = app.lifecycle.drain.until() {
         let left = until.at.saturating_duration_since(Instant::now());
         let wait_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX).max(1);
         return Err(Refusal::new(Code::Shutdown).retry_after_ms(wait_ms).detail("the server is draining"));
     }
-    app.joining_connections.acquire(Some(source.ip())).ok_or_else(|| {
-        let wait_ms = u64::try_from(app.retry_after.next(Instant::now()).as_millis()).unwrap_or(u64::MAX);
+    app.access.joining_connections.acquire(Some(source.ip())).ok_or_else(|| {
+        let wait_ms =
+            u64::try_from(app.access.retry_after.next(Instant::now()).as_millis()).unwrap_or(u64::MAX);
         Refusal::new(Code::ServerFull).retry_after_ms(wait_ms).detail("too many joins at once")
     })
 }

@@ -89,7 +89,7 @@ impl FromRequestParts<App> for Watcher {
         let query = axum::extract::Query::<WatchQuery>::try_from_uri(&parts.uri);
         let ticket = query.ok().and_then(|query| query.0.ticket);
         let Some(ticket) = ticket.filter(|_| wants_socket(&parts.headers)) else { return Err(denied) };
-        if app.streams.tickets.redeem(Instant::now(), &ticket) {
+        if app.access.streams.tickets.redeem(Instant::now(), &ticket) {
             Ok(Self)
         } else {
             Err(Denied::Unauthorized("the ticket was used, has ended, or was never given"))
@@ -108,7 +108,7 @@ pub(super) async fn create_ticket(
     _: Reader,
     State(app): State<App>,
 ) -> Result<(StatusCode, Json<Ticket>), Problem> {
-    let ticket = app.streams.tickets.issue(Instant::now()).map_err(ServiceError::from)?;
+    let ticket = app.access.streams.tickets.issue(Instant::now()).map_err(ServiceError::from)?;
     let ticket =
         ticket.ok_or_else(|| Problem::new(ProblemCode::Overloaded, "too many tickets wait to be used"))?;
     let lifetime_ms = i64::try_from(tickets::TICKET_LIFETIME.as_millis()).unwrap_or(i64::MAX);
@@ -140,7 +140,7 @@ pub(super) async fn watch(
     if !is_socket && !accepts_event_stream(&headers) {
         return Err(Problem::new(ProblemCode::NotAcceptable, "Accept has another media type"));
     }
-    let place = app.streams.place()?;
+    let place = app.access.streams.place()?;
     let events = match (after, query.last) {
         (None, Some(last)) => app.service.events().subscribe_to_last(last as usize, filter),
         (after, _) => app.service.events().subscribe(after, filter),
@@ -171,7 +171,14 @@ impl Stream {
     fn new(app: &App, events: Subscription, place: OwnedSemaphorePermit) -> Self {
         let mut pings = tokio::time::interval_at(tokio::time::Instant::now() + PING_INTERVAL, PING_INTERVAL);
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self { events, has_begun: false, pings, over: None, shutdown: app.shutdown.clone(), _place: place }
+        Self {
+            events,
+            has_begun: false,
+            pings,
+            over: None,
+            shutdown: app.lifecycle.shutdown.clone(),
+            _place: place,
+        }
     }
 
     /// What is to be sent next; `None` when the server ends, or the time that was asked for. Nothing is lost if the waiting is given up.

@@ -209,7 +209,7 @@ impl FromRequestParts<App> for Admin {
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Denied> {
         let token = bearer(&parts.headers)?;
-        match app.api_tokens.role_of(UnixMs::now(), token) {
+        match app.keys.api_tokens.role_of(UnixMs::now(), token) {
             Some(Role::Admin) => Ok(Self(Actor::admin(source(parts)))),
             Some(Role::Viewer) => Err(Denied::Forbidden),
             None => Err(UNKNOWN),
@@ -222,7 +222,7 @@ impl FromRequestParts<App> for Reader {
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Denied> {
         let token = bearer(&parts.headers)?;
-        app.api_tokens.role_of(UnixMs::now(), token).map(|_| Self).ok_or(UNKNOWN)
+        app.keys.api_tokens.role_of(UnixMs::now(), token).map(|_| Self).ok_or(UNKNOWN)
     }
 }
 

@@ -158,7 +158,7 @@ pub(super) async fn resolve(
     mut request: Request,
     next: Next,
 ) -> Response {
-    match client(&app.proxies, addr::unmap(peer), request.headers()) {
+    match client(&app.access.proxies, addr::unmap(peer), request.headers()) {
         Ok(client) => {
             request.extensions_mut().insert(ConnectInfo(client));
             next.run(request).await

@@ -41,7 +41,7 @@ pub(super) fn upgrade<F: Future<Output = ()> + Send + 'static>(
         .read_buffer_size(READ_BUFFER_BYTES)
         .max_frame_size(max_message_bytes)
         .max_message_size(max_message_bytes);
-    let (tasks, halt) = (app.tasks.clone(), app.halt.clone());
+    let (tasks, halt) = (app.lifecycle.tasks.clone(), app.lifecycle.halt.clone());
     upgrade.on_upgrade(move |socket| {
         let served = halt.run_until_cancelled_owned(serve(socket));
         tasks.track_future(async move {

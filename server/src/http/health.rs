@@ -91,17 +91,17 @@ pub(super) async fn healthz() -> Json<Health> {
     )
 )]
 pub(super) async fn readyz(State(app): State<App>) -> Result<Json<Ready>, Problem> {
-    if app.shutdown.is_cancelled() {
+    if app.lifecycle.shutdown.is_cancelled() {
         return Err(Problem::new(ProblemCode::NotReady, "the server is shutting down"));
     }
-    if app.drain.is_on() {
+    if app.lifecycle.drain.is_on() {
         return Err(Problem::new(ProblemCode::NotReady, "the server is draining: it takes nobody new"));
     }
     if app.raft_group.leaderless_since.is_some() {
         return Err(Problem::new(ProblemCode::NotReady, StoreError::NoLeader.to_string()));
     }
     // Requests that arrive while the checks run wait for them and share the result.
-    let mut last = app.readiness.0.lock().await;
+    let mut last = app.diagnostics.readiness.0.lock().await;
     let checks = match &*last {
         Some((at, checks)) if at.elapsed() < RESULT_LIFETIME => checks.clone(),
         _ => {
@@ -145,21 +145,21 @@ async fn try_all(app: &App) -> Vec<Check> {
         tried("broker", "restart the server and keep its log: the broker should always answer", async {
             app.broker.query(|_| ()).await.is_ok()
         });
-    let (stun, disk) = (stun_answers(app.stun_probe), disk_has_room(app.metrics.data()));
+    let (stun, disk) = (stun_answers(app.stun.probe_addr), disk_has_room(app.diagnostics.metrics.data()));
     let relayed = tried(
         "relay",
         "see that --relay-ip is an address of this machine, and that --relay-ports are free",
         async {
-            match &app.relay {
+            match app.stun.relay() {
                 // Without its address it refuses all, as it does when it is full.
-                Some(_) if !app.addresses.has_relay_ips() => false,
-                Some(_) => relay::round_trip(&app.service, app.stun_probe).await.is_ok(),
+                Some(_) if !app.stun.addresses.has_relay_ips() => false,
+                Some(_) => relay::round_trip(&app.service, app.stun.probe_addr).await.is_ok(),
                 None => true,
             }
         },
     );
     let (registry, broker, stun, disk, relayed) = tokio::join!(registry, broker, stun, disk, relayed);
-    let relayed = app.relay.is_some().then_some(relayed);
+    let relayed = app.stun.is_relaying.then_some(relayed);
     [registry, broker, stun, disk].into_iter().chain(relayed).collect()
 }
 

@@ -129,20 +129,20 @@ pub(super) async fn rest(
     if UNCOUNTED.contains(&request.uri().path()) {
         return next.run(request).await;
     }
-    match app.limiter.count(Instant::now(), key(&app, client, request.headers())) {
+    match app.access.rest.count(Instant::now(), key(&app, client, request.headers())) {
         Verdict::Pass { remaining, reset } => {
             let mut response = next.run(request).await;
-            app.limiter.tell(&mut response, remaining, reset);
+            app.access.rest.tell(&mut response, remaining, reset);
             response
         }
         Verdict::Refuse { wait } => {
-            let Quota { max, window } = app.limiter.state().policy.quota;
+            let Quota { max, window } = app.access.rest.state().policy.quota;
             let detail = format!("more than {max} requests in {} seconds", window.as_secs());
             let mut response = Problem::new(ProblemCode::RateLimited, detail).into_response();
             let headers = response.headers_mut();
             headers.insert(RETRY_AFTER, value(seconds(wait).to_string()));
             headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-            app.limiter.tell(&mut response, 0, wait);
+            app.access.rest.tell(&mut response, 0, wait);
             response
         }
     }
@@ -151,7 +151,7 @@ pub(super) async fn rest(
 /// The principal that a request is counted for: by a valid token, else by its source address.
 fn key(app: &App, client: SocketAddr, headers: &HeaderMap) -> Key {
     let Ok(token) = bearer(headers) else { return Key::source(client.ip()) };
-    match app.api_tokens.role_of(UnixMs::now(), token) {
+    match app.keys.api_tokens.role_of(UnixMs::now(), token) {
         Some(Role::Admin) => Key::Admin,
         Some(Role::Viewer) => Key::Viewer,
         None => Key::source(client.ip()),

@@ -70,7 +70,7 @@ impl FromRequestParts<App> for WebSocketCaller {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Response> {
-        if let Some(node) = app.signatures.asking_node(parts) {
+        if let Some(node) = app.access.signatures.asking_node(parts) {
             return node.map(|node| Self(Some(node))).map_err(IntoResponse::into_response);
         }
         let watcher = Watcher::from_request_parts(parts, app).await;
@@ -106,9 +106,9 @@ pub(super) async fn open(
     };
     let place = if types.is_empty() {
         let full = |_| Problem::new(ProblemCode::Overloaded, "there are as many connections as there may be");
-        Arc::clone(&app.silent.0).try_acquire_owned().map_err(full)?
+        Arc::clone(&app.access.silent.0).try_acquire_owned().map_err(full)?
     } else {
-        app.streams.place()?
+        app.access.streams.place()?
     };
     let subscription = subscription::subscribe(&app, &cluster, node, &types);
     let (source, bucket) = (source.ip(), TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL));
@@ -139,7 +139,7 @@ impl Connection {
     /// Tells something, or answers a message. While it does, nothing is read.
     async fn step(&mut self, socket: &mut WebSocket) -> Result<(), End> {
         let message = tokio::select! {
-            () = self.app.shutdown.cancelled() => return Err(frames::STOPPING),
+            () = self.app.lifecycle.shutdown.cancelled() => return Err(frames::STOPPING),
             Some(message) = self.subscription.next() => return send(socket, message?).await,
             message = socket.recv() => message,
         };

@@ -34,7 +34,9 @@ impl FromRequestParts<App> for Observer {
             return Ok(Self);
         }
         let granted = match basic_password(&parts.headers) {
-            Some(password) => app.api_tokens.role_of(UnixMs::now(), &password).map(|_| Self).ok_or(UNKNOWN),
+            Some(password) => {
+                app.keys.api_tokens.role_of(UnixMs::now(), &password).map(|_| Self).ok_or(UNKNOWN)
+            }
             None => Reader::from_request_parts(parts, app).await.map(|_| Self),
         };
         granted.map_err(Unobserved)
@@ -98,13 +100,18 @@ pub(super) fn own_listener() -> Router<App> {
 async fn scrape(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
     let gone = || Problem::new(ProblemCode::NotReady, "the server is shutting down");
     let members = app.broker.query(Members::of).await?;
-    let machines = app.machines.states().await.ok_or_else(gone)?;
+    let machines = app.stun.machines.states().await.ok_or_else(gone)?;
     let is_leading = app.raft_group.leaderless_since.is_none();
-    let certificate_ends_s = app.identity.not_after_s();
-    let snapshot =
-        Snapshot { machines, members, is_draining: app.drain.is_on(), is_leading, certificate_ends_s };
+    let certificate_ends_s = app.keys.identity.not_after_s();
+    let snapshot = Snapshot {
+        machines,
+        members,
+        is_draining: app.lifecycle.drain.is_on(),
+        is_leading,
+        certificate_ends_s,
+    };
     let format = wanted(&headers);
-    text_response(format, app.metrics.text(format, &snapshot))
+    text_response(format, app.diagnostics.metrics.text(format, &snapshot))
 }
 
 /// The format that the scraper asks for.
@@ -128,6 +135,6 @@ pub(super) async fn count(State(app): State<App>, request: Request, next: Next) 
     let method = request.method().clone();
     let response = next.run(request).await;
     let route = route.as_ref().map_or(NO_ROUTE, MatchedPath::as_str);
-    app.metrics.requests().note(&method, route, response.status().as_u16(), begun.elapsed());
+    app.diagnostics.metrics.requests().note(&method, route, response.status().as_u16(), begun.elapsed());
     response
 }

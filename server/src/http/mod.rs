@@ -30,7 +30,7 @@ mod operations;
 mod path_alias;
 mod paths;
 mod peers;
-pub(crate) mod plain;
+mod plain;
 mod probes;
 mod problem;
 pub(crate) mod process;
@@ -45,16 +45,16 @@ mod seeds;
 pub(crate) mod serve;
 mod servers;
 mod signed;
+pub(crate) mod state;
 pub(crate) mod status;
 mod tokens;
 mod write_timeout;
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::Router;
 use axum::error_handling::HandleErrorLayer;
-use axum::extract::{FromRef, Request};
+use axum::extract::Request;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
@@ -62,8 +62,6 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::any;
 use meetpoint_proto::wire::CONTROL_PATH;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tower::ServiceBuilder;
 use tower::limit::GlobalConcurrencyLimitLayer;
 use tower_http::catch_panic::CatchPanicLayer;
@@ -75,24 +73,7 @@ use tower_http::trace::TraceLayer;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use self::node::Member;
-use self::problem::{Problem, ProblemCode};
-use self::raft_group::RaftGroup;
-use crate::addresses::AddressWatch;
-use crate::api_tokens::ApiTokens;
-use crate::blocks::Blocks;
-use crate::broker_channel::BrokerHandle;
-use crate::config::AccessLimits;
-use crate::config_reload::ConfigReloader;
-use crate::drain::Drain;
-use crate::identity::Identity;
-use crate::limits::ConnectionLimiter;
-use crate::metrics::Metrics;
-use crate::relay::RelayHandle;
-use crate::seeds::seed_identity::SeedIdentity;
-use crate::service::Service;
-use crate::trusted_proxies::TrustedProxies;
-use crate::warning::Warning;
+pub(crate) use self::state::App;
 
 /// Largest request body. The largest there is, a new join token, has under 1 KiB.
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -108,170 +89,6 @@ const SLOW_REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 const MAX_SLOW_REQUESTS: usize = 4;
 /// Answers of a listener for metrics at once.
 const MAX_SCRAPES: usize = 4;
-/// Control connections at once whose node has not proven anything yet. With a handshake of a few round
-/// trips it lets thousands a second pass; each holds some 20 KB for at most the handshake's timeout.
-const MAX_JOINING_CONNECTIONS: usize = 1024;
-
-/// What handlers share.
-#[derive(Clone)]
-pub(crate) struct App(Arc<AppState>);
-
-/// See [`App`].
-pub(crate) struct AppState {
-    pub(crate) service: Arc<Service>,
-    pub(crate) broker: BrokerHandle,
-    /// Nothing if this server does not relay.
-    pub(crate) relay: Option<RelayHandle>,
-    /// All STUN machines, whether they relay or not.
-    pub(crate) machines: RelayHandle,
-    pub(crate) metrics: Metrics,
-    pub(crate) api_tokens: Arc<ApiTokens>,
-    pub(crate) identity: Arc<Identity>,
-    pub(crate) seed_identity: Arc<SeedIdentity>,
-    pub(crate) warnings: Vec<Warning>,
-    pub(crate) addresses: AddressWatch,
-    pub(crate) started: Instant,
-    /// Owns the control connections.
-    pub(crate) tasks: TaskTracker,
-    /// The server is going away.
-    pub(crate) shutdown: CancellationToken,
-    /// Control connections end, whatever they do.
-    pub(crate) halt: CancellationToken,
-    pub(crate) stun_probe: std::net::SocketAddr,
-    pub(crate) stun_ports: status::StunPorts,
-    streams: events::Streams,
-    silent: messages::Silent,
-    signatures: signed::SignatureCache,
-    readiness: health::Readiness,
-    pub(crate) plain: Arc<plain::PlainHttp>,
-    pub(crate) drain: Drain,
-    pub(crate) config_reloader: Arc<ConfigReloader>,
-    /// Limits the connections that speak HTTP.
-    pub(crate) connections: Arc<ConnectionLimiter>,
-    /// Limits the control connections whose nodes have not joined yet.
-    joining_connections: Arc<ConnectionLimiter>,
-    retry_after: retry_after::RetryScheduler,
-    /// Limits the signatures that are made and verified for callers that have not authenticated.
-    unauthenticated: limit::UnauthenticatedLimiter,
-    limiter: limit::RestLimiter,
-    pub(crate) proxies: Arc<TrustedProxies>,
-    pub(crate) raft_group: RaftGroup,
-    pub(crate) blocks: Arc<Blocks>,
-    pub(crate) member: Member,
-}
-
-/// What [`App::new`] takes.
-pub(crate) struct Parts {
-    pub(crate) service: Arc<Service>,
-    pub(crate) broker: BrokerHandle,
-    pub(crate) machines: RelayHandle,
-    pub(crate) is_relaying: bool,
-    pub(crate) metrics: Metrics,
-    pub(crate) api_tokens: Arc<ApiTokens>,
-    pub(crate) identity: Arc<Identity>,
-    pub(crate) seed_identity: Arc<SeedIdentity>,
-    pub(crate) warnings: Vec<Warning>,
-    pub(crate) addresses: AddressWatch,
-    pub(crate) tasks: TaskTracker,
-    pub(crate) shutdown: CancellationToken,
-    pub(crate) halt: CancellationToken,
-    /// A STUN socket of this server, as the server itself reaches it.
-    pub(crate) stun_probe: std::net::SocketAddr,
-    /// As everybody may know them.
-    pub(crate) stun_ports: status::StunPorts,
-    pub(crate) drain: Drain,
-    pub(crate) config_reloader: Arc<ConfigReloader>,
-    pub(crate) limits: AccessLimits,
-    pub(crate) raft_group: RaftGroup,
-    pub(crate) blocks: Arc<Blocks>,
-    pub(crate) member: Member,
-}
-
-impl App {
-    pub(crate) fn new(parts: Parts) -> Self {
-        let Parts {
-            service,
-            broker,
-            machines,
-            is_relaying,
-            metrics,
-            api_tokens,
-            identity,
-            seed_identity,
-            warnings,
-            addresses,
-            tasks,
-            shutdown,
-            halt,
-            stun_probe,
-            stun_ports,
-            drain,
-            config_reloader,
-            limits,
-            raft_group,
-            blocks,
-            member,
-        } = parts;
-        Self(Arc::new(AppState {
-            service,
-            broker,
-            relay: is_relaying.then(|| machines.clone()),
-            machines,
-            metrics,
-            api_tokens,
-            identity,
-            seed_identity,
-            warnings,
-            addresses,
-            started: Instant::now(),
-            tasks,
-            shutdown,
-            halt,
-            stun_probe,
-            stun_ports,
-            streams: events::Streams::new(),
-            silent: messages::Silent::default(),
-            signatures: signed::SignatureCache::default(),
-            readiness: health::Readiness::default(),
-            plain: Arc::default(),
-            drain,
-            config_reloader,
-            connections: ConnectionLimiter::new(serve::MAX_CONNECTIONS, limits.connections_per_source),
-            joining_connections: ConnectionLimiter::new(MAX_JOINING_CONNECTIONS, limits.joins_per_source),
-            limiter: limit::RestLimiter::new(&limits),
-            proxies: Arc::new(TrustedProxies::new(limits.trusted_proxies)),
-            retry_after: retry_after::RetryScheduler::default(),
-            unauthenticated: limit::UnauthenticatedLimiter::default(),
-            raft_group,
-            blocks,
-            member,
-        }))
-    }
-}
-
-impl App {
-    /// Does a change to its end, even if whoever asked for it hangs up meanwhile. For what changes more than the
-    /// registry (files, allocations, the server's end): the registry's own changes need no such care.
-    async fn finish<T, E>(
-        &self,
-        change: impl Future<Output = Result<T, E>> + Send + 'static,
-    ) -> Result<T, Problem>
-    where
-        T: Send + 'static,
-        E: Into<Problem> + Send + 'static,
-    {
-        let done = self.tasks.spawn(change).await;
-        done.map_err(|_| Problem::new(ProblemCode::Internal, "the change broke off"))?.map_err(Into::into)
-    }
-}
-
-impl std::ops::Deref for App {
-    type Target = AppState;
-
-    fn deref(&self) -> &AppState {
-        &self.0
-    }
-}
 
 /// The contract's routes. All but those of `health`, `status` and `seed_proof`, a seed's own registration, a cluster's signed word and what
 /// nodes sign want a token: to read the viewer token suffices, all else wants the admin token.
@@ -354,7 +171,7 @@ pub(crate) fn contract() -> String {
 }
 
 /// Everything this server answers over HTTP.
-pub(crate) fn router(app: App) -> Router {
+fn router(app: App) -> Router {
     let no_store = header(CACHE_CONTROL, "no-store");
     let api = Router::from(api()).layer(from_fn_with_state(app.clone(), servers::confirm));
     let api = api.layer(from_fn_with_state(app.clone(), servers::speak_for_process));
@@ -391,7 +208,7 @@ pub(crate) fn router(app: App) -> Router {
 }
 
 /// What a listener answers that is for `/metrics` alone.
-pub(crate) fn metrics_router(app: App) -> Router {
+fn metrics_router(app: App) -> Router {
     let outer = ServiceBuilder::new()
         .layer(from_fn_with_state(app.clone(), metrics::count))
         .layer(header(CACHE_CONTROL, "no-store"))
@@ -430,12 +247,6 @@ fn span(request: &Request) -> tracing::Span {
     let id = request.extensions().get::<RequestId>();
     let id = id.and_then(|id| id.header_value().to_str().ok()).unwrap_or_default();
     tracing::debug_span!("http", method = %request.method(), path = request.uri().path(), request_id = id)
-}
-
-impl FromRef<App> for Arc<Service> {
-    fn from_ref(app: &App) -> Self {
-        Arc::clone(&app.service)
-    }
 }
 
 #[cfg(test)]

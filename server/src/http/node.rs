@@ -82,11 +82,11 @@ pub(super) struct NodeStatus {
 }
 
 fn id(app: &App) -> String {
-    app.member.get().map_or_else(|| app.seed_identity.public_key().to_string(), |(id, _)| id.to_string())
+    app.member.get().map_or_else(|| app.keys.seed_identity.public_key().to_string(), |(id, _)| id.to_string())
 }
 
 fn uptime_ms(app: &App) -> u64 {
-    u64::try_from(app.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    u64::try_from(app.lifecycle.started.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Describes this server or, if it runs inside a member, that member. A node of the cluster `default` can ask as for a block.
@@ -96,7 +96,7 @@ fn uptime_ms(app: &App) -> u64 {
 )]
 pub(super) async fn info(Caller(caller): Caller, State(app): State<App>) -> Result<Json<NodeInfo>, Problem> {
     app.blocks.check_asker(DEFAULT_CLUSTER, caller).await?;
-    let relay = app.relay.is_some().then_some("relay");
+    let relay = app.stun.is_relaying.then_some("relay");
     let mut capabilities: Vec<_> = CAPABILITIES.into_iter().chain(relay).collect();
     capabilities.sort_unstable();
     Ok(Json(NodeInfo {
@@ -105,7 +105,7 @@ pub(super) async fn info(Caller(caller): Caller, State(app): State<App>) -> Resu
         version: env!("CARGO_PKG_VERSION"),
         capabilities,
         uptime_ms: uptime_ms(&app),
-        ports: Ports { http: app.seed_identity.http.port(), stun: app.stun_ports },
+        ports: Ports { http: app.keys.seed_identity.http.port(), stun: app.stun.ports },
     }))
 }
 
@@ -121,7 +121,7 @@ pub(super) async fn status(
     app.blocks.check_asker(DEFAULT_CLUSTER, caller).await?;
     Ok(Json(NodeStatus {
         node_id: id(&app),
-        status: if app.drain.is_on() { "draining" } else { "running" },
+        status: if app.lifecycle.drain.is_on() { "draining" } else { "running" },
         uptime_ms: uptime_ms(&app),
         now: UnixMs::now().0,
         active_nodes: app.blocks.active_nodes(DEFAULT_CLUSTER).await?,

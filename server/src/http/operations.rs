@@ -55,13 +55,13 @@ pub(super) struct DrainView {
 impl App {
     /// Reads files again, and takes into use what they say.
     pub(crate) async fn reload(&self, now: UnixMs, actor: Actor) -> Result<Changes, ConfigReloadError> {
-        let set_rest = |limits: &crate::config::AccessLimits| self.limiter.set_policy(limits.rest);
+        let set_rest = |limits: &crate::config::AccessLimits| self.access.rest.set_policy(limits.rest);
         let targets = Targets {
-            addresses: &self.addresses,
-            machines: &self.machines,
+            addresses: &self.stun.addresses,
+            machines: &self.stun.machines,
             broker: &self.broker,
-            joining_connections: &self.joining_connections,
-            connections: &self.connections,
+            joining_connections: &self.access.joining_connections,
+            connections: &self.access.connections,
             set_rest: &set_rest,
         };
         self.config_reloader.reload(now, actor, &targets).await
@@ -101,7 +101,7 @@ pub(super) async fn drain(
     if body.timeout_s.is_some_and(|seconds| !(1..=MAX_DRAIN_S).contains(&seconds)) {
         return Err(Problem::new(ProblemCode::Invalid, format!("timeout_s: expected 1 to {MAX_DRAIN_S}")));
     }
-    let (service, order) = (Arc::clone(&app.service), app.drain.clone());
+    let (service, order) = (Arc::clone(&app.service), app.lifecycle.drain.clone());
     let drain = async move {
         let detail = json!({ "timeout_s": body.timeout_s });
         service.note(UnixMs::now(), actor, Action::Drain, "server".to_owned(), detail).await?;

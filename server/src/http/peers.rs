@@ -144,7 +144,7 @@ pub(super) async fn announce(
     let said = Announcement::deserialize(data)
         .map_err(|error| Problem::new(ProblemCode::Invalid, format!("data: {error}")).into_response())?;
     if said.join.is_some() && sent.operator.is_none() {
-        app.unauthenticated.pass(Instant::now(), source.ip())?;
+        app.access.unauthenticated.pass(Instant::now(), source.ip())?;
     }
     let (origin, work) = (sent.origin(source), app.clone());
     let change = async move { work.blocks.announce(&cluster, origin, UnixMs::now(), said).await };

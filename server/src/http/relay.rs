@@ -199,7 +199,7 @@ pub(super) async fn end(
 
 fn relay(app: &App) -> Result<&RelayHandle, Problem> {
     let off = || Problem::new(ProblemCode::RelayOff, "this server does not relay");
-    app.relay.as_ref().ok_or_else(off)
+    app.stun.relay().ok_or_else(off)
 }
 
 fn going_away() -> Problem {

@@ -49,7 +49,7 @@ pub(super) async fn prove(
     via: Option<Extension<Via>>,
     Query(question): Query<Question>,
 ) -> Result<Json<SeedProof>, Response> {
-    app.unauthenticated.pass(Instant::now(), source.ip())?;
+    app.access.unauthenticated.pass(Instant::now(), source.ip())?;
     let bad = |detail: String| Problem::new(ProblemCode::BadQuery, detail).into_response();
     let nonce: Nonce = question.nonce.parse().map_err(|error| bad(format!("nonce: {error}")))?;
     let at: SocketAddr =
@@ -57,7 +57,7 @@ pub(super) async fn prove(
     // All servers that have one registry have one key. Behind a NAT each tells its address by where it observes and relays nodes.
     let is_others = via.is_some_and(|Extension(via)| is_site(&via.site, at.ip()));
     let arrived_at = if is_others { at } else { arrived_at };
-    let proof = app.seed_identity.prove(&nonce, at, arrived_at).ok_or_else(|| {
+    let proof = app.keys.seed_identity.prove(&nonce, at, arrived_at).ok_or_else(|| {
         let detail = format!("{at} is not known here as an address of this server");
         Problem::new(ProblemCode::NotHere, detail).into_response()
     })?;

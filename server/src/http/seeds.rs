@@ -273,8 +273,9 @@ pub(super) async fn register(
     Path(cluster): Path<String>,
     Body(body): Body<RegistrationBody>,
 ) -> Result<(StatusCode, Json<SeedView>), Response> {
-    app.unauthenticated.pass(Instant::now(), source.ip())?;
-    let signed = body.read(&cluster, app.seed_identity.public_key()).map_err(IntoResponse::into_response)?;
+    app.access.unauthenticated.pass(Instant::now(), source.ip())?;
+    let signed =
+        body.read(&cluster, app.keys.seed_identity.public_key()).map_err(IntoResponse::into_response)?;
     let done = app.service.register_seed(UnixMs::now(), &cluster, source.ip(), signed).await;
     let (row, is_new) = done.map_err(|error| Problem::from(error).into_response())?;
     Ok((created(is_new), Json(row.into())))

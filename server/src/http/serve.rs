@@ -25,16 +25,15 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use tower::ServiceExt;
 use tracing::{debug, trace, warn};
 
+use super::App;
 use super::handoff::ConnectionHandoff;
 use super::plain::PlainHttp;
 use super::probes;
 use super::write_timeout::TimeoutWriter;
 use crate::broker_channel::Via;
-use crate::limits::ConnectionLimiter;
 use crate::listen::TLS_HANDSHAKE;
 use crate::proxy_protocol;
 use crate::trusted_proxies::TrustedProxies;
@@ -86,25 +85,15 @@ impl From<(TcpStream, SocketAddr)> for Arrival {
     }
 }
 
-/// The listener and what its connections share.
+/// A listening socket with its router. All listeners share the limit on connections in [`App`].
 pub(crate) struct Listener {
-    pub(crate) socket: TcpListener,
-    pub(crate) tls: Arc<rustls::ServerConfig>,
-    /// Notes clients without TLS.
-    pub(crate) plain: Arc<PlainHttp>,
-    pub(crate) router: Router,
-    /// Of all sources' connections that speak HTTP.
-    pub(crate) limiter: Arc<ConnectionLimiter>,
-    /// Those carry the connections of many, and are counted in all only.
-    pub(crate) proxies: Arc<TrustedProxies>,
-    pub(crate) handoff: ConnectionHandoff,
-    /// For the head of a request, and so for an idle connection that is kept.
-    pub(crate) head_timeout: Duration,
-    pub(crate) tasks: TaskTracker,
-    /// No new connections; those that are there finish their request.
-    pub(crate) stop: CancellationToken,
-    /// Those that are there end, whatever they do.
-    pub(crate) halt: CancellationToken,
+    app: App,
+    socket: TcpListener,
+    tls: Arc<rustls::ServerConfig>,
+    router: Router,
+    handoff: ConnectionHandoff,
+    /// Timeout for a request's head, and so for an idle keep-alive connection.
+    head_timeout: Duration,
 }
 
 #[derive(Clone)]
@@ -121,23 +110,46 @@ struct Shared {
 }
 
 impl Listener {
-    /// Accepts until told to stop.
+    /// The listener for clients. It also serves the connections that other servers forward.
+    pub(crate) fn for_clients(
+        app: &App,
+        socket: TcpListener,
+        tls: Arc<rustls::ServerConfig>,
+        head_timeout: Duration,
+    ) -> Self {
+        let (router, handoff) = (super::router(app.clone()), app.raft_group.handoff.clone());
+        Self { app: app.clone(), socket, tls, router, handoff, head_timeout }
+    }
+
+    /// The listener of `--metrics`.
+    pub(crate) fn for_metrics(
+        app: &App,
+        socket: TcpListener,
+        tls: Arc<rustls::ServerConfig>,
+        head_timeout: Duration,
+    ) -> Self {
+        let (router, handoff) = (super::metrics_router(app.clone()), ConnectionHandoff::default());
+        Self { app: app.clone(), socket, tls, router, handoff, head_timeout }
+    }
+
+    /// Accepts connections until the shutdown begins.
     pub(crate) async fn run(self) {
+        let (access, lifecycle) = (&self.app.access, &self.app.lifecycle);
         let Ok(local) = self.socket.local_addr() else { return };
         let mut handoff = self.handoff.listen();
         let shared = Shared {
             tls: TlsAcceptor::from(self.tls),
-            plain: self.plain,
-            proxies: Arc::clone(&self.proxies),
+            plain: Arc::clone(&self.app.diagnostics.plain),
+            proxies: Arc::clone(&access.proxies),
             handshakes: Arc::new(Semaphore::new(MAX_TLS_HANDSHAKES)),
             router: self.router,
             head_timeout: self.head_timeout,
             local,
-            stop: self.stop.clone(),
+            stop: lifecycle.shutdown.clone(),
         };
         loop {
             let arrival = tokio::select! {
-                () = self.stop.cancelled() => return,
+                () = lifecycle.shutdown.cancelled() => return,
                 accepted = self.socket.accept() => match accepted {
                     Ok(accepted) => Arrival::from(accepted),
                     Err(error) => {
@@ -149,18 +161,19 @@ impl Listener {
                 Some(arrival) = handoff.recv() => arrival,
             };
             let source = arrival.source;
-            let is_proxy = self.proxies.has(source.ip());
-            let Some(place) = self.limiter.acquire((!is_proxy).then(|| source.ip())) else {
+            // A proxy carries the connections of many clients, so only the total limit applies to it.
+            let is_proxy = access.proxies.has(source.ip());
+            let Some(permit) = access.connections.acquire((!is_proxy).then(|| source.ip())) else {
                 debug!(%source, "too many connections; one was closed unheard");
                 continue;
             };
-            let (shared, halt) = (shared.clone(), self.halt.clone());
-            self.tasks.spawn(async move {
+            let (shared, halt) = (shared.clone(), lifecycle.halt.clone());
+            lifecycle.tasks.spawn(async move {
                 let served = halt.run_until_cancelled(shared.serve(arrival, is_proxy)).await;
                 if let Some(Err(error)) = served {
                     trace!(%source, %error, "a connection ended");
                 }
-                drop(place);
+                drop(permit);
             });
         }
     }
@@ -236,7 +249,7 @@ impl Shared {
         if is_tls != Some(true) {
             return Ok(Either::Left(stream));
         }
-        let _place = self.handshakes.acquire().await.map_err(io::Error::other)?;
+        let _permit = self.handshakes.acquire().await.map_err(io::Error::other)?;
         let stream = self.tls.accept(stream).await?;
         Ok(Either::Right(Box::new(stream)))
     }

@@ -70,7 +70,7 @@ impl FromRequestParts<App> for Caller {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Response> {
-        match app.signatures.asking_node(parts) {
+        match app.access.signatures.asking_node(parts) {
             Some(node) => node.map(|node| Self(Some(node))).map_err(IntoResponse::into_response),
             None => {
                 let reader = Reader::from_request_parts(parts, app).await;

@@ -98,9 +98,9 @@ pub(super) async fn status(State(app): State<App>) -> Result<Json<Status>, Probl
         version: env!("CARGO_PKG_VERSION"),
         effective: effective.as_str(),
         warnings: warnings(&app, effective),
-        seed_key: app.seed_identity.public_key().to_string(),
-        stun: app.stun_ports,
-        uptime_ms: u64::try_from(app.started.elapsed().as_millis()).unwrap_or(u64::MAX),
+        seed_key: app.keys.seed_identity.public_key().to_string(),
+        stun: app.stun.ports,
+        uptime_ms: u64::try_from(app.lifecycle.started.elapsed().as_millis()).unwrap_or(u64::MAX),
         now_unix_ms: UnixMs::now().0,
         clusters: clusters.into_values().collect(),
     }))
@@ -123,18 +123,21 @@ fn clusters(app: &App) -> BTreeMap<ClusterName, ClusterStatus> {
 
 /// The warnings of the start, with the one about the cluster's network computed anew, and those that were noticed since.
 fn warnings(app: &App, effective: EffectiveNetwork) -> Vec<StatusWarning> {
-    let (of_cluster, others): (Vec<&Warning>, Vec<&Warning>) =
-        app.warnings.iter().partition(|warning| matches!(warning, Warning::PrivateOnly { .. }));
+    let (of_cluster, others): (Vec<&Warning>, Vec<&Warning>) = app
+        .diagnostics
+        .start_warnings
+        .iter()
+        .partition(|warning| matches!(warning, Warning::PrivateOnly { .. }));
     let private_only = Warning::PrivateOnly { no_seed: false };
     let of_cluster = of_cluster.first().copied().unwrap_or(&private_only);
     let holds = (effective == EffectiveNetwork::Private).then_some(of_cluster);
-    let plain = app.plain.is_seen().then_some(&Warning::PlainHttp);
+    let plain = app.diagnostics.plain.is_seen().then_some(&Warning::PlainHttp);
     let damage = app.service.registry_fault().map(|fault| Warning::RegistryDamaged(fault.to_owned()));
     let found: Vec<Warning> = damage
         .into_iter()
-        .chain(app.proxies.warning())
-        .chain(app.identity.warnings(UnixMs::now()))
-        .chain(app.addresses.faults())
+        .chain(app.access.proxies.warning())
+        .chain(app.keys.identity.warnings(UnixMs::now()))
+        .chain(app.stun.addresses.faults())
         .collect();
     holds.into_iter().chain(others).chain(plain).chain(&found).map(StatusWarning::from).collect()
 }

@@ -187,7 +187,7 @@ pub(super) async fn create(
     Body(body): Body<NewTokenBody>,
 ) -> Result<(StatusCode, [(HeaderName, String); 1], Json<CreatedToken>), Problem> {
     let now = UnixMs::now();
-    let fingerprint = app.identity.fingerprint();
+    let fingerprint = app.keys.identity.fingerprint();
     let new = body.check(now)?;
     let (row, token) = app.service.create_token(now, &actor, &cluster, new, fingerprint).await?;
     let location = [(LOCATION, format!("/v1/clusters/{cluster}/join-tokens/{}", row.id))];

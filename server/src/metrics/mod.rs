@@ -81,7 +81,7 @@ impl Members {
 
 impl Metrics {
     /// Registers the instruments of the server's parts.
-    pub(crate) fn new((sqlite, lag, meetings): (&SqliteTimes, &StreamLag, &Meetings), data: PathBuf) -> Self {
+    pub(crate) fn new(sqlite: &SqliteTimes, lag: &StreamLag, meetings: &Meetings, data: PathBuf) -> Self {
         let mut registry = Registry::with_prefix(PREFIX);
         sqlite.register(&mut registry);
         lag.register(&mut registry);

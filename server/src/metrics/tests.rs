@@ -23,7 +23,7 @@ struct Instruments {
 
 impl Instruments {
     fn metrics(&self) -> Metrics {
-        Metrics::new((&self.sqlite, &self.lag, &self.meetings), std::env::temp_dir())
+        Metrics::new(&self.sqlite, &self.lag, &self.meetings, std::env::temp_dir())
     }
 }
 

@@ -4,16 +4,19 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::StunServer;
-use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, SeedAddr, SeedName};
+use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, SeedAddr};
 use meetpoint_turn::ListenerRole;
 use tracing::{info, warn};
 
 use super::sockets::Sockets;
+use super::start::NetworkDecision;
 use crate::config::{Secret, ServeConfig};
 use crate::http::status::StunPorts;
+use crate::identity::Identity;
 use crate::listen::{listening_ips, machine_ips};
 use crate::relay::ListenAddrs;
 use crate::seeds::Verdict;
+use crate::service::Established;
 use crate::warning::Warning;
 
 /// What the operator is told at the start. Secrets are in here: show them on a terminal only.
@@ -50,6 +53,33 @@ pub struct Info {
 }
 
 impl Info {
+    pub(super) fn new(
+        config: &ServeConfig,
+        sockets: &Sockets,
+        decision: &NetworkDecision,
+        cluster: Established,
+        identity: &Identity,
+        join_token: Option<JoinToken>,
+        new_admin_token: Option<Secret>,
+    ) -> Self {
+        Self {
+            http: sockets.http_shown,
+            http_ips: reachable_ips(sockets),
+            url: url(config, sockets, &decision.verdict),
+            stun: sockets.listen_addrs.stun_servers(sockets.external()),
+            metrics: sockets.metrics.as_ref().and_then(|socket| socket.local_addr().ok()),
+            stun_tcp: sockets.listen_addrs.tcp.clone(),
+            stun_tls: sockets.listen_addrs.tls.clone(),
+            effective: cluster.effective,
+            kind: decision.kind,
+            fingerprint: identity.fingerprint(),
+            certificate_sha256: identity.certificate_sha256(),
+            warnings: warnings(config, sockets, &decision.verdict, cluster, join_token.is_some()),
+            join_token,
+            new_admin_token,
+        }
+    }
+
     /// Logs the warnings, and where the dashboard is: journald and the logs of containers have no other place for that.
     pub(super) fn log(&self) {
         for warning in &self.warnings {
@@ -60,10 +90,11 @@ impl Info {
     }
 }
 
-pub(super) fn warnings(
+fn warnings(
     config: &ServeConfig,
     sockets: &Sockets,
-    (verdict, effective, returned): (&Verdict, EffectiveNetwork, Vec<SeedName>),
+    verdict: &Verdict,
+    Established { effective, returned }: Established,
     token_usable: bool,
 ) -> Vec<Warning> {
     let mut warnings = Vec::new();
@@ -91,7 +122,7 @@ pub(super) fn warnings(
 }
 
 /// The addresses under which this machine answers, the most public first.
-pub(super) fn reachable_ips(sockets: &Sockets) -> Vec<IpAddr> {
+fn reachable_ips(sockets: &Sockets) -> Vec<IpAddr> {
     listening_ips(sockets.http_addr, &machine_ips())
 }
 
@@ -102,7 +133,7 @@ pub(super) fn own_seed<'a>(config: &'a ServeConfig, verdict: &Verdict) -> Option
 
 /// The best URL for nodes to reach the server: its own seed, its external address, or the most public
 /// of its addresses. Where nobody asked for IPv6 it is an IPv4 one if there is any, because not every node has IPv6.
-pub(super) fn url(config: &ServeConfig, sockets: &Sockets, verdict: &Verdict) -> String {
+fn url(config: &ServeConfig, sockets: &Sockets, verdict: &Verdict) -> String {
     if let Some(seed) = own_seed(config, verdict) {
         return format!("https://{}:{}", seed.host, seed.port);
     }

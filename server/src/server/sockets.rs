@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::StartError;
+use super::{LeaderContext, StartError};
 use crate::addresses::AddressWatch;
 use crate::config::{ConfigError, ServeConfig};
 use crate::identity::Identity;
@@ -30,24 +30,21 @@ pub(crate) enum Turn {
     Running(RunningTurn),
 }
 
-/// What one of several servers has open before it leads.
-pub(crate) struct Open {
-    pub(crate) http: TcpListener,
-    pub(crate) metrics: Option<TcpListener>,
-    pub(crate) turn: RunningTurn,
-}
-
 impl Sockets {
-    /// Without those that are open already.
-    pub(crate) fn bind(
+    /// Binds the sockets, or takes over those that one of several servers keeps open whether or not it leads.
+    pub(super) async fn open(
         config: &ServeConfig,
-        open: Option<Open>,
-        addresses: AddressWatch,
-    ) -> Result<Self, ConfigError> {
+        leader_context: Option<&LeaderContext>,
+    ) -> Result<Self, StartError> {
+        let addresses = match leader_context {
+            Some(context) => context.turn.addresses.clone(),
+            None => AddressWatch::start(config).await?,
+        };
         let wrong = |source| ConfigError::Bind { flag: "--http", addr: config.http, source };
-        let (http, metrics, missing, mut listen_addrs, turn) = match open {
-            Some(Open { http, metrics, turn }) => {
-                (http, metrics, None, turn.listen_addrs.clone(), Turn::Running(turn))
+        let (http, metrics, missing, mut listen_addrs, turn) = match leader_context {
+            Some(LeaderContext { http, metrics, turn, .. }) => {
+                let metrics = metrics.as_ref().map(|metrics| metrics.try_clone()).transpose()?;
+                (http.try_clone()?, metrics, None, turn.listen_addrs.clone(), Turn::Running(turn.clone()))
             }
             None => {
                 let ((http, missing), metrics) = (bind_http_of(config)?, bind_metrics(config)?);

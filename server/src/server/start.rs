@@ -16,6 +16,8 @@ use crate::broker_channel::BrokerHandle;
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, RegisterWith, ServeConfig};
 use crate::data_dir::{DataDir, check_files, files};
+use crate::http::raft_group::RaftGroup;
+use crate::identity::Identity;
 use crate::listen::machine_ips;
 use crate::random;
 use crate::restore;
@@ -32,6 +34,12 @@ use crate::store::{self, Store};
 /// What to do about a damaged registry.
 const DAMAGED: &str = "restore a backup, which `meetpoint backup` makes from a running server: `meetpoint restore --force FILE`";
 
+/// The network type of the cluster `default`, and the rules' verdict on the seeds of the flags.
+pub(super) struct NetworkDecision {
+    pub(super) kind: ClusterNetwork,
+    pub(super) verdict: Verdict,
+}
+
 /// Checks that the data directory is whole, and that of a server that is the only one.
 pub(super) async fn check_data(data: &Path) -> Result<(), StartError> {
     if data.join(files::RAFT_FOLDER).exists() {
@@ -45,10 +53,7 @@ pub(super) async fn check_data(data: &Path) -> Result<(), StartError> {
 
 /// The cluster's type, and its effective type by the seeds. If there is a registry already, its type holds, and a flag
 /// that says otherwise is an error.
-pub(super) async fn decide(
-    config: &ServeConfig,
-    sockets: &Sockets,
-) -> Result<(ClusterNetwork, Verdict), StartError> {
+pub(super) async fn decide(config: &ServeConfig, sockets: &Sockets) -> Result<NetworkDecision, StartError> {
     let stored = stored_kind(config).await?;
     let kind = match (config.cluster_network_type, stored) {
         (Some(given), Some(stored)) if given != stored => {
@@ -64,7 +69,7 @@ pub(super) async fn decide(
     if config.register_with.is_some() && (config.seeds.is_empty() || verdict.own.is_none()) {
         return Err(ConfigError::RegisterWhom { is_final: config.seeds.is_empty() }.into());
     }
-    Ok((kind, verdict))
+    Ok(NetworkDecision { kind, verdict })
 }
 
 /// The task that registers this server as a seed of another one, if the flags ask for it.
@@ -116,9 +121,9 @@ async fn stored_kind(config: &ServeConfig) -> Result<Option<ClusterNetwork>, Sta
 pub(super) async fn establish(
     store: &Store,
     now: UnixMs,
-    kind: ClusterNetwork,
-    verdict: &Verdict,
+    decision: &NetworkDecision,
 ) -> Result<Established, StartError> {
+    let (kind, verdict) = (decision.kind, &decision.verdict);
     let name = DEFAULT_CLUSTER.parse().map_err(|_| ServiceError::UnknownCluster)?;
     let seeds = verdict.seeds.clone();
     let established = service::establish_cluster(store, now, name, kind, random::bytes()?, seeds).await;
@@ -132,27 +137,35 @@ pub(super) async fn establish(
     })
 }
 
-/// Opens the registry's use cases, with what the flags say of the clusters.
-pub(super) async fn open_service(
+/// The settings and the parts of the server that the service needs.
+pub(super) fn service_context(
     config: &ServeConfig,
     sockets: &Sockets,
-    (store, data): (&Store, &Arc<DataDir>),
+    data: &Arc<DataDir>,
     broker: &BrokerHandle,
-    is_alone: bool,
-    tasks: &TaskTracker,
-) -> Result<Arc<Service>, StartError> {
-    let now = UnixMs::now();
-    let given = config.foreign_clusters.iter().map(|given| (given.name.clone(), given.public_key));
-    service::establish_foreign(store, now, given.collect()).await?;
-    let context = ServiceContext {
+    raft_group: &RaftGroup,
+) -> ServiceContext {
+    ServiceContext {
         data: Arc::clone(data),
         broker: broker.clone(),
         stun: sockets.listen_addrs.stun_servers(sockets.external()),
         open_join: config.open_join,
         announces_hashes: config.relay.as_ref().is_some_and(|relay| relay.username_anonymity),
         credential_grace: config.stun_limits.relay.credential_grace,
-        is_alone,
-    };
+        is_alone: raft_group.leaderless_since.is_some(),
+    }
+}
+
+/// Opens the service, and applies the flags for foreign clusters and `--admit-relayed`.
+pub(super) async fn open_service(
+    config: &ServeConfig,
+    store: &Store,
+    context: ServiceContext,
+    tasks: &TaskTracker,
+) -> Result<Arc<Service>, StartError> {
+    let now = UnixMs::now();
+    let given = config.foreign_clusters.iter().map(|given| (given.name.clone(), given.public_key));
+    service::establish_foreign(store, now, given.collect()).await?;
     let service = Service::open(store.clone(), now, context, tasks).await?;
     if let Some(admit_relayed) = config.admit_relayed {
         service.limit_cluster(now, &Actor::SERVER, DEFAULT_CLUSTER, Some(admit_relayed), None).await?;
@@ -169,13 +182,13 @@ pub(super) async fn note_start(
     store: &Store,
     now: UnixMs,
     config: &ServeConfig,
-    (kind, effective): (ClusterNetwork, EffectiveNetwork),
-    verdict: &Verdict,
+    decision: &NetworkDecision,
+    effective: EffectiveNetwork,
 ) -> Result<(), ServiceError> {
-    let seeds: Vec<String> = verdict.seeds.iter().map(|judged| judged.seed.to_string()).collect();
+    let seeds: Vec<String> = decision.verdict.seeds.iter().map(|judged| judged.seed.to_string()).collect();
     let detail = json!({
         "version": env!("CARGO_PKG_VERSION"),
-        "type": kind.as_str(),
+        "type": decision.kind.as_str(),
         "effective": effective.as_str(),
         "seeds": seeds,
         "open_join": config.open_join,
@@ -183,12 +196,15 @@ pub(super) async fn note_start(
     service::note(store, now, Actor::SERVER, Action::ServerStart, DEFAULT_CLUSTER.to_owned(), detail).await
 }
 
-/// False if the operator has revoked it.
-pub(super) async fn register_join_token(
+/// Reads or creates the server's own join token, and registers it. `None` if the operator has revoked it.
+pub(super) async fn usable_join_token(
+    config: &ServeConfig,
+    data: &DataDir,
+    identity: &Identity,
     service: &Service,
     now: UnixMs,
-    token: &JoinToken,
-) -> Result<bool, StartError> {
+) -> Result<Option<JoinToken>, StartError> {
+    let token = secrets::join_token(config, data, identity.fingerprint())?;
     let new = NewToken {
         label: TOKEN_OF_START.to_owned(),
         scope: TokenScope::Node,
@@ -196,6 +212,6 @@ pub(super) async fn register_join_token(
         expires_ms: None,
         max_uses: None,
     };
-    let row = service.register_token(now, &Actor::SERVER, DEFAULT_CLUSTER, new, token).await?;
-    Ok(row.revoked_ms.is_none())
+    let row = service.register_token(now, &Actor::SERVER, DEFAULT_CLUSTER, new, &token).await?;
+    Ok(row.revoked_ms.is_none().then_some(token))
 }

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use sqlx::SqliteConnection;
 use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant};
+use tokio_util::task::TaskTracker;
 
 use super::ServiceError;
 use super::admission_state::{AdmissionState, Changes, Right};
@@ -54,9 +55,17 @@ struct Lists {
 
 /// The joins that wait for the next group.
 #[derive(Clone, Default)]
-pub(super) struct Joins(Arc<Mutex<Lists>>);
+pub(super) struct Joins {
+    lists: Arc<Mutex<Lists>>,
+    /// Owns the timers that delay a group by [`GROUP_INTERVAL`].
+    tasks: TaskTracker,
+}
 
 impl Joins {
+    pub(super) fn new(tasks: TaskTracker) -> Self {
+        Self { lists: Arc::default(), tasks }
+    }
+
     /// Judges a join and stores it, durably.
     pub(super) async fn store(
         &self,
@@ -70,7 +79,7 @@ impl Joins {
     }
 
     fn gather(&self, store: &Store, cluster: ClusterId, waiting: Waiting) -> Result<(), StoreError> {
-        let mut lists = self.0.lock();
+        let mut lists = self.lists.lock();
         if let Some(list) = lists.by_cluster.get_mut(&cluster) {
             if list.len() >= MAX_WAITING {
                 return Err(StoreError::Busy);
@@ -81,14 +90,14 @@ impl Joins {
         let group = Group { joins: self.clone(), cluster, taken: Vec::new(), outcome: None };
         match lists.taken.and_then(|taken| GROUP_INTERVAL.checked_sub(taken.elapsed())) {
             None => store.enqueue(Box::new(group))?,
-            Some(rest) => drop(tokio::spawn(enqueue_after(rest, store.clone(), group))),
+            Some(rest) => drop(self.tasks.spawn(enqueue_after(rest, store.clone(), group))),
         }
         lists.by_cluster.insert(cluster, vec![waiting]);
         Ok(())
     }
 
     fn take(&self, cluster: ClusterId) -> Vec<Waiting> {
-        let mut lists = self.0.lock();
+        let mut lists = self.lists.lock();
         lists.taken = Some(Instant::now());
         lists.by_cluster.remove(&cluster).unwrap_or_default()
     }
@@ -332,7 +341,7 @@ mod tests {
                 let outcome = Some(Ok(list.iter().map(|_| Ok(())).collect()));
                 Group { joins, cluster, taken: list, outcome }
             } else {
-                joins.0.lock().by_cluster.insert(cluster, list);
+                joins.lists.lock().by_cluster.insert(cluster, list);
                 Group { joins, cluster, taken: Vec::new(), outcome: None }
             };
             Box::new(group).answer(Some(StoreError::Full));

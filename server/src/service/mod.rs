@@ -37,6 +37,7 @@ use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterName, EffectiveNetwork};
 use tokio::sync::{Mutex, Semaphore};
+use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tokio_util::task::TaskTracker;
 
 pub(crate) use admit::{Admission, CERTIFICATE_LIFETIME_S};
@@ -89,6 +90,7 @@ pub(crate) struct Service {
     backups: Arc<Semaphore>,
     /// What is wrong with the registry.
     registry_fault: OnceLock<String>,
+    publisher_ended: CancellationToken,
 }
 
 /// The parts of the server that the use cases need besides the registry, and their settings.
@@ -129,7 +131,12 @@ impl Service {
             served: BTreeMap::new(),
             is_start: true,
         };
-        tasks.spawn(publisher.run(store.follow()));
+        let publisher_ended = CancellationToken::new();
+        let (publishing, on_end) = (publisher.run(store.follow()), publisher_ended.clone().drop_guard());
+        tasks.spawn(async move {
+            let _on_end = on_end;
+            publishing.await;
+        });
         let everything = store.write::<_, ServiceError, _>(move |tx| {
             Box::pin(async move {
                 let kinds = [
@@ -154,13 +161,19 @@ impl Service {
             prolonging_secret: Mutex::default(),
             credential_grace,
             is_alone,
-            joins: joins::Joins::default(),
+            joins: joins::Joins::new(tasks.clone()),
             write_behind: write_behind::WriteBehind::default(),
             token_keys: token_keys::TokenKeys::default(),
             events,
             backups: Arc::new(Semaphore::new(1)),
             registry_fault: OnceLock::new(),
+            publisher_ended,
         })
+    }
+
+    /// Resolves when the [`publisher`]'s task has returned or panicked.
+    pub(crate) fn publisher_ended(&self) -> WaitForCancellationFutureOwned {
+        self.publisher_ended.clone().cancelled_owned()
     }
 
     /// What of the registry is in memory.

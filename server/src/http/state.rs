@@ -1,0 +1,165 @@
+//! The state that all HTTP handlers share, grouped by subject.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::node::Member;
+use super::problem::{Problem, ProblemCode};
+use super::raft_group::RaftGroup;
+use super::status::StunPorts;
+use super::{events, health, limit, messages, plain, retry_after, serve, signed};
+use crate::addresses::AddressWatch;
+use crate::api_tokens::ApiTokens;
+use crate::blocks::Blocks;
+use crate::broker_channel::BrokerHandle;
+use crate::config::AccessLimits;
+use crate::config_reload::ConfigReloader;
+use crate::drain::Drain;
+use crate::identity::Identity;
+use crate::limits::ConnectionLimiter;
+use crate::metrics::Metrics;
+use crate::relay::RelayHandle;
+use crate::seeds::seed_identity::SeedIdentity;
+use crate::service::Service;
+use crate::trusted_proxies::TrustedProxies;
+use crate::warning::Warning;
+
+/// Concurrent control connections whose node has not authenticated yet. A handshake takes a few round trips, so thousands pass
+/// per second; each holds about 20 KB until the handshake's timeout at most.
+const MAX_JOINING_CONNECTIONS: usize = 1024;
+
+/// The router's state: a shared reference to [`AppState`].
+#[derive(Clone)]
+pub(crate) struct App(Arc<AppState>);
+
+/// The parts of the server that handlers use.
+pub(crate) struct AppState {
+    pub(crate) service: Arc<Service>,
+    pub(crate) broker: BrokerHandle,
+    pub(crate) blocks: Arc<Blocks>,
+    pub(crate) raft_group: RaftGroup,
+    pub(crate) config_reloader: Arc<ConfigReloader>,
+    pub(crate) member: Member,
+    pub(crate) keys: Keys,
+    pub(crate) stun: Stun,
+    pub(crate) access: Access,
+    pub(crate) diagnostics: Diagnostics,
+    pub(crate) lifecycle: Lifecycle,
+}
+
+/// The server's own keys, and the tokens of its REST interface.
+pub(crate) struct Keys {
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) seed_identity: Arc<SeedIdentity>,
+    pub(crate) api_tokens: Arc<ApiTokens>,
+}
+
+/// The STUN and TURN server, and its addresses.
+pub(crate) struct Stun {
+    /// All shards, whether they relay or only answer STUN.
+    pub(crate) machines: RelayHandle,
+    pub(crate) is_relaying: bool,
+    /// A STUN socket's address as the server itself reaches it, for readiness checks.
+    pub(crate) probe_addr: SocketAddr,
+    /// The ports that the public status shows.
+    pub(crate) ports: StunPorts,
+    pub(crate) addresses: AddressWatch,
+}
+
+/// Access control: limits on connections and requests, trusted proxies, and the cache of verified signatures.
+pub(crate) struct Access {
+    /// Limits the HTTP connections of all listeners.
+    pub(super) connections: Arc<ConnectionLimiter>,
+    /// Limits the control connections whose nodes have not joined yet.
+    pub(super) joining_connections: Arc<ConnectionLimiter>,
+    /// Spreads the retries of the nodes that `joining_connections` refuses.
+    pub(super) retry_after: retry_after::RetryScheduler,
+    pub(super) rest: limit::RestLimiter,
+    /// Limits the signatures that are made and verified for callers that have not authenticated.
+    pub(super) unauthenticated: limit::UnauthenticatedLimiter,
+    pub(super) streams: events::Streams,
+    pub(super) silent: messages::Silent,
+    pub(super) signatures: signed::SignatureCache,
+    pub(super) proxies: Arc<TrustedProxies>,
+}
+
+/// The sources of `/metrics`, `/readyz` and the warnings in `/v1/status`.
+pub(crate) struct Diagnostics {
+    pub(super) metrics: Metrics,
+    pub(super) start_warnings: Vec<Warning>,
+    pub(super) readiness: health::Readiness,
+    pub(super) plain: Arc<plain::PlainHttp>,
+}
+
+/// The server's start time, and the stages of its shutdown.
+pub(crate) struct Lifecycle {
+    pub(crate) started: Instant,
+    pub(crate) drain: Drain,
+    /// Owns the tasks of connections and requests.
+    pub(crate) tasks: TaskTracker,
+    /// Cancelled when the shutdown begins: no new connections are accepted, and running requests finish.
+    pub(crate) shutdown: CancellationToken,
+    /// Cancelled when the remaining connections are to be cut off.
+    pub(crate) halt: CancellationToken,
+}
+
+impl App {
+    pub(crate) fn new(state: AppState) -> Self {
+        Self(Arc::new(state))
+    }
+
+    /// Runs a change to completion even if the client disconnects. Changes outside the registry (files, allocations, draining) need
+    /// this; the registry's writer completes its transactions in any case.
+    pub(super) async fn finish<T, E>(
+        &self,
+        change: impl Future<Output = Result<T, E>> + Send + 'static,
+    ) -> Result<T, Problem>
+    where
+        T: Send + 'static,
+        E: Into<Problem> + Send + 'static,
+    {
+        let done = self.lifecycle.tasks.spawn(change).await;
+        done.map_err(|_| Problem::new(ProblemCode::Internal, "the change broke off"))?.map_err(Into::into)
+    }
+}
+
+impl std::ops::Deref for App {
+    type Target = AppState;
+
+    fn deref(&self) -> &AppState {
+        &self.0
+    }
+}
+
+impl Stun {
+    /// The relay; `None` if this server only answers STUN.
+    pub(super) fn relay(&self) -> Option<&RelayHandle> {
+        self.is_relaying.then_some(&self.machines)
+    }
+}
+
+impl Access {
+    pub(crate) fn new(limits: &AccessLimits) -> Self {
+        Self {
+            connections: ConnectionLimiter::new(serve::MAX_CONNECTIONS, limits.connections_per_source),
+            joining_connections: ConnectionLimiter::new(MAX_JOINING_CONNECTIONS, limits.joins_per_source),
+            retry_after: retry_after::RetryScheduler::default(),
+            rest: limit::RestLimiter::new(limits),
+            unauthenticated: limit::UnauthenticatedLimiter::default(),
+            streams: events::Streams::new(),
+            silent: messages::Silent::default(),
+            signatures: signed::SignatureCache::default(),
+            proxies: Arc::new(TrustedProxies::new(limits.trusted_proxies.clone())),
+        }
+    }
+}
+
+impl Diagnostics {
+    pub(crate) fn new(metrics: Metrics, start_warnings: Vec<Warning>) -> Self {
+        Self { metrics, start_warnings, readiness: health::Readiness::default(), plain: Arc::default() }
+    }
+}

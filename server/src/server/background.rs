@@ -1,0 +1,79 @@
+//! The server's background tasks, which serve no client: they watch addresses, certificate and seeds, and remove expired data.
+
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+
+use super::address_notifier::AddressNotifier;
+use super::info::own_seed;
+use super::start::registrar;
+use super::tasks::Supervisor;
+use super::upkeep::Upkeep;
+use crate::clock::UnixMs;
+use crate::config::ServeConfig;
+use crate::data_dir::DataDir;
+use crate::http::App;
+use crate::identity::Reloader;
+use crate::relay::ListenAddrs;
+use crate::seeds::Verdict;
+use crate::seeds::registrar::Registrar;
+use crate::seeds::revocation_push::RevocationPusher;
+use crate::seeds::verifier::Verifier;
+
+/// The background tasks, before they are started.
+pub(super) struct Background {
+    address_notifier: AddressNotifier,
+    upkeep: Upkeep,
+    certificate_reloader: Reloader,
+    verifier: Verifier,
+    revocation_pusher: RevocationPusher,
+    registrar: Option<Registrar>,
+}
+
+impl Background {
+    pub(super) fn new(
+        config: &ServeConfig,
+        app: &App,
+        verdict: &Verdict,
+        listen_addrs: ListenAddrs,
+        data: &Arc<DataDir>,
+        started: UnixMs,
+    ) -> Self {
+        let (service, seed_identity) = (&app.service, &app.keys.seed_identity);
+        Self {
+            address_notifier: AddressNotifier {
+                addresses: app.stun.addresses.clone(),
+                listen_addrs,
+                // A proxy's address says nothing about this server's.
+                own_seed: own_seed(config, verdict).filter(|_| !verdict.is_proxied).cloned(),
+                service: Arc::clone(service),
+                broker: app.broker.clone(),
+            },
+            upkeep: Upkeep {
+                service: Arc::clone(service),
+                blocks: Arc::clone(&app.blocks),
+                started,
+                audit_retention: config.audit_retention,
+            },
+            certificate_reloader: Reloader {
+                identity: Arc::clone(&app.keys.identity),
+                data: Arc::clone(data),
+            },
+            verifier: Verifier::new(Arc::clone(service), Arc::clone(seed_identity), config.seed_timing),
+            revocation_pusher: RevocationPusher::new(service, seed_identity),
+            registrar: registrar(config, verdict, seed_identity),
+        }
+    }
+
+    /// Starts all tasks. They run until `stop`.
+    pub(super) fn spawn(self, supervisor: &mut Supervisor, stop: &CancellationToken) {
+        supervisor.spawn("watch over the addresses", self.address_notifier.run(stop.clone()));
+        supervisor.spawn("removal of expired data", self.upkeep.run(stop.clone()));
+        supervisor.spawn("watch over the certificate", self.certificate_reloader.run(stop.clone()));
+        supervisor.spawn("watch over the seeds", self.verifier.run(stop.clone()));
+        supervisor.spawn("push of revocations", self.revocation_pusher.run(stop.clone()));
+        if let Some(registrar) = self.registrar {
+            supervisor.spawn("registration as a seed", registrar.run(stop.clone()));
+        }
+    }
+}
