@@ -136,7 +136,8 @@ impl BrokerHandle {
     pub(crate) async fn bad_token(
         &self,
         cluster: ClusterName,
-        (node, source): (NodeId, IpAddr),
+        node: NodeId,
+        source: IpAddr,
         fault: TokenFault,
     ) -> Result<(), Gone> {
         self.send(Request::BadToken { cluster, node, source, fault }).await

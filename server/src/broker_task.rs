@@ -24,7 +24,7 @@ use tokio_util::task::TaskTracker;
 use tracing::info;
 
 use crate::broker_channel::{Outgoing, Request, Requests};
-use crate::clock::{self, UnixMs, WALL_INTERVAL};
+use crate::clock::{self, UnixMs, WALL_INTERVAL, millis};
 use crate::config::AccessLimits;
 use crate::limits::{Key, Verdict};
 use crate::metrics::instruments::Meetings;
@@ -184,7 +184,7 @@ impl BrokerTask {
             }
             Request::SecretDiffers { source } => return self.secret_differs(source),
             Request::BadToken { cluster, node, source, fault } => {
-                self.right_refused((node, source), &cluster, &ServiceError::BadToken(fault));
+                self.right_refused(node, source, &cluster, &ServiceError::BadToken(fault));
                 return self.rejected(SocketAddr::new(source, 0), Code::BadToken);
             }
             Request::Tell(inputs) => return inputs.into_iter().for_each(|input| self.tell(input)),
@@ -211,7 +211,7 @@ impl BrokerTask {
         match self.limiters.introductions.count(Instant::now(), Key::Node(node)) {
             Verdict::Pass { .. } => None,
             Verdict::Refuse { wait } => {
-                let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX).max(1);
+                let wait_ms = millis(wait).max(1);
                 let refusal = Refusal::new(Code::RateLimited).retry_after_ms(wait_ms);
                 Some(ServerMessage::ConnectFailed { request: *request, refusal })
             }

@@ -13,13 +13,33 @@ impl UnixMs {
     /// The wall clock; only shells call it.
     pub(crate) fn now() -> Self {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        Self(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+        Self(signed_millis(since))
+    }
+
+    /// The time that is `duration` later. Saturates.
+    pub(crate) fn plus(self, duration: Duration) -> Self {
+        Self(self.0.saturating_add(signed_millis(duration)))
+    }
+
+    /// The time that is `duration` earlier. Saturates.
+    pub(crate) fn minus(self, duration: Duration) -> Self {
+        Self(self.0.saturating_sub(signed_millis(duration)))
     }
 
     /// For machines that count in unsigned milliseconds.
     pub(crate) fn unsigned(self) -> u64 {
         self.0.max(0).unsigned_abs()
     }
+}
+
+/// A duration in whole milliseconds. Saturates.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// A duration in whole milliseconds, as SQLite and [`UnixMs`] count them. Saturates.
+pub(crate) fn signed_millis(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// Waits until `due`; forever without one.

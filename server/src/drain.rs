@@ -63,8 +63,7 @@ impl Drain {
     /// Starts draining with a timeout of its own, unless it has started already. Returns the deadline.
     pub(crate) fn begin_within(&self, timeout: Option<Duration>) -> Until {
         let timeout = timeout.unwrap_or(self.timeout);
-        let timeout_ms = i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX);
-        let unix_ms = UnixMs::now().0.saturating_add(timeout_ms);
+        let unix_ms = UnixMs::now().plus(timeout).0;
         let ordered = Until { at: Instant::now() + timeout, unix_ms };
         self.until.send_if_modified(|until| {
             let is_first = until.is_none();

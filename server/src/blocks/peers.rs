@@ -68,9 +68,9 @@ impl Blocks {
         let presence = PresenceId::from_bytes(random::bytes().map_err(ServiceError::from)?);
         let known = match (self.service.node(cluster, &node).await, join) {
             (Err(ServiceError::UnknownNode), Some(join)) => {
-                let registered = self.register((&name, presence), origin, now, join, &said).await;
+                let registered = self.register(&name, presence, origin, now, join, &said).await;
                 if let Err(BlocksError::Service(ServiceError::BadToken(fault))) = registered {
-                    self.broker.bad_token(name.clone(), (node, source), fault).await?;
+                    self.broker.bad_token(name.clone(), node, source, fault).await?;
                 }
                 registered?
             }
@@ -79,7 +79,7 @@ impl Blocks {
         };
         let told = AnnouncedNode { cluster: name, node, name: known, presence, source, stamp, said };
         self.broker.tell(vec![Input::Announced(Box::new(told))]).await?;
-        Ok(UnixMs(now.0.saturating_add(i64::try_from(ANNOUNCED_FOR.as_millis()).unwrap_or(i64::MAX))))
+        Ok(now.plus(ANNOUNCED_FOR))
     }
 
     /// A node that has announced itself leaves, at once.
@@ -100,7 +100,8 @@ impl Blocks {
         cluster: &str,
         asker: Option<NodeId>,
         now: UnixMs,
-        (after, limit): (Option<NodeId>, u32),
+        after: Option<NodeId>,
+        limit: u32,
     ) -> Result<Page<Peer>, BlocksError> {
         self.check_asker(cluster, asker).await?;
         let name = self.service.cluster_name(cluster)?;
@@ -137,7 +138,8 @@ impl Blocks {
 
     async fn register(
         &self,
-        (cluster, presence): (&ClusterName, PresenceId),
+        cluster: &ClusterName,
+        presence: PresenceId,
         origin: MessageOrigin,
         now: UnixMs,
         JoinRequest { name, voucher }: JoinRequest,
@@ -170,13 +172,12 @@ impl Blocks {
 
 impl Peer {
     fn present(view: PeerView, now: UnixMs) -> Self {
-        let silent_ms = i64::try_from(view.heard.elapsed().as_millis()).unwrap_or(i64::MAX);
         Self {
             node: view.node,
             name: view.name,
             is_present: true,
             is_connected: view.is_connected,
-            seen: UnixMs(now.0.saturating_sub(silent_ms)),
+            seen: now.minus(view.heard.elapsed()),
             said: view.said.map(|said| Announcement::clone(&said)).unwrap_or_default(),
             blocks: 0,
         }

@@ -135,7 +135,7 @@ async fn a_node_that_speaks_only_http_joins_holds_blocks_and_leaves() {
     assert_eq!((holder.name.as_str(), holder.region(), holder.is_connected), ("store", Some("eu"), false));
     let health = blocks.health("default", None, None).await.unwrap();
     assert_eq!((health.active_nodes, health.regions["eu"], health.nodes[0].blocks), (1, 1, 1));
-    let page = async || blocks.peers("default", None, UnixMs::now(), (None, 9)).await.unwrap().items;
+    let page = async || blocks.peers("default", None, UnixMs::now(), None, 9).await.unwrap().items;
     let peer = page().await.remove(0);
     assert_eq!((peer.is_present, peer.blocks, peer.said.addresses), (true, 1, vec!["a:1".to_owned()]));
 

@@ -26,8 +26,7 @@ impl Blocks {
     /// Forgets the locations of nodes that are gone. Returns how many there were.
     pub(crate) async fn forget_gone(&self, now: UnixMs) -> Result<u64, BlocksError> {
         let Some(directory) = self.directory.get() else { return Ok(0) };
-        let forget_after = i64::try_from(directory.settings().forget_after.as_millis()).unwrap_or(i64::MAX);
-        let seen_since = UnixMs(now.0.saturating_sub(forget_after));
+        let seen_since = now.minus(directory.settings().forget_after);
         let mut forgotten = 0;
         for cluster in directory.clusters() {
             let (totals, present) = self.totals(directory, &cluster).await?;

@@ -145,7 +145,8 @@ impl BrokerTask {
     /// unless it can't be one. What is no guess and is repeated is noted once: forgotten devices come for years.
     pub(super) fn right_refused(
         &mut self,
-        (node, source): (NodeId, IpAddr),
+        node: NodeId,
+        source: IpAddr,
         cluster: &ClusterName,
         error: &ServiceError,
     ) {

@@ -156,7 +156,7 @@ impl BrokerTask {
             Err(NotAdmitted::Refused(error)) => {
                 let code = error.code();
                 if matches!(code, Code::BadToken | Code::BadSecret) {
-                    self.right_refused((node, source), &cluster, &error);
+                    self.right_refused(node, source, &cluster, &error);
                 }
                 if matches!(error, ServiceError::TooManyNodes) {
                     warn!(%cluster, %node, %name, %error, "a new node was refused");

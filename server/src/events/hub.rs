@@ -81,13 +81,14 @@ struct Envelope<'a> {
 
 impl Frame {
     fn new(
-        id: (u64, u64),
+        epoch: u64,
+        seq: u64,
         now: UnixMs,
-        (cluster, sender): (Option<&ClusterName>, Sender),
+        cluster: Option<&ClusterName>,
+        sender: Sender,
         event: &Event,
     ) -> Self {
         let (kind, sender) = (event.kind(), sender.to_string());
-        let (epoch, seq) = id;
         let id = format!("{epoch:016x}-{seq}");
         let envelope = Envelope {
             id: &id,
@@ -197,7 +198,7 @@ impl Hub {
         }
         let seq = ring.next;
         ring.next += 1;
-        let frame = Frame::new((self.0.epoch, seq), UnixMs::now(), (Some(cluster), sender), event);
+        let frame = Frame::new(self.0.epoch, seq, UnixMs::now(), Some(cluster), sender, event);
         ring.push(frame);
         drop(ring);
         self.0.head.send_modify(|head| *head = seq.max(*head));
@@ -298,7 +299,7 @@ impl Subscription {
             Some((from, ..)) => from.saturating_sub(1),
             None => self.taken.front().map_or(self.next, |frame| frame.seq) - 1,
         };
-        Frame::new((self.hub.0.epoch, seq), UnixMs::now(), (None, Sender::Server), event)
+        Frame::new(self.hub.0.epoch, seq, UnixMs::now(), None, Sender::Server, event)
     }
 
     /// Looks at some events. False if there are none yet.

@@ -34,6 +34,7 @@ use super::App;
 use super::frames::{is_too_long, words};
 use super::problem::{Problem, ProblemCode};
 use crate::broker_channel::{BrokerHandle, Connection, Outgoing, Via};
+use crate::clock::millis;
 use crate::limits::ConnectionPermit;
 
 /// Memory a connection takes for reading at first; most messages have a few hundred bytes.
@@ -146,12 +147,11 @@ enum End {
 fn enter(app: &App, source: SocketAddr) -> Result<ConnectionPermit, Refusal> {
     if let Some(until) = app.lifecycle.drain.until() {
         let left = until.at.saturating_duration_since(Instant::now());
-        let wait_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX).max(1);
+        let wait_ms = millis(left).max(1);
         return Err(Refusal::new(Code::Shutdown).retry_after_ms(wait_ms).detail("the server is draining"));
     }
     app.access.joining_connections.acquire(Some(source.ip())).ok_or_else(|| {
-        let wait_ms =
-            u64::try_from(app.access.retry_after.next(Instant::now()).as_millis()).unwrap_or(u64::MAX);
+        let wait_ms = millis(app.access.retry_after.next(Instant::now()));
         Refusal::new(Code::ServerFull).retry_after_ms(wait_ms).detail("too many joins at once")
     })
 }

@@ -111,8 +111,7 @@ pub(super) async fn create_ticket(
     let ticket = app.access.streams.tickets.issue(Instant::now()).map_err(ServiceError::from)?;
     let ticket =
         ticket.ok_or_else(|| Problem::new(ProblemCode::Overloaded, "too many tickets wait to be used"))?;
-    let lifetime_ms = i64::try_from(tickets::TICKET_LIFETIME.as_millis()).unwrap_or(i64::MAX);
-    let expires_unix_ms = UnixMs::now().0.saturating_add(lifetime_ms);
+    let expires_unix_ms = UnixMs::now().plus(tickets::TICKET_LIFETIME).0;
     Ok((StatusCode::CREATED, Json(Ticket { ticket, expires_unix_ms })))
 }
 

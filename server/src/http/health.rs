@@ -20,7 +20,7 @@ use utoipa::ToSchema;
 
 use super::App;
 use super::problem::{Problem, ProblemCode};
-use crate::clock::UnixMs;
+use crate::clock::{UnixMs, millis};
 use crate::metrics::process::free_bytes;
 use crate::random;
 use crate::store::StoreError;
@@ -177,7 +177,7 @@ async fn disk_has_room(data: &Path) -> Check {
 async fn tried(name: &'static str, hint: &'static str, attempt: impl Future<Output = bool>) -> Check {
     let begun = Instant::now();
     let ok = timeout(CHECK_TIMEOUT, attempt).await.unwrap_or(false);
-    let ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let ms = millis(begun.elapsed());
     Check { name, ok, ms, hint: (!ok).then_some(hint) }
 }
 

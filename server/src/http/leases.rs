@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use super::App;
 use super::extract::{Admin, PageQuery, Path, Query, Reader};
 use super::problem::Problem;
-use crate::clock::UnixMs;
+use crate::clock::{UnixMs, millis};
 use crate::page::Page;
 use crate::store::leases::LeaseRow;
 
@@ -52,7 +52,7 @@ impl From<LeaseRow> for LeaseView {
         let holder = row.holder.map(|holder| LeaseHolderView {
             id: holder.node.to_string(),
             name: holder.name.to_string(),
-            ttl_ms: u64::try_from(holder.ttl.as_millis()).unwrap_or(u64::MAX),
+            ttl_ms: millis(holder.ttl),
         });
         Self { name: row.name.to_string(), holder, token: row.token, state_bytes: row.state_bytes }
     }

@@ -12,7 +12,7 @@ use super::App;
 use super::problem::Problem;
 use super::signed::Caller;
 use super::status::StunPorts;
-use crate::clock::UnixMs;
+use crate::clock::{UnixMs, millis};
 use crate::service::DEFAULT_CLUSTER;
 
 /// The node that the surrounding program is. `GET /node/info` tells it instead of the server.
@@ -86,7 +86,7 @@ fn id(app: &App) -> String {
 }
 
 fn uptime_ms(app: &App) -> u64 {
-    u64::try_from(app.lifecycle.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    millis(app.lifecycle.started.elapsed())
 }
 
 /// Describes this server or, if it runs inside a member, that member. A node of the cluster `default` can ask as for a block.

@@ -176,7 +176,7 @@ impl NodeView {
             first_seen_unix_ms: row.first_seen_ms,
             last_seen_unix_ms: row.last_seen_ms,
             presence: stay.connected.map(|session| Presence::new(&session, now)),
-            announced_unix_ms: stay.announced.map(|at| ago(at, now)),
+            announced_unix_ms: stay.announced.map(|at| now.minus(at.elapsed()).0),
             refused: stay.refused.map(|refused| Refusal::new(&refused, now)),
         }
     }
@@ -197,7 +197,7 @@ impl Presence {
             udp_blocked: behavior.udp_blocked,
             rtt_ms: view.rtt.map(|rtt| rtt.as_secs_f64() * 1000.0),
             offers: view.offers.iter().map(OfferView::from).collect(),
-            since_unix_ms: ago(view.since, now),
+            since_unix_ms: now.minus(view.since.elapsed()).0,
         }
     }
 }
@@ -309,11 +309,6 @@ pub(super) async fn end_session(
 ) -> Result<StatusCode, Problem> {
     app.service.end_session(UnixMs::now(), &actor, &cluster, parse_id(&id)?).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// The wall clock's time at an instant that has passed.
-pub(super) fn ago(at: Instant, now: UnixMs) -> i64 {
-    now.0.saturating_sub(i64::try_from(at.elapsed().as_millis()).unwrap_or(i64::MAX))
 }
 
 pub(super) fn parse_id(text: &str) -> Result<NodeId, Problem> {

@@ -17,7 +17,7 @@ use super::App;
 use super::extract::{Path, Reader};
 use super::problem::{Problem, ProblemCode};
 use super::refusals::Refusal;
-use crate::clock::UnixMs;
+use crate::clock::{UnixMs, millis};
 use crate::service::ServiceError;
 
 /// An explanation of the path between two nodes.
@@ -121,9 +121,9 @@ pub(super) async fn explain(
     for (at, row) in registered.into_iter().enumerate() {
         nodes.push(match (&known.present[at], row, &known.refused[at]) {
             (Some(presence), ..) => PairNode::present(presence),
-            (None, Ok(row), refused) => PairNode::absent((row.id, &row.name), row.class, refused.as_ref()),
+            (None, Ok(row), refused) => PairNode::absent(row.id, &row.name, row.class, refused.as_ref()),
             (None, Err(_), Some(refused)) => {
-                PairNode::absent((refused.node, &refused.name), None, Some(refused))
+                PairNode::absent(refused.node, &refused.name, None, Some(refused))
             }
             (None, Err(ServiceError::UnknownNode), None) => {
                 let text = app.service.unknown_name(&cluster, &words[at]).await;
@@ -153,7 +153,8 @@ fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Opti
 impl PairNode {
     /// A node that is not here: it is registered, or was refused.
     fn absent(
-        (id, name): (NodeId, &NodeName),
+        id: NodeId,
+        name: &NodeName,
         class: Option<NetworkClass>,
         refused: Option<&RefusedView>,
     ) -> Self {
@@ -216,7 +217,7 @@ fn attempt(attempt: &PairAttempt) -> Attempt {
         None if attempt.over => Outcome::Failed,
         None => Outcome::Pending,
     };
-    Attempt { ago_ms: u64::try_from(attempt.ago.as_millis()).unwrap_or(u64::MAX), outcome }
+    Attempt { ago_ms: millis(attempt.ago), outcome }
 }
 
 impl PairIntroduction {

@@ -186,6 +186,6 @@ pub(super) async fn list(
     Query(page): Query<PageQuery<NodeId>>,
 ) -> Result<Json<PeerPage>, Problem> {
     let (after, limit) = page.parse::<NodeId>()?;
-    let Page { items, next } = app.blocks.peers(&cluster, caller, UnixMs::now(), (after, limit)).await?;
+    let Page { items, next } = app.blocks.peers(&cluster, caller, UnixMs::now(), after, limit).await?;
     Ok(Json(PeerPage { items: items.into_iter().map(PeerView::from).collect(), next }))
 }

@@ -9,7 +9,6 @@ use utoipa::ToSchema;
 
 use super::App;
 use super::extract::{PageQuery, Path, Query, Reader};
-use super::nodes::ago;
 use super::problem::Problem;
 use crate::clock::UnixMs;
 use crate::page::Page;
@@ -64,8 +63,8 @@ impl Refusal {
             reason: refused.detail.clone().unwrap_or_else(|| reason.to_owned()),
             remedy,
             source: refused.source.to_string(),
-            since_unix_ms: ago(refused.since, now),
-            last_unix_ms: ago(refused.last, now),
+            since_unix_ms: now.minus(refused.since.elapsed()).0,
+            last_unix_ms: now.minus(refused.last.elapsed()).0,
         }
     }
 

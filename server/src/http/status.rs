@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use super::App;
 use super::problem::Problem;
-use crate::clock::UnixMs;
+use crate::clock::{UnixMs, millis};
 use crate::warning::Warning;
 
 /// The server's state.
@@ -100,7 +100,7 @@ pub(super) async fn status(State(app): State<App>) -> Result<Json<Status>, Probl
         warnings: warnings(&app, effective),
         seed_key: app.keys.seed_identity.public_key().to_string(),
         stun: app.stun.ports,
-        uptime_ms: u64::try_from(app.lifecycle.started.elapsed().as_millis()).unwrap_or(u64::MAX),
+        uptime_ms: millis(app.lifecycle.started.elapsed()),
         now_unix_ms: UnixMs::now().0,
         clusters: clusters.into_values().collect(),
     }))

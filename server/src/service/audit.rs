@@ -201,10 +201,9 @@ impl Service {
 
     /// Drops entries that are older than that, some thousand at once. True if there may be more.
     pub(crate) async fn shorten_audit(&self, now: UnixMs, keep: Duration) -> Result<bool, ServiceError> {
-        let keep_ms = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);
         let work = self.store.write(move |tx| {
             Box::pin(async move {
-                let old = audit::last_before(tx, now.0.saturating_sub(keep_ms), DROP_AT_ONCE).await?;
+                let old = audit::last_before(tx, now.minus(keep).0, DROP_AT_ONCE).await?;
                 let Some(last) = old else { return Ok(false) };
                 let dropped = last.seq - audit::dropped(tx).await?.seq;
                 let detail = json!({ DROPPED: last.to_string() });

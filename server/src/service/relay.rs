@@ -19,7 +19,7 @@ use tracing::warn;
 use super::audit::{Action, Actor, record};
 use super::cache::RelaySecrets;
 use super::{Service, ServiceError};
-use crate::clock::UnixMs;
+use crate::clock::{UnixMs, signed_millis};
 use crate::data_dir::DataDir;
 use crate::page::Page;
 use crate::random;
@@ -108,7 +108,7 @@ impl Service {
     async fn secrets_until(&self, now: UnixMs, expires_unix_s: u64) -> Result<Secrets, ServiceError> {
         let expires_ms = i64::try_from(expires_unix_s).unwrap_or(i64::MAX).saturating_mul(1000);
         // What was allocated at the last moment lasts a little longer, and so do its requests.
-        let grace_ms = i64::try_from(self.credential_grace.as_millis()).unwrap_or(i64::MAX);
+        let grace_ms = signed_millis(self.credential_grace);
         let needed_ms = expires_ms.saturating_add(ALLOCATION_MS).saturating_add(grace_ms);
         let is_kept =
             |known: &RelaySecrets| known.rows.first().is_some_and(|row| row.needed_until_ms >= needed_ms);

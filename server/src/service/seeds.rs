@@ -168,7 +168,7 @@ impl Service {
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
                 let token = signed.registration.token;
-                let edit = |seeds: &mut Seeds| register(kind, seeds, signed, (&ips, source), now);
+                let edit = |seeds: &mut Seeds| register(kind, seeds, signed, &ips, source, now);
                 let edited = apply(tx, id, kind, now, edit).await?;
                 let detail = act.detail(&edited);
                 act.record(tx, now, &name, detail).await?;

@@ -8,6 +8,7 @@ use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
 use super::{Change, StoreError, Tx, Unparsed, bytes, sound, sound_page, with_name, word};
+use crate::clock::signed_millis;
 use crate::page::Page;
 
 /// A lease, held or free.
@@ -173,7 +174,7 @@ pub(crate) async fn take(
     .fetch_one(&mut **tx)
     .await?;
     let (name, node, holder) = (name.as_str(), taker.node.as_bytes().as_slice(), taker.name.as_str());
-    let ttl_ms = i64::try_from(taker.ttl.as_millis()).unwrap_or(i64::MAX);
+    let ttl_ms = signed_millis(taker.ttl);
     sqlx::query!(
         "INSERT INTO leases (cluster_id, name, token, holder, holder_name, request, ttl_ms, renewals, state)
          VALUES (?, ?, ?, ?, ?, ?, ?, 0, x'')

@@ -75,7 +75,6 @@ impl fmt::Display for Pair {
 
 impl PathView {
     fn new(known: &Known, now: UnixMs) -> Self {
-        let ago_ms = i64::try_from(known.ago.as_millis()).unwrap_or(i64::MAX);
         let [a, b] = known.nodes.map(|node| node.to_string());
         Self {
             a,
@@ -83,7 +82,7 @@ impl PathView {
             path: path_word(known.outcome),
             rtt_ms: known.rtt.map(|rtt| rtt.as_secs_f64() * 1000.0),
             elapsed_ms: elapsed_ms(known.outcome),
-            said_unix_ms: now.0.saturating_sub(ago_ms),
+            said_unix_ms: now.minus(known.ago).0,
         }
     }
 }

@@ -156,7 +156,8 @@ pub(super) fn register(
     kind: ClusterNetwork,
     seeds: &mut Seeds,
     signed: SignedRegistration,
-    (ips, source): (&[IpAddr], IpAddr),
+    ips: &[IpAddr],
+    source: IpAddr,
     now: UnixMs,
 ) -> Result<(SeedRow, bool), ServiceError> {
     let Registration { seed: mut addr, declared, public_key, issued_unix_ms, .. } = signed.registration;
