@@ -46,6 +46,7 @@ mod listen;
 mod metrics;
 mod nearest;
 mod page;
+mod problem_code;
 mod proxy_protocol;
 mod raft;
 mod random;

@@ -9,7 +9,7 @@ const CRATES: [(&str, &[&str]); 3] = [
     (
         "server/src",
         &[
-            "audit_chain clock limits nearest page random reload_handle seed_facts stun_channel text_file token_fault \
+            "audit_chain clock limits nearest page problem_code random reload_handle seed_facts stun_channel text_file token_fault \
              unverified_tls uplink warning",
             "data_dir metrics trusted_proxies",
             "config events proxy_protocol store",

@@ -3,6 +3,7 @@
 use meetpoint_proto::{Code, NamePattern, SeedAddr, SeedName, TokenScope};
 use thiserror::Error;
 
+use crate::problem_code::ProblemCode;
 use crate::secrets::SecretsError;
 use crate::store::StoreError;
 use crate::token_fault::TokenFault;
@@ -127,58 +128,75 @@ pub(crate) enum ServiceError {
 }
 
 impl ServiceError {
-    /// The code that a node gets.
+    /// The code that a node gets on its control connection. Failures, and refusals that only REST can cause, are [`Code::Storage`].
     pub(crate) fn code(&self) -> Code {
+        self.codes().1.unwrap_or(Code::Storage)
+    }
+
+    /// The code that a REST client gets.
+    pub(crate) fn problem_code(&self) -> ProblemCode {
+        self.codes().0
+    }
+
+    /// The REST code of each error, and its wire code if it has one.
+    fn codes(&self) -> (ProblemCode, Option<Code>) {
+        use ProblemCode as P;
         match self {
-            Self::UnknownCluster => Code::UnknownCluster,
-            Self::ForeignCluster => Code::NotHome,
-            Self::BadToken(_) => Code::BadToken,
-            Self::TokenRequired => Code::TokenRequired,
-            Self::BadSecret => Code::BadSecret,
-            Self::TokenScope(_) => Code::TokenScope,
-            Self::NameNotAllowed(_) => Code::NameNotAllowed,
-            Self::Removed => Code::Removed,
-            Self::NameTaken => Code::NameTaken,
-            Self::ClusterFull | Self::TooManyNodes => Code::ServerFull,
-            Self::LeaseLost => Code::LeaseLost,
-            Self::TooManyLeases => Code::TooManyLeases,
-            Self::TooManyDecisions => Code::TooManyDecisions,
-            Self::SeedRefused { code, .. } | Self::ClusterRule(code) => *code,
-            Self::OwnCluster
-            | Self::ForeignClusterKnown
-            | Self::TooManyClusters
-            | Self::KnownCluster
-            | Self::ClusterInUse
-            | Self::UnknownNode
-            | Self::UnknownSeed
-            | Self::TooManySeeds
-            | Self::SeedNameTaken(_)
-            | Self::SeedAddressTaken(_)
-            | Self::SeedApproved(_)
-            | Self::BadRegistration(_)
-            | Self::StaleRegistration
-            | Self::Skew { .. }
-            | Self::UnknownToken
-            | Self::UnknownSecret
-            | Self::KnownSecret
-            | Self::UnknownRevocation
-            | Self::BadRevocation
-            | Self::UnknownLease
-            | Self::UnknownRelayUser
-            | Self::UnknownRelaySecret
-            | Self::CurrentRelaySecret
-            | Self::KnownRelaySecret
-            | Self::RelayFull(_)
-            | Self::RelayUser(_)
-            | Self::RelaySecret(_)
-            | Self::CredentialFile(_)
-            | Self::GivenToken(_)
-            | Self::NoTokenBefore
-            | Self::ApiTokenFile(_)
-            | Self::BackupRuns
-            | Self::BackupFile(_)
-            | Self::Random(_)
-            | Self::Store(_) => Code::Storage,
+            Self::UnknownCluster => (P::UnknownCluster, Some(Code::UnknownCluster)),
+            Self::ForeignCluster => (P::ForeignCluster, Some(Code::NotHome)),
+            Self::OwnCluster => (P::OwnCluster, None),
+            Self::ForeignClusterKnown => (P::ForeignClusterKnown, None),
+            Self::TooManyClusters => (P::ClusterFull, None),
+            Self::KnownCluster => (P::KnownCluster, None),
+            Self::ClusterInUse => (P::ClusterInUse, None),
+            Self::UnknownNode => (P::UnknownNode, None),
+            Self::UnknownSeed => (P::UnknownSeed, None),
+            Self::TooManySeeds => (P::ClusterFull, None),
+            Self::SeedNameTaken(_) => (P::SeedNameTaken, None),
+            Self::SeedAddressTaken(_) => (P::SeedAddressTaken, None),
+            Self::SeedApproved(_) => (P::SeedApproved, None),
+            Self::BadRegistration(_) => (P::BadRegistration, None),
+            Self::StaleRegistration => (P::StaleRegistration, None),
+            Self::Skew { .. } => (P::ClockSkew, None),
+            Self::UnknownToken => (P::UnknownToken, None),
+            Self::ClusterFull => (P::ClusterFull, Some(Code::ServerFull)),
+            Self::TooManyNodes => (P::ClusterFull, Some(Code::ServerFull)),
+            Self::BadToken(_) => (P::BadToken, Some(Code::BadToken)),
+            Self::TokenScope(_) => (P::BadToken, Some(Code::TokenScope)),
+            Self::NameNotAllowed(_) => (P::BadToken, Some(Code::NameNotAllowed)),
+            Self::Removed => (P::NodeRemoved, Some(Code::Removed)),
+            Self::BadRevocation => (P::BadRevocation, None),
+            Self::UnknownRevocation => (P::UnknownRevocation, None),
+            Self::TokenRequired => (P::Invalid, Some(Code::TokenRequired)),
+            Self::BadSecret => (P::Invalid, Some(Code::BadSecret)),
+            Self::UnknownSecret => (P::UnknownSecret, None),
+            Self::KnownSecret => (P::KnownSecret, None),
+            Self::NameTaken => (P::NameTaken, Some(Code::NameTaken)),
+            Self::UnknownLease => (P::UnknownLease, None),
+            Self::LeaseLost => (P::Invalid, Some(Code::LeaseLost)),
+            Self::TooManyLeases => (P::Invalid, Some(Code::TooManyLeases)),
+            Self::TooManyDecisions => (P::Invalid, Some(Code::TooManyDecisions)),
+            Self::UnknownRelayUser => (P::UnknownRelayUser, None),
+            Self::UnknownRelaySecret => (P::UnknownRelaySecret, None),
+            Self::CurrentRelaySecret => (P::CurrentRelaySecret, None),
+            Self::KnownRelaySecret => (P::KnownRelaySecret, None),
+            Self::RelayFull(_) => (P::RelayFull, None),
+            Self::RelayUser(_) => (P::Invalid, None),
+            Self::RelaySecret(_) => (P::Invalid, None),
+            Self::GivenToken(_) => (P::GivenToken, None),
+            Self::NoTokenBefore => (P::NoTokenBefore, None),
+            Self::BackupRuns => (P::BackupRuns, None),
+            Self::Random(_) => (P::Internal, None),
+            Self::SeedRefused { code, .. } | Self::ClusterRule(code) => (P::of_rule(*code), Some(*code)),
+            Self::BackupFile(error) if error.kind() == std::io::ErrorKind::StorageFull => (P::DiskFull, None),
+            Self::CredentialFile(error) | Self::ApiTokenFile(error) if error.is_for_space() => {
+                (P::DiskFull, None)
+            }
+            Self::BackupFile(_) | Self::CredentialFile(_) | Self::ApiTokenFile(_) => (P::Storage, None),
+            Self::Store(StoreError::Full) => (P::DiskFull, None),
+            Self::Store(StoreError::Busy) => (P::Overloaded, None),
+            Self::Store(StoreError::NotLeading | StoreError::NoLeader) => (P::NotLeading, None),
+            Self::Store(_) => (P::Storage, None),
         }
     }
 }
