@@ -167,7 +167,6 @@ impl From<Answer> for SyncView {
 /// Takes what a node reports of blocks. One bad update is told by its place, and the others count. A batch that comes again counts once.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/blocks", tag = "blocks", operation_id = "report_blocks",
-    params(("cluster" = String, Path, description = "The cluster's name")),
     request_body(content = SignedBody, description = "The payload is `{\"cluster\", \"batchId\", \"timestamp\", \"updates\": [{\"type\", \"blockId\", \"data\"}]}`, with at most 1,000 updates. `data` is `{\"held\": true}` for the type `LOCATION`, `{\"amount\": 1}` for `TEMPERATURE`, and what `metadata` of a block has for `METADATA`"),
     responses(
         (status = OK, body = AcceptedView, description = "Stored")
@@ -188,7 +187,6 @@ pub(super) async fn report(
 /// as for a block, with the payload `POST /v1/clusters/... HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/request", tag = "blocks", operation_id = "sync_blocks",
-    params(("cluster" = String, Path, description = "The cluster's name")),
     request_body(content = String, content_type = "application/octet-stream",
         description = "The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/protocol.md has them. At most 256 KiB"),
     responses(
@@ -214,7 +212,6 @@ pub(super) async fn sync(
 /// once: that stands for all of them for five minutes.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks/{block}", tag = "blocks", operation_id = "get_block", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("block" = String, Path, min_length = 1, max_length = 256, pattern = r"^[^\x00-\x1f\x7f-\x9f]+$", description = "The block's id, with `/` as `%2F`: 256 bytes of UTF-8 at most")),
     responses(
         (status = OK, body = BlockView, description = "The block")
     )
@@ -230,7 +227,6 @@ pub(super) async fn get(
 /// Shows what nodes have said of a block. What they have not said is `null`.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks/{block}/metadata", tag = "blocks", operation_id = "get_block_metadata", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("block" = String, Path, min_length = 1, max_length = 256, pattern = r"^[^\x00-\x1f\x7f-\x9f]+$", description = "The block's id, with `/` as `%2F`: 256 bytes of UTF-8 at most")),
     responses(
         (status = OK, body = MetadataView, description = "Its metadata")
     )

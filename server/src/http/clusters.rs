@@ -104,7 +104,6 @@ pub(super) async fn list(_: Reader, State(app): State<App>) -> Result<Json<Clust
 /// Shows a cluster.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "get_cluster", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     responses(
         (status = OK, body = ClusterView, description = "The cluster")
     )
@@ -165,7 +164,6 @@ pub(super) async fn add(
 /// start. One whose home this server is must have no registered nodes; its tokens and secrets are removed with it.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "remove_cluster", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     responses(
         (status = NO_CONTENT, description = "It is not served any more")
     )
@@ -182,7 +180,6 @@ pub(super) async fn remove(
 /// Changes a cluster. What is left out stays as it is.
 #[utoipa::path(
     patch, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "change_cluster", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     request_body = ClusterChange,
     responses(
         (status = OK, body = ClusterView, description = "The cluster as it is now")

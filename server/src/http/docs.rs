@@ -1,6 +1,7 @@
 //! The OpenAPI contract and its user interface, which is compiled in and loads nothing from elsewhere.
 
 mod complete;
+mod path_parameters;
 mod share;
 
 use std::sync::LazyLock;

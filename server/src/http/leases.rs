@@ -61,7 +61,7 @@ impl From<LeaseRow> for LeaseView {
 /// Lists the leases of a cluster.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/leases", tag = "nodes", operation_id = "list_leases", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), PageQuery),
+    params(PageQuery),
     responses(
         (status = OK, body = LeasePage, description = "A page of leases")
     )
@@ -81,7 +81,7 @@ pub(super) async fn list(
 /// stays.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/leases/{name}", tag = "nodes", operation_id = "break_lease", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("name" = String, Path, description = "The lease's name")),
+    params(("name" = String, Path, description = "The lease's name")),
     responses(
         (status = NO_CONTENT, description = "Broken")
     )

@@ -94,7 +94,7 @@ impl From<Known> for MemberView {
 /// Lists the nodes that run the cluster layer, and how the others see each of them.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/members", tag = "nodes", operation_id = "list_members", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), PageQuery<NodeId>),
+    params(PageQuery<NodeId>),
     responses(
         (status = OK, body = MemberPage, description = "A page of members")
     )

@@ -82,7 +82,7 @@ impl FromRequestParts<App> for WebSocketCaller {
 /// `Authorization` as for a block.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/messages", tag = "blocks", operation_id = "open_messages", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), TellQuery),
+    params(TellQuery),
     responses(
         (status = SWITCHING_PROTOCOLS, description = "A WebSocket")
     )

@@ -205,7 +205,7 @@ impl Presence {
 /// Lists a cluster's nodes, present or not.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/nodes", tag = "nodes", operation_id = "list_nodes", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), PageQuery<NodeId>),
+    params(PageQuery<NodeId>),
     responses(
         (status = OK, body = NodePage, description = "A page of nodes")
     )
@@ -240,7 +240,7 @@ pub(super) struct RemovedNodes {
 /// or a cluster secret.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes", tag = "nodes", operation_id = "forget_nodes", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), AwayQuery),
+    params(AwayQuery),
     responses(
         (status = OK, body = RemovedNodes, description = "Forgotten")
     )
@@ -260,7 +260,6 @@ pub(super) async fn forget(
 /// Shows a node.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/nodes/{id}", tag = "nodes", operation_id = "get_node", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("id" = String, Path, pattern = "^[a-z2-7]{51}[aq]$", description = "The node's id")),
     responses(
         (status = OK, body = NodeView, description = "The node")
     )
@@ -280,7 +279,6 @@ pub(super) async fn get(
 /// Removes a node, disconnects it and tells all members. It can't join again until the revocation is lifted.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes/{id}", tag = "nodes", operation_id = "remove_node", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("id" = String, Path, pattern = "^[a-z2-7]{51}[aq]$", description = "The node's id")),
     responses(
         (status = NO_CONTENT, description = "Removed")
     )
@@ -297,7 +295,6 @@ pub(super) async fn remove(
 /// Disconnects a node and revokes its resume token. It stays registered, and can come back with a join token or a cluster secret.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes/{id}/session", tag = "nodes", operation_id = "end_node_session", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("id" = String, Path, pattern = "^[a-z2-7]{51}[aq]$", description = "The node's id")),
     responses(
         (status = NO_CONTENT, description = "Ended")
     )

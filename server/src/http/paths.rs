@@ -97,7 +97,6 @@ struct Known {
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/paths/{a}/{b}", tag = "nodes", operation_id = "explain_path", security(("viewer" = []), ("admin" = [])),
     params(
-        ("cluster" = String, Path, description = "The cluster's name"),
         ("a" = String, Path, description = "A node: its id or its name"),
         ("b" = String, Path, description = "Another one")
     ),

@@ -128,7 +128,6 @@ impl VerifiedMessage {
 /// it. With the admin token no voucher is needed.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/announce", tag = "blocks", operation_id = "announce_peer", security((), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"node:announce\", \"data\": {...}}`; or with the admin token, and the node named. All members of `data` are optional: `addresses` (8 of `host:port`), `region`, `version`, `capabilities` (16 names), `metrics` (as in the list of peers), `join`", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"addresses": ["203.0.113.7:9000"], "region": "eu-west", "join": {"name": "store-1"}}})),
     responses((status = OK, body = AnnouncedView, description = "It is present"))
 )]
@@ -155,7 +154,6 @@ pub(super) async fn announce(
 /// Says that a node leaves that has announced itself. It is no longer named as a holder of its blocks, at once. A control connection stays open.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/disconnect", tag = "blocks", operation_id = "disconnect_peer", security((), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"node:leave\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa"})),
     responses((status = NO_CONTENT, description = "It has left"))
 )]
@@ -176,7 +174,7 @@ pub(super) async fn disconnect(
 /// block.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/peers", tag = "blocks", operation_id = "list_peers", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), PageQuery<NodeId>),
+    params(PageQuery<NodeId>),
     responses((status = OK, body = PeerPage, description = "A page of nodes"))
 )]
 pub(super) async fn list(

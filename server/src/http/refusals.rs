@@ -77,7 +77,7 @@ impl Refusal {
 /// Lists the nodes that were refused and have not joined since: at most 1,024, since the server started.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/refusals", tag = "nodes", operation_id = "list_refusals", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), PageQuery<NodeId>),
+    params(PageQuery<NodeId>),
     responses(
         (status = OK, body = RefusedPage, description = "A page of refused nodes")
     )

@@ -86,7 +86,7 @@ impl From<RevocationRow> for RevocationView {
 /// Lists the nodes that were removed and may not come back.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/revocations", tag = "nodes", operation_id = "list_revocations", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), PageQuery<NodeId>),
+    params(PageQuery<NodeId>),
     responses(
         (status = OK, body = RevocationPage, description = "A page of removed nodes")
     )
@@ -129,7 +129,6 @@ pub(super) async fn tell(
 /// Lets a removed node join again. It needs a join token or a cluster secret like any other.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/revocations/{id}", tag = "nodes", operation_id = "lift_revocation", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("id" = String, Path, pattern = "^[a-z2-7]{51}[aq]$", description = "The node's id")),
     responses(
         (status = NO_CONTENT, description = "Lifted")
     )

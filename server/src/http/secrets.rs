@@ -58,7 +58,6 @@ impl From<&ClusterSecretRow> for ClusterSecretView {
 /// Lists the cluster secrets in use, without their values.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/secrets", tag = "cluster-secrets", operation_id = "list_cluster_secrets", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     responses(
         (status = OK, body = ClusterSecretList, description = "The cluster secrets")
     )
@@ -76,7 +75,6 @@ pub(super) async fn list(
 /// to the nodes, and drop the old one: no node is disconnected.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/secrets", tag = "cluster-secrets", operation_id = "add_cluster_secret", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     request_body = NewClusterSecret,
     responses(
         (status = CREATED, body = CreatedClusterSecret, description = "The new cluster secret")
@@ -99,7 +97,7 @@ pub(super) async fn add(
 /// Drops a cluster secret. Nodes that have joined with it stay members and can come back.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/secrets/{id}", tag = "cluster-secrets", operation_id = "drop_cluster_secret", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("id" = String, Path, description = "The secret's id")),
+    params(("id" = String, Path, description = "The secret's id")),
     responses(
         (status = NO_CONTENT, description = "Dropped")
     )

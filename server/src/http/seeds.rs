@@ -165,7 +165,6 @@ impl From<SeedRow> for SeedChanged {
 /// Lists a cluster's seeds.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/seeds", tag = "clusters", operation_id = "list_seeds", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     responses(
         (status = OK, body = SeedList, description = "The seeds")
     )
@@ -182,7 +181,7 @@ pub(super) async fn list(
 /// Shows a seed.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "clusters", operation_id = "get_seed", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("name" = String, Path, description = "The seed's name")),
+    params(("name" = String, Path, description = "The seed's name")),
     responses(
         (status = OK, body = SeedView, description = "The seed")
     )
@@ -198,7 +197,7 @@ pub(super) async fn get(
 /// Adds a seed or replaces one. A DYNAMIC cluster becomes PUBLIC with its first approved public seed.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "clusters", operation_id = "put_seed", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("name" = String, Path, description = "The seed's name")),
+    params(("name" = String, Path, description = "The seed's name")),
     request_body = SeedBody,
     responses(
         (status = OK, body = SeedChanged, description = "Replaced"),
@@ -224,7 +223,7 @@ pub(super) async fn put(
 /// Approves a seed, or takes the approval back.
 #[utoipa::path(
     patch, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "clusters", operation_id = "change_seed", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("name" = String, Path, description = "The seed's name")),
+    params(("name" = String, Path, description = "The seed's name")),
     request_body = SeedChange,
     responses(
         (status = OK, body = SeedChanged, description = "Changed")
@@ -243,7 +242,7 @@ pub(super) async fn change(
 /// Deletes a seed. A DYNAMIC cluster becomes PRIVATE with its last public one.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "clusters", operation_id = "delete_seed", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("name" = String, Path, description = "The seed's name")),
+    params(("name" = String, Path, description = "The seed's name")),
     responses(
         (status = OK, body = SeedChanged, description = "Deleted")
     )
@@ -260,7 +259,6 @@ pub(super) async fn remove(
 /// join token. The cluster does not depend on it until the operator approves it.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/seeds", tag = "clusters", operation_id = "register_seed",
-    params(("cluster" = String, Path, description = "The cluster's name")),
     request_body = RegistrationBody,
     responses(
         (status = OK, body = SeedView, description = "Known, and as it is now"),

@@ -154,7 +154,7 @@ impl NewTokenBody {
 /// Lists a cluster's join tokens.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/join-tokens", tag = "join-tokens", operation_id = "list_join_tokens", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), PageQuery<TokenId>),
+    params(PageQuery<TokenId>),
     responses(
         (status = OK, body = TokenPage, description = "A page of join tokens")
     )
@@ -174,7 +174,6 @@ pub(super) async fn list(
 /// Makes a join token. Its secret is only in this answer.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/join-tokens", tag = "join-tokens", operation_id = "create_join_token", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     request_body = NewTokenBody,
     responses(
         (status = CREATED, body = CreatedToken, description = "The new join token", headers(("Location" = String, description = "Where the token is")))
@@ -198,7 +197,6 @@ pub(super) async fn create(
 /// Shows a join token, without its secret.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/join-tokens/{id}", tag = "join-tokens", operation_id = "get_join_token", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("id" = String, Path, pattern = "^[a-z2-7]{16}$", description = "The token's id")),
     responses(
         (status = OK, body = TokenView, description = "The join token")
     )
@@ -215,7 +213,6 @@ pub(super) async fn get(
 /// Revokes a join token: no new node can join with it. Nodes that have joined with it stay members and can come back.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/join-tokens/{id}", tag = "join-tokens", operation_id = "revoke_join_token", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("id" = String, Path, pattern = "^[a-z2-7]{16}$", description = "The token's id")),
     responses(
         (status = NO_CONTENT, description = "Revoked")
     )
@@ -233,7 +230,6 @@ pub(super) async fn revoke(
 /// are lifted. Nodes without `join_token` are not among them.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/join-tokens/{id}/nodes", tag = "join-tokens", operation_id = "remove_nodes_of_join_token", security(("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("id" = String, Path, pattern = "^[a-z2-7]{16}$", description = "The token's id")),
     responses(
         (status = OK, body = RemovedNodes, description = "Removed")
     )

@@ -170,7 +170,6 @@ impl From<TemperatureAnswer> for TemperatureSyncView {
 /// Tells a program that keeps a copy of the metadata what has changed. A node signs the request as for `sync/request`.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/metadata", tag = "blocks", operation_id = "sync_metadata", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     request_body = MetadataSyncBody,
     responses((status = OK, body = MetadataSyncView, description = "The changes: 1,000 blocks and about 1 MiB at most"))
 )]
@@ -185,7 +184,6 @@ pub(in crate::http) async fn metadata(
 /// Tells a program that keeps a copy of the temperatures which blocks were used. A node signs the request as for `sync/request`.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/temperature", tag = "blocks", operation_id = "sync_temperatures", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name")),
     request_body = TemperatureSyncBody,
     responses((status = OK, body = TemperatureSyncView, description = "The blocks that were used: 1,000 at most"))
 )]

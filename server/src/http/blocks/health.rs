@@ -91,7 +91,7 @@ impl From<Rare> for RareBlockView {
 /// as for a single block.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks", tag = "blocks", operation_id = "list_rare_blocks", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), PageQuery<BlockId>),
+    params(PageQuery<BlockId>),
     responses(
         (status = OK, body = RareBlockPage, description = "A page of rare blocks")
     )

@@ -18,7 +18,6 @@ use crate::service::Action;
 /// Says that a block was used, so many times.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/blocks/{block}/temperature", tag = "blocks", operation_id = "heat_block", security((), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("block" = String, Path, min_length = 1, max_length = 256, pattern = r"^[^\x00-\x1f\x7f-\x9f]+$", description = "The block's id, with `/` as `%2F`: 256 bytes of UTF-8 at most")),
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"TEMPERATURE\", \"blockId\": \"films/1\", \"data\": {\"amount\": 1}, \"cluster\": \"default\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"amount": 1}})),
     responses((status = NO_CONTENT, description = "Stored"))
 )]
@@ -35,7 +34,6 @@ pub(in crate::http) async fn heat(
 /// Says that a node has a block, or no longer.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/blocks/{block}/location", tag = "blocks", operation_id = "locate_block", security((), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), ("block" = String, Path, min_length = 1, max_length = 256, pattern = r"^[^\x00-\x1f\x7f-\x9f]+$", description = "The block's id, with `/` as `%2F`: 256 bytes of UTF-8 at most")),
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"LOCATION\", \"blockId\": \"films/1\", \"data\": {\"held\": true}, \"cluster\": \"default\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"held": true}})),
     responses((status = NO_CONTENT, description = "Stored"))
 )]

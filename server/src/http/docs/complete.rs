@@ -10,6 +10,7 @@ use utoipa::openapi::example::{Example, ExampleBuilder};
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder};
 use utoipa::openapi::{ContentBuilder, OpenApi, PathItem, Ref, RefOr, Response, ResponseBuilder};
 
+use super::path_parameters;
 use crate::http::path_alias::SUFFIX;
 use crate::http::problem::{MEDIA_TYPE, Problem, ProblemCode};
 use crate::http::servers::is_registry;
@@ -53,6 +54,7 @@ pub(super) fn complete(contract: &mut OpenApi) {
         .extend(ProblemCode::ALL.iter().map(|code| (code.as_str().to_owned(), example(*code))));
     for (path, item) in &mut contract.paths.paths {
         for (is_change, operation) in operations(item) {
+            path_parameters::describe(path, operation);
             for parameter in operation.parameters.iter_mut().flatten() {
                 if let RefOr::T(parameter) = parameter {
                     give_example(path, parameter);

@@ -91,7 +91,7 @@ impl PathView {
 /// both connected are left out.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/paths", tag = "nodes", operation_id = "list_paths", security(("viewer" = []), ("admin" = [])),
-    params(("cluster" = String, Path, description = "The cluster's name"), PageQuery<Pair>),
+    params(PageQuery<Pair>),
     responses(
         (status = OK, body = PathPage, description = "A page of paths")
     )
