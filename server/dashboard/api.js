@@ -3,7 +3,7 @@
 const KEY = 'meetpoint-token';
 /** The connection is lost after this time without data. The server pings every 15 seconds. */
 const SILENCE_MS = 40_000;
-const LOOK_MS = 2000;
+const SILENCE_CHECK_MS = 2000;
 /** The largest page of a list that the server allows. */
 const PAGE = 500;
 
@@ -42,7 +42,7 @@ async function ask(path, accept, signal, more) {
   const headers = { accept, ...more };
   const held = token.get();
   if (held) headers.authorization = `Bearer ${held}`;
-  // Relative to the page: a proxy may have it below a path of its own.
+  // Relative to the page, because a proxy may add a path prefix.
   const response = await fetch(path.slice(1), { headers, signal, cache: 'no-store', credentials: 'omit', redirect: 'error' });
   if (response.ok) return response;
   const problem = await response.json().catch(() => null);
@@ -74,7 +74,7 @@ export async function watch(after, take, signal) {
   const either = AbortSignal.any([signal, silent.signal]);
   // Measured by the clock, because timers stand still while the machine sleeps.
   let heard = Date.now();
-  const timer = setInterval(() => { if (Date.now() - heard > SILENCE_MS) silent.abort(); }, LOOK_MS);
+  const timer = setInterval(() => { if (Date.now() - heard > SILENCE_MS) silent.abort(); }, SILENCE_CHECK_MS);
   try {
     const response = await ask(`/v1/events?last=${PAGE}`, 'text/event-stream', either, after ? { 'last-event-id': after } : {});
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();

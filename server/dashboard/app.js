@@ -72,7 +72,7 @@ function frame(first) {
     if (TABS[at][0] !== first) tab.removeAttribute('aria-current');
     else if (!tab.hasAttribute('aria-current')) {
       tab.setAttribute('aria-current', 'page');
-      // A phone has no room for all.
+      // A phone has no room for all tabs.
       tab.scrollIntoView({ block: 'nearest', inline: 'center' });
     }
   }
@@ -191,7 +191,7 @@ addEventListener('pageshow', (event) => { if (event.persisted && token.get()) be
 store.listen(draw);
 setInterval(() => { if (store.link === 'away') connection(true); }, 500);
 paint(chosen());
-// One that was typed into an earlier, unencrypted page is not sent again.
+// A token that was typed into an earlier, unencrypted page is not sent again.
 if (!isSecureContext) token.clear();
 const tellTabs = isSecureContext && shareToken((given) => {
   if (!given) { signOut(); return; }

@@ -1,9 +1,9 @@
-// The card about a cluster's blocks: how many nodes have them, and which too few have.
+// The card about a cluster's blocks: their number of holders, and the rare ones.
 
 import { card, count, h, plural } from './dom.js';
 import { table } from './table.js';
 
-/** How many nodes are where, those of the largest regions first. */
+/** The number of nodes per region, the largest regions first. */
 function regions({ regionDistribution }) {
   const largest = Object.entries(regionDistribution).sort(([, a], [, b]) => b - a).slice(0, 5);
   return largest.length === 0 ? '' : ` (${largest.map(([region, nodes]) => `${region}: ${count(nodes)}`).join(', ')})`;

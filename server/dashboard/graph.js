@@ -13,8 +13,8 @@ const CELLS = [[180, 34, true], [128, 26, true], [104, 22, true], ...[28, 24, 20
 const [TITLE, SPACE] = [30, 16];
 /** Nodes that are drawn. The titles count all of them. */
 const MAX_NODES = 2500;
-/** Where on a line its round trip can be written, from its middle outwards. */
-const PLACES = [.5, .4, .6, .3, .7, .22, .78];
+/** Positions on a line for its round trip's label, from the middle outwards. */
+const LABEL_POSITIONS = [.5, .4, .6, .3, .7, .22, .78];
 
 /** The graph's card. `go` is called with the address of the node or the path that is clicked. */
 export function graph(store, go) {
@@ -129,7 +129,7 @@ export function graph(store, go) {
 
 /** A place on a line for a text of this width, clear of all that is written already. */
 function free([x1, y1], [x2, y2], width, taken) {
-  for (const part of PLACES) {
+  for (const part of LABEL_POSITIONS) {
     const [x, y] = [x1 + (x2 - x1) * part, y1 + (y2 - y1) * part];
     const box = [x - width / 2, y - 8, width, 16];
     if (taken.every(([left, top, wide, tall]) => left > box[0] + width || left + wide < box[0] || top > box[1] + 16 || top + tall < box[1])) {

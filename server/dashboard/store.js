@@ -10,9 +10,9 @@ const MAX_EVENTS = 1000;
 const MAX_SINGLE = 20;
 /** How long changes are collected before the page is updated. */
 const GATHER_MS = 120;
-/** How often the state is read again, for what no event reports: round trips, traffic, NAT behavior. */
+/** How often the state is read again, for the values that no event reports: round trips, traffic, NAT behavior. */
 const REFRESH_MS = 20_000;
-/** The same for how the members see each other, where a suspicion ends after 5 to 15 seconds, and for the blocks. */
+/** How often the blocks and the members' views of each other are read again. A suspicion ends after 5 to 15 seconds. */
 const MEMBERS_MS = 4000;
 /** How long a hidden page keeps its stream: by HTTP/1.1 browsers open six connections to a server, for all tabs together. */
 const HIDDEN_MS = 10_000;
@@ -39,7 +39,7 @@ export class Store {
   paths = new Map();
   /** The nodes that run the cluster layer, as they see each other. */
   members = [];
-  /** How the blocks are spread, and the first rare ones; `null`: the cluster has no blocks. */
+  /** The distribution of the blocks, and the first rare ones; `null`: the cluster has no blocks. */
   blocks = null;
   seeds = [];
   /** Nodes that were refused and have not joined since, also those that are not registered. */
@@ -116,7 +116,7 @@ export class Store {
         }, AbortSignal.any([signal, attempt.signal]));
       } catch (error) {
         if (signal.aborted) return;
-        // It goes on after the last event when the page is visible again.
+        // The stream resumes after the last event when the page is visible again.
         if (attempt.signal.reason === HIDDEN) continue;
         if (this.#refused(error)) return;
         const cause = attempt.signal.aborted ? attempt.signal.reason : error;
@@ -352,7 +352,7 @@ export class Store {
   }
 
   name(id) {
-    // The server forgets some nodes when they leave, but not at once what happened to them.
+    // The server forgets ephemeral nodes when they leave, but their events still have their names.
     const joined = () => this.events.find(({ type, data }) => type === 'node:announce' && data.node === id);
     return this.nodes.get(id)?.name ?? joined()?.data.name ?? `${id.slice(0, 8)}…`;
   }

@@ -84,7 +84,7 @@ function filler(rows, columns) {
   return h('tr', { class: 'filler', 'aria-hidden': 'true' }, cell);
 }
 
-/** What is missing comes last in upward order. */
+/** Missing values come last in ascending order. */
 function compare(a, b) {
   const [noA, noB] = [a ?? '', b ?? ''].map((value) => value === '');
   if (noA || noB) return noA - noB;
@@ -99,7 +99,7 @@ function save(label, columns, rows) {
     return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
   };
   const lines = [columns.map((column) => (column.unit ? `${column.title} (${column.unit})` : column.title)), ...rows.map((row) => columns.map((column) => column.value(row)))];
-  // The mark at the beginning tells Excel that it is UTF-8.
+  // The byte order mark tells Excel that the file is UTF-8.
   const file = new Blob(['\ufeff', lines.map((line) => `${line.map(field).join(',')}\r\n`).join('')], { type: 'text/csv' });
   const link = h('a', { href: URL.createObjectURL(file), download: `meetpoint-${label.toLowerCase()}.csv` });
   link.click();

@@ -10,7 +10,7 @@ import { pair } from './store.js';
 import { table } from './table.js';
 
 /** How often a page about one or two nodes reads again what no event reports. */
-const ASK_MS = 5000;
+const POLL_MS = 5000;
 /** The states of members, those that need attention first: their shape and their word. */
 const MEMBERS = { suspect: ['warn', 'Suspected'], parted: ['split', 'Partitioned'], dead: ['bad', 'Dead'], alive: ['good', 'Alive'] };
 /** Refused nodes that are listed: strangers can cause more. */
@@ -58,7 +58,7 @@ function describe(store, { type, data, cluster }) {
   }
 }
 
-/** What an event says, without its measurements. */
+/** An event's content without its measurements. */
 const gist = ({ type, data }) => [type, data.node ?? data.nodes ?? data.name, data.peer, data.status, data.reason, data.class, data.path, data.graceful].join(' ');
 
 /** The latest events. One that says the same as a later one is only counted, so that a node that comes and goes hides nothing else. */
@@ -139,7 +139,7 @@ const saving = (list) => h('button', { type: 'button', class: 'quiet', onclick: 
 const moment = (unixMs) => new Date(unixMs).toISOString();
 const address = (node) => node.observed ?? node.presence?.source;
 
-/** What other nodes can use at a node, as it says. */
+/** The offers that a node declares. */
 const offers = (node) => node.presence?.offers ?? [];
 
 function offerNames(node) {
@@ -208,7 +208,7 @@ function troubles(members) {
   ].filter(Boolean);
 }
 
-/** What a member offers: answers a second, and how long one takes. */
+/** A member's services, with calls per second and their duration. */
 function services(member) {
   if (!member.services.length) return '–';
   return member.services.map((service) => h('span', { class: 'service', title: `${service.in_flight} of ${service.limit} calls under way` },
@@ -252,7 +252,7 @@ function asking(store, ask, failed) {
   const stop = new AbortController();
   const once = () => { if (store.link === 'live') ask(stop.signal).catch((error) => { if (!stop.signal.aborted) failed(error); }); };
   once();
-  const timer = setInterval(once, ASK_MS);
+  const timer = setInterval(once, POLL_MS);
   return () => { clearInterval(timer); stop.abort(); };
 }
 

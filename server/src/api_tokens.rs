@@ -1,11 +1,11 @@
 //! The tokens of the REST interface: the admin token and the viewer token.
 //!
-//! Each is in a file: in the data directory, where the server has made it, or where a flag says. It can be replaced while the server
-//! runs. By REST the server makes a new one, and the previous one stays valid for a while, so that other programs can be given the new
-//! one. Or the operator writes the file and has it reloaded; then only the file's token is valid. Event streams that were opened with
-//! the old token go on in both cases.
+//! Each token is in a file: one that the server created in the data directory, or one that a flag names. A token can be replaced while
+//! the server runs. Over REST, the server creates a new one, and the previous one stays valid for a while, so that other programs can
+//! be given the new one. If the operator writes the file and reloads, only the file's token is valid. In both cases, event streams that
+//! were opened with the old token continue.
 //!
-//! Memory has only digests, and nothing else is kept of a replaced token. The entry in the audit log is written first, so no token is
+//! Only digests are kept in memory, and nothing else is kept of a replaced token. The audit entry is written first, so no token is
 //! replaced without one.
 
 use std::path::PathBuf;
@@ -30,12 +30,12 @@ use crate::store::StoreError;
 /// Random bytes of a token: 160 bits, in as few characters as a person can copy.
 const RANDOM_LEN: usize = 20;
 
-/// What a token allows.
+/// The permissions of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// Everything.
+    /// May read and change everything.
     Admin,
-    /// Reading.
+    /// May only read.
     Viewer,
 }
 
@@ -56,7 +56,7 @@ impl Role {
         }
     }
 
-    /// In the data directory.
+    /// The token's file in the data directory.
     const fn file(self) -> &'static str {
         match self {
             Self::Admin => files::ADMIN_TOKEN,
@@ -64,7 +64,7 @@ impl Role {
         }
     }
 
-    /// In the data directory: the digest of the token before, and until when it is good.
+    /// The file in the data directory that holds the previous token's digest and expiry.
     const fn file_before(self) -> &'static str {
         match self {
             Self::Admin => files::ADMIN_TOKEN_BEFORE,
@@ -100,13 +100,13 @@ impl TokenDigest {
         Self(Sha256::digest(text).into())
     }
 
-    /// In constant time: digests have one length, and their comparison does not stop early.
+    /// Compares in constant time: all digests have the same length, and the comparison does not stop early.
     fn is(self, other: Self) -> bool {
         self.0.ct_eq(&other.0).into()
     }
 }
 
-/// The token before, which is good for a while.
+/// A replaced token that stays valid until `until_ms`.
 #[derive(Debug, Clone, Copy)]
 struct Before {
     digest: TokenDigest,
@@ -125,14 +125,14 @@ impl Before {
     }
 }
 
-/// Where a token comes from.
+/// The origin of a token.
 #[derive(Debug, Clone)]
 pub(crate) enum Source {
     /// The data directory: the server may write it.
     Data,
     /// A file that a flag names: the operator writes it.
     File(PathBuf),
-    /// A flag or the environment. It lasts as long as the process.
+    /// A flag or the environment. Such a token can't change while the process runs.
     Flag,
 }
 
@@ -154,7 +154,7 @@ impl Held {
     }
 }
 
-/// A token as it may be shown.
+/// A token's state without its value, safe to show.
 pub(crate) struct TokenView {
     pub(crate) role: Role,
     pub(crate) source: Source,
@@ -167,7 +167,7 @@ pub(crate) struct Replacement {
     pub(crate) before_until_ms: Option<i64>,
 }
 
-/// Why a token was not read again. The one in use stays.
+/// Why a token's file could not be reloaded. The current token stays in use.
 #[derive(Debug, Error)]
 pub(crate) enum RereadError {
     #[error(transparent)]
@@ -191,12 +191,12 @@ pub(crate) struct ApiTokens {
     data: Arc<DataDir>,
     admin: RwLock<Held>,
     viewer: RwLock<Held>,
-    /// Held during each change, so that files and memory say the same.
+    /// Held during each change, so that files and memory stay consistent.
     changing: tokio::sync::Mutex<()>,
 }
 
 impl ApiTokens {
-    /// Both, and the admin token if it is a new one.
+    /// Loads or creates both tokens. Also returns the admin token if it was created now.
     pub(crate) fn establish(
         config: &ServeConfig,
         data: &Arc<DataDir>,
@@ -210,13 +210,13 @@ impl ApiTokens {
         Ok((Self { data, admin, viewer, changing: tokio::sync::Mutex::default() }, made))
     }
 
-    /// What somebody may do who presents this.
+    /// The role of the presented token; `None` if it is not valid.
     pub(crate) fn role_of(&self, now: UnixMs, presented: &str) -> Option<Role> {
         let presented = TokenDigest::of(presented);
         Role::ALL.into_iter().find(|role| self.held(*role).is(now, presented))
     }
 
-    /// Both, without what they say.
+    /// The state of both tokens, without their values.
     pub(crate) fn views(&self, now: UnixMs) -> [TokenView; 2] {
         Role::ALL.map(|role| {
             let held = self.held(role);
@@ -225,7 +225,7 @@ impl ApiTokens {
         })
     }
 
-    /// Makes another token; the one in use is good for `overlap_ms` more, and the one before it no longer.
+    /// Creates a new token. The current one stays valid for `overlap_ms`; an older one becomes invalid.
     pub(crate) async fn replace(
         &self,
         service: &Service,
@@ -250,7 +250,7 @@ impl ApiTokens {
         Ok(Replacement { value, before_until_ms })
     }
 
-    /// Ends the token before at once.
+    /// Revokes the previous token at once.
     pub(crate) async fn drop_before(
         &self,
         service: &Service,
@@ -268,7 +268,7 @@ impl ApiTokens {
         Ok(())
     }
 
-    /// Reads the files again. Those that were replaced by it.
+    /// Reloads the token files. Returns the roles whose token has changed.
     pub(crate) async fn reread_all(
         &self,
         service: &Service,
@@ -284,7 +284,7 @@ impl ApiTokens {
         Ok(replaced)
     }
 
-    /// Whether [`Self::reread_all`] would take what the files hold.
+    /// Checks that [`Self::reread_all`] would accept the files.
     pub(crate) fn check(&self) -> Result<(), RereadError> {
         let mut digests = Vec::new();
         for role in Role::ALL {
@@ -297,7 +297,7 @@ impl ApiTokens {
         }
     }
 
-    /// What a token's file says, if it has one.
+    /// The content of a token's file; `None` if the token has no file.
     fn read_again(&self, role: Role, held: &Held) -> Result<Option<String>, RereadError> {
         Ok(match &held.source {
             Source::Data => {
@@ -309,7 +309,7 @@ impl ApiTokens {
         })
     }
 
-    /// Whether the file says something new.
+    /// Reloads one token's file. Returns whether the token has changed.
     async fn reread(&self, service: &Service, now: UnixMs, role: Role) -> Result<bool, RereadError> {
         let _changing = self.changing.lock().await;
         let held = self.held(role);
@@ -330,8 +330,7 @@ impl ApiTokens {
         Ok(true)
     }
 
-    /// Puts it into the data directory: first what is kept of the one before, so that a crash between the two
-    /// leaves it valid.
+    /// Writes the token files. The previous token's digest is written first, so that a crash in between leaves that token valid.
     async fn write(
         &self,
         role: Role,
@@ -370,7 +369,7 @@ impl ApiTokens {
     }
 }
 
-/// The token given, the one stored, or a new one, which is stored and returned.
+/// Uses the configured token, else the stored one, else creates one, which is stored and returned.
 fn establish(
     role: Role,
     given: Option<&GivenToken>,

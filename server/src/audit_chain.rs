@@ -25,12 +25,11 @@ const DOMAIN: &[u8] = b"meetpoint audit v1";
 /// Stands for an absent text; no text has this length.
 const ABSENT: u64 = u64::MAX;
 const HASH_LEN: usize = 32;
-/// The action of an entry that tells that older ones were dropped, and the member of its detail that names the last of
-/// them.
+/// The action of the entry that records the dropping of older entries. Its detail names the last dropped one in [`DROPPED`].
 pub(crate) const SHORTEN: &str = "audit.shorten";
 pub(crate) const DROPPED: &str = "dropped";
 
-/// The hash of an entry. It covers all entries before it.
+/// The hash of an audit entry, which also covers all earlier entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AuditHash([u8; HASH_LEN]);
 
@@ -38,13 +37,13 @@ impl AuditHash {
     /// The hash before the first entry.
     const NONE: Self = Self([0; HASH_LEN]);
 
-    /// From its bytes.
+    /// Wraps the bytes of a SHA-256 hash.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; HASH_LEN]) -> Self {
         Self(bytes)
     }
 
-    /// Its bytes.
+    /// The bytes of the hash.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; HASH_LEN] {
         &self.0
@@ -57,7 +56,7 @@ impl fmt::Display for AuditHash {
     }
 }
 
-/// Not a hash, or not a head.
+/// The text is not a valid [`AuditHash`] or [`AuditHead`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("expected 64 lower-case hexadecimal digits, for a head after a number and a colon")]
 pub struct ParseHashError;
@@ -74,24 +73,24 @@ impl FromStr for AuditHash {
 /// An entry of the audit log, without its hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditEntry {
-    /// Its number. The first one is 1.
+    /// The entry's number, starting at 1.
     pub seq: u64,
-    /// When, in milliseconds since 1970.
+    /// The time of the action, in milliseconds since 1970.
     pub at_ms: i64,
-    /// Who did it.
+    /// The initiator of the action.
     pub actor: String,
     /// The client's address.
     pub source: Option<String>,
-    /// What was done.
+    /// The kind of action.
     pub action: String,
-    /// The node, token, seed or other thing that it was done to.
+    /// The node, token, seed or other object of the action.
     pub target: String,
     /// Details, as a JSON object in canonical form.
     pub detail: String,
 }
 
 impl AuditEntry {
-    /// Its hash; `before` is that of the entry before it.
+    /// Computes the entry's hash. `before` is the hash of the previous entry.
     fn hash(&self, before: AuditHash) -> AuditHash {
         let mut hasher = Sha256::new();
         hasher.update(DOMAIN);
@@ -109,18 +108,18 @@ impl AuditEntry {
     }
 }
 
-/// The end of a log: the number and hash of its last entry. Noted elsewhere, it shows later whether all entries up to
-/// it are unchanged.
+/// The end of a log: the number and hash of its last entry. A head that is recorded elsewhere later shows whether all entries up to it
+/// are unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AuditHead {
     /// The number of the last entry; 0 for an empty log.
     pub seq: u64,
-    /// Its hash.
+    /// The hash of the last entry.
     pub hash: AuditHash,
 }
 
 impl AuditHead {
-    /// Of an empty log.
+    /// The head of an empty log.
     pub const EMPTY: Self = Self { seq: 0, hash: AuditHash::NONE };
 
     /// The head after one more entry, which has to have the next number.
@@ -145,34 +144,34 @@ impl FromStr for AuditHead {
     }
 }
 
-/// What is wrong with a log.
+/// The way in which an audit log fails its check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum AuditBroken {
     /// An entry is missing.
     #[error("entry {seq} is missing: the next one that is there is {found}")]
     Missing {
-        /// The first one that is missing.
+        /// The number of the first missing entry.
         seq: u64,
-        /// The next one that is there.
+        /// The number of the next entry that exists.
         found: u64,
     },
     /// An entry was changed.
     #[error("entry {seq} was changed, or one before it was made anew")]
     Changed {
-        /// Which.
+        /// The number of the changed entry.
         seq: u64,
     },
     /// The log is consistent, but it is not the one whose head was noted.
     #[error("entry {seq} is not the one whose hash was noted: the log was made anew")]
     MadeAnew {
-        /// Which.
+        /// The number of the entry whose hash differs from the noted one.
         seq: u64,
     },
     /// The oldest entries are missing, and no entry says that the server dropped them.
     #[error("entry {seq} and all before it are missing, and no entry says that the server dropped them")]
     Unexplained {
-        /// The last one that is missing.
+        /// The number of the last missing entry.
         seq: u64,
     },
     /// The noted head is that of an entry that the server has dropped since, so it can't be compared any more.
@@ -188,9 +187,9 @@ pub enum AuditBroken {
     /// The log ends before the head that was noted.
     #[error("the log ends with entry {last}, but entry {noted} was noted: its end was cut off")]
     CutOff {
-        /// The last entry that is there.
+        /// The number of the log's last entry.
         last: u64,
-        /// The last entry that was there.
+        /// The number of the noted entry.
         noted: u64,
     },
 }
@@ -205,7 +204,7 @@ pub struct AuditExtent {
 }
 
 impl AuditExtent {
-    /// How many entries are there.
+    /// The number of entries that the log holds.
     #[must_use]
     pub const fn entries(&self) -> u64 {
         self.head.seq - self.dropped
@@ -216,15 +215,15 @@ impl AuditExtent {
 #[derive(Debug, Clone)]
 pub struct AuditChain {
     dropped: AuditHead,
-    /// An entry says that they were dropped.
+    /// Whether an entry records the dropping of the oldest entries.
     is_explained: bool,
     head: AuditHead,
     noted: Option<AuditHead>,
 }
 
 impl AuditChain {
-    /// Before the first entry that is kept: after the last one that was dropped, or [`AuditHead::EMPTY`]. With the head
-    /// that was noted elsewhere, if there is one.
+    /// Starts a check after `dropped`, which is the last dropped entry or [`AuditHead::EMPTY`]. `noted` is a head that was recorded
+    /// elsewhere, if there is one.
     #[must_use]
     pub const fn new(dropped: AuditHead, noted: Option<AuditHead>) -> Self {
         Self { dropped, is_explained: dropped.seq == 0, head: dropped, noted }
@@ -251,16 +250,16 @@ impl AuditChain {
         Ok(())
     }
 
-    /// The head so far: the place after which the next entries are to be read.
+    /// The last checked entry, after which reading continues.
     #[must_use]
     pub const fn head(&self) -> AuditHead {
         self.head
     }
 
-    /// There is no further entry.
+    /// Completes the check after the last entry.
     ///
     /// # Errors
-    /// [`AuditBroken`], if there was one, or if what is missing at the beginning was not dropped by the server.
+    /// [`AuditBroken`] if the log does not match the noted head, or if entries are missing at its start that the server did not drop.
     pub fn finish(self) -> Result<AuditExtent, AuditBroken> {
         let Self { dropped, is_explained, head, noted } = self;
         if !is_explained {
@@ -281,15 +280,15 @@ impl AuditChain {
     }
 }
 
-/// The detail of the entry that tells that a log was shortened up to there.
+/// The detail of the entry that records the dropping of all entries up to `dropped`.
 fn shortened_by(dropped: AuditHead) -> String {
     canonical_json(&json!({ DROPPED: dropped.to_string() }))
 }
 
 /// JSON in canonical form (RFC 8785): without white space, the members of objects in their order.
 ///
-/// Members are sorted by code point; theirs is the order of the RFC as long as names have no character
-/// beyond U+FFFF, and ours have none. Numbers have to be whole.
+/// Members are sorted by code point. That equals the RFC's order as long as no name has a character beyond U+FFFF, and ours have none.
+/// Numbers must be integers.
 #[must_use]
 pub fn canonical_json(value: &Value) -> String {
     let mut text = String::new();

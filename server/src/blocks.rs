@@ -1,7 +1,7 @@
-//! The directory of blocks in this server: who may report, who is present, and which holders are named first.
+//! The server's use cases for the block directory: access checks, presence of holders, and their order by distance.
 //!
-//! What is stored is in `meetpoint-directory`, beside the registry: nodes say it again when it is lost, so it is no part of a backup. It is
-//! opened with the first report. [`LedBlocks`] shows it to other servers.
+//! `meetpoint-directory` stores the data, beside the registry. Nodes report it again if it is lost, so it is not part of a backup. The
+//! store is opened with the first report. [`LedBlocks`] gives other servers access to it.
 
 mod changes;
 mod copies;
@@ -35,15 +35,15 @@ pub(crate) use led::LedBlocks;
 pub(crate) use peers::{MessageOrigin, Peer};
 pub(crate) use watch::RareWatch;
 
-/// Where the directory is in a server's data directory.
+/// The block directory's folder in a server's data directory.
 pub(crate) fn folder(data: &Path) -> PathBuf {
     data.join(BLOCKS_FOLDER)
 }
 
-/// Comparisons at once: each reads up to a million keys, and all of them must not take the threads of other reads.
+/// Concurrent comparisons. Each reads up to a million keys, and together they must not occupy the threads of other reads.
 const MAX_COMPARISONS: usize = 4;
 
-/// Why there is no answer.
+/// Why a request to the block directory failed.
 #[derive(Debug, Error)]
 pub(crate) enum BlocksError {
     #[error(transparent)]
@@ -103,7 +103,7 @@ impl Blocks {
         Self { folder, directory: OnceCell::new(), service, broker, kept, comparisons, changes }
     }
 
-    /// Takes what a node reports.
+    /// Applies a node's batch of updates.
     pub(crate) async fn report(
         &self,
         cluster: &str,
@@ -120,7 +120,7 @@ impl Blocks {
         Ok(accepted)
     }
 
-    /// Tells a node what it has to report.
+    /// Compares a node's sketch with the directory, and returns the differences that the node has to report.
     pub(crate) async fn compare(
         &self,
         cluster: &str,
@@ -133,7 +133,7 @@ impl Blocks {
         Ok(self.open().await?.compare(&name, node, question).await?)
     }
 
-    /// What is known of a block, for whoever asks from this node.
+    /// Looks up a block, with its holders ordered by their distance from `asker`.
     pub(crate) async fn find(
         &self,
         cluster: &str,
@@ -159,7 +159,7 @@ impl Blocks {
         Ok(block.map(|block| Found { block, holders }))
     }
 
-    /// The cluster, for one of its nodes or for somebody with a token.
+    /// Resolves the cluster's name after [`Self::check_asker`] has passed.
     pub(crate) async fn open_to(
         &self,
         cluster: &str,
@@ -170,10 +170,10 @@ impl Blocks {
         Ok(name)
     }
 
-    /// Somebody with a token, or a node of the cluster.
+    /// Checks that `asker` is a node of the cluster. `None` stands for a caller with an API token, who always passes.
     pub(crate) async fn check_asker(&self, cluster: &str, asker: Option<NodeId>) -> Result<(), BlocksError> {
         let Some(asker) = asker else { return Ok(()) };
-        // Most who ask are present, and then the registry need not be read.
+        // Most callers are present, which saves reading the registry.
         let name = self.service.cluster(cluster)?.name.clone();
         if !self.broker.query(move |broker| broker.peer(&name, &asker).is_some()).await? {
             self.service.node(cluster, &asker).await?;
@@ -194,8 +194,8 @@ impl Blocks {
     }
 }
 
-/// Those that are present: first the ones behind the same public address as the asker, then the ones in its region, then by the round trip to this
-/// server.
+/// The present ones among `nodes`: first those behind the asker's public address, then those in its region, then by round-trip time to
+/// this server.
 fn nearest(broker: &Broker, cluster: &ClusterName, nodes: &[NodeId], asker: Option<NodeId>) -> Vec<PeerView> {
     let asker = asker.and_then(|asker| broker.peer(cluster, &asker));
     let is_at_site = |holder: &PeerView| asker.as_ref().is_some_and(|asker| asker.source == holder.source);

@@ -1,7 +1,6 @@
 //! The channel to the task that runs the broker.
 //!
-//! The channel is made before the task, because the service tells the broker of its clusters and the task asks the
-//! service.
+//! The channel is created before the task, because the service sends its clusters to the broker while the task needs the service.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -18,39 +17,38 @@ use crate::token_fault::TokenFault;
 
 /// Requests that wait for the broker. A full queue slows the senders down: their sockets are read later.
 const MAX_WAITING_REQUESTS: usize = 1024;
-/// Messages that wait for one node: a full directory (three pages) and a burst of joins. A node that
-/// has more waiting does not read.
+/// Messages queued for one node: a full directory (three pages) and a burst of joins. A node with more than that is not reading.
 pub(crate) const MAX_WAITING_MESSAGES: usize = 512;
 
-/// A connection as the control shell sees it.
+/// The broker's side of a control connection, as the connection's task holds it.
 pub(crate) struct Connection {
     pub(crate) id: ConnId,
-    /// What to send. Its end is the order to close.
+    /// Messages to send. The connection is closed when this channel ends.
     pub(crate) outbound: mpsc::Receiver<Outgoing>,
-    /// Cancelled if the node does not read: close without sending what waits.
+    /// Cancelled if the node does not read. The connection is then closed without sending the queued messages.
     pub(crate) too_slow: CancellationToken,
 }
 
-/// The server by way of which a client has come to this one.
+/// The other server that has forwarded a client's connection to this one.
 #[derive(Debug, Clone)]
 pub(crate) struct Via {
-    /// Its number among the servers.
+    /// That server's id in the Raft group.
     pub(crate) server: u64,
-    /// Where it observes and relays nodes.
+    /// That server's STUN and relay addresses.
     pub(crate) site: Arc<Site>,
 }
 
-/// What goes out on a connection. Small, since a queue holds many.
+/// A message for a connection. Kept small, because a queue holds many.
 pub(crate) enum Outgoing {
-    /// To be encoded.
+    /// A message that is not encoded yet.
     Message(Box<ServerMessage>),
-    /// Encoded once for many.
+    /// A message that was encoded once for many connections.
     Frame(Arc<str>),
 }
 
 pub(crate) type Query = Box<dyn FnOnce(&Broker) + Send>;
 
-/// What the task is asked for.
+/// A request to the broker task.
 pub(crate) enum Request {
     Open {
         conn: ConnId,
@@ -88,24 +86,24 @@ pub(crate) enum Request {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Gone;
 
-/// Talks to the broker task.
+/// Sends requests to the broker task.
 #[derive(Clone)]
 pub(crate) struct BrokerHandle {
     requests: mpsc::Sender<Request>,
     next_conn: Arc<AtomicU64>,
 }
 
-/// What the broker task is asked, for the task itself.
+/// The broker task's end of the channel.
 pub(crate) struct Requests(pub(crate) mpsc::Receiver<Request>);
 
-/// A way to the broker task, and its end of it.
+/// Creates the channel to the broker task.
 pub(crate) fn channel() -> (BrokerHandle, Requests) {
     let (requests, receiver) = mpsc::channel(MAX_WAITING_REQUESTS);
     (BrokerHandle { requests, next_conn: Arc::new(AtomicU64::new(1)) }, Requests(receiver))
 }
 
 impl BrokerHandle {
-    /// Announces a connection.
+    /// Registers a new control connection with the broker.
     pub(crate) async fn open(&self, source: SocketAddr, via: Option<Via>) -> Result<Connection, Gone> {
         let id = ConnId(self.next_conn.fetch_add(1, Ordering::Relaxed));
         let (sender, outbound) = mpsc::channel(MAX_WAITING_MESSAGES);
@@ -132,7 +130,7 @@ impl BrokerHandle {
         self.send(Request::SecretDiffers { source }).await
     }
 
-    /// A node wanted to join by HTTP, and its join token was refused.
+    /// Reports that the join token of a node that joins over HTTP was refused.
     pub(crate) async fn bad_token(
         &self,
         cluster: ClusterName,
@@ -143,23 +141,23 @@ impl BrokerHandle {
         self.send(Request::BadToken { cluster, node, source, fault }).await
     }
 
-    /// Tells the broker all of this, in one go.
+    /// Sends several inputs, which the broker handles without interruption.
     pub(crate) async fn tell(&self, inputs: Vec<Input>) -> Result<(), Gone> {
         self.send(Request::Tell(inputs)).await
     }
 
-    /// Counts by these limits from now on.
+    /// Replaces the rate limits.
     pub(crate) async fn set_limits(&self, limits: AccessLimits) -> Result<(), Gone> {
         self.send(Request::Limits(Box::new(limits))).await
     }
 
-    /// Asks the broker something. The question must be quick: the loop waits for it.
+    /// Runs a function on the broker. The function must be quick, because the broker's loop waits for it.
     pub(crate) async fn query<T: Send + 'static>(
         &self,
         question: impl FnOnce(&Broker) -> T + Send + 'static,
     ) -> Result<T, Gone> {
         let (reply, answer) = oneshot::channel();
-        // Whoever asked may have gone away.
+        // The caller may be gone.
         let query = Box::new(move |broker: &Broker| drop(reply.send(question(broker))));
         self.send(Request::Query(query)).await?;
         answer.await.map_err(|_| Gone)

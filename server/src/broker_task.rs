@@ -1,8 +1,8 @@
-//! The task that runs the broker. Only it has access to the machine; all others use bounded channels.
+//! The task that runs the broker. Only this task has access to the machine; all others use bounded channels.
 //!
-//! The loop never waits for the registry, a socket or a slow node: joins run in tasks of their own ([`registry`]), and a node's
-//! messages wait in its own bounded queue; when that is full the node is disconnected. Changes of the registry arrive in the same
-//! queue as the nodes' messages. So a node that connects after an operator got an answer finds the change in force.
+//! The loop never waits for the registry, a socket or a slow node: joins run in tasks of their own ([`registry`]), and each node has
+//! its own bounded queue of messages. A node whose queue is full is disconnected. Changes of the registry arrive in the same queue as
+//! the nodes' messages, so a node that connects after an operator got a response finds the change in force.
 
 mod events;
 mod limiters;
@@ -39,24 +39,24 @@ use stun::StunQueue;
 
 /// Answers of the registry that wait for the broker.
 const MAX_WAITING_ANSWERS: usize = 256;
-/// How long an introduction lets two nodes relay to each other inside this server, if they stay. As long
-/// as a membership certificate holds; each further introduction of the two begins it anew.
+/// How long an introduction lets two present nodes relay to each other inside this server: the lifetime of a membership certificate.
+/// Each further introduction of the two restarts it.
 const PAIR_LIFETIME: Duration = Duration::from_secs(CERTIFICATE_LIFETIME_S);
 
-/// Refused joins that the audit log takes in one go. Strangers cause them, so their number must be bounded;
-/// what is left out is counted in the next one.
+/// Burst of refused joins that are written to the audit log. Unauthenticated clients cause them, so their number must be bounded; the
+/// next entry counts the omitted ones.
 const NOTED_REFUSALS: u32 = 20;
-/// And how often one more: some 400 KB a day at most.
+/// The interval between audited refusals after the burst: about 400 KB a day at most.
 const NOTED_REFUSAL_EVERY: Duration = Duration::from_secs(60);
 
 struct Outbound {
     messages: mpsc::Sender<Outgoing>,
     too_slow: CancellationToken,
-    /// By way of which server the node has come; `None`: it came straight here.
+    /// The server that has forwarded the connection; `None` for a direct one.
     server: Option<u64>,
 }
 
-/// The task's state.
+/// The broker with its connections, channels and rate limits.
 pub(crate) struct BrokerTask {
     broker: Broker,
     service: Arc<Service>,
@@ -67,12 +67,12 @@ pub(crate) struct BrokerTask {
     answers: mpsc::Receiver<Answer>,
     answer_sender: mpsc::Sender<Answer>,
     connections: BTreeMap<ConnId, Outbound>,
-    /// Joins that the registry works on: their nodes must not be forgotten meanwhile. True if the node's presence was
+    /// Joins that the registry is processing; their nodes must not be forgotten meanwhile. The value is true if the node's presence was
     /// ended meanwhile.
     joining: BTreeMap<(ClusterName, NodeId, ConnId), bool>,
-    /// Refused joins in the audit log.
+    /// Limits the audit entries for refused joins.
     noted_refusals: TokenBucket,
-    /// Refused proofs of cluster secrets in the log.
+    /// Limits the log lines for refused proofs of cluster secrets.
     logged_secrets: TokenBucket,
     limiters: Limiters,
     meetings: Meetings,
@@ -107,19 +107,19 @@ impl BrokerTask {
         }
     }
 
-    /// Who joins and who meets whom.
+    /// The metrics of joins and introductions.
     pub(crate) fn meetings(&self) -> &Meetings {
         &self.meetings
     }
 
-    /// Where this server relays, which nodes are told. Before it runs.
+    /// Sets the relay addresses that nodes are given. Call it before [`Self::run`].
     pub(crate) fn relay(&mut self, access: RelayAccess) {
         self.broker.handle(Instant::now(), Input::Relay(access));
     }
 
-    /// Runs until `halt`. On `shutdown` all nodes are told, and the loop goes on to serve the rest.
+    /// Runs until `halt`. On `shutdown` all nodes are notified, and the loop continues to serve the remaining connections.
     pub(crate) async fn run(mut self, shutdown: CancellationToken, halt: CancellationToken) {
-        // Before anything else: certificates are judged by it.
+        // The broker needs the wall time first, to check certificates.
         self.tell_wall();
         let mut wall = tokio::time::interval(WALL_INTERVAL);
         let mut told = false;
@@ -139,7 +139,7 @@ impl BrokerTask {
                 }
                 Some(request) = self.requests.recv() => self.request(request),
                 Some(answer) = self.answers.recv() => {
-                    // The answer counts from the time that the clock tells now.
+                    // The times in the answer are relative to the current wall time.
                     self.tell_wall();
                     self.answered(answer);
                 }
@@ -151,7 +151,7 @@ impl BrokerTask {
         }
     }
 
-    /// What the STUN server knows of a member.
+    /// Passes the STUN server's observation of a member to the broker.
     fn seen(&mut self, seen: StunObservation) {
         let input = match seen {
             StunObservation::Observed { presence, source } => Input::Observed { presence, source },
@@ -196,15 +196,15 @@ impl BrokerTask {
 
     fn tell(&mut self, input: Input) {
         if let Input::EndPresence { cluster, node } = &input {
-            // Its join may be stored already, and the broker not have heard of it.
+            // The node's join may be stored already while the broker has not got the answer yet.
             let joining = self.joining.iter_mut().filter(|((c, n, _), _)| (c, n) == (cluster, node));
             joining.for_each(|(_, is_ended)| *is_ended = true);
         }
         self.broker.handle(Instant::now(), input);
     }
 
-    /// What a node is answered that asks to be introduced too often. Counted by its key, so a new
-    /// connection is no new allowance.
+    /// The refusal for a node that asks for introductions too often. Requests are counted by node key, so reconnecting does not reset
+    /// the limit.
     fn held_back(&mut self, conn: ConnId, message: &ClientMessage) -> Option<ServerMessage> {
         let ClientMessage::Connect { request, .. } = message else { return None };
         let node = self.broker.member(conn)?;

@@ -1,6 +1,6 @@
-//! Lists that come in pages.
+//! Pagination of lists.
 
-/// Entries of a page at most: some 200 KB of JSON.
+/// The largest page: about 200 KB of JSON.
 pub(crate) const MAX_LIMIT: u32 = 500;
 
 /// A page of a list.

@@ -25,7 +25,7 @@ impl ReloadHandle {
     }
 }
 
-/// See [`ReloadHandle::requests`].
+/// A receiver of reload requests.
 pub(crate) struct Requests(watch::Receiver<u64>);
 
 impl Requests {

@@ -61,7 +61,7 @@ pub enum SecretsError {
 }
 
 impl SecretsError {
-    /// The disk is full.
+    /// Whether the cause is a full disk or quota.
     pub(crate) fn is_for_space(&self) -> bool {
         match self {
             Self::Data(DataError::Io { source, .. }) => {

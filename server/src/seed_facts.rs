@@ -1,4 +1,4 @@
-//! What is known of a seed: the addresses of its host, their class, and whether the seed has proven its key.
+//! Facts about a seed: the addresses of its host, their class, and whether the seed has proven its key.
 
 mod srv;
 

@@ -47,16 +47,16 @@ pub(crate) struct Here<'a> {
     pub(crate) machine: &'a [IpAddr],
 }
 
-/// What the rules make of the seeds.
+/// The result of applying the rules to the seeds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Verdict {
     pub(crate) effective: EffectiveNetwork,
     pub(crate) seeds: Vec<Judged>,
     /// The seed that is this server.
     pub(crate) own: Option<SeedName>,
-    /// That seed is at a proxy's address.
+    /// Whether this server's own seed is at a proxy's address.
     pub(crate) is_proxied: bool,
-    /// The addresses of that seed.
+    /// The addresses of this server's own seed.
     pub(crate) own_addrs: Vec<SocketAddr>,
     /// Seeds whose name did not resolve.
     pub(crate) unresolved: Vec<SeedAddr>,
@@ -95,7 +95,7 @@ pub(crate) fn judge(
         return Err(ConfigError::Cluster { kind, code: Code::NoSeedInPublicCluster, reason });
     }
     let own_by_address = own_seed(seeds, here);
-    // The address of a load balancer is none of this machine's, so the operator's word counts: he names one seed, and a proxy.
+    // A load balancer's address is none of this machine's. So a single seed counts as this server if a trusted proxy is configured.
     let proxied = match seeds {
         [only] if !config.access_limits.trusted_proxies.is_empty() => Some(only),
         _ => None,

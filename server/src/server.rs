@@ -91,7 +91,7 @@ impl Server {
         Self::bind_as(config, None).await
     }
 
-    /// The same for the one that leads several servers.
+    /// Like [`Self::bind`], for one of several servers, whose sockets are open already.
     pub(crate) async fn bind_leading(
         config: ServeConfig,
         leader_context: LeaderContext,
@@ -179,13 +179,13 @@ impl Server {
         })
     }
 
-    /// Asks the running server to read its certificate and its tokens again.
+    /// A handle that makes the running server reload its certificate, tokens and configuration.
     #[must_use]
     pub fn reload(&self) -> ReloadHandle {
         self.reload.clone()
     }
 
-    /// Asks the running server to drain: to tell the nodes to move, and then to end.
+    /// A handle that makes the running server drain: tell the nodes to move, and then shut down.
     #[must_use]
     pub fn drain(&self) -> Drain {
         self.app.lifecycle.drain.clone()
@@ -208,7 +208,7 @@ impl Server {
         &self.app.service
     }
 
-    /// What the operator is told.
+    /// The addresses, tokens and warnings to show to the operator.
     #[must_use]
     pub fn info(&self) -> &Info {
         &self.info
@@ -260,9 +260,9 @@ impl Server {
     }
 }
 
-/// The directory of blocks. If this server leads, the others follow it.
+/// Creates the block directory. If this server leads, the others replicate it.
 fn blocks(data: &Path, raft_group: &RaftGroup, service: &Arc<Service>, broker: &BrokerHandle) -> Arc<Blocks> {
-    // A server that is alone for a while has its registry elsewhere, but not its copy of the directory.
+    // Without a leader the server works on a copy of its registry elsewhere, but the block directory stays in its place.
     let data = raft_group.blocks.data.as_deref().unwrap_or(data);
     let blocks = Arc::new(Blocks::new(data, Arc::clone(service), broker.clone()));
     if raft_group.leaderless_since.is_none() {
@@ -307,7 +307,7 @@ fn listeners(
     Ok(listeners)
 }
 
-/// The last entry of this run in the audit log. The server ends even if the registry does not take it.
+/// Writes this run's last entry to the audit log. The server ends even if that fails.
 async fn note_stop(service: &Service, outcome: &Result<(), RunError>) {
     let detail = match outcome {
         Ok(()) => json!({ "asked": true }),

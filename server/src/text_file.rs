@@ -1,4 +1,4 @@
-//! Reads the text files that people write and flags name.
+//! Reads hand-edited text files that flags name.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;

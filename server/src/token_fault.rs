@@ -3,7 +3,7 @@
 use meetpoint_proto::id::TokenId;
 use thiserror::Error;
 
-/// What is wrong with a join token. The last three are told only to those who have proven to hold it.
+/// The reason why a join token is refused. The last three are revealed only to a node that has proven to hold the token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub(crate) enum TokenFault {
     #[error("is missing")]

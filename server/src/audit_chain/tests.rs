@@ -1,4 +1,4 @@
-//! The chain, entry by entry, and what can be done to it.
+//! Tests of the audit chain: which manipulations of a log the check detects.
 
 use serde_json::json;
 
@@ -65,14 +65,14 @@ fn a_shortened_log_is_checked_from_where_it_begins() {
     check(dropped, kept, Some(head(&log[0])), Err(AuditBroken::Dropped { first: 4, noted: 1 }));
     let other = AuditHead { seq: 3, hash: AuditHash::from_bytes([1; 32]) };
     check(dropped, kept, Some(other), Err(AuditBroken::MadeAnew { seq: 3 }));
-    // Whoever drops more, or says nothing of it, is found out.
+    // Dropping more entries than recorded, or dropping without a record, is detected.
     check(dropped, &log[4..], None, Err(AuditBroken::Missing { seq: 4, found: 5 }));
     check(head(&log[3]), &log[4..], None, Err(AuditBroken::Unexplained { seq: 4 }));
     check(other, kept, None, Err(AuditBroken::Changed { seq: 4 }));
     check(AuditHead::EMPTY, kept, None, Err(AuditBroken::Missing { seq: 1, found: 4 }));
 }
 
-/// Computed apart from this code (Python's hashlib), so that others can check a log by the description.
+/// The hashes were computed independently (Python's hashlib), to show that the module's description suffices to check a log.
 #[test]
 fn the_hash_is_what_is_described() {
     let log = chained([entry(1), AuditEntry { source: None, ..entry(2) }]);
@@ -111,7 +111,7 @@ fn every_change_of_an_entry_is_found() {
         |entry| entry.action = "join_token.revoke".to_owned(),
         |entry| entry.target.push('0'),
         |entry| entry.detail = "{\"a\":1}".to_owned(),
-        // What moves from one field to the next is a change too.
+        // Moving text from one field to the next is a change too.
         |entry| {
             entry.action.push_str(&entry.target);
             entry.target.clear();

@@ -1,7 +1,8 @@
-//! What changes of blocks, for those who listen.
+//! The feed of block changes for subscribers.
 //!
-//! While nobody listens to a cluster, a report costs one look-up more. Else the ids of the changed blocks are collected, and once a second each
-//! of them is read and told. So a block that changes all the time is told once a second, and what is told last is what is known of it.
+//! While a cluster has no subscriber, a report costs one extra lookup. Otherwise the ids of changed blocks are collected, and once a
+//! second each block is read and published. So a block that changes constantly is published once a second, and the last message shows
+//! its current state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,17 +20,17 @@ use tracing::warn;
 use super::{Blocks, BlocksError};
 use crate::clock::UnixMs;
 
-/// How often news are told.
+/// How often the collected changes are published.
 const COLLECT_INTERVAL: Duration = Duration::from_secs(1);
-/// Blocks whose metadata changes between two times. If there are more, listeners are told that they miss some.
+/// Blocks with changed metadata per interval. Beyond that, subscribers get [`BlockChange::Missed`].
 const MAX_CHANGED: usize = 2_048;
-/// Blocks whose uses are counted between two times. Uses of others are left out.
+/// Blocks whose uses are counted per interval. Uses of further blocks are ignored.
 const MAX_USED: usize = 4_096;
-/// Of those, the ones with the most uses, whose temperatures are read.
+/// Temperatures that are read per interval, for the blocks with the most uses.
 const MAX_READ: usize = 256;
-/// News that wait for a listener. If there are more, it misses the oldest ones, and is told so.
+/// Changes queued for a subscriber. Beyond that it misses the oldest ones, and is notified of the gap.
 const MAX_WAITING_CHANGES: usize = 1_024;
-/// From here on a temperature is told each time that it has doubled.
+/// The lowest temperature that is published. Above it, each doubling is published.
 const HOT: f64 = 8.0;
 
 /// A change of a cluster's blocks.
@@ -39,11 +40,11 @@ pub(crate) enum BlockChange {
     Metadata(BlockId, Metadata),
     /// A block's temperature has passed 8, 16, 32 and so on.
     Temperature(BlockId, f64),
-    /// More blocks were changed than are told.
+    /// More blocks have changed than were published.
     Missed,
 }
 
-/// Collects the changes of blocks, for each cluster that somebody listens to.
+/// Collects block changes for each cluster that has a subscriber.
 #[derive(Default)]
 pub(super) struct ChangeFeed(Mutex<BTreeMap<ClusterName, Followed>>);
 
@@ -52,7 +53,7 @@ struct Followed {
     collected: Collected,
 }
 
-/// What was reported since news were told.
+/// The changes that were reported in the current interval.
 #[derive(Default)]
 struct Collected {
     changed: BTreeSet<BlockId>,
@@ -69,13 +70,13 @@ impl ChangeFeed {
         self.0.lock().entry(cluster.clone()).or_insert_with(new).listeners.subscribe()
     }
 
-    /// The updates of a batch, if somebody listens. Those that can't be read are rejected anyway.
+    /// Parses a batch's updates if the cluster has a subscriber. The directory rejects invalid ones anyway.
     pub(super) fn read(&self, cluster: &ClusterName, batch: &RawBatch) -> Option<Vec<Option<Update>>> {
         self.0.lock().contains_key(cluster).then_some(())?;
         Some(batch.updates.iter().map(|update| serde_json::from_str(update.get()).ok()).collect())
     }
 
-    /// Collects the updates of a batch that count.
+    /// Collects the accepted updates of a batch.
     pub(super) fn note(&self, cluster: &ClusterName, updates: Vec<Option<Update>>, accepted: &Accepted) {
         let mut clusters = self.0.lock();
         let Some(followed) = clusters.get_mut(cluster).filter(|_| !accepted.repeated) else { return };
@@ -84,7 +85,7 @@ impl ChangeFeed {
         counting.filter_map(|(_, update)| update).for_each(|update| followed.collected.add(update));
     }
 
-    /// Takes what was collected, and forgets clusters that nobody listens to any more.
+    /// Takes the collected changes, and forgets clusters without subscribers.
     fn take(&self) -> Vec<(ClusterName, broadcast::Sender<Arc<BlockChange>>, Collected)> {
         let mut clusters = self.0.lock();
         clusters.retain(|_, followed| followed.listeners.receiver_count() > 0);
@@ -125,19 +126,19 @@ impl Collected {
     }
 }
 
-/// Whether the last uses have brought a temperature past [`HOT`], or to the double of that, and so on.
+/// Whether the latest uses have raised a temperature past [`HOT`] or one of its doublings.
 fn is_notable(temperature: f64, uses: f64) -> bool {
     let doublings = |temperature: f64| (temperature / HOT).log2().floor();
     temperature >= HOT && doublings(temperature) > doublings((temperature - uses).max(HOT / 2.0))
 }
 
 impl Blocks {
-    /// News of a cluster's blocks, from now on.
+    /// Subscribes to the future changes of a cluster's blocks.
     pub(crate) fn listen(&self, cluster: &ClusterName) -> broadcast::Receiver<Arc<BlockChange>> {
         self.changes.listen(cluster)
     }
 
-    /// Tells news until told to stop.
+    /// Publishes the collected changes once per interval, until `stop`.
     pub(crate) async fn tell_news(self: Arc<Self>, stop: CancellationToken) {
         let mut tick = interval(COLLECT_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -145,7 +146,7 @@ impl Blocks {
             for (cluster, listeners, collected) in self.changes.take() {
                 if let Err(error) = self.tell(&cluster, &listeners, collected).await {
                     warn!(%error, %cluster, "who listens to changes of blocks misses some");
-                    // Nobody may listen any more.
+                    // The last subscriber may be gone.
                     let _ = listeners.send(Arc::new(BlockChange::Missed));
                 }
             }
@@ -159,7 +160,7 @@ impl Blocks {
         mut collected: Collected,
     ) -> Result<(), BlocksError> {
         let now = UnixMs::now().unsigned();
-        // Nobody may listen any more.
+        // The last subscriber may be gone.
         let say = |news| drop(listeners.send(Arc::new(news)));
         for (id, uses) in collected.most_used() {
             let block = self.open().await?.block(cluster, &id, now).await?;

@@ -1,4 +1,4 @@
-//! What programs are told that keep a copy of metadata or temperatures.
+//! Incremental sync for programs that keep a copy of the blocks' metadata or temperatures.
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::directory::copy::{
@@ -9,7 +9,7 @@ use super::{Blocks, BlocksError};
 use crate::clock::UnixMs;
 
 impl Blocks {
-    /// What has changed of the metadata, for a node of the cluster or for somebody with a token.
+    /// The metadata changes, for a node of the cluster or a caller with an API token.
     pub(crate) async fn changed_metadata(
         &self,
         cluster: &str,
@@ -17,14 +17,14 @@ impl Blocks {
         question: MetadataQuestion,
     ) -> Result<MetadataAnswer, BlocksError> {
         let name = self.open_to(cluster, asker).await?;
-        // Only what reads all blocks has to wait for a place.
+        // Only a comparison reads all blocks, so only it needs a permit.
         let is_comparison = !question.ranges.is_empty();
         let place = is_comparison.then(|| self.comparisons.try_acquire()).transpose();
         let _place = place.map_err(|_| BlocksError::Busy)?;
         Ok(self.open().await?.changed_metadata(&name, question).await?)
     }
 
-    /// Which blocks were used, for the same.
+    /// The blocks that were used, for a node of the cluster or a caller with an API token.
     pub(crate) async fn changed_temperatures(
         &self,
         cluster: &str,

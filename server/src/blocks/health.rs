@@ -1,6 +1,6 @@
-//! How well a cluster's blocks are spread: which of them too few present nodes have.
+//! Replication health of a cluster's blocks: finds the rare ones, which too few present nodes have.
 //!
-//! To find these takes a scan of what the absent nodes have. So an answer is kept for some seconds, for all who ask.
+//! Finding them takes a scan of the absent nodes' blocks. So a result is cached for some seconds and shared by all callers.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -16,38 +16,38 @@ use tokio::sync::Mutex;
 use super::{Blocks, BlocksError};
 use crate::page::MAX_LIMIT;
 
-/// For so long an answer is kept at least.
+/// The shortest time for which a result is cached.
 const MIN_RESULT_LIFETIME: Duration = Duration::from_secs(2);
-/// An answer is kept for so many times as long as it took, so that scans take a tenth of the time at most.
+/// A result is cached for this multiple of its scan's duration, so that scans take at most a tenth of the time.
 const KEEP_TIMES: u32 = 10;
-/// Answers that are kept, some 100 KB each.
+/// Cached results, about 100 KB each.
 const MAX_KEPT: usize = 64;
-/// Nodes in an answer. Those with the most blocks are in it.
+/// Nodes in a result. Those with the most blocks are chosen.
 const MAX_NODES: usize = 500;
-/// Regions in an answer. Those with the most nodes are in it.
+/// Regions in a result. Those with the most nodes are chosen.
 const MAX_REGIONS: usize = 100;
 
-/// What is kept of each page, and until when. Locked during a scan, so there is one at a time.
+/// The cached result of each page, with its expiry. Locked during a scan, so only one scan runs at a time.
 pub(super) type Kept = Mutex<HashMap<(ClusterName, Option<BlockId>), (Instant, Arc<Health>)>>;
 
-/// How a cluster's blocks are spread, and a page of the rare ones.
+/// The distribution of a cluster's blocks, and a page of the rare ones.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Health {
     /// Present nodes, with blocks or without.
     pub(crate) active_nodes: usize,
-    /// How many of them are in each region, of those that say where they are: [`MAX_REGIONS`] at most.
+    /// Present nodes per region, counting those that announce one. At most [`MAX_REGIONS`] regions.
     pub(crate) regions: BTreeMap<String, usize>,
     /// Blocks that at least one node has, present or not.
     pub(crate) total_blocks: u64,
-    /// How many present nodes have a block, on the average.
+    /// The average number of present holders per block.
     pub(crate) average_redundancy: f64,
     /// The present nodes with the most blocks, [`MAX_NODES`] at most.
     pub(crate) nodes: Vec<Holding>,
-    /// One more than the longest page, if there are so many.
+    /// The rare blocks: up to one more than the longest page holds.
     pub(crate) rare: Vec<Rare>,
 }
 
-/// A present node, how many blocks it has, and what it says of itself.
+/// A present node with its number of blocks and its announcement.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Holding {
     pub(crate) node: NodeId,
@@ -60,9 +60,9 @@ pub(crate) struct Holding {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rare {
     pub(crate) id: BlockId,
-    /// How many present nodes have it.
+    /// The number of present holders.
     pub(crate) holders: usize,
-    /// How many should have it.
+    /// The required number of holders.
     pub(crate) wanted: u32,
 }
 
@@ -79,7 +79,7 @@ impl From<&Rare> for RareBlock {
 }
 
 impl Blocks {
-    /// How a cluster's blocks are spread, with the rare ones after `after`.
+    /// The distribution of a cluster's blocks, with the rare ones after `after`.
     pub(crate) async fn health(
         &self,
         cluster: &str,

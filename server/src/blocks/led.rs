@@ -1,4 +1,4 @@
-//! The directory of blocks of the server that leads several, for the others to follow.
+//! Access to the leading server's block directory, for replication to its followers.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -7,10 +7,10 @@ use parking_lot::Mutex;
 
 use super::Blocks;
 
-/// The directory of this server's leading part, while it has one. Clones are the same.
+/// A reference to this server's block directory while the server leads. Clones share their state.
 #[derive(Clone, Default)]
 pub(crate) struct LedBlocks {
-    /// The data directory that has it. `None`: that of the registry, because this is the only server.
+    /// The data directory that contains the block directory. `None` on a single server, where it is beside the registry.
     pub(crate) data: Option<PathBuf>,
     blocks: Arc<Mutex<Weak<Blocks>>>,
 }
@@ -20,7 +20,7 @@ impl LedBlocks {
         Self { data: Some(data.to_owned()), blocks: Arc::default() }
     }
 
-    /// Sets the directory of the part that leads from now on.
+    /// Sets the block directory when this server begins to lead.
     pub(crate) fn set(&self, blocks: &Arc<Blocks>) {
         *self.blocks.lock() = Arc::downgrade(blocks);
     }

@@ -1,4 +1,5 @@
-//! The nodes of a cluster. Those without a control connection are present by announcing themselves, and may join by it.
+//! A cluster's nodes as the directory lists them. A node without a control connection becomes present, and can join, by announcing
+//! itself.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -20,12 +21,12 @@ use crate::store::nodes::NodeRow;
 pub(crate) struct MessageOrigin {
     /// The node.
     pub(crate) node: NodeId,
-    /// An operator speaks for the node.
+    /// The operator who sent the message on the node's behalf, if any.
     pub(crate) operator: Option<Actor>,
-    /// Where the message comes from.
+    /// The sender's address.
     pub(crate) source: IpAddr,
-    /// When the node signed it, in milliseconds since 1970: an earlier message has no effect after it. `None`: nothing is signed, as the connection
-    /// proves who speaks.
+    /// When the node signed the message, in milliseconds since 1970; messages signed earlier are ignored from then on. `None` if the
+    /// message is unsigned because the connection authenticates the node.
     pub(crate) at_ms: Option<u64>,
 }
 
@@ -42,15 +43,15 @@ pub(crate) struct Peer {
     pub(crate) name: NodeName,
     pub(crate) is_present: bool,
     pub(crate) is_connected: bool,
-    /// When it last said anything.
+    /// When the node was last heard from.
     pub(crate) seen: UnixMs,
-    /// What it says of itself, now or when it joined.
+    /// The node's current announcement, or the profile of its last join.
     pub(crate) said: Announcement,
     pub(crate) blocks: u64,
 }
 
 impl Blocks {
-    /// A node says that it is there, and what it is. Returns until when that counts.
+    /// Handles a node's announcement. Returns the time until which the node counts as present.
     pub(crate) async fn announce(
         &self,
         cluster: &str,
@@ -82,7 +83,7 @@ impl Blocks {
         Ok(now.plus(ANNOUNCED_FOR))
     }
 
-    /// A node that has announced itself leaves, at once.
+    /// Ends the presence of a node that has announced itself.
     pub(crate) async fn depart(
         &self,
         cluster: &str,
@@ -94,7 +95,7 @@ impl Blocks {
         Ok(self.broker.tell(vec![departed]).await?)
     }
 
-    /// A page of a cluster's nodes, by id. Away from the cluster's home only those are known that are connected.
+    /// A page of a cluster's nodes, by id. For a foreign cluster only connected nodes are known.
     pub(crate) async fn peers(
         &self,
         cluster: &str,
@@ -149,7 +150,7 @@ impl Blocks {
         let (of, wanted) = (cluster.clone(), name.clone());
         let holder = self.broker.query(move |broker| broker.find(&of, wanted.as_str()).map(|node| node.node));
         let request = AdmitRequest {
-            // It has none. The shell counts them from 1.
+            // The node has no connection. Real connection ids start at 1.
             conn: ConnId(0),
             presence,
             cluster: cluster.clone(),
@@ -183,7 +184,7 @@ impl Peer {
         }
     }
 
-    /// What the node does not say now is taken from its last join.
+    /// Fields that the node's announcement lacks are taken from its last join.
     fn registered(row: NodeRow, view: Option<PeerView>, now: UnixMs) -> Self {
         let mut peer = view.map_or_else(
             || Self {

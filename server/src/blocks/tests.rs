@@ -1,4 +1,4 @@
-//! The use cases on a real registry and directory, beside a broker that runs.
+//! Tests of the block directory's use cases, with a real registry, directory and broker.
 
 use meetpoint_proto::directory::{Batch, Held, Update};
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ fn id(key: u8) -> NodeId {
     NodeId::from(&ed25519_dalek::SigningKey::from_bytes(&[key; 32]))
 }
 
-/// A node says that it has these blocks.
+/// Reports that the node with this key has these blocks.
 async fn has(blocks: &Blocks, rig: &Rig, key: u8, held: &[&str]) {
     let now = UnixMs::now();
     let updates = held.iter().map(|id| {

@@ -1,7 +1,7 @@
-//! Forgets what is over: expired blocks, and the locations of nodes that are gone.
+//! Removes expired blocks, and the locations of nodes that are gone.
 //!
-//! A node is gone if the registry does not have it, or if it was away for longer than the directory's settings allow. All of
-//! this does nothing until the directory is open.
+//! A node is gone if it is not in the registry, or was absent for longer than the directory's settings allow. Nothing is removed before
+//! the directory is opened.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use super::{Blocks, BlocksError};
 use crate::clock::UnixMs;
 use crate::service::ServiceError;
 
-/// Nodes that the broker is asked about at a time: introductions do not wait for more.
+/// Nodes per query to the broker, so that introductions are not delayed for long.
 const NODES_A_QUERY: usize = 500;
 
 impl Blocks {
-    /// Forgets expired blocks, and what the directory had to remember only for a time.
+    /// Removes expired blocks and the directory's temporary records.
     pub(crate) async fn tidy(&self, now: UnixMs) -> Result<(), BlocksError> {
         let Some(directory) = self.directory.get() else { return Ok(()) };
         Ok(directory.tidy(now.unsigned()).await?)
@@ -39,7 +39,7 @@ impl Blocks {
         Ok(forgotten)
     }
 
-    /// Notes in the registry that the nodes that have blocks and are present were seen now.
+    /// Updates the last-seen time in the registry for all present nodes that have blocks.
     pub(crate) async fn note_present(&self, now: UnixMs) -> Result<(), BlocksError> {
         let Some(directory) = self.directory.get() else { return Ok(()) };
         for cluster in directory.clusters() {
@@ -50,7 +50,7 @@ impl Blocks {
         Ok(())
     }
 
-    /// What a cluster has, and those of its nodes that are present.
+    /// A cluster's totals, and the present ones among its holders.
     pub(super) async fn totals(
         &self,
         directory: &Directory,

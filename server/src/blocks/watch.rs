@@ -1,6 +1,6 @@
-//! Tells which blocks become rare, and which of them enough present nodes have again.
+//! A stream of the blocks that become rare, and of those that have enough present holders again.
 //!
-//! Each watcher compares two answers of [`Blocks::health`], which are made once for all. So watching costs nothing while nobody does it.
+//! Each watcher compares successive results of [`Blocks::health`], which all watchers share. Without a watcher nothing is scanned.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::{Blocks, BlocksError};
 use crate::clock::UnixMs;
 use crate::page::MAX_LIMIT;
 
-/// How often the rare blocks are looked at. An answer may be older.
+/// How often the rare blocks are polled. A cached result may be older.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The rare blocks of a cluster, as they change.
@@ -24,7 +24,7 @@ pub(crate) struct RareWatch {
     blocks: Arc<Blocks>,
     cluster: ClusterName,
     next_look: Instant,
-    /// The first rare blocks, as they were told.
+    /// The first page of rare blocks, as last reported to the watcher.
     told: Vec<RareBlock>,
     rare: VecDeque<RareBlock>,
     /// Blocks that are not rare any more.
@@ -37,7 +37,7 @@ impl RareWatch {
         Self { blocks, cluster, next_look: Instant::now(), told: Vec::new(), rare, well }
     }
 
-    /// The next change: first the blocks that are rare now. Not to be dropped before it ends, or a long look begins anew.
+    /// The next change, starting with the blocks that are rare now. Cancelling this future restarts a scan that may be long.
     pub(crate) async fn next(&mut self) -> RareBlock {
         loop {
             if let Some(block) = self.rare.pop_front() {
@@ -66,7 +66,7 @@ impl RareWatch {
 }
 
 impl Blocks {
-    /// How many present nodes have a block, and how many should: none if the directory does not have it any more.
+    /// A block's present and required number of holders. Both are 0 if the directory no longer has the block.
     async fn spread(&self, cluster: &ClusterName, id: BlockId) -> Result<RareBlock, BlocksError> {
         let Some(found) = self.find(cluster.as_str(), &id, None, UnixMs::now()).await? else {
             return Ok(RareBlock::new(id, 0, 0));

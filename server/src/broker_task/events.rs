@@ -1,4 +1,4 @@
-//! What the broker says happened, for the log, the events and the audit log.
+//! Passes the broker's events on to the log, the event hub and the audit log.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -24,7 +24,7 @@ pub(crate) const fn path_word(outcome: TicketOutcome) -> &'static str {
     }
 }
 
-/// How long it took to meet directly.
+/// The time that it took to find a direct path.
 pub(crate) const fn elapsed_ms(outcome: TicketOutcome) -> Option<u32> {
     match outcome {
         TicketOutcome::Direct { elapsed_ms } => Some(elapsed_ms),
@@ -58,7 +58,7 @@ impl BrokerTask {
             }
             Event::Rejected { source, code, member: None } => {
                 self.rejected(source, code);
-                // What the registry refuses is counted with its answer.
+                // Refusals by the registry are counted when its answer arrives.
                 if matches!(code, Code::BadSignature | Code::RateLimited) {
                     self.limiters.count_failure(source.ip());
                 }
@@ -120,14 +120,14 @@ impl BrokerTask {
         self.service.events().publish(cluster, sender, event);
     }
 
-    /// Puts a refused join into the audit log, unless there were many.
+    /// Writes a refused join to the audit log, at a bounded rate.
     pub(super) fn note_refusal(&mut self, actor: Actor, cluster: &ClusterName, error: &ServiceError) {
         if let Some(left_out) = self.noted_refusals.pass(Instant::now()) {
             self.service.note_refusal(UnixMs::now(), actor, cluster.to_string(), error, left_out);
         }
     }
 
-    /// Counts as a failed join. The log tells the operator, at a bounded rate.
+    /// Counts a refused proof of the cluster secret as a failed join, and logs it at a bounded rate.
     pub(super) fn secret_differs(&mut self, source: SocketAddr) {
         if let Some(left_out) = self.logged_secrets.pass(Instant::now()) {
             warn!(
@@ -141,8 +141,8 @@ impl BrokerTask {
         self.limiters.count_failure(source.ip());
     }
 
-    /// A node has shown a join token or a cluster secret that does not let it in. That goes into the audit log, and counts as a guess
-    /// unless it can't be one. What is no guess and is repeated is noted once: forgotten devices come for years.
+    /// Handles a refused join token or cluster secret: writes an audit entry, and counts a failed join if it can be a guess. A repeated
+    /// refusal that is no guess is recorded only once, because forgotten devices retry for years.
     pub(super) fn right_refused(
         &mut self,
         node: NodeId,
@@ -151,7 +151,7 @@ impl BrokerTask {
         error: &ServiceError,
     ) {
         let is_guess = match error {
-            // It has proven to hold the token.
+            // The node has proven that it holds the token.
             ServiceError::BadToken(TokenFault::Revoked | TokenFault::Expired | TokenFault::UsedUp) => false,
             ServiceError::BadToken(TokenFault::Unknown(token)) => self.limiters.is_new_token(*token),
             _ => true,
@@ -166,7 +166,7 @@ impl BrokerTask {
     }
 
     pub(super) fn rejected(&mut self, source: SocketAddr, code: Code) {
-        // Strangers can cause these at will, so they are no line of the ordinary log.
+        // Unauthenticated clients can cause these at will, so they are logged at debug level only.
         debug!(%source, %code, "rejected");
         self.meetings.rejected(code);
     }

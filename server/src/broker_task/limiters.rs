@@ -1,4 +1,4 @@
-//! What nodes do too often: counted here, since only the task knows addresses and connections.
+//! Rate limits for failed joins and introductions. They are in the broker task because only it knows addresses and connections.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use meetpoint_proto::id::TokenId;
 use crate::config::AccessLimits;
 use crate::limits::{Key, Limiter, Policy};
 
-/// Join tokens that are not in the registry and are remembered.
+/// Unknown join tokens that are remembered.
 const MAX_UNKNOWN_TOKENS: usize = 256;
 
 /// The rate limits of nodes on the control channel.
@@ -17,7 +17,7 @@ pub(super) struct Limiters {
     policies: [Policy; 2],
     /// Joins that failed, by source.
     pub(super) failures: Limiter,
-    /// Joins from a source with too many failures, by node: members may come back, yet not at will.
+    /// Joins from a source with too many failures, by node: members may still rejoin from there, at a limited rate.
     pub(super) returns: Limiter,
     /// Connect requests, by node.
     pub(super) introductions: Limiter,
@@ -41,8 +41,8 @@ impl Limiters {
         self.failures.count(Instant::now(), Key::source(source));
     }
 
-    /// Whether a token that is not in the registry was not shown lately. Whoever shows the same one again, as a forgotten device does at
-    /// each start, guesses nothing by it, and must not lock out others that share its address.
+    /// Whether an unknown token was not presented recently. Presenting the same one again, as a forgotten device does at each start, is
+    /// no guess and must not lock out other nodes at the same address.
     pub(super) fn is_new_token(&mut self, token: TokenId) -> bool {
         if self.unknown_tokens.contains(&token) {
             return false;
@@ -54,7 +54,7 @@ impl Limiters {
         true
     }
 
-    /// Counts by these limits. Where one has changed, counting begins anew.
+    /// Replaces the limits. The counters of a changed limit start from zero.
     pub(super) fn set(&mut self, limits: &AccessLimits) {
         let [failures, introductions] = self.policies;
         if failures != limits.join_failures {

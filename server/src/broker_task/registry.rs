@@ -1,5 +1,5 @@
-//! What the registry is asked for the broker: joins, renewals, credentials and leases. Each question runs beside the loop, and
-//! its answer comes back to it by a channel.
+//! The broker's requests to the registry: joins, renewals, credentials and leases. Each runs in a task of its own, and its answer
+//! returns to the loop through a channel.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,19 +17,19 @@ use crate::service::{Admission, CERTIFICATE_LIFETIME_S, Service, ServiceError};
 
 /// An answer of the registry.
 pub(super) enum Answer {
-    /// To a join.
+    /// The outcome of a join.
     Join(Join),
-    /// To a member that wants to connect to a node which is not present.
+    /// The refusal for a member that wants to connect to an absent node.
     Absent { conn: ConnId, request: u32, refusal: Refusal },
-    /// To a member that wants another certificate.
+    /// The outcome of a member's request to renew its certificate.
     Renewal(ConnId, Result<Admission, ServiceError>),
     /// A credential for a member of a cluster that became PUBLIC; `None`: it could not be made.
     Credential(ConnId, Option<StunCredential>),
-    /// To a change of a lease.
+    /// The outcome of a lease change.
     Lease(Box<LeaseChange>, Result<LeaseChanged, ServiceError>),
 }
 
-/// What came of a join.
+/// A join and its outcome.
 pub(super) struct Join {
     conn: ConnId,
     who: (ClusterName, NodeId),
@@ -43,12 +43,12 @@ pub(super) struct Join {
 enum NotAdmitted {
     /// Too many joins from its source have failed, and it is not registered.
     Held(Duration),
-    /// The registry says so.
+    /// The registry refused the join.
     Refused(ServiceError),
 }
 
 impl BrokerTask {
-    /// Asks the registry, beside the loop.
+    /// Starts a task that submits a join to the registry.
     ///
     /// From a source with too many failed joins only registered nodes can join. The node has proven its key by now, so a guesser does
     /// not lock out members that share its address.
@@ -70,7 +70,7 @@ impl BrokerTask {
         });
     }
 
-    /// Finds out whether there is a node that a member wants to connect to.
+    /// Asks the registry why the peer that a member wants to connect to is not present.
     pub(super) fn search(&self, conn: ConnId, request: u32, cluster: ClusterName, peer: String) {
         let service = Arc::clone(&self.service);
         self.ask(async move {
@@ -79,7 +79,7 @@ impl BrokerTask {
         });
     }
 
-    /// Asks the registry for another certificate's time.
+    /// Asks the registry to renew a membership certificate.
     pub(super) fn renew(&self, conn: ConnId, presence: PresenceId, cluster: ClusterName, node: NodeId) {
         let service = Arc::clone(&self.service);
         self.ask(async move {
@@ -87,7 +87,7 @@ impl BrokerTask {
         });
     }
 
-    /// Has a credential made for a member of a cluster that became PUBLIC.
+    /// Requests a STUN credential for a member of a cluster that became PUBLIC.
     pub(super) fn mint(&self, conn: ConnId, presence: PresenceId) {
         let service = Arc::clone(&self.service);
         self.ask(async move {
@@ -112,7 +112,7 @@ impl BrokerTask {
     fn ask(&self, question: impl Future<Output = Answer> + Send + 'static) {
         let answers = self.answer_sender.clone();
         self.tasks.spawn(async move {
-            // The loop has ended: nobody is left to be told.
+            // Sending fails only if the loop has ended.
             let _ = answers.send(question.await).await;
         });
     }
@@ -147,7 +147,7 @@ impl BrokerTask {
         let input = match result {
             Ok(Admission { not_after_unix_s, credential, session_token }) => {
                 if ephemeral && !self.connections.contains_key(&conn) {
-                    // It went away while it was being stored, so no presence will ever end for it.
+                    // The node disconnected while its join was stored, so no end of a presence will remove it.
                     self.forget(&cluster, node);
                 }
                 Input::Admitted { conn, not_after_unix_s, credential, resume_token: session_token }
@@ -176,14 +176,14 @@ impl BrokerTask {
         }
     }
 
-    /// Where the present node with this name is, for another one that wants the name.
+    /// Describes the present node that has this name, for the refusal of another node that wants it.
     fn holder(&self, cluster: &ClusterName, name: &NodeName) -> Option<String> {
         let holder = self.broker.find(cluster, name.as_str())?;
         let since = holder.since.elapsed().as_secs();
         Some(format!("the node {name} is at {} and has joined {since} s ago", holder.source))
     }
 
-    /// Forgets an ephemeral node, unless it is here again or on its way in.
+    /// Forgets an ephemeral node, unless it is present again or joining.
     pub(super) fn forget(&self, cluster: &ClusterName, node: NodeId) {
         let first = (cluster.clone(), node, ConnId(0));
         let next = self.joining.range(first..).next();

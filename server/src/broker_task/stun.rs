@@ -9,14 +9,14 @@ use tracing::{debug, warn};
 
 use crate::stun_channel::StunRequest;
 
-/// What waits for the STUN server beyond its channel: the ends of all presences of a full server at
-/// once, and introductions between them. Some 2 MB.
+/// Requests queued in addition to the channel's capacity: enough for the ends of all presences of a full server, and for introductions
+/// between them. About 2 MB.
 const MAX_WAITING: usize = 1 << 15;
 
-/// The way to the STUN server.
+/// The channel to the STUN server, with an overflow queue.
 pub(super) struct StunQueue {
     channel: mpsc::Sender<StunRequest>,
-    /// What the channel had no room for.
+    /// Requests that did not fit into the channel.
     waiting: VecDeque<StunRequest>,
 }
 
@@ -32,7 +32,7 @@ impl StunQueue {
         }
     }
 
-    /// Tells the STUN server, now or as soon as it has room.
+    /// Sends a request to the STUN server, or queues it until the channel has room.
     pub(super) fn tell(&mut self, request: StunRequest) {
         if self.waiting.len() >= MAX_WAITING {
             warn!("the STUN server does not listen; it was not told whom the broker introduced");
@@ -42,7 +42,7 @@ impl StunQueue {
         self.pass_on();
     }
 
-    /// Sends what waits, as far as there is room.
+    /// Sends queued requests while the channel has room.
     pub(super) fn pass_on(&mut self) {
         while let Some(request) = self.waiting.front() {
             if let Err(mpsc::error::TrySendError::Full(_)) = self.channel.try_send(*request) {
@@ -53,12 +53,12 @@ impl StunQueue {
         }
     }
 
-    /// Waits until something that waits can be sent; for ever if nothing does.
+    /// Waits until a queued request can be sent; forever if the queue is empty.
     pub(super) async fn has_room(&self) {
         if self.waiting.is_empty() {
             std::future::pending::<()>().await;
         }
-        // An error: the STUN server is gone, and what waits can go.
+        // An error means that the STUN server is gone, and the queue can be discarded.
         let _ = self.channel.reserve().await;
     }
 }

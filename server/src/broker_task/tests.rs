@@ -1,4 +1,4 @@
-//! The loop, without sockets: who does not read is disconnected, and nobody else notices.
+//! Tests of the broker task without sockets.
 
 use std::net::SocketAddr;
 
@@ -23,7 +23,7 @@ pub(crate) struct Rig {
     pub(crate) handle: BrokerHandle,
     halt: CancellationToken,
     pub(crate) cluster: ClusterName,
-    /// The STUN server's end, with one place.
+    /// The STUN server's end of the channel, with a capacity of one.
     stun: mpsc::Receiver<StunRequest>,
     store: Store,
     pub(crate) service: Arc<Service>,
@@ -84,7 +84,7 @@ async fn hear(connection: &mut Connection) -> Option<ServerMessage> {
     })
 }
 
-/// Up to the proof, behind which the registry is asked.
+/// Runs the handshake up to the proof, after which the registry is asked.
 async fn prove(rig: &Rig, key: u8) -> Connection {
     let key = SigningKey::from_bytes(&[key; 32]);
     let mut connection = rig.handle.open("127.0.0.1:9".parse().unwrap(), None).await.unwrap();
@@ -152,8 +152,7 @@ async fn who_does_not_read_is_disconnected() {
     rig.halt.cancel();
 }
 
-/// However slowly the STUN server listens, it hears of every pair and of every session's end, and of
-/// a session's end behind its pairs.
+/// A slow STUN server still gets every pair and the end of every presence, the latter after that presence's pairs.
 #[tokio::test]
 async fn the_stun_server_hears_of_pairs_in_their_order() {
     const PAIRS: u32 = 5;
@@ -216,7 +215,7 @@ async fn end(connection: &mut Connection) -> Code {
     }
 }
 
-/// Rows are written that no use case of this server has written, as a commit of another server would be applied.
+/// Writes rows directly, as the commit of another server would be applied.
 #[tokio::test]
 async fn what_is_committed_elsewhere_is_in_force_here() {
     let rig = rig().await;

@@ -9,8 +9,7 @@ use meetpoint_proto::{
 };
 use serde::{Serialize, Serializer};
 
-/// What happened. Its fields are the envelope's `data`: validated names, ids and words, and no text
-/// that a stranger could have chosen.
+/// An event. Its fields are the envelope's `data`: validated names, ids and keywords, never free text from a client.
 #[derive(Debug, Clone, Serialize)]
 #[serde(untagged)]
 pub(crate) enum Event {
@@ -24,45 +23,45 @@ pub(crate) enum Event {
     /// A node is gone.
     NodeLeave {
         node: NodeId,
-        /// It said goodbye.
+        /// Whether the node closed its connection in order.
         graceful: bool,
     },
-    /// Something else became of a node.
+    /// Any other change of a node's status.
     NodeStatus {
         node: NodeId,
-        /// A stable word.
+        /// A stable keyword.
         status: &'static str,
-        /// The other node, if it is about two.
+        /// The other node, if the status concerns two.
         peer: Option<NodeId>,
         /// A reason code.
         reason: Option<&'static str>,
     },
-    /// A node was judged.
+    /// A node was classified.
     NodeClass {
         node: NodeId,
         class: NetworkClass,
         evidence: Evidence,
         /// The mapping that was observed.
         observed: Option<SocketAddr>,
-        /// It can only be met through a relay.
+        /// Whether the node is reachable only through a relay.
         relayed: bool,
         /// The row of the rules' tables that decided.
         rule: &'static str,
     },
-    /// A node says how it meets another one.
+    /// A node has reported its path to another node.
     PathChange {
-        /// Both; the lower id first.
+        /// Both nodes, the lower id first.
         nodes: [NodeId; 2],
-        /// A stable word.
+        /// A stable keyword.
         path: &'static str,
-        /// The round trip by it, as it was measured then.
+        /// The path's round-trip time when it was reported.
         rtt_ms: Option<f64>,
-        /// From the introduction to the first verified packet, if it is a direct one.
+        /// For a direct path, the time from the introduction to the first verified packet.
         elapsed_ms: Option<u32>,
     },
     /// Two nodes have closed their last connection, and given up the path.
     PathEnd {
-        /// Both; the lower id first.
+        /// Both nodes, the lower id first.
         nodes: [NodeId; 2],
     },
     /// A seed was added, verified, lost or removed.
@@ -71,12 +70,12 @@ pub(crate) enum Event {
         name: SeedName,
         host: String,
         port: u16,
-        /// A stable word.
+        /// A stable keyword.
         status: &'static str,
         /// A reason code.
         reason: Option<&'static str>,
     },
-    /// What a cluster amounts to.
+    /// A cluster's type and effective network.
     ClusterState {
         kind: ClusterNetwork,
         effective: EffectiveNetwork,
@@ -87,7 +86,7 @@ pub(crate) enum Event {
     Ping {},
     /// The answer to a ping.
     Pong {},
-    /// Events of these numbers, first and last included, are missed.
+    /// The reader has missed the events with these numbers, both included.
     Gap { from: u64, to: u64, reason: GapReason },
 }
 
@@ -95,9 +94,9 @@ pub(crate) enum Event {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum GapReason {
-    /// They are no longer kept.
+    /// The events are no longer stored.
     Expired,
-    /// The server has been started since: what it told before is missed too.
+    /// The server has restarted, so the events of its previous run are missed too.
     Restarted,
 }
 
@@ -111,7 +110,7 @@ macro_rules! kinds {
             #[cfg(test)]
             pub(crate) const ALL: &'static [Self] = &[$(Self::$variant),+];
 
-            /// The word in the envelope.
+            /// The type's name in the envelope.
             pub(crate) const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text),+ }
             }
@@ -126,7 +125,7 @@ macro_rules! kinds {
         }
 
         impl Event {
-            /// Its type.
+            /// The event's type.
             pub(crate) const fn kind(&self) -> Kind {
                 match self { $(Self::$variant { .. } => Kind::$variant),+ }
             }
@@ -153,7 +152,7 @@ kinds! {
 #[error("no event has this type")]
 pub(crate) struct UnknownKind;
 
-/// Who caused an event.
+/// The originator of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sender {
     /// This server.

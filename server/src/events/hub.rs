@@ -19,22 +19,21 @@ use super::{Event, GapReason, Kind, Sender};
 use crate::clock::UnixMs;
 use crate::metrics::instruments::StreamLag;
 
-/// Events that are kept. Some thousand nodes may rejoin at once, with two events each, while a reader has lost its connection for a
-/// moment.
+/// Stored events. Several thousand nodes may rejoin at once, with two events each, while a reader is briefly disconnected.
 const RING_EVENTS: usize = 16 * 1024;
-/// Bytes that are kept. An event has 300 to 500.
+/// Total size of the stored events. An event has 300 to 500 bytes.
 const RING_BYTES: usize = 8 * 1024 * 1024;
-/// Events that a reader takes in one go.
+/// Events that a reader copies per lock of the ring.
 const MAX_EVENTS_PER_READ: usize = 64;
-/// Events that a reader looks at in one go, so that one with a narrow filter does not hold the ring for long.
+/// Events that a reader examines per lock, so that a reader with a narrow filter does not hold the ring for long.
 const MAX_EVENTS_PER_SCAN: usize = 512;
-/// `node:status`, `path:change` and `path:end` events of one cluster in one go, and each how long one more. Members cause them at
-/// will, with each introduction: they must not push everything else out of the ring.
+/// Burst of `node:status`, `path:change` and `path:end` events per cluster. Members cause them at will, with each introduction, and
+/// must not be able to push all other events out of the ring.
 const STATUS_BURST: u32 = 256;
-/// See [`STATUS_BURST`].
+/// The interval between such events after [`STATUS_BURST`].
 const STATUS_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Takes events and hands them on. Clones are the same hub.
+/// Stores published events and distributes them to readers. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Hub(Arc<Shared>);
 
@@ -52,17 +51,17 @@ struct Ring {
     bytes: usize,
     /// The number of the next event. The first one is 1.
     next: u64,
-    /// By cluster.
+    /// The rate limit of status events for each cluster.
     statuses: BTreeMap<ClusterName, TokenBucket>,
 }
 
-/// An event as text. A clone shares it.
+/// A serialised event. Clones share the text.
 #[derive(Debug, Clone)]
 pub(crate) struct Frame {
     seq: u64,
     kind: Kind,
     cluster: Option<ClusterName>,
-    /// As an event of an event stream; the envelope is a part of it.
+    /// The event in the format of server-sent events. `envelope` is the range of the JSON in it.
     text: Bytes,
     envelope: Range<usize>,
 }
@@ -111,7 +110,7 @@ impl Frame {
         Self { seq, kind, cluster: cluster.cloned(), text: text.into(), envelope }
     }
 
-    /// Its type.
+    /// The event's type.
     pub(crate) fn kind(&self) -> Kind {
         self.kind
     }
@@ -127,22 +126,22 @@ impl Frame {
     }
 }
 
-/// A place in the stream: after an event.
+/// A position in the stream: the event after which reading resumes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Cursor {
-    /// `None`: of this life of the server.
+    /// `None` stands for the server's current run.
     epoch: Option<u64>,
     seq: u64,
 }
 
-/// Not a place.
+/// The text is not a valid [`Cursor`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BadCursor;
 
 impl FromStr for Cursor {
     type Err = BadCursor;
 
-    /// An event's `seq`, or its `id`, which also tells whether the server was started since.
+    /// Parses an event's `seq`, or its `id`, which also shows whether the server has restarted since.
     fn from_str(text: &str) -> Result<Self, BadCursor> {
         let digits =
             |text: &str| text.bytes().all(|b| b.is_ascii_digit()).then(|| text.parse().ok()).flatten();
@@ -158,12 +157,12 @@ impl FromStr for Cursor {
     }
 }
 
-/// Which events a reader wants.
+/// Selects the events that a reader gets.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Filter {
-    /// Of these types; of all if empty.
+    /// The wanted types; empty for all.
     pub(crate) kinds: BTreeSet<Kind>,
-    /// Of this cluster.
+    /// The wanted cluster; `None` for all.
     pub(crate) cluster: Option<ClusterName>,
 }
 
@@ -188,7 +187,7 @@ impl Hub {
         }))
     }
 
-    /// Tells everybody. Never waits for a reader.
+    /// Publishes an event to all readers. Never waits for a reader.
     pub(crate) fn publish(&self, cluster: &ClusterName, sender: Sender, event: &Event) {
         let mut ring = self.ring();
         if matches!(event.kind(), Kind::NodeStatus | Kind::PathChange | Kind::PathEnd)
@@ -204,7 +203,7 @@ impl Hub {
         self.0.head.send_modify(|head| *head = seq.max(*head));
     }
 
-    /// Begins to read: after a place, or with what comes from now on.
+    /// Subscribes after a cursor, or to future events only.
     pub(crate) fn subscribe(&self, after: Option<Cursor>, filter: Filter) -> Subscription {
         let ring = self.ring();
         let (first, last) = (ring.first(), ring.next - 1);
@@ -220,7 +219,7 @@ impl Hub {
         Subscription { hub: self.clone(), head, filter, next, gap, taken: VecDeque::new() }
     }
 
-    /// Begins to read with the newest stored events that the reader wants, at most `count` of them.
+    /// Subscribes, starting with up to `count` of the newest stored events that match the filter.
     pub(crate) fn subscribe_to_last(&self, count: usize, filter: Filter) -> Subscription {
         let ring = self.ring();
         let first = ring.frames.iter().rev().filter(|frame| filter.wants(frame)).take(count).last();
@@ -262,21 +261,20 @@ impl Ring {
     }
 }
 
-/// A reader and its place.
+/// A reader with its position in the ring.
 pub(crate) struct Subscription {
     hub: Hub,
     head: watch::Receiver<u64>,
     filter: Filter,
-    /// The number of the event that is to be looked at next.
+    /// The number of the next event to examine.
     next: u64,
     gap: Option<(u64, u64, GapReason)>,
-    /// Wanted events that are to be told.
+    /// Matching events that were copied from the ring and not returned yet.
     taken: VecDeque<Frame>,
 }
 
 impl Subscription {
-    /// The next event, or the gap that is before it. Waits for one; nothing is lost if the waiting is
-    /// given up.
+    /// Waits for the next event, or for the gap that precedes it. Cancel safe.
     pub(crate) async fn next(&mut self) -> Frame {
         loop {
             if let Some((from, to, reason)) = self.gap.take() {
@@ -292,8 +290,8 @@ impl Subscription {
         }
     }
 
-    /// A word of the stream itself, in its place. It has the number of the event before it, from which
-    /// the stream can be resumed.
+    /// Serialises an event of the stream itself, such as a ping. It gets the number of the preceding event, from which the stream can
+    /// be resumed.
     pub(crate) fn say(&self, event: &Event) -> Frame {
         let seq = match self.gap {
             Some((from, ..)) => from.saturating_sub(1),
@@ -302,7 +300,7 @@ impl Subscription {
         Frame::new(self.hub.0.epoch, seq, UnixMs::now(), None, Sender::Server, event)
     }
 
-    /// Looks at some events. False if there are none yet.
+    /// Examines the next batch of events. Returns false if there are none yet.
     fn take(&mut self) -> bool {
         self.head.mark_unchanged();
         let ring = self.hub.ring();

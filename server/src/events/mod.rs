@@ -1,4 +1,4 @@
-//! Events for those who watch the server: a ring of the last events, and its readers.
+//! The server's event stream: a ring of the latest events, and its readers.
 //!
 //! An event is serialised once, when it is published; each stream sends the same bytes. The ring has a fixed size and a reader has
 //! only a position in it, so a slow reader delays nobody and needs no memory. If events are overwritten before it has read them, it

@@ -1,4 +1,4 @@
-//! The tokens of the REST interface.
+//! REST: lists and replaces the admin token and the viewer token.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ const DEFAULT_OVERLAP_S: u64 = 600;
 /// A week: longer than anybody needs to hand out a token.
 const MAX_OVERLAP_S: u64 = 604_800;
 
-/// A request for another token.
+/// A request to replace a token.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TokenReplacement {
@@ -45,7 +45,7 @@ pub(super) struct ApiTokenView {
 /// The tokens of the REST interface.
 #[derive(Serialize, ToSchema)]
 pub(super) struct ApiTokenList {
-    /// Both.
+    /// The admin token and the viewer token.
     items: Vec<ApiTokenView>,
 }
 

@@ -1,4 +1,4 @@
-//! The audit log, for reading.
+//! REST: reads the audit log.
 
 mod query;
 
@@ -18,12 +18,12 @@ use crate::store::audit::AuditRow;
 /// An entry of the audit log.
 #[derive(Serialize, ToSchema)]
 pub(super) struct AuditView {
-    /// Its number. The first one is 1; there are no gaps.
+    /// The entry's number. The first one is 1; there are no gaps.
     #[schema(minimum = 1)]
     seq: u64,
-    /// When.
+    /// The time of the action.
     at_unix_ms: i64,
-    /// Who did it: `admin`, `server`, `node:` with the node's id, or `seed:` with the seed's key.
+    /// The initiator: `admin`, `server`, `node:` with the node's id, or `seed:` with the seed's key.
     #[schema(example = "admin")]
     actor: String,
     /// The address that the request came from. Null if the server did it by itself.
@@ -32,7 +32,7 @@ pub(super) struct AuditView {
     /// The action.
     #[schema(example = "join_token.create")]
     action: String,
-    /// What the action was about.
+    /// The object of the action.
     #[schema(example = "default/aaaaaaaaaaaaaaaa")]
     target: String,
     /// Details.
@@ -46,7 +46,7 @@ pub(super) struct AuditView {
 /// A page of the audit log.
 #[derive(Serialize, ToSchema)]
 pub(super) struct AuditPage {
-    /// The oldest first.
+    /// The entries, oldest first.
     items: Vec<AuditView>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,
@@ -65,7 +65,7 @@ impl From<AuditRow> for AuditView {
             source: entry.source,
             action: entry.action,
             target: entry.target,
-            // Somebody has changed what is no object any more. It is shown, and its hash does not fit.
+            // A detail that is no longer JSON was tampered with. It is shown as text, and the entry's hash does not match.
             detail: serde_json::from_str(&entry.detail).unwrap_or(Value::String(entry.detail)),
             hash: hash.to_string(),
         }

@@ -1,4 +1,4 @@
-//! `POST /v1/backup`: everything that makes this server this server, as one file.
+//! `POST /v1/backup`: the registry, keys and tokens as one file.
 
 use std::io;
 
@@ -16,7 +16,7 @@ use super::extract::Admin;
 use super::problem::Problem;
 use crate::clock::UnixMs;
 
-/// Sent at once.
+/// The size of each chunk of the response body.
 const CHUNK_BYTES: usize = 64 * 1024;
 /// RFC 9530, section 3: the digest of the whole.
 const REPR_DIGEST: HeaderName = HeaderName::from_static("repr-digest");
@@ -48,13 +48,13 @@ pub(super) async fn make(Admin(actor): Admin, State(app): State<App>) -> Result<
     Ok((headers, Body::from_stream(futures_util::stream::try_unfold(sending, next))).into_response())
 }
 
-/// A backup on its way.
+/// A backup that is being downloaded.
 struct Sending {
     file: tokio::fs::File,
     _place: OwnedSemaphorePermit,
 }
 
-/// An error breaks the connection off, and the receiver misses bytes.
+/// Reads the next chunk. An error aborts the connection, so the client notices the missing bytes.
 async fn next(mut sending: Sending) -> io::Result<Option<(Bytes, Sending)>> {
     let mut chunk = vec![0; CHUNK_BYTES];
     let len = sending.file.read(&mut chunk).await?;

@@ -1,6 +1,6 @@
-//! The directory: which node has which block, and how hot it is.
+//! REST: the block directory, which records the holders and the temperature of each block.
 //!
-//! Nodes report and ask by their signature, operators by their token.
+//! Nodes authenticate by signature, operators by API token.
 
 pub(super) mod copies;
 pub(super) mod health;
@@ -30,18 +30,18 @@ use crate::blocks::{BlocksError, Found};
 use crate::broker_channel::Gone;
 use crate::clock::UnixMs;
 
-/// What is known of a block.
+/// A block with its holders, temperature and metadata.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct BlockView {
-    /// Its id, as the application chose it.
+    /// The block's id, as the application chose it.
     #[schema(example = "films/1")]
     block_id: String,
-    /// The nodes that have it and are present, the nearest first.
+    /// The present nodes that have the block, nearest first.
     holders: Vec<HolderView>,
-    /// How often it was used lately: each use counts half after an hour.
+    /// The number of recent uses. A use loses half of its weight per hour.
     temperature: f64,
-    /// What the nodes have said of it.
+    /// The metadata that nodes have reported.
     metadata: Option<MetadataView>,
 }
 
@@ -49,60 +49,60 @@ pub(super) struct BlockView {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct HolderView {
-    /// Its id.
+    /// The node's id.
     node_id: String,
-    /// Its name.
+    /// The node's name.
     #[schema(example = "alice")]
     name: String,
-    /// Since when it has the block.
+    /// The time since which the node has the block.
     since: u64,
-    /// It has a control connection, so nodes with the SDK can connect to it.
+    /// Whether the node has a control connection, so that nodes with the SDK can connect to it.
     connected: bool,
-    /// Where it says that it is reached: `host:port`.
+    /// The addresses that the node announces, as `host:port`.
     addresses: Vec<String>,
-    /// Where it says that it is.
+    /// The region that the node announces.
     #[schema(example = "eu-west")]
     region: Option<String>,
 }
 
-/// What nodes have said of a block. Times are milliseconds since 1970.
+/// The metadata that nodes have reported for a block. Times are milliseconds since 1970.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct MetadataView {
-    /// Its length in bytes.
+    /// The block's length in bytes.
     size: Option<u64>,
-    /// `sha256:` and the hash of its content, in hexadecimal.
+    /// `sha256:` and the hash of the block's content, in hexadecimal.
     checksum: Option<String>,
-    /// When it was made.
+    /// When the block was created.
     created: Option<u64>,
-    /// When it is forgotten.
+    /// When the directory forgets the block.
     expires: Option<u64>,
-    /// Whose it is, in the application's words.
+    /// The block's owner, as the application names it.
     owner: Option<String>,
-    /// How many nodes should have it.
+    /// The required number of holders.
     redundancy: Option<u32>,
-    /// The application's own.
+    /// Fields that the application defines.
     #[schema(additional_properties, value_type = Object)]
     fields: BTreeMap<String, Value>,
 }
 
-/// What became of a batch.
+/// The result of a batch of updates.
 #[derive(Serialize, ToSchema)]
 pub(super) struct AcceptedView {
     /// The batch was known already, and nothing has changed.
     repeated: bool,
-    /// How many of its updates count.
+    /// The number of accepted updates.
     accepted: usize,
-    /// Those that do not.
+    /// The rejected updates.
     rejected: Vec<RejectedView>,
 }
 
-/// An update that does not count.
+/// A rejected update.
 #[derive(Serialize, ToSchema)]
 pub(super) struct RejectedView {
-    /// Its place in the batch, from 0.
+    /// The update's index in the batch, from 0.
     index: usize,
-    /// What is wrong with it.
+    /// The reason for the rejection.
     reason: String,
 }
 
@@ -143,15 +143,15 @@ impl From<Found> for BlockView {
     }
 }
 
-/// What a node has to report, in a range of hashes.
+/// The differences between a node's blocks and the directory's record of them, in a range of hashes.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SyncView {
-    /// How many blocks the directory knows of the node in the range. If none, the node has to report all.
+    /// The number of the node's blocks that the directory has in the range. If it is 0, the node has to report all.
     known: usize,
-    /// There are more differences than the sketch has room for: about so many. The two lists are empty then.
+    /// The estimated number of differences, if they exceed the sketch's capacity. Both lists are empty then.
     too_many: Option<usize>,
-    /// The hashes of blocks that the directory does not know of the node.
+    /// The hashes of the node's blocks that the directory lacks.
     announce: Vec<String>,
     /// The ids of blocks that the node no longer has.
     withdraw: Vec<String>,
@@ -164,7 +164,8 @@ impl From<Answer> for SyncView {
     }
 }
 
-/// Takes what a node reports of blocks. One bad update is told by its place, and the others count. A batch that comes again counts once.
+/// Applies a node's batch of block updates. An invalid update is reported by its index, and the others are applied. A repeated batch is
+/// applied only once.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/blocks", tag = "blocks", operation_id = "report_blocks",
     request_body(content = SignedBody, description = "The payload is `{\"cluster\", \"batchId\", \"timestamp\", \"updates\": [{\"type\", \"blockId\", \"data\"}]}`, with at most 1,000 updates. `data` is `{\"held\": true}` for the type `LOCATION`, `{\"amount\": 1}` for `TEMPERATURE`, and what `metadata` of a block has for `METADATA`"),
@@ -183,8 +184,9 @@ pub(super) async fn report(
     Ok(Json(app.blocks.report(&cluster, node, now, batch).await?.into()))
 }
 
-/// Tells a node that was away what it has to report: the differences between its blocks and those that the directory knows of it. `Authorization` is
-/// as for a block, with the payload `POST /v1/clusters/... HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
+/// Compares a node's blocks with the directory's record of them, so that a node that was away reports only the differences.
+/// `Authorization` is as for a block, with the payload `POST /v1/clusters/... HASH`, where HASH is the SHA-256 of the body, in
+/// hexadecimal.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/request", tag = "blocks", operation_id = "sync_blocks",
     request_body(content = String, content_type = "application/octet-stream",
@@ -207,9 +209,9 @@ pub(super) async fn sync(
     Ok(Json(app.blocks.compare(&cluster, node, question).await?.into()))
 }
 
-/// Shows a block: the nodes that have it and are present, the nearest first. A node can ask with `Authorization: Node TEXT`, where TEXT is, in
-/// base64url without padding, what it sends to report, with the payload `GET /v1/clusters/...`, as in the request. Who asks often signs `GET /v1/clusters/{cluster}/blocks/*`
-/// once: that stands for all of them for five minutes.
+/// Shows a block with its present holders, nearest first. A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body
+/// like that of a report, in base64url without padding, whose payload is `GET /v1/clusters/...` as in the request. A node that asks
+/// often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which is valid for all blocks for five minutes.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks/{block}", tag = "blocks", operation_id = "get_block", security(("viewer" = []), ("admin" = [])),
     responses(
@@ -224,11 +226,11 @@ pub(super) async fn get(
     Ok(Json(find(&app, caller, &place).await?.into()))
 }
 
-/// Shows what nodes have said of a block. What they have not said is `null`.
+/// Shows a block's metadata. Fields that no node has reported are `null`.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks/{block}/metadata", tag = "blocks", operation_id = "get_block_metadata", security(("viewer" = []), ("admin" = [])),
     responses(
-        (status = OK, body = MetadataView, description = "Its metadata")
+        (status = OK, body = MetadataView, description = "The block's metadata")
     )
 )]
 pub(super) async fn metadata(

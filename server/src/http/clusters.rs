@@ -1,4 +1,4 @@
-//! Clusters.
+//! REST: lists, adds, changes and removes clusters.
 
 use axum::Json;
 use axum::extract::State;
@@ -13,38 +13,39 @@ use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
 use crate::service::{Cluster, Foreign};
 
-/// Some 200 MB of registry.
+/// The highest `max_nodes` of a cluster: about 200 MB of registry.
 const MAX_NODES: u32 = 1_000_000;
 
 /// A cluster.
 #[derive(Serialize, ToSchema)]
 pub(super) struct ClusterView {
-    /// Its name.
+    /// The cluster's name.
     #[schema(example = "default")]
     name: String,
-    /// Its home is another server: members are admitted by their membership certificates, and nothing of them is stored.
+    /// Whether the cluster's home is another server. Its members are then admitted by their membership certificates, and are not
+    /// stored.
     foreign: bool,
-    /// What it was created as: `PRIVATE`, `PUBLIC` or `DYNAMIC`. A foreign one is `DYNAMIC` here.
+    /// The type that the cluster was created with: `PRIVATE`, `PUBLIC` or `DYNAMIC`. A foreign cluster shows `DYNAMIC`.
     #[serde(rename = "type")]
     #[schema(example = "DYNAMIC")]
     kind: &'static str,
-    /// Its effective network type: `PUBLIC` or `PRIVATE`. For a foreign cluster it is that of this server's own.
+    /// The effective network type: `PUBLIC` or `PRIVATE`. A foreign cluster has the type of this server's own cluster.
     #[schema(example = "PUBLIC")]
     effective: &'static str,
-    /// The public half of its key: what another server needs to admit its members (`--foreign-cluster`).
+    /// The cluster's public key, which another server needs to admit its members (`--foreign-cluster`).
     public_key: String,
-    /// Nodes need no token.
+    /// Whether nodes can join without a token.
     open_join: bool,
-    /// Nodes that can only be relayed are admitted.
+    /// Whether nodes that can only be relayed are admitted.
     admit_relayed: bool,
-    /// How many nodes it may have. `null` for a foreign cluster.
+    /// The maximum number of registered nodes. `null` for a foreign cluster.
     #[schema(example = 100_000)]
     max_nodes: Option<i64>,
-    /// Registered nodes, present or not. None of a foreign cluster.
+    /// The number of registered nodes, present or not. 0 for a foreign cluster.
     nodes: i64,
-    /// Nodes that are present.
+    /// The number of present nodes.
     nodes_present: usize,
-    /// When it was created.
+    /// When the cluster was created.
     created_unix_ms: i64,
 }
 
@@ -54,7 +55,7 @@ pub(super) struct ClusterView {
 pub(super) struct ClusterChange {
     /// Admit nodes that can only be relayed.
     admit_relayed: Option<bool>,
-    /// How many nodes it may have. Those that it has stay.
+    /// The maximum number of registered nodes. Lowering it removes no node.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 1_000_000, example = 1000)]
     max_nodes: Option<u32>,
@@ -64,10 +65,10 @@ pub(super) struct ClusterChange {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewCluster {
-    /// Its name.
+    /// The cluster's name.
     #[schema(example = "fleet")]
     name: String,
-    /// `PRIVATE`, `PUBLIC` or `DYNAMIC`, which it is if nothing is given. It never changes.
+    /// `PRIVATE`, `PUBLIC` or `DYNAMIC` (the default). The type can't be changed later.
     #[serde(rename = "type")]
     kind: Option<String>,
     /// `public_key` of the cluster at its home, if that is another server.
@@ -77,7 +78,7 @@ pub(super) struct NewCluster {
 /// All clusters of the server.
 #[derive(Serialize, ToSchema)]
 pub(super) struct ClusterList {
-    /// By name.
+    /// The clusters, ordered by name.
     items: Vec<ClusterView>,
 }
 
@@ -121,14 +122,14 @@ pub(super) async fn get(
     Ok(Json(view))
 }
 
-/// Serves another cluster, at once and after each restart. This server is its home, unless `public_key` is that of a cluster of
-/// another server. Asking again for what is served already changes nothing.
+/// Adds a cluster, which is served at once and after each restart. This server is its home, unless `public_key` names a cluster of
+/// another server. Adding a cluster that is served already changes nothing.
 #[utoipa::path(
     post, path = "/v1/clusters", tag = "clusters", operation_id = "add_cluster", security(("admin" = [])),
     request_body = NewCluster,
     responses(
-        (status = CREATED, body = ClusterView, description = "It is served now"),
-        (status = OK, body = ClusterView, description = "It was served already")
+        (status = CREATED, body = ClusterView, description = "The cluster was added"),
+        (status = OK, body = ClusterView, description = "The cluster was served already")
     )
 )]
 pub(super) async fn add(
@@ -160,12 +161,12 @@ pub(super) async fn add(
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(view)))
 }
 
-/// Serves a cluster no longer. Visitors of a foreign one are disconnected, and if a flag names it, it comes back with the next
-/// start. One whose home this server is must have no registered nodes; its tokens and secrets are removed with it.
+/// Removes a cluster. A foreign cluster's visitors are disconnected, and if a flag names the cluster, it returns at the next start. A
+/// cluster whose home is this server must have no registered nodes; its tokens and secrets are removed with it.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "remove_cluster", security(("admin" = [])),
     responses(
-        (status = NO_CONTENT, description = "It is not served any more")
+        (status = NO_CONTENT, description = "The cluster was removed")
     )
 )]
 pub(super) async fn remove(
@@ -177,7 +178,7 @@ pub(super) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Changes a cluster. What is left out stays as it is.
+/// Changes a cluster. Omitted fields stay as they are.
 #[utoipa::path(
     patch, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "change_cluster", security(("admin" = [])),
     request_body = ClusterChange,

@@ -37,21 +37,21 @@ use crate::broker_channel::{BrokerHandle, Connection, Outgoing, Via};
 use crate::clock::millis;
 use crate::limits::ConnectionPermit;
 
-/// Memory a connection takes for reading at first; most messages have a few hundred bytes.
+/// The initial size of a connection's read buffer; most messages have a few hundred bytes.
 const READ_BUFFER_BYTES: usize = 1024;
-/// Written to the socket beyond this; a message is flushed anyway.
+/// Buffered bytes at which they are written to the socket. Messages are flushed anyway.
 const WRITE_BUFFER_BYTES: usize = 2 * 1024;
 /// Two of the largest frames.
 const MAX_WRITE_BUFFER_BYTES: usize = 2 * MAX_FRAME_BYTES;
 /// Messages that are written together.
 const MAX_MESSAGES_PER_WRITE: usize = 16;
-/// How long so many messages may take to reach the kernel.
+/// How long one batch of messages may take to reach the kernel.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection stays open after the last message, so that a TCP reset does not discard it.
 const CLOSE_DELAY: Duration = Duration::from_secs(1);
-/// Messages a node may send in one go: the candidates and connects of a node that comes back.
+/// Burst of messages from a node: enough for the candidates and connect requests of a node that rejoins.
 const MESSAGE_BURST: u32 = 256;
-/// Between two messages beyond that. A node at work sends a few a second.
+/// The interval between messages after the burst. A busy node sends a few per second.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Opens a control channel.
@@ -76,7 +76,7 @@ pub(super) async fn upgrade(
         .max_message_size(MAX_FRAME_BYTES);
     let (tasks, halt) = (app.lifecycle.tasks.clone(), app.lifecycle.halt.clone());
     let mut response = upgrade.on_upgrade(move |socket| {
-        // Each layer around a future may hold it twice: what lasts is boxed, once.
+        // Each wrapper around a future may hold it twice, so the long-lived future is boxed.
         let served = Box::pin(serve(socket, app, addr::unmap(source), via.map(|Extension(via)| via)));
         tasks.track_future(async move {
             halt.run_until_cancelled_owned(served).await;
@@ -101,7 +101,7 @@ async fn serve(socket: WebSocket, app: App, source: SocketAddr, via: Option<Via>
     let (sink, stream) = socket.split();
     let place = match enter(&app, source) {
         Ok(place) => place,
-        // Boxed, so that those who stay do not hold its room.
+        // Boxed, so that this future does not enlarge the tasks of admitted connections.
         Err(refusal) => return Box::pin(turn_away(sink, stream, refusal)).await,
     };
     let Ok(Connection { id, outbound, too_slow }) = app.broker.open(source, via).await else { return };
@@ -114,7 +114,7 @@ async fn serve(socket: WebSocket, app: App, source: SocketAddr, via: Option<Via>
         tokio::select! {
             end = &mut read => {
                 if end == ReadEnd::Unreadable {
-                    // The refusal is on its way; the rest of the frame can't be read past.
+                    // The refusal is being sent. Nothing after the invalid frame can be read.
                     let _ = timeout(WRITE_TIMEOUT, &mut write).await;
                     tokio::time::sleep(CLOSE_DELAY).await;
                 }
@@ -128,11 +128,11 @@ async fn serve(socket: WebSocket, app: App, source: SocketAddr, via: Option<Via>
         }
     };
     if end == End::TooSlow {
-        // It did not read what came before, so it may well not read this.
+        // The node did not read the earlier messages, so it may not read this one either.
         let message = ServerMessage::Closing(Refusal::new(Code::TooSlow));
         let _ = timeout(CLOSE_DELAY, writer.send(&message)).await;
     }
-    // If the broker is gone there is nobody to tell.
+    // This fails only if the broker's task has ended.
     let _ = app.broker.closed(id).await;
 }
 
@@ -142,8 +142,8 @@ enum End {
     TooSlow,
 }
 
-/// Counts the connection among those that have not joined, or says why it can't be taken. A source with too many failed joins is
-/// not refused here: only after the node has signed is it known whether it is a member.
+/// Takes a permit for a connection that has not joined yet, or returns the refusal. A source with too many failed joins is not refused
+/// here: whether the node is a member is known only after it has signed.
 fn enter(app: &App, source: SocketAddr) -> Result<ConnectionPermit, Refusal> {
     if let Some(until) = app.lifecycle.drain.until() {
         let left = until.at.saturating_duration_since(Instant::now());
@@ -179,7 +179,7 @@ struct Writer {
 }
 
 impl Writer {
-    /// Sends until the broker has no more to say, then closes. What waits goes out together.
+    /// Sends messages until the broker closes the channel, then closes the connection. Queued messages are written together.
     async fn run(&mut self, mut outbound: mpsc::Receiver<Outgoing>) {
         let mut waiting = Vec::new();
         while outbound.recv_many(&mut waiting, MAX_MESSAGES_PER_WRITE).await > 0 {
@@ -222,7 +222,7 @@ impl Writer {
 enum ReadEnd {
     /// The node is gone.
     Gone,
-    /// What it sent can't be read past.
+    /// The node sent an invalid frame, after which nothing can be read.
     Unreadable,
 }
 
@@ -264,7 +264,7 @@ impl Reader {
     }
 }
 
-/// What the node did wrong, if it was the node and not the network.
+/// The node's protocol violation; `None` for a network error.
 fn as_decode_error(error: &axum::Error) -> Option<DecodeError> {
     if is_too_long(error) {
         return Some(DecodeError::TooLarge { len: MAX_FRAME_BYTES + 1 });

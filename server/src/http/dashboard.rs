@@ -1,8 +1,8 @@
 //! The dashboard at `/`: static files that are compiled in.
 //!
-//! They are public, since they have no data of this server: the page reads everything from the REST interface and the events, with
-//! the viewer token that the operator enters, and changes nothing. The content security policy allows nothing from elsewhere, and no
-//! markup made from text.
+//! The files are public, since they hold no data of this server: the page reads everything from the REST interface and the events, with
+//! the viewer token that the operator enters, and changes nothing. The content security policy forbids resources from other origins,
+//! and markup made from text.
 
 use std::io::Write;
 use std::sync::LazyLock;
@@ -24,15 +24,15 @@ use sha2::{Digest, Sha256};
 use super::App;
 use super::gzip::takes_gzip;
 
-/// Nothing but the server's own scripts and sheets, nobody else's page around it, and no markup made from text (trusted types):
-/// a node may call itself what it likes.
+/// Allows only the server's own scripts and style sheets, no framing, and no markup made from text (trusted types), because nodes
+/// choose their own names.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
                       form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
-/// A browser asks each time whether its copy is still the one: after an update of the server nobody has half of each.
+/// Browsers revalidate these files each time, so that they never mix two versions after an upgrade of the server.
 const ASK: &str = "no-cache";
-/// What has its version in its name stays as it is.
+/// Files with a version in their name never change.
 const KEEP: &str = "public, max-age=31536000, immutable";
-/// As much of a hash as tells versions of a file apart.
+/// Bytes of a file's hash that form its ETag.
 const TAG_BYTES: usize = 12;
 
 const HTML: &str = "text/html; charset=utf-8";
@@ -75,15 +75,15 @@ files! {
     "/dashboard/vendor/uplot-1.6.32.min.css" = "vendor/uplot-1.6.32.min.css", SHEET, KEEP;
 }
 
-/// A file as it travels.
+/// A file prepared for sending.
 struct Asset {
     file: &'static File,
     tag: String,
-    /// Compressed.
+    /// The content compressed with gzip.
     small: Bytes,
 }
 
-/// Made at the first request for any: a server that nobody looks at spends nothing on it.
+/// Built at the first request, so that an unused dashboard costs nothing.
 static ASSETS: LazyLock<Vec<Asset>> = LazyLock::new(|| FILES.iter().map(Asset::new).collect());
 
 impl Asset {
@@ -91,7 +91,7 @@ impl Asset {
         let hash = Sha256::digest(file.text);
         let tag = HEXLOWER.encode(&hash[..TAG_BYTES]);
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-        // Writing to memory can't fail; if it did, what is sent would be empty and marked so by nothing: then the file travels as it is.
+        // Writing to memory can't fail. If it did, the result would be empty, and the file would be sent uncompressed.
         let small =
             encoder.write_all(file.text.as_bytes()).and_then(|()| encoder.finish()).unwrap_or_default();
         Self { file, tag, small: small.into() }
@@ -130,7 +130,7 @@ fn serve(at: usize) -> MethodRouter<App> {
 pub(super) fn routes() -> Router<App> {
     let files = FILES.iter().enumerate();
     let router = files.fold(Router::new(), |router, (at, file)| router.route(file.path, serve(at)));
-    // Where people look for it who know other servers. Relative, for proxies that have it below a path of their own.
+    // Other servers have their dashboard at this path. The redirect is relative, for proxies that add a path prefix.
     let lead = |to: &'static str| get(move || std::future::ready(Redirect::temporary(to)));
     router.route("/dashboard", lead("./")).route("/dashboard/", lead("../"))
 }
@@ -151,7 +151,7 @@ mod tests {
         }
     }
 
-    /// Each file names others by where they lie, so all are there.
+    /// Every file that another one refers to is compiled in.
     #[test]
     fn what_the_files_name_is_there() {
         for file in FILES {

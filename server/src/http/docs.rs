@@ -25,13 +25,13 @@ use super::problem::Problem;
 const CONTRACT_PATH: &str = "/openapi.yaml";
 /// [`CONTRACT_PATH`] as seen from `/docs/`.
 const CONTRACT_FROM_UI: &str = "../openapi.yaml";
-/// The events' contract, written by hand and held true by a test.
+/// The events' contract. It is written by hand, and a test compares it with the server.
 const EVENTS_CONTRACT: &str = include_str!("../../../asyncapi.yaml");
 /// Swagger UI sets styles from its scripts and has images in them.
 const UI_POLICY: &str =
     "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; frame-ancestors 'none'";
 
-/// Written when it is first asked for: a server that takes over from another one has no time for it at its start.
+/// Generated at the first request, because a server that takes over from another one has no time for it at its start.
 static CONTRACT: LazyLock<String> = LazyLock::new(super::contract);
 
 #[derive(OpenApi)]
@@ -61,7 +61,7 @@ static CONTRACT: LazyLock<String> = LazyLock::new(super::contract);
 )]
 struct Head;
 
-/// The contract before its routes.
+/// The contract without its routes.
 pub(super) fn contract_head() -> utoipa::openapi::OpenApi {
     let mut contract = Head::openapi();
     let components = contract.components.get_or_insert_default();
@@ -94,7 +94,7 @@ pub(super) fn routes() -> Router<App> {
     let events = (media_type.clone(), EVENTS_CONTRACT);
     let config = Config::new([CONTRACT_FROM_UI]).validator_url("none").display_request_duration(true);
     let policy = HeaderValue::from_static(UI_POLICY);
-    // The interface's files are compiled in packed.
+    // Swagger UI's files are compiled in with gzip.
     Router::from(SwaggerUi::new("/docs").config(config))
         .layer(from_fn(unpack_for_others))
         .layer(map_response(lead_on))
@@ -103,7 +103,7 @@ pub(super) fn routes() -> Router<App> {
         .route("/asyncapi.yaml", get(move || std::future::ready(events)))
 }
 
-/// The interface's only redirect, from `/docs` to `/docs/`, made relative: a proxy may have it below a path of its own.
+/// Makes Swagger UI's only redirect, from `/docs` to `/docs/`, relative, for proxies that add a path prefix.
 async fn lead_on(mut response: Response) -> Response {
     if let Some(location) = response.headers_mut().get_mut(LOCATION) {
         *location = HeaderValue::from_static("docs/");

@@ -36,18 +36,18 @@ use crate::clock::UnixMs;
 use crate::events::{Event, Frame, Subscription};
 use crate::service::ServiceError;
 
-/// Streams at once: some dashboards and programs that watch. Each is woken by every event.
+/// Concurrent event streams: enough for some dashboards and watching programs. Every event wakes each of them.
 const MAX_STREAMS: usize = 256;
 /// How often a stream sends a ping, with the number of the last event: often enough for proxies that close connections after
 /// half a minute of silence.
 pub(super) const PING_INTERVAL: Duration = Duration::from_secs(15);
 /// The media type of an event stream (WHATWG HTML, section 9.2).
 const EVENT_STREAM: &str = "text/event-stream";
-/// Keeps proxies from gathering an event stream before they pass it on.
+/// Keeps proxies from buffering an event stream.
 const NO_BUFFERING: (HeaderName, HeaderValue) =
     (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
 
-/// The streams' bounds.
+/// The limit on concurrent streams, and the tickets that open them.
 pub(super) struct Streams {
     places: Arc<Semaphore>,
     tickets: Tickets,
@@ -58,7 +58,7 @@ impl Streams {
         Self { places: Arc::new(Semaphore::new(MAX_STREAMS)), tickets: Tickets::default() }
     }
 
-    /// A place for one more stream.
+    /// Takes a permit for one more stream.
     pub(super) fn place(&self) -> Result<OwnedSemaphorePermit, Problem> {
         let full =
             |_| Problem::new(ProblemCode::Overloaded, "there are as many event streams as there may be");
@@ -66,16 +66,16 @@ impl Streams {
     }
 }
 
-/// The right to open one WebSocket.
+/// A ticket that opens one WebSocket.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Ticket {
     /// Give it as `ticket` in the query. It can be used once.
     ticket: String,
-    /// When it expires, in half a minute.
+    /// When the ticket expires, half a minute after its creation.
     expires_unix_ms: i64,
 }
 
-/// The request has a token, or opens a WebSocket with a ticket.
+/// Extractor: the request has an API token, or opens a WebSocket with a ticket.
 pub(super) struct Watcher;
 
 impl FromRequestParts<App> for Watcher {
@@ -155,12 +155,12 @@ pub(super) async fn watch(
     }
 }
 
-/// A stream before it is known how it travels.
+/// A stream of events, independent of its transport.
 struct Stream {
     events: Subscription,
     has_begun: bool,
     pings: Interval,
-    /// When it ends, if the request says so.
+    /// When the stream ends, if the request limits its duration.
     over: Option<tokio::time::Instant>,
     shutdown: CancellationToken,
     _place: OwnedSemaphorePermit,
@@ -180,9 +180,9 @@ impl Stream {
         }
     }
 
-    /// What is to be sent next; `None` when the server ends, or the time that was asked for. Nothing is lost if the waiting is given up.
+    /// The next frame; `None` at the shutdown or at the end of the requested duration. Cancel safe.
     async fn next(&mut self) -> Option<Frame> {
-        // The first ping comes at once: it tells in which place the stream begins.
+        // The first ping is sent at once, to tell the client the stream's starting position.
         if !std::mem::replace(&mut self.has_begun, true) {
             return Some(self.events.say(&Event::Ping {}));
         }

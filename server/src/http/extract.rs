@@ -33,7 +33,7 @@ use crate::clock::UnixMs;
 use crate::page::MAX_LIMIT;
 use crate::service::Actor;
 
-/// Entries of a page if the request does not say.
+/// The page size if the request has no `limit`.
 const DEFAULT_LIMIT: u32 = 100;
 
 /// [`axum::Json`] for request bodies, which are objects.
@@ -62,12 +62,12 @@ fn as_utf8(bytes: Bytes) -> Bytes {
     match text::decode(&bytes) {
         Ok(Cow::Owned(text)) => text.into(),
         Ok(Cow::Borrowed(text)) => bytes.slice_ref(text.as_bytes()),
-        // The parser says what is wrong.
+        // The JSON parser reports the error.
         Err(_) => bytes,
     }
 }
 
-/// What is written as an object. A struct by itself would be read from an array of its fields too.
+/// Accepts only a JSON object. A struct by itself would also be read from an array of its fields.
 struct Object<T>(T);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
@@ -90,7 +90,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
     }
 }
 
-/// A secret. The parser's own error would have what is there instead, such as a password of digits only.
+/// Deserialises a secret. The parser's own error would quote a value of the wrong type, such as a password of digits only.
 pub(super) fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     match Value::deserialize(deserializer)? {
         Value::Null => Ok(None),
@@ -109,9 +109,9 @@ pub(super) struct Path<T>(pub(super) T);
 #[from_request(via(axum::extract::Query), rejection(Problem))]
 pub(super) struct Query<T>(pub(super) T);
 
-/// What the cursors of a list look like.
+/// The format of a list's cursors.
 pub(super) trait Cursor {
-    /// A regular expression that they all match, and nothing else.
+    /// A regular expression that matches exactly the valid cursors.
     const PATTERN: Option<&str>;
 }
 
@@ -135,12 +135,12 @@ impl Cursor for BlockId {
     const PATTERN: Option<&str> = Some(r"^[^\x00-\x1f\x7f-\x9f]{1,256}$");
 }
 
-/// As many digits as always fit.
+/// As many digits as always fit into a `u64`.
 impl Cursor for u64 {
     const PATTERN: Option<&str> = Some("^[0-9]{1,19}$");
 }
 
-/// Which page, of a list with such cursors.
+/// The query parameters that select a page of a list with cursors of type `C`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, bound = "")]
 pub(super) struct PageQuery<C = String> {
@@ -165,14 +165,14 @@ impl<C: Cursor> IntoParams for PageQuery<C> {
             .default(Some(DEFAULT_LIMIT.into()));
         let after = ObjectBuilder::new().schema_type(Type::String).pattern(C::PATTERN);
         vec![
-            parameter("limit", "Entries at most.", limit),
+            parameter("limit", "The maximum number of entries.", limit),
             parameter("after", "`next` of the page before; leave it out for the first page.", after),
         ]
     }
 }
 
 impl<C> PageQuery<C> {
-    /// For queries that ask for more than a page.
+    /// For queries that have further parameters.
     pub(super) fn new(limit: Option<u32>, after: Option<String>) -> Self {
         Self { limit, after, cursors: PhantomData }
     }
@@ -190,17 +190,17 @@ impl<C> PageQuery<C> {
     }
 }
 
-/// The request has the admin token. It holds the actor for the audit log.
+/// Extractor: the request has the admin token. Holds the actor for the audit log.
 pub(super) struct Admin(pub(super) Actor);
 
-/// The request has the viewer token or the admin token.
+/// Extractor: the request has the viewer token or the admin token.
 pub(super) struct Reader;
 
 /// Why a request is refused.
 pub(super) enum Denied {
-    /// It has no valid token.
+    /// The request has no valid token.
     Unauthorized(&'static str),
-    /// Its token does not allow this.
+    /// The request's token does not allow the operation.
     Forbidden,
 }
 
@@ -226,11 +226,11 @@ impl FromRequestParts<App> for Reader {
     }
 }
 
-/// The token is none of this server's.
+/// The refusal of an unknown token.
 pub(super) const UNKNOWN: Denied =
     Denied::Unauthorized("the token is neither the admin token nor the viewer token");
 
-/// What is presented as a token.
+/// The bearer token of a request.
 pub(super) fn bearer(headers: &HeaderMap) -> Result<&str, Denied> {
     let header = headers.get(AUTHORIZATION);
     let header = header.ok_or(Denied::Unauthorized("there is no Authorization header"))?;
@@ -243,7 +243,7 @@ pub(super) fn bearer(headers: &HeaderMap) -> Result<&str, Denied> {
     }
 }
 
-/// Where the request comes from.
+/// The client's address.
 fn source(parts: &Parts) -> IpAddr {
     let connected = parts.extensions.get::<ConnectInfo<SocketAddr>>();
     connected.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |info| addr::unmap(info.0).ip())

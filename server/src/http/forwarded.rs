@@ -19,17 +19,17 @@ use super::problem::{Problem, ProblemCode};
 use crate::trusted_proxies::TrustedProxies;
 
 const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
-/// A chain of proxies is short; a client may write as many addresses as a head has room for.
+/// Proxy chains are short, but a client can write as many addresses as fit into a request's head.
 const MAX_HOPS: usize = 32;
 
 /// Why the client's address is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Unclear {
-    /// An address that is none, where the next one would have to be believed.
+    /// The hop that would decide is not a valid address.
     Malformed,
     /// More addresses than a chain of proxies has.
     TooLong,
-    /// X-Forwarded-For and Forwarded name two.
+    /// X-Forwarded-For and Forwarded name different clients.
     Contradiction,
 }
 
@@ -61,7 +61,7 @@ fn client(proxies: &TrustedProxies, peer: SocketAddr, headers: &HeaderMap) -> Re
     }
 }
 
-/// From the last address on, the first that is no trusted proxy's; if all are, the first of all.
+/// Searching from the end, the first hop that is not a trusted proxy. If all are trusted, the first hop.
 fn first_stranger(proxies: &TrustedProxies, hops: &[&str]) -> Result<Option<SocketAddr>, Unclear> {
     let mut furthest = None;
     for hop in hops.iter().rev() {
@@ -74,7 +74,7 @@ fn first_stranger(proxies: &TrustedProxies, hops: &[&str]) -> Result<Option<Sock
     Ok(furthest)
 }
 
-/// What X-Forwarded-For lists, as it is written.
+/// The entries of X-Forwarded-For, unparsed.
 fn in_lists(headers: &HeaderMap) -> Result<Vec<&str>, Unclear> {
     let mut hops = Vec::new();
     for line in headers.get_all(X_FORWARDED_FOR) {
@@ -86,7 +86,7 @@ fn in_lists(headers: &HeaderMap) -> Result<Vec<&str>, Unclear> {
     Ok(hops)
 }
 
-/// What Forwarded (RFC 7239) says in its `for` parameters.
+/// The `for` parameters of Forwarded (RFC 7239), unparsed.
 fn in_elements(headers: &HeaderMap) -> Result<Vec<&str>, Unclear> {
     let mut hops = Vec::new();
     for line in headers.get_all(FORWARDED) {
@@ -105,7 +105,7 @@ fn in_elements(headers: &HeaderMap) -> Result<Vec<&str>, Unclear> {
                 Some(_) => return Err(Unclear::Malformed),
             };
             if is_end {
-                // An element that does not say for whom stands for a hop all the same.
+                // An element without `for` is still a hop, so it can't be skipped.
                 hops.push(said.take().ok_or(Unclear::Malformed)?);
             }
             if hops.len() > MAX_HOPS {
@@ -120,8 +120,8 @@ fn in_elements(headers: &HeaderMap) -> Result<Vec<&str>, Unclear> {
     Ok(hops)
 }
 
-/// A token or a quoted string (RFC 9110, section 5.6), and what follows it. An address needs no escapes,
-/// so a string that has some is cut at none of them and is no address.
+/// Splits off a token or a quoted string (RFC 9110, section 5.6), and returns it with the rest. An address needs no escapes, so they
+/// are skipped but not decoded, and a string with escapes is no valid address.
 fn value(text: &str) -> Option<(&str, &str)> {
     let Some(quoted) = text.strip_prefix('"') else {
         let end = text.find([',', ';']).unwrap_or(text.len());
@@ -210,7 +210,7 @@ mod tests {
         check("[::ffff:172.17.0.1]:4000", Some(&FORWARDED), Some("172.17.0.1"));
         check("127.0.0.1:4000", None, None);
         check(PROXY, Some(&FORWARDED), None);
-        // Anybody can say so.
+        // Any client can send this header.
         check(STRANGER, Some(&X_FORWARDED_FOR), None);
     }
 

@@ -1,4 +1,4 @@
-//! What the WebSockets of programs have in common: text frames, bounds, and an end with a reason.
+//! Common code of the WebSockets for programs: text frames, limits, and closing with a reason.
 
 use std::error::Error;
 use std::time::Duration;
@@ -11,9 +11,9 @@ use tracing::debug;
 
 use super::App;
 
-/// Memory a connection takes for reading at first: most messages are short.
+/// The initial size of a connection's read buffer; most messages are short.
 const READ_BUFFER_BYTES: usize = 1024;
-/// How long a frame may take to reach the kernel. Who does not read loses his place to others.
+/// How long a frame may take to reach the kernel. A client that does not read is disconnected, which frees its permit.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection stays open whose client may still be sending, so that a TCP reset does not discard the last frame.
 const CLOSE_DELAY: Duration = Duration::from_secs(1);
@@ -23,11 +23,11 @@ const CLOSE_DELAY: Duration = Duration::from_secs(1);
 pub(super) enum End {
     /// The client is gone.
     Gone,
-    /// The client is told why: a status code (RFC 6455, section 7.4.1) and its reason.
+    /// The server closes with a status code (RFC 6455, section 7.4.1) and a reason.
     Told(u16, &'static str),
 }
 
-/// The server ends.
+/// The end of a connection at the server's shutdown.
 pub(super) const STOPPING: End = End::Told(close_code::AWAY, "the server is going away");
 
 /// Serves a WebSocket until it ends or the server halts.
@@ -68,17 +68,17 @@ pub(super) async fn close(mut socket: WebSocket, end: End) {
     let goodbye = async {
         // The client may have closed first.
         let _ = socket.send(Message::Close(Some(frame))).await;
-        // Its own goodbye, so that no reset overtakes ours.
+        // Waits for the client's close frame, so that no TCP reset discards ours.
         while let Some(Ok(_)) = socket.recv().await {}
     };
     let _ = timeout(WRITE_TIMEOUT, goodbye).await;
     if code == close_code::SIZE {
-        // What it still sends can't be read past.
+        // The rest of the oversized message can't be read, so the client's close frame never arrives.
         sleep(CLOSE_DELAY).await;
     }
 }
 
-/// What the WebSocket library says. Its own error type is not part of axum's interface.
+/// The message of the WebSocket library's error, whose type is not part of axum's interface.
 pub(super) fn words(error: &axum::Error) -> String {
     error.source().map_or_else(|| error.to_string(), ToString::to_string)
 }

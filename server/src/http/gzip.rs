@@ -12,10 +12,10 @@ use flate2::read::GzDecoder;
 
 use super::problem::{Problem, ProblemCode};
 
-/// More than any file that is compiled in has.
+/// The limit for decompression: larger than any file that is compiled in.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Whether gzip is named and not refused by a weight of nothing (RFC 9110, section 12.5.3).
+/// Whether Accept-Encoding names gzip with a weight above zero (RFC 9110, section 12.5.3).
 pub(super) fn takes_gzip(headers: &HeaderMap) -> bool {
     let lists = headers.get_all(ACCEPT_ENCODING).into_iter().filter_map(|list| list.to_str().ok());
     let mut codings =
@@ -24,7 +24,7 @@ pub(super) fn takes_gzip(headers: &HeaderMap) -> bool {
     codings.any(|(name, weight)| name.trim().eq_ignore_ascii_case("gzip") && !refused(weight))
 }
 
-/// Unpacks an answer whose handler knows it packed only, for those who did not ask for that.
+/// Middleware: decompresses a precompressed response for clients that do not accept gzip.
 pub(super) async fn unpack_for_others(request: Request, next: Next) -> Response {
     let takes_gzip = takes_gzip(request.headers());
     let mut answer = next.run(request).await;
@@ -47,7 +47,7 @@ pub(super) async fn unpack_for_others(request: Request, next: Next) -> Response 
 
 fn unpacked(packed: &[u8]) -> io::Result<Bytes> {
     let mut plain = Vec::new();
-    // The answer to HEAD has none.
+    // The response to HEAD has no body.
     if !packed.is_empty() {
         GzDecoder::new(packed).take(MAX_BYTES as u64).read_to_end(&mut plain)?;
     }

@@ -1,7 +1,7 @@
 //! The probes `/healthz` and `/readyz`.
 //!
-//! Ready means tried: a write became durable, the broker answered, the STUN server answered a Binding, and the relay
-//! carried a datagram from one allocation to another. The result is kept for a second, since everybody may ask.
+//! Readiness is tested actively: a write becomes durable, the broker answers, the STUN server answers a Binding, and the relay carries
+//! a datagram from one allocation to another. The result is cached for a second, because the probe is public.
 
 mod relay;
 
@@ -29,16 +29,16 @@ use crate::store::StoreError;
 const RESULT_LIFETIME: Duration = Duration::from_secs(1);
 /// How long each check may take. A disk that needs longer is not ready.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
-/// What the registry's log grows to before it is folded in, twice.
+/// Twice the size that the registry's write-ahead log reaches before a checkpoint.
 const MIN_FREE_BYTES: u64 = 8 << 20;
 /// A Binding request without attributes (RFC 8489, section 5): type, length, magic cookie; then the
 /// transaction's id.
 const BINDING_REQUEST: [u8; 8] = [0x00, 0x01, 0x00, 0x00, 0x21, 0x12, 0xA4, 0x42];
-/// The type of its success response.
+/// The message type of a Binding success response.
 const BINDING_SUCCESS: [u8; 2] = [0x01, 0x01];
 const TRANSACTION: std::ops::Range<usize> = 8..20;
 
-/// The last result.
+/// The cached result of the last readiness checks.
 #[derive(Default)]
 pub(super) struct Readiness(Mutex<Option<(Instant, Vec<Check>)>>);
 
@@ -48,17 +48,17 @@ pub(super) struct Check {
     /// The part: `registry`, `broker`, `stun`, `disk`, and `relay` if the server relays.
     #[schema(example = "registry")]
     name: &'static str,
-    /// It passed.
+    /// Whether the check passed.
     ok: bool,
-    /// How long it took, in milliseconds.
+    /// The check's duration in milliseconds.
     #[schema(example = 3)]
     ms: u64,
-    /// What to do about it, if it did not.
+    /// Advice, if the check failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<&'static str>,
 }
 
-/// The process answers.
+/// The answer of the liveness probe.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Health {
     /// Always `ok`.
@@ -66,7 +66,7 @@ pub(super) struct Health {
     status: &'static str,
 }
 
-/// The server is ready.
+/// The answer of the readiness probe.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Ready {
     /// Always `ok`.
@@ -76,17 +76,17 @@ pub(super) struct Ready {
     checks: Vec<Check>,
 }
 
-/// Tells whether the process answers.
-#[utoipa::path(get, path = "/healthz", tag = "health", responses((status = OK, body = Health, description = "It is")))]
+/// Liveness probe: succeeds as long as the process answers.
+#[utoipa::path(get, path = "/healthz", tag = "health", responses((status = OK, body = Health, description = "The process is alive")))]
 pub(super) async fn healthz() -> Json<Health> {
     Json(Health { status: "ok" })
 }
 
-/// Tells whether the server is ready. It tries a durable write, the broker, a STUN Binding, a relayed datagram, and looks at the free space.
+/// Readiness probe: tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space.
 #[utoipa::path(
     get, path = "/readyz", tag = "health",
     responses(
-        (status = OK, body = Ready, description = "It is"),
+        (status = OK, body = Ready, description = "The server is ready"),
         (status = SERVICE_UNAVAILABLE, body = Problem, content_type = "application/problem+json", description = "Not ready; `checks` say what fails, and the detail names it")
     )
 )]
@@ -123,7 +123,7 @@ fn judged(checks: Vec<Check>) -> Result<Json<Ready>, Problem> {
     }
 }
 
-/// Readiness of a server that does not lead: it does its part for the clients that come to it.
+/// The readiness of a server that does not lead: it can do its part for the clients that connect to it.
 pub(super) async fn of_process(stun: SocketAddr, data: &Path, is_led: bool) -> Result<Json<Ready>, Problem> {
     if !is_led {
         return Err(Problem::new(
@@ -151,7 +151,7 @@ async fn try_all(app: &App) -> Vec<Check> {
         "see that --relay-ip is an address of this machine, and that --relay-ports are free",
         async {
             match app.stun.relay() {
-                // Without its address it refuses all, as it does when it is full.
+                // Without its address the relay refuses every allocation as if it were full, which the probe would accept.
                 Some(_) if !app.stun.addresses.has_relay_ips() => false,
                 Some(_) => relay::round_trip(&app.service, app.stun.probe_addr).await.is_ok(),
                 None => true,
@@ -169,7 +169,7 @@ async fn stun_answers(stun: SocketAddr) -> Check {
 }
 
 async fn disk_has_room(data: &Path) -> Check {
-    // A system that does not tell is no reason to turn everybody away.
+    // If the free space can't be determined, assume that there is enough.
     let has_room = async { free_bytes(data).is_none_or(|free| free >= MIN_FREE_BYTES) };
     tried("disk", "free space for the data directory: at least 8 MiB", has_room).await
 }
@@ -181,7 +181,7 @@ async fn tried(name: &'static str, hint: &'static str, attempt: impl Future<Outp
     Check { name, ok, ms, hint: (!ok).then_some(hint) }
 }
 
-/// A socket of its own towards a server.
+/// A new UDP socket that is connected to `server`.
 async fn socket_towards(server: SocketAddr) -> std::io::Result<UdpSocket> {
     let any = match server.ip() {
         IpAddr::V4(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
@@ -192,7 +192,7 @@ async fn socket_towards(server: SocketAddr) -> std::io::Result<UdpSocket> {
     Ok(socket)
 }
 
-/// One Binding.
+/// Sends one Binding request, and returns whether it succeeded.
 async fn binding(server: SocketAddr) -> std::io::Result<bool> {
     let socket = socket_towards(server).await?;
     let id: [u8; 12] = random::bytes().map_err(std::io::Error::other)?;

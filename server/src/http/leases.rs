@@ -1,4 +1,4 @@
-//! Leases of the nodes' programs.
+//! REST: lists and breaks leases.
 
 use axum::Json;
 use axum::extract::State;
@@ -16,23 +16,23 @@ use crate::store::leases::LeaseRow;
 /// A name that at most one node holds at a time.
 #[derive(Serialize, ToSchema)]
 pub(super) struct LeaseView {
-    /// Its name.
+    /// The lease's name.
     #[schema(example = "scheduler")]
     name: String,
-    /// The node that holds it. `null`: nobody does, but its holders have stored something.
+    /// The node that holds the lease. `null` if the lease is free and is kept only for its stored state.
     holder: Option<LeaseHolderView>,
     /// The fencing token of the last grant. It grows with each grant.
     token: u64,
-    /// The length of what its holders have stored, in bytes.
+    /// The size of the state that the holders have stored, in bytes.
     state_bytes: i64,
 }
 
 /// The node that holds a lease.
 #[derive(Serialize, ToSchema)]
 pub(super) struct LeaseHolderView {
-    /// Its public key, in base32.
+    /// The node's public key, in base32.
     id: String,
-    /// Its name when it took the lease.
+    /// The node's name when it took the lease.
     name: String,
     /// The lease ends this long after its last renewal.
     ttl_ms: u64,
@@ -41,7 +41,7 @@ pub(super) struct LeaseHolderView {
 /// A page of leases.
 #[derive(Serialize, ToSchema)]
 pub(super) struct LeasePage {
-    /// By name.
+    /// Ordered by name.
     items: Vec<LeaseView>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,
@@ -77,8 +77,8 @@ pub(super) async fn list(
     Ok(Json(LeasePage { items: rows.into_iter().map(LeaseView::from).collect(), next }))
 }
 
-/// Breaks a lease: takes it from its holder, which is told, and gives it to the node that waits for it. What the holder has stored
-/// stays.
+/// Breaks a lease: takes it from its holder, which is notified, and gives it to the node that waits for it. The lease's stored state is
+/// kept.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/leases/{name}", tag = "nodes", operation_id = "break_lease", security(("admin" = [])),
     params(("name" = String, Path, description = "The lease's name")),

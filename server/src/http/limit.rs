@@ -22,12 +22,12 @@ use crate::clock::UnixMs;
 use crate::config::AccessLimits;
 use crate::limits::{Block, Key, Limiter, Policy, Quota, Verdict};
 
-/// Probes, which a load balancer may send from an address that others misuse; and the control channel, whose failed joins are
-/// counted elsewhere.
+/// Paths that are not rate limited: the probes, which a load balancer may send from an address that others misuse, and the control
+/// channel, whose failed joins are counted elsewhere.
 const UNCOUNTED: [&str; 3] = ["/healthz", "/readyz", CONTROL_PATH];
-/// Of path and query. The longest path of the contract with the longest names has under 300 bytes.
+/// The longest path and query. The contract's longest path with the longest names has under 300 bytes.
 const MAX_URL_BYTES: usize = 4 * 1024;
-/// Of all headers: a bearer token, a browser's cookies for localhost.
+/// The total size of all headers: enough for a bearer token and a browser's cookies for localhost.
 const MAX_HEADER_BYTES: usize = 32 * 1024;
 
 /// The fields of draft-ietf-httpapi-ratelimit-headers.
@@ -37,7 +37,7 @@ const STATE: HeaderName = HeaderName::from_static("ratelimit");
 /// Counts REST requests.
 pub(super) struct RestLimiter(Mutex<Counting>);
 
-/// What is counted, and by which policy.
+/// The counters and their policy.
 struct Counting {
     limiter: Limiter,
     policy: Policy,
@@ -57,7 +57,7 @@ impl RestLimiter {
         Self(Mutex::new(Counting::new(limits.rest)))
     }
 
-    /// Counts by this policy from now on. If it has changed, all counts begin anew.
+    /// Replaces the policy. If it has changed, all counters start from zero.
     pub(super) fn set_policy(&self, policy: Policy) {
         let mut state = self.state();
         if state.policy != policy {
@@ -73,7 +73,7 @@ impl RestLimiter {
         self.state().limiter.count(now, key)
     }
 
-    /// Tells the caller how many requests are left.
+    /// Adds the headers that tell the caller how many requests are left.
     fn tell(&self, response: &mut Response, remaining: u32, reset: Duration) {
         let state = format!("\"rest\";r={remaining};t={}", seconds(reset));
         let header = self.state().header.clone();
@@ -87,7 +87,7 @@ const MAX_SIGNATURES_PER_SECOND: NonZeroU32 = match NonZeroU32::new(10) {
     Some(count) => count,
     None => NonZeroU32::MIN,
 };
-/// For callers that have not authenticated.
+/// The policy for callers that have not authenticated.
 const UNAUTHENTICATED: Policy = Policy {
     quota: Quota { max: MAX_SIGNATURES_PER_SECOND, window: Duration::from_secs(1) },
     block: Block::Off,
@@ -103,7 +103,7 @@ impl Default for UnauthenticatedLimiter {
 }
 
 impl UnauthenticatedLimiter {
-    /// Counts one more of a source, if there may be one more.
+    /// Counts a signature operation for a source, or refuses it with 429.
     #[expect(clippy::result_large_err, reason = "a handler's answer")]
     pub(super) fn pass(&self, now: Instant, source: IpAddr) -> Result<(), Response> {
         let mut limiter = self.0.lock();
@@ -158,8 +158,8 @@ fn key(app: &App, client: SocketAddr, headers: &HeaderMap) -> Key {
     }
 }
 
-/// Refuses a request whose head is too long. The listener reads somewhat more than this, so that the
-/// refusal can say so.
+/// Refuses a request whose head is too long. The listener reads somewhat more than this limit, so that the refusal can be a problem
+/// detail.
 pub(super) async fn head(request: Request, next: Next) -> Response {
     let url = request.uri().path_and_query().map_or(0, |url| url.as_str().len());
     if url > MAX_URL_BYTES {
@@ -175,12 +175,12 @@ pub(super) async fn head(request: Request, next: Next) -> Response {
     next.run(request).await
 }
 
-/// Whole seconds, of which the last one has passed when they are over.
+/// A duration in whole seconds, rounded up.
 fn seconds(time: Duration) -> u64 {
     time.as_secs() + u64::from(time.subsec_nanos() > 0)
 }
 
-/// Digits, letters and a few signs always make a header's value.
+/// Converts a text that is known to be a valid header value.
 fn value(text: String) -> HeaderValue {
     HeaderValue::try_from(text).unwrap_or(HeaderValue::from_static(""))
 }

@@ -1,4 +1,4 @@
-//! Lists the members of the cluster layer, as they see each other.
+//! REST: lists the members of the cluster layer, as they see each other.
 
 use axum::Json;
 use axum::extract::State;
@@ -16,12 +16,12 @@ use crate::page::Page;
 /// A node that runs the cluster layer, as the other members see it.
 #[derive(Serialize, ToSchema)]
 pub(super) struct MemberView {
-    /// Its public key, in base32.
+    /// The node's public key, in base32.
     id: String,
-    /// Its name, if the server has seen it lately.
+    /// The member's name, if the server has seen it recently.
     #[schema(example = "alice")]
     name: Option<String>,
-    /// What most of the other members report: `alive`; `suspect`: it does not answer; `parted`: it is on the other side of a
+    /// The state that most of the other members report: `alive`; `suspect`: it does not answer; `parted`: it is on the other side of a
     /// partition; `dead`: it has not answered for too long.
     #[schema(example = "alive")]
     state: &'static str,
@@ -29,32 +29,32 @@ pub(super) struct MemberView {
     reported_by: usize,
     /// The number of other members that report anything.
     reporters: usize,
-    /// Its side of a partition; the largest side is 1. Members of one side see each other. `null` if there is no partition, or if the node
-    /// itself does not report.
+    /// The member's side of a partition; the largest side is 1. Members of one side see each other. `null` if there is no partition, or
+    /// if the node itself does not report.
     side: Option<usize>,
-    /// The services that it offers.
+    /// The services that the member offers.
     services: Vec<ServiceView>,
-    /// Sessions that it owns.
+    /// Sessions that the member owns.
     sessions: u64,
-    /// Sessions that it has taken over from other members since it was started.
+    /// Sessions that the member has taken over from other members since it was started.
     sessions_moved: u64,
-    /// How good its connections to other members are, from 0 to 100. `null` if none was measured.
+    /// The quality of the member's connections to other members, from 0 to 100. `null` if none was measured.
     link_score: Option<u8>,
 }
 
 /// The calls of a service at one member.
 #[derive(Serialize, ToSchema)]
 pub(super) struct ServiceView {
-    /// Its name.
+    /// The service's name.
     #[schema(example = "search")]
     name: String,
     /// Calls that the member is working on.
     in_flight: u32,
-    /// Calls that it takes at the same time.
+    /// The maximum number of concurrent calls.
     limit: u32,
-    /// Calls that it has answered a second, lately.
+    /// Calls answered per second, recently.
     per_second: u32,
-    /// How long an answer took on average, in milliseconds.
+    /// The average duration of a call, in milliseconds.
     took_ms: f64,
 }
 
@@ -67,7 +67,7 @@ impl From<ServiceWork> for ServiceView {
 /// A page of members.
 #[derive(Serialize, ToSchema)]
 pub(super) struct MemberPage {
-    /// By id.
+    /// Ordered by id.
     items: Vec<MemberView>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,

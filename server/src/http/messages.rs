@@ -1,7 +1,7 @@
 //! `GET /v1/clusters/{cluster}/messages`: the directory by WebSocket. `asyncapi.yaml` is the contract.
 //!
-//! Nodes say by signed messages what they would say by REST (`incoming`), each of which is answered before the next one is read. Whoever asks for it is
-//! told of nodes and blocks (`subscription`).
+//! Nodes send as signed messages what they could also send by REST (`incoming`); each message is answered before the next one is read.
+//! Clients can subscribe to changes of nodes and blocks (`subscription`).
 
 mod incoming;
 mod query;
@@ -34,13 +34,13 @@ use super::path_alias::ClusterPlace;
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
 
-/// The longest message: as long as a body of REST.
+/// The longest message: the same as the longest REST body.
 const MAX_MESSAGE_BYTES: usize = super::MAX_BODY_BYTES;
-/// Connections at once that are told nothing but answers. The others count as event streams.
+/// Concurrent connections without subscriptions. Those with subscriptions count as event streams.
 const MAX_SILENT: usize = 4_096;
-/// Messages that are read in one go.
+/// Burst of messages from a client.
 const MESSAGE_BURST: u32 = 256;
-/// Between two messages beyond that.
+/// The interval between messages after the burst.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(10);
 
 const NODE_ANNOUNCE: &str = "node:announce";
@@ -54,7 +54,7 @@ const METADATA_UPDATE: &str = "metadata:update";
 const PING: &str = "system:ping";
 const PONG: &str = "system:pong";
 
-/// Places for connections that are told nothing but answers.
+/// Permits for connections without subscriptions.
 pub(super) struct Silent(Arc<Semaphore>);
 
 impl Default for Silent {
@@ -136,7 +136,7 @@ impl Connection {
         frames::close(socket, end).await;
     }
 
-    /// Tells something, or answers a message. While it does, nothing is read.
+    /// Sends one subscribed message, or answers one incoming message. Nothing is read meanwhile.
     async fn step(&mut self, socket: &mut WebSocket) -> Result<(), End> {
         let message = tokio::select! {
             () = self.app.lifecycle.shutdown.cancelled() => return Err(frames::STOPPING),
@@ -153,7 +153,7 @@ impl Connection {
     }
 }
 
-/// A message, if it is one.
+/// The text of a message; `None` for WebSocket control frames.
 fn hear(message: Option<Result<Frame, axum::Error>>) -> Result<Option<Utf8Bytes>, End> {
     match message {
         Some(Ok(Frame::Text(text))) => Ok(Some(text)),
@@ -167,7 +167,7 @@ fn hear(message: Option<Result<Frame, axum::Error>>) -> Result<Option<Utf8Bytes>
     }
 }
 
-/// What the server says.
+/// A message from the server.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Message<'a, T> {
@@ -175,7 +175,7 @@ struct Message<'a, T> {
     data: T,
     timestamp: i64,
     sender: &'static str,
-    /// Of an answer: the signature of the message that it answers, if that has one.
+    /// In an answer: the signature of the answered message, if that has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     answer_to: Option<Option<&'a str>>,
 }

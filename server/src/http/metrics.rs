@@ -19,11 +19,11 @@ use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
 use crate::metrics::{Format, Members, Snapshot};
 
-/// The route of requests to which no template fits.
+/// The route label of requests that match no route.
 const NO_ROUTE: &str = "none";
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// The request comes from this machine, or has a token.
+/// Extractor: the request comes from this machine, or has a token.
 pub(super) struct Observer;
 
 impl FromRequestParts<App> for Observer {
@@ -65,11 +65,11 @@ impl IntoResponse for Unobserved {
     }
 }
 
-/// The request comes from the machine that it was sent to.
+/// Whether the request comes from this machine, and not through a proxy.
 pub(super) fn is_from_here(parts: &Parts) -> bool {
     let source = parts.extensions.get::<ConnectInfo<SocketAddr>>();
     let is_here = source.is_some_and(|ConnectInfo(source)| source.ip().to_canonical().is_loopback());
-    // Requests of a reverse proxy on this machine that `--trusted-proxy` does not name come from everywhere.
+    // A local reverse proxy that `--trusted-proxy` does not name forwards requests from anywhere.
     let headers = &parts.headers;
     let is_passed_on =
         headers.contains_key(X_FORWARDED_FOR) || headers.contains_key(FORWARDED) || headers.contains_key(VIA);
@@ -92,7 +92,7 @@ pub(super) async fn metrics(_: Observer, app: State<App>, headers: HeaderMap) ->
     scrape(app, headers).await
 }
 
-/// The router of a listener of its own.
+/// The router of the `--metrics` listener.
 pub(super) fn own_listener() -> Router<App> {
     Router::new().route("/metrics", get(scrape))
 }
@@ -128,7 +128,7 @@ pub(super) fn text_response(
     Ok(([(CONTENT_TYPE, format.media_type()), (VARY, "accept")], text.map_err(failed)?).into_response())
 }
 
-/// Counts each request by the template that it fits.
+/// Middleware: counts each request by its route.
 pub(super) async fn count(State(app): State<App>, request: Request, next: Next) -> Response {
     let begun = Instant::now();
     let route = request.extensions().get::<MatchedPath>().cloned();

@@ -75,23 +75,23 @@ use utoipa_axum::routes;
 
 pub(crate) use self::state::App;
 
-/// Largest request body. The largest there is, a new join token, has under 1 KiB.
+/// The largest request body. The largest valid one, a new join token, has under 1 KiB.
 const MAX_BODY_BYTES: usize = 64 * 1024;
-/// The same where nodes say which blocks they have.
+/// The largest body of a request that syncs blocks.
 const MAX_SYNC_BYTES: usize = meetpoint_proto::directory::sync::MAX_QUESTION_LEN;
 /// Time from the request's headers to the response's headers. The body does not count, so event streams stay open.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// Requests at once, each until its response begins. They are short; what is beyond is refused at once instead of queueing up.
+/// Concurrent requests, each counted until its response begins. They are short, so further ones are refused instead of queued.
 const MAX_REQUESTS: usize = 512;
-/// The same for what takes as long as the registry is large: some GB a minute on a slow disk.
+/// Timeout of requests whose duration grows with the registry: some GB a minute on a slow disk.
 const SLOW_REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
-/// Of those at once. Each is refused by itself if another one is at work.
+/// Concurrent slow requests. Their handler refuses them while another one is running.
 const MAX_SLOW_REQUESTS: usize = 4;
-/// Answers of a listener for metrics at once.
+/// Concurrent requests on the `--metrics` listener.
 const MAX_SCRAPES: usize = 4;
 
-/// The contract's routes. All but those of `health`, `status` and `seed_proof`, a seed's own registration, a cluster's signed word and what
-/// nodes sign want a token: to read the viewer token suffices, all else wants the admin token.
+/// The contract's routes. Reading needs the viewer token, everything else the admin token. No token is needed for `health`, `status`
+/// and `seed_proof`, a seed's own registration, a cluster's signed revocations, and requests that nodes sign.
 fn api() -> OpenApiRouter<App> {
     OpenApiRouter::with_openapi(docs::contract_head())
         .routes(routes!(health::healthz))
@@ -150,12 +150,12 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(relay::end))
 }
 
-/// Those of the contract's routes whose answers take their time.
+/// The contract's routes with a long timeout.
 fn slow_api() -> OpenApiRouter<App> {
     OpenApiRouter::new().routes(routes!(backup::make))
 }
 
-/// Those whose bodies are larger.
+/// The contract's routes with a larger body limit.
 fn sync_api() -> OpenApiRouter<App> {
     let routes = path_alias::with_alias(routes!(blocks::sync));
     routes
@@ -170,7 +170,7 @@ pub(crate) fn contract() -> String {
     docs::yaml(&contract)
 }
 
-/// Everything this server answers over HTTP.
+/// The router of the listener for clients.
 fn router(app: App) -> Router {
     let no_store = header(CACHE_CONTROL, "no-store");
     let api = Router::from(api()).layer(from_fn_with_state(app.clone(), servers::confirm));
@@ -207,7 +207,7 @@ fn router(app: App) -> Router {
         .with_state(app)
 }
 
-/// What a listener answers that is for `/metrics` alone.
+/// The router of the `--metrics` listener.
 fn metrics_router(app: App) -> Router {
     let outer = ServiceBuilder::new()
         .layer(from_fn_with_state(app.clone(), metrics::count))
@@ -220,8 +220,8 @@ fn metrics_router(app: App) -> Router {
         .with_state(app)
 }
 
-/// Bounds what a request takes until its response begins. A body that lasts, or what a connection is
-/// upgraded to, is not cut: it has bounds of its own.
+/// Limits concurrency, duration and body size of requests, until their response begins. Streamed response bodies and upgraded
+/// connections are not cut; they have limits of their own.
 fn bounded<S: Clone + Send + Sync + 'static>(
     router: Router<S>,
     at_once: usize,
@@ -242,7 +242,7 @@ fn header(name: axum::http::HeaderName, value: &'static str) -> SetResponseHeade
     SetResponseHeaderLayer::if_not_present(name, HeaderValue::from_static(value))
 }
 
-/// Path and method only: a query or a header may hold what does not belong in a log.
+/// A request's span. It has only method, path and id, because a query or a header may hold secrets.
 fn span(request: &Request) -> tracing::Span {
     let id = request.extensions().get::<RequestId>();
     let id = id.and_then(|id| id.header_value().to_str().ok()).unwrap_or_default();
@@ -283,7 +283,7 @@ mod tests {
                 assert_eq!(frame.into_data().unwrap(), "tick");
             }
         }
-        // What has no beginning is both.
+        // A request whose response has not begun is both timed out and counted.
         let (slow, beside) = tokio::join!(ask("/slow"), ask("/ticks"));
         assert_eq!(slow.unwrap().status(), StatusCode::REQUEST_TIMEOUT);
         assert_eq!(beside.unwrap().status(), StatusCode::SERVICE_UNAVAILABLE);

@@ -1,4 +1,4 @@
-//! This server as a node of a storage network. One that runs inside a member tells that member instead.
+//! REST: describes this server as a node of a storage network. A server that is embedded in a member describes that member instead.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,12 +15,12 @@ use super::status::StunPorts;
 use crate::clock::{UnixMs, millis};
 use crate::service::DEFAULT_CLUSTER;
 
-/// The node that the surrounding program is. `GET /node/info` tells it instead of the server.
+/// The identity of the node that embeds this server. `GET /node/info` shows it instead of the server's.
 #[derive(Debug, Clone, Default)]
 pub struct Member(Arc<OnceLock<(NodeId, NodeName)>>);
 
 impl Member {
-    /// Tells which node it is, once.
+    /// Sets the node's id and name. Only the first call has an effect.
     pub fn set(&self, id: NodeId, name: NodeName) {
         // A program is one node, so a second call has nothing new.
         let _ = self.0.set((id, name));
@@ -31,51 +31,51 @@ impl Member {
     }
 }
 
-/// What can be asked of any server. Others follow from its configuration.
+/// The capabilities of every server. Others depend on its configuration.
 const CAPABILITIES: [&str; 3] = ["blocks", "registry", "stun"];
 
 /// A node, as it describes itself.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct NodeInfo {
-    /// Its id: that of the member in which the server runs, else the server's `seed_key`.
+    /// The id of the member in which the server runs, else the server's `seed_key`.
     node_id: String,
-    /// The member's name. `null`: this is a server by itself.
+    /// The member's name. `null` for a standalone server.
     #[schema(example = "alice")]
     name: Option<String>,
     /// The software version.
     #[schema(example = "0.1.0")]
     version: &'static str,
-    /// What it does for others: `blocks`, `registry`, `relay`, `stun`.
+    /// The services that the server offers: `blocks`, `registry`, `relay`, `stun`.
     capabilities: Vec<&'static str>,
-    /// Since its start.
+    /// The time since the server's start.
     uptime_ms: u64,
-    /// Where it answers.
+    /// The ports on which the server listens.
     ports: Ports,
 }
 
 /// The ports of a server.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Ports {
-    /// This interface, with and without TLS.
+    /// The port of this interface, with and without TLS.
     #[schema(example = 8080)]
     http: u16,
-    /// STUN, and TURN if it relays.
+    /// The ports of STUN, and of TURN if the server relays.
     stun: StunPorts,
 }
 
-/// How a node is.
+/// A node's status.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct NodeStatus {
-    /// Its id, as in `/node/info`.
+    /// The node's id, as in `/node/info`.
     node_id: String,
-    /// `running`, or `draining` if it ends soon.
+    /// `running`, or `draining` if the server is about to shut down.
     #[schema(example = "running")]
     status: &'static str,
-    /// Since its start.
+    /// The time since the server's start.
     uptime_ms: u64,
-    /// Its clock, in milliseconds since 1970.
+    /// The server's clock, in milliseconds since 1970.
     now: i64,
     /// Nodes of the cluster `default` that are present here.
     active_nodes: usize,
@@ -89,7 +89,7 @@ fn uptime_ms(app: &App) -> u64 {
     millis(app.lifecycle.started.elapsed())
 }
 
-/// Describes this server or, if it runs inside a member, that member. A node of the cluster `default` can ask as for a block.
+/// Describes this server or, if it runs inside a member, that member. A node of the cluster `default` authenticates as for a block.
 #[utoipa::path(
     get, path = "/node/info", tag = "blocks", operation_id = "get_node_info", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = NodeInfo, description = "The description"))
@@ -109,7 +109,7 @@ pub(super) async fn info(Caller(caller): Caller, State(app): State<App>) -> Resu
     }))
 }
 
-/// Tells how this server is, and how many nodes are present. A node of the cluster `default` can ask as for a block.
+/// Shows this server's status and the number of present nodes. A node of the cluster `default` authenticates as for a block.
 #[utoipa::path(
     get, path = "/node/status", tag = "blocks", operation_id = "get_node_status", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = NodeStatus, description = "The status"))

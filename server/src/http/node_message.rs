@@ -29,13 +29,13 @@ pub(super) enum NodeMessage {
 pub(super) struct NamedMessage {
     /// The node's id.
     node_id: String,
-    /// What the node itself would have as `data` in its payload.
+    /// The `data` that the node itself would have in its payload.
     #[serde(default)]
     #[schema(value_type = Object)]
     data: Map<String, Value>,
 }
 
-/// Decides by the signature, so that errors name what is wrong with the form that was meant.
+/// Chooses the variant by the presence of `signature`, so that errors refer to the intended form.
 impl<'de> Deserialize<'de> for NodeMessage {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let body = Value::deserialize(deserializer)?;
@@ -50,18 +50,18 @@ impl<'de> Deserialize<'de> for NodeMessage {
 /// A message whose sender is verified.
 pub(super) struct VerifiedMessage {
     pub(super) node: NodeId,
-    /// Sent by an operator, and not by the node.
+    /// The operator who sent the message on the node's behalf, if any.
     pub(super) operator: Option<Actor>,
     pub(super) at_ms: u64,
-    /// The same for the same message, so that it counts once.
+    /// An id that is the same if the message is repeated, so that it is applied once.
     pub(super) id: String,
-    /// As the node signs it: `type`, `data`, and what the path names.
+    /// The payload as a node signs it: `type`, `data`, and the members that the path names.
     pub(super) message: Value,
 }
 
 impl NodeMessage {
-    /// Checks who has sent it. `about` are members that the message has to have: they keep one that was signed for something else from being
-    /// used here. So does its `cluster`, if it has one.
+    /// Verifies the sender. The message must have the members in `about`, and its `cluster` must match if it has one, so that a message
+    /// signed for another purpose can't be replayed here.
     #[expect(clippy::result_large_err, reason = "a handler's answer")]
     pub(super) fn verify(
         self,
@@ -103,7 +103,7 @@ impl NodeMessage {
     }
 }
 
-/// An id that no other message has.
+/// A random message id.
 fn new_id() -> Result<String, Problem> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|error| Problem::new(ProblemCode::Internal, error.to_string()))?;

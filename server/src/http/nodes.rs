@@ -1,4 +1,4 @@
-//! Nodes: the registry's row, and the broker's view of those that are present.
+//! REST: registered nodes, with the broker's view of those that are present.
 
 mod query;
 
@@ -27,57 +27,58 @@ use query::AwayQuery;
 /// A registered node.
 #[derive(Serialize, ToSchema)]
 pub(super) struct NodeView {
-    /// Its public key, in base32.
+    /// The node's public key, in base32.
     id: String,
-    /// Unique in the cluster.
+    /// The name, which is unique in the cluster.
     #[schema(example = "alice")]
     name: String,
-    /// The registry forgets it when it leaves.
+    /// Whether the registry forgets the node when it leaves.
     ephemeral: bool,
-    /// The network type that it declares: `PUBLIC` or `PRIVATE`.
+    /// The network type that the node declares: `PUBLIC` or `PRIVATE`.
     declared: Option<&'static str>,
-    /// Its class when it was last judged: how it can be reached.
+    /// The node's class at its last classification, which says how it can be reached.
     #[schema(example = "Private")]
     class: Option<&'static str>,
     /// The evidence for the class: `declared`, `observed` or `proven`.
     evidence: Option<&'static str>,
-    /// Its observed address at that time.
+    /// The node's observed address at that time.
     #[schema(example = "20.0.0.7:40001")]
     observed: Option<String>,
-    /// Its software version.
+    /// The node's software version.
     version: String,
-    /// The capabilities that it declares.
+    /// The capabilities that the node declares.
     capabilities: Vec<String>,
-    /// The datacenter that it declares.
+    /// The datacenter that the node declares.
     #[schema(example = "fra1")]
     datacenter: Option<String>,
-    /// The rack that it declares.
+    /// The rack that the node declares.
     rack: Option<String>,
-    /// Further key-value pairs that it declares.
+    /// Further key-value pairs that the node declares.
     metadata: BTreeMap<String, String>,
-    /// When its resume token ends, which only servers of earlier releases ask for. `null`: the operator has ended its session, so it needs a join token
-    /// or a cluster secret to come back.
+    /// When the node's resume token expires, which only servers of earlier releases ask for. `null` if the operator has ended the
+    /// node's session, so that it needs a join token or a cluster secret to come back.
     session_expires_unix_ms: Option<i64>,
-    /// Id of the join token that it came by; `null`: it came by another right, or has not shown a token since the server notes that.
+    /// The id of the join token with which the node joined. `null` if it joined by another right, or has not shown a token since the
+    /// server began to record that.
     join_token: Option<String>,
-    /// When it first joined.
+    /// When the node first joined.
     first_seen_unix_ms: i64,
-    /// When it last joined, was judged, or left.
+    /// When the node last joined, was judged, or left.
     last_seen_unix_ms: i64,
-    /// Its presence, if it is connected.
+    /// The node's presence, if it is connected.
     presence: Option<Presence>,
-    /// When it last announced itself, if it is present by that, without a connection.
+    /// The time of the node's last announcement, if it is present by announcing itself, without a connection.
     announced_unix_ms: Option<i64>,
-    /// Why it was refused, if it was and is not present.
+    /// The last refusal, if the node was refused and is not present.
     refused: Option<Refusal>,
 }
 
-/// How a node is present.
+/// The broker's view of a node.
 struct Stay {
     connected: Option<PresenceView>,
-    /// When it last announced itself, if it is not connected.
+    /// The time of the node's last announcement, if it is not connected.
     announced: Option<Instant>,
-    /// Why it was refused, if it is not present.
+    /// The last refusal, if the node was refused and is not present.
     refused: Option<RefusedView>,
 }
 
@@ -96,38 +97,38 @@ impl Stay {
 pub(super) struct Presence {
     /// The presence's id.
     session: String,
-    /// Where its control connection comes from.
+    /// The source address of the control connection.
     #[schema(example = "20.0.0.7:51234")]
     source: String,
-    /// Its observed addresses, newest first.
+    /// The node's observed addresses, newest first.
     observed: Vec<String>,
-    /// Its NAT's mapping behavior (RFC 4787), as the node has measured it.
+    /// The node's NAT's mapping behavior (RFC 4787), as the node has measured it.
     mapping: Option<&'static str>,
-    /// Its NAT's filtering behavior (RFC 4787), as the node has measured it.
+    /// The node's NAT's filtering behavior (RFC 4787), as the node has measured it.
     filtering: Option<&'static str>,
-    /// The longest silence, in seconds, after which its NAT still had the mapping.
+    /// The longest silence, in seconds, after which the node's NAT still had the mapping.
     nat_lifetime_s: Option<u32>,
-    /// There is another NAT behind its router, as the node has measured it.
+    /// Whether there is another NAT behind the node's router, as the node has measured it.
     double_nat: Option<bool>,
-    /// The number of NATs between it and the internet, as the node has measured it.
+    /// The number of NATs between the node and the internet, as the node has measured it.
     nat_depth: Option<Depth>,
-    /// It reports that no UDP reaches this server.
+    /// Whether the node reports that its UDP does not reach this server.
     udp_blocked: bool,
     /// The control channel's smoothed round trip.
     rtt_ms: Option<f64>,
-    /// What other nodes can use at it, as it says, for example by `meetpoint up --offer`: at most 64.
+    /// The offers that the node declares, for example by `meetpoint up --offer`: at most 64.
     offers: Vec<OfferView>,
-    /// Since when it is present.
+    /// Since when the node is present.
     since_unix_ms: i64,
 }
 
 /// Something that other nodes can use at a node.
 #[derive(Serialize, ToSchema)]
 pub(super) struct OfferView {
-    /// What it is called.
+    /// The offer's name.
     #[schema(example = "ssh")]
     name: String,
-    /// The names of the nodes that use it now: at most 128 of all offers of a node.
+    /// The names of the nodes that use the offer now: at most 128 over all offers of a node.
     used_by: Vec<String>,
 }
 
@@ -140,7 +141,7 @@ impl From<&Offer> for OfferView {
 /// The number of NATs between a node and the internet.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Depth {
-    /// At most so many.
+    /// The upper bound.
     #[schema(minimum = 1, maximum = 255)]
     at_most: u8,
     /// Proven by a router that answers from the public address; otherwise concluded from the routers with private addresses.
@@ -150,7 +151,7 @@ pub(super) struct Depth {
 /// A page of nodes.
 #[derive(Serialize, ToSchema)]
 pub(super) struct NodePage {
-    /// By id.
+    /// Ordered by id.
     items: Vec<NodeView>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,
@@ -228,7 +229,7 @@ pub(super) async fn list(
     Ok(Json(NodePage { items: items.collect(), next }))
 }
 
-/// What a removal has come to.
+/// The result of a removal.
 #[derive(Serialize, ToSchema)]
 pub(super) struct RemovedNodes {
     /// How many nodes were removed.
@@ -236,8 +237,8 @@ pub(super) struct RemovedNodes {
     pub(super) removed: u64,
 }
 
-/// Forgets the nodes that are away for long, which makes room for new ones. They are not locked out: like new nodes, they can join with a join token
-/// or a cluster secret.
+/// Forgets nodes that have been absent for long, which makes room for new ones. They are not locked out: like new nodes, they can join
+/// with a join token or a cluster secret.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes", tag = "nodes", operation_id = "forget_nodes", security(("admin" = [])),
     params(AwayQuery),

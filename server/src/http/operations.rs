@@ -1,4 +1,4 @@
-//! What an operator has a running server do: reload its configuration, and drain.
+//! REST: reloads the configuration, and drains the server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,16 +17,17 @@ use crate::clock::UnixMs;
 use crate::config_reload::{Changes, ConfigReloadError, Targets};
 use crate::service::{Action, Actor, ServiceError};
 
-/// A server that waits longer is not ending.
+/// The longest drain that a request can ask for.
 const MAX_DRAIN_S: u64 = 24 * 3600;
 
-/// What a reload did.
+/// The result of a reload.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Reloaded {
-    /// The certificate: `same`, `renewed`, or `rekeyed`, after which those who pinned the old key refuse this server.
+    /// The change of the certificate: `same`, `renewed`, or `rekeyed`. After `rekeyed`, clients that pinned the old key refuse this
+    /// server.
     #[schema(example = "same")]
     certificate: &'static str,
-    /// Tokens that were replaced by what their files say: `admin`, `viewer`.
+    /// The tokens that were replaced from their files: `admin`, `viewer`.
     tokens: Vec<&'static str>,
     /// Changed settings that are in use now.
     #[schema(example = json!(["relay-rate"]))]
@@ -35,7 +36,7 @@ pub(super) struct Reloaded {
     needs_restart: Vec<String>,
 }
 
-/// How to drain.
+/// A request to drain.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewDrain {
@@ -45,7 +46,7 @@ pub(super) struct NewDrain {
     timeout_s: Option<u64>,
 }
 
-/// The server's end.
+/// The deadline of a drain.
 #[derive(Serialize, ToSchema)]
 pub(super) struct DrainView {
     /// When the server ends at the latest. It ends sooner if all nodes have left.
@@ -53,7 +54,7 @@ pub(super) struct DrainView {
 }
 
 impl App {
-    /// Reads files again, and takes into use what they say.
+    /// Reloads the configuration files, and applies them to the running server.
     pub(crate) async fn reload(&self, now: UnixMs, actor: Actor) -> Result<Changes, ConfigReloadError> {
         let set_rest = |limits: &crate::config::AccessLimits| self.access.rest.set_policy(limits.rest);
         let targets = Targets {
@@ -73,7 +74,7 @@ impl App {
 #[utoipa::path(
     post, path = "/v1/reload", tag = "status", operation_id = "reload", security(("admin" = [])),
     responses(
-        (status = OK, body = Reloaded, description = "What changed, and what needs a restart"),
+        (status = OK, body = Reloaded, description = "The applied changes, and those that need a restart"),
         (status = "default", body = Problem, content_type = "application/problem+json", description = "Refused, and nothing was changed: the detail names file, key, value and what is allowed")
     )
 )]
@@ -90,7 +91,7 @@ pub(super) async fn reload(Admin(actor): Admin, State(app): State<App>) -> Resul
     post, path = "/v1/drain", tag = "status", operation_id = "drain", security(("admin" = [])),
     request_body = NewDrain,
     responses(
-        (status = ACCEPTED, body = DrainView, description = "It has begun, perhaps before")
+        (status = ACCEPTED, body = DrainView, description = "The drain has begun, or was running already")
     )
 )]
 pub(super) async fn drain(

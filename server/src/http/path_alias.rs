@@ -1,6 +1,6 @@
 //! Short paths, which storage networks use: `/blocks/{block}` is `/v1/clusters/default/blocks/{block}`.
 //!
-//! Both paths have one handler. Where the path names no cluster, [`ClusterPlace`] and [`BlockPlace`] have `default`.
+//! Both paths have the same handler. If the path names no cluster, [`ClusterPlace`] and [`BlockPlace`] use `default`.
 
 use serde::Deserialize;
 use utoipa::openapi::RefOr;
@@ -11,19 +11,19 @@ use super::App;
 use super::docs::operations;
 use crate::service::DEFAULT_CLUSTER;
 
-/// What a short path leaves out.
+/// The prefix that a short path omits.
 const CLUSTER: &str = "/v1/clusters/{cluster}";
-/// What the ids of its operations end with.
+/// The suffix of a short path's operation ids.
 pub(super) const SUFFIX: &str = "_in_default";
 
-/// The cluster of a path.
+/// Path parameters: a cluster.
 #[derive(Deserialize)]
 pub(super) struct ClusterPlace {
     #[serde(default = "default_cluster")]
     pub(super) cluster: String,
 }
 
-/// A block of a path, and its cluster.
+/// Path parameters: a cluster and a block.
 #[derive(Deserialize)]
 pub(super) struct BlockPlace {
     #[serde(default = "default_cluster")]

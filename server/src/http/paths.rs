@@ -1,4 +1,4 @@
-//! Explains the path between two nodes.
+//! REST: explains the path between two nodes.
 
 pub(super) mod list;
 
@@ -30,40 +30,40 @@ pub(super) struct PairView {
     text: String,
     /// The two nodes, in the order of the request's path.
     nodes: Vec<PairNode>,
-    /// Their last introductions of the last hour, the newest first, at most four.
+    /// The pair's introductions in the last hour, newest first, at most four.
     introductions: Vec<PairIntroduction>,
 }
 
 /// One of the two nodes.
 #[derive(Serialize, ToSchema)]
 struct PairNode {
-    /// Its public key, in base32.
+    /// The node's public key, in base32.
     id: String,
-    /// Its name.
+    /// The node's name.
     #[schema(example = "alice")]
     name: String,
-    /// It is connected.
+    /// Whether the node is connected.
     present: bool,
-    /// Its class.
+    /// The node's class.
     #[schema(example = "Private")]
     class: Option<&'static str>,
-    /// Its NAT's mapping behavior, as the node has measured it.
+    /// The node's NAT's mapping behavior, as the node has measured it.
     mapping: Option<&'static str>,
-    /// Its NAT's filtering behavior, as the node has measured it.
+    /// The node's NAT's filtering behavior, as the node has measured it.
     filtering: Option<&'static str>,
-    /// Why it was refused, if it was and is not present.
+    /// The last refusal, if the node was refused and is not present.
     refused: Option<Refusal>,
 }
 
 /// An introduction.
 #[derive(Serialize, ToSchema)]
 struct PairIntroduction {
-    /// How long ago it began.
+    /// How long ago the introduction began.
     ago_ms: u64,
     /// `pending`, `direct`, `relayed`, or `failed`: neither node has reported a path.
     #[schema(example = "direct")]
     outcome: &'static str,
-    /// From the introduction to the first verified packet, if there was one.
+    /// The time from the introduction to the first verified packet, if a direct path was found.
     elapsed_ms: Option<u32>,
     /// Both sides; the one that asked comes first.
     sides: Vec<PairSide>,
@@ -72,21 +72,21 @@ struct PairIntroduction {
 /// A side of an introduction, as it was then.
 #[derive(Serialize, ToSchema)]
 struct PairSide {
-    /// The node.
+    /// The node's id.
     id: String,
-    /// Its class.
+    /// The node's class.
     class: Option<&'static str>,
-    /// Its NAT's mapping behavior, as the node has measured it.
+    /// The node's NAT's mapping behavior, as the node has measured it.
     mapping: Option<&'static str>,
-    /// Its NAT's filtering behavior, as the node has measured it.
+    /// The node's NAT's filtering behavior, as the node has measured it.
     filtering: Option<&'static str>,
-    /// The types of its candidates: `host`, `srflx`, `mapped`, `relay`.
+    /// The types of the node's candidates: `host`, `srflx`, `mapped`, `relay`.
     offered: Vec<&'static str>,
-    /// The result that it reported: `direct`, `relayed` or `failed`.
+    /// The result that the node reported: `direct`, `relayed` or `failed`.
     said: Option<&'static str>,
 }
 
-/// What the broker knows of the two.
+/// The broker's view of the two nodes.
 struct Known {
     present: [Option<PresenceView>; 2],
     refused: [Option<RefusedView>; 2],
@@ -98,10 +98,10 @@ struct Known {
     get, path = "/v1/clusters/{cluster}/paths/{a}/{b}", tag = "nodes", operation_id = "explain_path", security(("viewer" = []), ("admin" = [])),
     params(
         ("a" = String, Path, description = "A node: its id or its name"),
-        ("b" = String, Path, description = "Another one")
+        ("b" = String, Path, description = "The other node: its id or its name")
     ),
     responses(
-        (status = OK, body = PairView, description = "What is known")
+        (status = OK, body = PairView, description = "The explanation")
     )
 )]
 pub(super) async fn explain(
@@ -134,7 +134,7 @@ pub(super) async fn explain(
     Ok(Json(PairView::new(nodes, &known)))
 }
 
-/// `ids` are those of the registered ones among the two.
+/// Looks up both nodes in the broker. `ids` has the id of each one that is registered.
 fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Option<NodeId>; 2]) -> Known {
     let present = words.each_ref().map(|word| broker.find(cluster, word));
     let id = |at: usize| present[at].as_ref().map(|presence| presence.node).or(ids[at]);
@@ -150,7 +150,7 @@ fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Opti
 }
 
 impl PairNode {
-    /// A node that is not here: it is registered, or was refused.
+    /// An absent node, which is registered or was refused.
     fn absent(
         id: NodeId,
         name: &NodeName,
@@ -203,7 +203,7 @@ impl PairView {
     }
 }
 
-/// Both may have said something; the quicker of two successes counts.
+/// Combines the reports of both sides; the faster of two successes counts.
 fn attempt(attempt: &PairAttempt) -> Attempt {
     let direct = attempt.said.iter().flatten().filter_map(|said| match said {
         TicketOutcome::Direct { elapsed_ms } => Some(*elapsed_ms),

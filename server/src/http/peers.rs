@@ -1,6 +1,6 @@
-//! The nodes of a cluster as a storage network needs them: who is there, where it is reached, and what it has done.
+//! REST: a cluster's nodes as a storage network needs them, with presence, addresses and counters.
 //!
-//! Nodes without the SDK say here that they are there.
+//! Nodes without the SDK announce themselves here.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -24,10 +24,11 @@ use crate::blocks::{MessageOrigin, Peer};
 use crate::clock::UnixMs;
 use crate::page::Page;
 
-/// What became of an announcement.
+/// The result of an announcement.
 #[derive(Serialize, ToSchema)]
 pub(super) struct AnnouncedView {
-    /// The node counts as present until then, in milliseconds since 1970. Announce it again before: every 30 seconds is enough.
+    /// The time until which the node counts as present, in milliseconds since 1970. Announce it again before then; every 30 seconds is
+    /// enough.
     until: i64,
 }
 
@@ -35,46 +36,46 @@ pub(super) struct AnnouncedView {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct PeerView {
-    /// Its id.
+    /// The node's id.
     node_id: String,
-    /// Its name.
+    /// The node's name.
     #[schema(example = "alice")]
     name: String,
     /// `present` or `absent`.
     #[schema(example = "present")]
     status: &'static str,
-    /// It has a control connection, so nodes with the SDK can connect to it.
+    /// Whether the node has a control connection, so that nodes with the SDK can connect to it.
     connected: bool,
-    /// When it last said anything, in milliseconds since 1970.
+    /// When the node was last heard from, in milliseconds since 1970.
     last_seen: i64,
-    /// Where it says that it is reached: `host:port`.
+    /// The addresses that the node announces, as `host:port`.
     addresses: Vec<String>,
-    /// Where it says that it is.
+    /// The region that the node announces.
     #[schema(example = "eu-west")]
     region: Option<String>,
-    /// Its software version.
+    /// The node's software version.
     version: String,
-    /// What it says that it can do.
+    /// The capabilities that the node announces.
     capabilities: Vec<String>,
-    /// How many blocks it has, as the directory knows.
+    /// The number of the node's blocks in the directory.
     blocks: u64,
-    /// What it has done since its start, as it says.
+    /// The counters that the node reports.
     metrics: Option<MetricsView>,
 }
 
-/// What a node has done since its start.
+/// A node's counters since its start.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct MetricsView {
-    /// How long ago it was started.
+    /// The time since the node's start.
     uptime_ms: u64,
-    /// Nodes to which it is connected.
+    /// Nodes to which the node is connected.
     peers: u64,
-    /// Bytes of blocks that it has received.
+    /// Bytes of blocks that the node has received.
     bytes_in: u64,
-    /// Bytes of blocks that it has sent.
+    /// Bytes of blocks that the node has sent.
     bytes_out: u64,
-    /// Storage operations that it has done.
+    /// Storage operations that the node has done.
     operations_done: u64,
     /// Storage operations that have failed.
     operations_failed: u64,
@@ -83,7 +84,7 @@ pub(super) struct MetricsView {
 /// A page of nodes.
 #[derive(Serialize, ToSchema)]
 pub(super) struct PeerPage {
-    /// By id.
+    /// Ordered by id.
     items: Vec<PeerView>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,
@@ -123,13 +124,13 @@ impl VerifiedMessage {
     }
 }
 
-/// Says that a node is there, and what it is. A node without a control connection is present by this for 90 seconds, and then it is named as a holder
-/// of its blocks. One that is not registered joins by it: its `data` has `join`, with the name that it wants and a voucher, as docs/protocol.md has
-/// it. With the admin token no voucher is needed.
+/// Announces a node. This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of
+/// its blocks. An unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as
+/// docs/protocol.md describes. With the admin token no voucher is needed.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/announce", tag = "blocks", operation_id = "announce_peer", security((), ("admin" = [])),
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"node:announce\", \"data\": {...}}`; or with the admin token, and the node named. All members of `data` are optional: `addresses` (8 of `host:port`), `region`, `version`, `capabilities` (16 names), `metrics` (as in the list of peers), `join`", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"addresses": ["203.0.113.7:9000"], "region": "eu-west", "join": {"name": "store-1"}}})),
-    responses((status = OK, body = AnnouncedView, description = "It is present"))
+    responses((status = OK, body = AnnouncedView, description = "The node is present"))
 )]
 pub(super) async fn announce(
     admin: Result<Admin, Denied>,
@@ -151,11 +152,12 @@ pub(super) async fn announce(
     Ok(Json(AnnouncedView { until: until.0 }))
 }
 
-/// Says that a node leaves that has announced itself. It is no longer named as a holder of its blocks, at once. A control connection stays open.
+/// Ends the presence of a node that has announced itself. The node is at once no longer listed as a holder of its blocks. A control
+/// connection stays open.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/disconnect", tag = "blocks", operation_id = "disconnect_peer", security((), ("admin" = [])),
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"node:leave\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa"})),
-    responses((status = NO_CONTENT, description = "It has left"))
+    responses((status = NO_CONTENT, description = "The node has left"))
 )]
 pub(super) async fn disconnect(
     admin: Result<Admin, Denied>,
@@ -170,8 +172,8 @@ pub(super) async fn disconnect(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Lists the nodes of a cluster, present or not. A server that is not the cluster's home lists those that are connected to it. A node can ask as for a
-/// block.
+/// Lists the nodes of a cluster, present or not. A server that is not the cluster's home lists those that are connected to it. A node
+/// authenticates as for a block.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/peers", tag = "blocks", operation_id = "list_peers", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<NodeId>),

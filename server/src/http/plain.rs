@@ -8,10 +8,10 @@ use meetpoint_proto::{AddressClass, addr};
 use parking_lot::Mutex;
 use tracing::warn;
 
-/// Between two lines in the log: strangers cause them.
+/// The least time between two warnings in the log, which any client can cause.
 const LOG_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Notes it.
+/// Records whether a public client has used plain HTTP.
 #[derive(Default)]
 pub(crate) struct PlainHttp {
     is_seen: AtomicBool,
@@ -19,7 +19,7 @@ pub(crate) struct PlainHttp {
 }
 
 impl PlainHttp {
-    /// A connection that no trusted proxy made begins without TLS.
+    /// Records a connection without TLS that does not come from a trusted proxy.
     pub(super) fn note(&self, now: Instant, source: IpAddr) {
         if addr::classify(source) != AddressClass::Public {
             return;
@@ -36,7 +36,7 @@ impl PlainHttp {
         }
     }
 
-    /// Whether there was one.
+    /// Whether a public client has used plain HTTP.
     pub(super) fn is_seen(&self) -> bool {
         self.is_seen.load(Ordering::Relaxed)
     }

@@ -4,8 +4,8 @@ use axum::http::{Request, Uri};
 
 const PATHS: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 
-/// Removes the slash that some monitoring programs append to each path. Other paths stay as they are: behind a slash an id may be
-/// missing, and the shorter path would be another resource.
+/// Removes the trailing slash that some monitoring programs append. Other paths stay as they are: there a trailing slash may mean a
+/// missing id, and the shorter path would be another resource.
 pub(super) fn trim_slash<B>(request: &mut Request<B>) {
     let trimmed = request.uri().path().strip_suffix('/');
     if let Some(path) = PATHS.into_iter().find(|path| trimmed == Some(path)) {

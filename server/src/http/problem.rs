@@ -17,7 +17,7 @@ use crate::broker_channel::Gone;
 pub(super) use crate::problem_code::ProblemCode;
 use crate::service::ServiceError;
 
-/// Where the pages are.
+/// The path of the problems' pages.
 const TYPES: &str = "/problems";
 /// The media type of problem details.
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
@@ -40,7 +40,7 @@ pub(crate) struct Problem {
     /// The stable code, for programs.
     #[schema(example = "unknown_cluster")]
     code: &'static str,
-    /// What to do about it.
+    /// Advice on what to do.
     hint: &'static str,
     /// The checks of `/readyz`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -61,14 +61,13 @@ impl Problem {
         }
     }
 
-    /// With what was tried.
+    /// Attaches the results of the readiness checks.
     pub(super) fn checks(self, checks: Vec<Check>) -> Self {
         Self { checks, ..self }
     }
 
-    /// A detail may quote what was sent, for example the name of a field that there is none of. JSON
-    /// escapes control characters; those that begin something in HTML are escaped here, in case a page
-    /// shows the text as it comes.
+    /// Serialises the problem. A detail may quote the request, for example the name of an unknown field. JSON escapes control
+    /// characters; HTML's special characters are escaped here, in case a page shows the text unescaped.
     fn text(&self) -> String {
         #[allow(clippy::expect_used, reason = "a few texts and a number")]
         let text = serde_json::to_string(self).expect("a problem serialises");
@@ -76,7 +75,7 @@ impl Problem {
     }
 }
 
-/// As much of a quotation as helps: bodies have up to 64 KiB.
+/// The longest detail. It may quote a body, which has up to 64 KiB.
 const MAX_DETAIL_CHARS: usize = 300;
 
 fn shortened(mut detail: String) -> String {
@@ -99,7 +98,7 @@ impl From<ServiceError> for Problem {
     fn from(error: ServiceError) -> Self {
         let code = error.problem_code();
         match &error {
-            // What the database says is for the operator's eyes.
+            // The database's message goes only to the log.
             ServiceError::Store(cause) => {
                 tracing::error!(error = %cause, "a request failed in the registry");
                 Self::new(code, "the registry could not be read or written")
@@ -172,7 +171,7 @@ pub(super) async fn normalise(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     let status = response.status();
     if asks_for_methods && (is_for_server || status == StatusCode::METHOD_NOT_ALLOWED) {
-        // RFC 9110, section 9.3.7. Load balancers ask so whether a server is there.
+        // RFC 9110, section 9.3.7. Load balancers use this as a health check.
         *response.status_mut() = StatusCode::NO_CONTENT;
         *response.body_mut() = Body::empty();
         response.headers_mut().remove(CONTENT_LENGTH);
@@ -200,13 +199,13 @@ fn is_problem(response: &Response<Body>) -> bool {
     response.headers().get(CONTENT_TYPE).is_some_and(|value| value == MEDIA_TYPE)
 }
 
-/// A handler panicked: the request is lost, the server is not.
+/// The response when a handler has panicked. The server keeps running.
 pub(super) fn panicked(_: Box<dyn std::any::Any + Send>) -> Response {
     tracing::error!("a request handler panicked");
     Problem::new(ProblemCode::Internal, "the server failed while it handled this request").into_response()
 }
 
-/// More requests at once than the server takes.
+/// The response when the limit of concurrent requests is reached.
 pub(super) async fn overloaded(_: tower::BoxError) -> Problem {
     Problem::new(ProblemCode::Overloaded, "too many requests at once")
 }

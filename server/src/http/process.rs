@@ -1,7 +1,8 @@
-//! What one of several servers says of its own process, whoever leads: `/healthz`, `/readyz` and `/metrics`.
+//! The endpoints about its own process that each of several servers answers, whether it leads or not: `/healthz`, `/readyz` and
+//! `/metrics`.
 //!
-//! The leading server answers by its whole REST interface. A client of another one reaches the leading server by way of that one, so
-//! the leading server asks it ([`super::servers::speak_for_process`]). While no server leads, each answers by itself, and nothing else.
+//! The leader answers them as part of its REST interface. A follower forwards its clients to the leader, which asks that follower in
+//! turn ([`super::servers::speak_for_process`]). While no server leads, each one answers these endpoints itself, and no others.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -32,21 +33,21 @@ use crate::listen::TLS_HANDSHAKE;
 use crate::metrics;
 use crate::relay::RelayHandle;
 
-/// For a TLS handshake, and for the head of a request.
+/// Timeout for a TLS handshake, and for the head of a request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Answers the questions about this process. Clones share their state.
+/// Serves the endpoints about this process. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Process(Arc<Parts>);
 
-/// What a process knows of itself.
+/// The parts of a process that its endpoints report on.
 pub(crate) struct Parts {
     /// The STUN and TURN server.
     pub(crate) machines: RelayHandle,
-    /// Its address, as the server itself reaches it.
+    /// The STUN server's address, as the server itself reaches it.
     pub(crate) stun_probe: SocketAddr,
     pub(crate) data: PathBuf,
-    /// Some server leads, maybe this one.
+    /// Whether any server leads, this one included.
     pub(crate) is_led: Box<dyn Fn() -> bool + Send + Sync>,
     pub(crate) tls: TlsAcceptor,
 }
@@ -68,7 +69,7 @@ impl Process {
         routes.route("/metrics", get(scrape)).with_state(self.clone())
     }
 
-    /// Answers for the leading server, which has looked whether the client may know it.
+    /// Answers a request from the leader, which has authorised the client already.
     pub(crate) async fn tell(&self, path: &str) -> Result<ProcessResponse, axum::Error> {
         let request = Request::get(path).body(Body::empty()).map_err(axum::Error::new)?;
         let Ok(response) = self.routes().oneshot(request).await;
@@ -108,7 +109,7 @@ impl Process {
     }
 }
 
-/// One request: the next one may be for the server that leads by then.
+/// Serves one request only, because the next one may belong to a server that leads by then.
 async fn exchange<S>(stream: S, routes: Router, client: SocketAddr)
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
@@ -137,7 +138,7 @@ async fn scrape(State(process): State<Process>, headers: HeaderMap) -> Result<Re
     text_response(format, metrics::of_process(format, &machines, data))
 }
 
-/// While no server leads, nobody can look at tokens.
+/// Restricts `/metrics` to this machine, because tokens can't be checked while no server leads.
 async fn only_from_here(request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
     if parts.uri.path() == servers::METRICS && !is_from_here(&parts) {

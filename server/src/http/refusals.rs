@@ -1,4 +1,4 @@
-//! Nodes that are refused: why, and what to do about it.
+//! REST: lists refused nodes, with reason and remedy.
 
 use axum::Json;
 use axum::extract::State;
@@ -22,34 +22,34 @@ pub(super) struct Refusal {
     /// The reason, for people.
     #[schema(example = "the join token has expired")]
     reason: String,
-    /// What to do about it, for people.
+    /// Advice on what to do, for people.
     #[schema(example = "ask the operator for another one (`meetpoint tokens create`)")]
     remedy: &'static str,
-    /// Where the node came from.
+    /// The node's source address.
     #[schema(example = "20.0.0.7")]
     source: String,
-    /// When it was first refused for this reason.
+    /// When the node was first refused for this reason.
     since_unix_ms: i64,
-    /// When it was last refused.
+    /// When the node was last refused.
     last_unix_ms: i64,
 }
 
 /// A node that was refused and has not joined since, registered or not.
 #[derive(Serialize, ToSchema)]
 pub(super) struct RefusedNode {
-    /// Its public key, in base32. The node may not have proven it.
+    /// The node's public key, in base32. The node may not have proven it.
     id: String,
-    /// The name that it wants to have.
+    /// The name that the node wants to have.
     #[schema(example = "alice")]
     name: String,
-    /// Why it was refused.
+    /// The last refusal.
     refused: Refusal,
 }
 
 /// A page of refused nodes.
 #[derive(Serialize, ToSchema)]
 pub(super) struct RefusedPage {
-    /// By id.
+    /// Ordered by id.
     items: Vec<RefusedNode>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,

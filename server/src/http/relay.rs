@@ -1,4 +1,4 @@
-//! The relay: its credentials and its allocations.
+//! REST: the relay's credentials and allocations.
 
 pub(super) mod secrets;
 pub(super) mod users;
@@ -29,7 +29,7 @@ pub(super) struct NewCredentials {
     /// The user that quotas count by. 1 to 128 visible ASCII characters, not beginning with `node:`.
     #[schema(min_length = 1, max_length = 128, pattern = "^(?!node:)[!-~]+$", example = "alice")]
     user: String,
-    /// Their lifetime in seconds; half a day if absent.
+    /// The credentials' lifetime in seconds; half a day if absent.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 604_800, example = 43_200)]
     lifetime_s: Option<u64>,
@@ -41,37 +41,37 @@ pub(super) struct Credentials {
     /// Expiry and user, for the TURN client.
     #[schema(example = "1800000000:alice")]
     username: String,
-    /// Shown here only; it is not stored.
+    /// The password. It is shown only here, and is not stored.
     password: String,
-    /// When they end.
+    /// When the credentials expire.
     expires_unix_ms: i64,
 }
 
-/// What was relayed in one direction.
+/// The relayed traffic in one direction.
 #[derive(Serialize, ToSchema)]
 pub(super) struct TrafficView {
     /// Datagrams.
     packets: u64,
-    /// Their payload in bytes.
+    /// Payload bytes.
     bytes: u64,
 }
 
 /// An allocation on the relay.
 #[derive(Serialize, ToSchema)]
 pub(super) struct SessionView {
-    /// Its id.
+    /// The allocation's id.
     id: String,
-    /// Its user.
+    /// The allocation's user.
     user: String,
-    /// Its client's address.
+    /// The client's address.
     #[schema(example = "20.0.0.7:40001")]
     client: String,
-    /// Its client's transport: `udp`, `tcp` or `tls`.
+    /// The client's transport: `udp`, `tcp` or `tls`.
     #[schema(example = "udp")]
     transport: &'static str,
-    /// Its relayed addresses.
+    /// The allocation's relayed addresses.
     relayed: Vec<String>,
-    /// Seconds until it ends if its client does not refresh it.
+    /// Seconds until the allocation expires unless its client refreshes it.
     lifetime_left_s: u64,
     /// From the client to peers.
     to_peer: TrafficView,
@@ -82,7 +82,7 @@ pub(super) struct SessionView {
 /// A page of allocations.
 #[derive(Serialize, ToSchema)]
 pub(super) struct SessionPage {
-    /// By id.
+    /// Ordered by id.
     items: Vec<SessionView>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,
@@ -188,8 +188,8 @@ pub(super) async fn end(
     let allocation = found.into_iter().find(|allocation| allocation.id == id).ok_or_else(unknown)?;
     let (service, relay) = (Arc::clone(&app.service), relay.clone());
     let end = async move {
-        // Noted first: an allocation that ends by itself meanwhile does less harm than an end that nobody
-        // can explain.
+        // The audit entry is written first: an entry for an allocation that expires meanwhile does less harm than a deletion without an
+        // entry.
         let detail = json!({ "user": allocation.user, "client": allocation.client.to_string() });
         service.note(UnixMs::now(), actor, Action::RelaySessionEnd, id.to_string(), detail).await?;
         relay.end(id).await.ok_or_else(going_away)

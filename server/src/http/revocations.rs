@@ -1,4 +1,4 @@
-//! Nodes that were removed.
+//! REST: revocations of removed nodes.
 
 use axum::Json;
 use axum::extract::State;
@@ -20,14 +20,15 @@ use crate::store::revocations::RevocationRow;
 /// A node that was removed and may not come back.
 #[derive(Serialize, ToSchema)]
 pub(super) struct RevocationView {
-    /// Its public key, in base32.
+    /// The node's public key, in base32.
     id: String,
-    /// Its name at that time.
+    /// The node's name when it was removed.
     #[schema(example = "alice")]
     name: String,
-    /// When it was removed.
+    /// When the node was removed.
     revoked_unix_ms: i64,
-    /// When its last membership certificate ends, in seconds since 1970. Until then members and other servers are told of the removal.
+    /// When the node's last membership certificate expires, in seconds since 1970. Until then, members and other servers are notified
+    /// of the removal.
     told_until_unix_s: i64,
 }
 
@@ -35,7 +36,7 @@ pub(super) struct RevocationView {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ToldRevocations {
-    /// At most sixteen.
+    /// The revocations, at most sixteen.
     #[schema(max_items = 16)]
     revocations: Vec<SignedRevocation>,
 }
@@ -50,7 +51,7 @@ struct SignedRevocation {
     /// Membership certificates that end by then are revoked. Seconds since 1970.
     #[serde(deserialize_with = "number::required")]
     until_unix_s: u64,
-    /// By the cluster's key.
+    /// The signature by the cluster's key.
     signature: String,
 }
 
@@ -66,7 +67,7 @@ impl SignedRevocation {
 /// A page of removed nodes.
 #[derive(Serialize, ToSchema)]
 pub(super) struct RevocationPage {
-    /// By id.
+    /// Ordered by id.
     items: Vec<RevocationView>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,
@@ -109,7 +110,7 @@ pub(super) async fn list(
     params(("cluster" = String, Path, description = "The foreign cluster's name")),
     request_body = ToldRevocations,
     responses(
-        (status = NO_CONTENT, description = "Taken")
+        (status = NO_CONTENT, description = "The revocations were applied")
     )
 )]
 pub(super) async fn tell(

@@ -1,4 +1,4 @@
-//! Cluster secrets.
+//! REST: lists, adds and drops cluster secrets.
 
 use axum::Json;
 use axum::extract::State;
@@ -14,29 +14,29 @@ use crate::clock::UnixMs;
 use crate::service::ServiceError;
 use crate::store::cluster_secrets::ClusterSecretRow;
 
-/// A cluster secret to take into use.
+/// A cluster secret to add.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewClusterSecret {
-    /// One that was made elsewhere, `mps1...`. Leave it out to have one made.
+    /// A secret that was created elsewhere, `mps1...`. If absent, the server creates one.
     #[schema(min_length = 60, max_length = 60)]
     #[serde(default, deserialize_with = "secret")]
     secret: Option<String>,
 }
 
-/// A cluster secret, without what it says.
+/// A cluster secret, without its value.
 #[derive(Serialize, ToSchema)]
 pub(super) struct ClusterSecretView {
-    /// Names it without revealing it; nodes and other servers of the cluster name it the same.
+    /// Identifies the secret without revealing it. Nodes and the cluster's other servers use the same id.
     id: String,
-    /// When it came into use.
+    /// When the secret was added.
     created_unix_ms: i64,
 }
 
-/// A cluster secret that has just come into use.
+/// A cluster secret that was just added.
 #[derive(Serialize, ToSchema)]
 pub(super) struct CreatedClusterSecret {
-    /// Its name.
+    /// The secret's id and creation time.
     secret: ClusterSecretView,
     /// The secret itself, if this request has made it. It is shown here, once, and kept nowhere.
     value: Option<String>,

@@ -25,7 +25,7 @@ use crate::broker_channel::Via;
 pub(super) struct SeedProof {
     /// This server's seed key.
     public_key: String,
-    /// Its signature over nonce, key and address.
+    /// The signature over nonce, key and address.
     signature: String,
 }
 
@@ -38,8 +38,8 @@ fn is_site(site: &Site, ip: IpAddr) -> bool {
     get, path = "/v1/seed-proof", tag = "status", operation_id = "prove_seed",
     params(Question),
     responses(
-        (status = OK, body = SeedProof, description = "It is"),
-        (status = "default", body = Problem, content_type = "application/problem+json", description = "Refused, with 421 if it does not know the address as its own")
+        (status = OK, body = SeedProof, description = "The proof"),
+        (status = "default", body = Problem, content_type = "application/problem+json", description = "Refused, with 421 if the server does not know the address as its own")
     )
 )]
 pub(super) async fn prove(
@@ -54,7 +54,7 @@ pub(super) async fn prove(
     let nonce: Nonce = question.nonce.parse().map_err(|error| bad(format!("nonce: {error}")))?;
     let at: SocketAddr =
         question.at.parse().map_err(|_| bad("at: expected IP:PORT, with IPv6 in brackets".to_owned()))?;
-    // All servers that have one registry have one key. Behind a NAT each tells its address by where it observes and relays nodes.
+    // Servers that share a registry share one seed key. Behind a NAT, a server's address is known from its STUN and relay addresses.
     let is_others = via.is_some_and(|Extension(via)| is_site(&via.site, at.ip()));
     let arrived_at = if is_others { at } else { arrived_at };
     let proof = app.keys.seed_identity.prove(&nonce, at, arrived_at).ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! Seeds.
+//! REST: a cluster's seeds, and the registration of a server as a seed.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -20,29 +20,29 @@ use crate::clock::UnixMs;
 use crate::service::{NewSeed, SignedRegistration};
 use crate::store::seeds::SeedRow;
 
-/// What is said about a changed seed of the flags.
+/// The warning when a seed that a flag names is changed.
 const RETURNS: &str = "the server's --seed names this seed: it is as it was there again after the next start, unless it is changed there too";
 
 /// A rendezvous server as an entry of a cluster.
 #[derive(Serialize, ToSchema)]
 pub(super) struct SeedView {
-    /// Unique in the cluster.
+    /// The name, which is unique in the cluster.
     #[schema(example = "seed1")]
     name: String,
     /// An IP address or a DNS name.
     #[schema(example = "rendezvous.example.org")]
     host: String,
-    /// Its control port.
+    /// The seed's control port.
     #[schema(example = 8080)]
     port: u16,
-    /// It counts as public and reachable.
+    /// Whether the seed counts as public and reachable.
     public: bool,
-    /// Who registered it: `flag`, `operator` or `self`.
+    /// How the seed was registered: `flag`, `operator` or `self`.
     #[schema(example = "operator")]
     origin: &'static str,
-    /// The operator has approved it. Only approved seeds count for the cluster's effective network type.
+    /// Whether the operator has approved the seed. Only approved seeds count for the cluster's effective network type.
     approved: bool,
-    /// Its declared network type: `PUBLIC`, `PRIVATE`, or none.
+    /// The seed's declared network type: `PUBLIC`, `PRIVATE`, or none.
     #[schema(example = "PUBLIC")]
     network_type: Option<&'static str>,
     /// The seed key that the server at this address has to prove.
@@ -50,28 +50,28 @@ pub(super) struct SeedView {
     /// `unverified`, `up`, `down` or `refused`.
     #[schema(example = "up")]
     status: &'static str,
-    /// Why it is not up: a stable code.
+    /// Why the seed is not up: a stable code.
     #[schema(example = "seed_unreachable")]
     reason: Option<&'static str>,
-    /// What to do about it.
+    /// Advice on what to do.
     hint: Option<&'static str>,
-    /// When it was last verified.
+    /// When the seed was last verified.
     verified_unix_ms: Option<i64>,
-    /// When it was registered.
+    /// When the seed was registered.
     created_unix_ms: i64,
 }
 
 /// All seeds of a cluster.
 #[derive(Serialize, ToSchema)]
 pub(super) struct SeedList {
-    /// By name.
+    /// Ordered by name.
     items: Vec<SeedView>,
 }
 
 /// A seed that was changed.
 #[derive(Serialize, ToSchema)]
 pub(super) struct SeedChanged {
-    /// As it is now; as it was, if it was deleted.
+    /// The seed after the change, or before it if it was deleted.
     seed: SeedView,
     /// A warning about this change.
     warning: Option<&'static str>,
@@ -84,16 +84,16 @@ pub(super) struct SeedBody {
     /// An IP address, or a DNS name of up to 253 characters.
     #[schema(example = "rendezvous.example.org")]
     host: String,
-    /// Its control port.
+    /// The seed's control port.
     #[schema(minimum = 1, maximum = 65535, example = 8080)]
     #[serde(deserialize_with = "number::required")]
     port: u16,
     /// `PUBLIC` or `PRIVATE`; refused if its address says otherwise.
     #[schema(example = "PUBLIC")]
     network_type: Option<String>,
-    /// Its `seed_key`, as its `/v1/status` shows it. If absent, the first key that it proves is pinned.
+    /// The seed's `seed_key`, as its `/v1/status` shows it. If absent, the first key that the seed proves is pinned.
     public_key: Option<String>,
-    /// Whether the operator approves it; true if absent.
+    /// Whether the operator approves the seed; true if absent.
     approved: Option<bool>,
 }
 
@@ -101,7 +101,7 @@ pub(super) struct SeedBody {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SeedChange {
-    /// Whether the operator approves it.
+    /// Whether the operator approves the seed.
     approved: bool,
 }
 
@@ -109,29 +109,30 @@ pub(super) struct SeedChange {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RegistrationBody {
-    /// The name it wants.
+    /// The name that the server wants as a seed.
     #[schema(example = "seed2")]
     name: String,
     /// An IP address, or a DNS name of up to 253 characters.
     #[schema(example = "rendezvous2.example.org")]
     host: String,
-    /// Its control port.
+    /// The seed's control port.
     #[schema(minimum = 1, maximum = 65535, example = 8080)]
     #[serde(deserialize_with = "number::required")]
     port: u16,
     /// `PUBLIC` or `PRIVATE`; refused if its address says otherwise.
     #[schema(example = "PUBLIC")]
     network_type: Option<String>,
-    /// Its seed key.
+    /// The server's seed key.
     public_key: String,
     /// The id of the join token.
     token: String,
-    /// When it was signed, by the clock that this server's `/v1/status` shows. Later than the last time.
+    /// When the registration was signed, by the clock that this server's `/v1/status` shows. Must be later than in the previous
+    /// registration.
     #[serde(deserialize_with = "number::required")]
     issued_unix_ms: u64,
-    /// By the seed key.
+    /// The signature by the seed key.
     signature: String,
-    /// By the join token's key.
+    /// The signature by the join token's key.
     token_signature: String,
 }
 
@@ -261,7 +262,7 @@ pub(super) async fn remove(
     post, path = "/v1/clusters/{cluster}/seeds", tag = "clusters", operation_id = "register_seed",
     request_body = RegistrationBody,
     responses(
-        (status = OK, body = SeedView, description = "Known, and as it is now"),
+        (status = OK, body = SeedView, description = "The seed was registered already; this is its current state"),
         (status = CREATED, body = SeedView, description = "Registered")
     )
 )]
@@ -308,7 +309,7 @@ fn seed_addr(name: &str, host: &str, port: u16) -> Result<SeedAddr, Problem> {
     }
     Ok(SeedAddr {
         name: name.parse().map_err(|error| invalid("name", &error))?,
-        // In brackets or not: there is no port behind it here.
+        // An IPv6 address needs no brackets here, because no port follows.
         host: match host.parse::<std::net::Ipv6Addr>() {
             Ok(v6) => meetpoint_proto::seed::Host::Ip(v6.into()),
             Err(_) => host.parse().map_err(|error| invalid("host", &error))?,

@@ -1,7 +1,7 @@
 //! The listener: one port for TLS and plain HTTP.
 //!
-//! The first byte decides: 0x16 begins a TLS handshake record (RFC 8446, section 5.1), and no HTTP method. Everything that a
-//! stranger can keep open is limited in number and in time.
+//! The first byte decides: 0x16 begins a TLS handshake record (RFC 8446, section 5.1), and no HTTP method. Everything that an
+//! unauthenticated client can keep open is limited in number and in time.
 
 use std::io;
 use std::net::SocketAddr;
@@ -38,23 +38,22 @@ use crate::listen::TLS_HANDSHAKE;
 use crate::proxy_protocol;
 use crate::trusted_proxies::TrustedProxies;
 
-/// Connections that speak HTTP at once: as many nodes as the broker takes may come back together, and the
-/// operator still gets through.
+/// Concurrent HTTP connections: all nodes that the broker admits may reconnect together, and the operator still gets through.
 pub(super) const MAX_CONNECTIONS: usize = 22_000;
-/// TLS handshakes at once: each costs the processor about a millisecond of signing.
+/// Concurrent TLS handshakes: each costs about a millisecond of CPU time for signing.
 const MAX_TLS_HANDSHAKES: usize = 256;
-/// From accept to the end of the TLS handshake.
+/// Timeout from accept to the end of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Head of a request. Beyond this the connection ends with a bare 431; what is somewhat smaller and still
-/// too long gets a refusal in words.
+/// The largest request head that is read. Beyond it the connection ends with a bare 431; a head that is somewhat smaller but still too
+/// long gets a problem detail.
 const MAX_HEAD_BYTES: usize = 48 * 1024;
 const MAX_HEADERS: usize = 100;
-/// After accept failed for want of descriptors.
+/// The pause after `accept` has failed, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// WebSockets start with an HTTP/1.1 request.
 pub(crate) const PROTOCOLS: [&[u8]; 1] = [b"http/1.1"];
 
-/// The address that a request came to, of this machine or of the server by way of which it has come.
+/// The address that the client connected to, on this server or on the one that forwarded the connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ArrivedAt(pub(super) SocketAddr);
 
@@ -63,19 +62,19 @@ pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + Sync> ByteStream for S {}
 
-/// Straight from the client, or by way of another server.
+/// A connection straight from the client, or forwarded by another server.
 pub(crate) type Wire = Either<TcpStream, Box<dyn ByteStream>>;
 type Stream = Either<Wire, Box<TlsStream<Wire>>>;
 
 /// A client's connection.
 pub(crate) struct Arrival {
     pub(crate) wire: Wire,
-    /// It begins with a TLS handshake; `None`: to be looked at.
+    /// Whether the connection begins with a TLS handshake; `None` if the first byte has not been examined yet.
     pub(crate) is_tls: Option<bool>,
     pub(crate) source: SocketAddr,
-    /// The address of that server that it came to, if it says so.
+    /// The forwarding server's address that the client connected to, if that server reports it.
     pub(crate) at: Option<SocketAddr>,
-    /// By way of which server it has come.
+    /// The server that has forwarded the connection.
     pub(crate) via: Option<Via>,
 }
 
@@ -104,7 +103,7 @@ struct Shared {
     handshakes: Arc<Semaphore>,
     router: Router,
     head_timeout: Duration,
-    /// Where the listener is.
+    /// The listener's address.
     local: SocketAddr,
     stop: CancellationToken,
 }
@@ -237,7 +236,7 @@ impl Shared {
         served.map_err(io::Error::other)
     }
 
-    /// Looks at the first byte, and shakes hands if it asks for TLS.
+    /// Peeks at the first byte, and does the TLS handshake if the client begins one.
     async fn open(&self, stream: Wire, mut is_tls: Option<bool>) -> io::Result<Stream> {
         if let Either::Left(tcp) = &stream {
             let mut first = [0];
@@ -255,7 +254,7 @@ impl Shared {
     }
 }
 
-/// What a node proves its cluster secret over; `None` if the channel is not of TLS 1.3.
+/// The channel binding over which a node proves its cluster secret; `None` unless the connection uses TLS 1.3.
 fn channel_binding(tls: &TlsStream<Wire>) -> Option<ChannelBinding> {
     let tls = tls.get_ref().1;
     if tls.protocol_version() != Some(ProtocolVersion::TLSv1_3) {

@@ -1,4 +1,4 @@
-//! The servers that have one registry.
+//! REST: the servers that share a registry, and the middleware for requests while there are several.
 
 use std::io;
 use std::sync::Arc;
@@ -26,21 +26,22 @@ use crate::http::raft_group::{RemoveError, ServerState, Servers};
 use crate::service::{Action, Actor};
 use crate::store::StoreError;
 
-/// Paths of what is in the registry.
+/// Prefixes of the paths that read or change the registry.
 const REGISTRY: [&str; 5] = ["/v1/audit", "/v1/clusters", "/v1/relay/", "/blocks/", "/node/peers"];
 
 pub(super) const METRICS: &str = "/metrics";
-/// Paths about the process that was asked. That it answers at all is shown by what comes by way of it.
+/// Paths about the process that the client connected to. `/healthz` is not among them: a forwarded request proves that the process is
+/// alive.
 const PROCESS: [&str; 2] = ["/readyz", METRICS];
 
-/// Not a read, and changes nothing.
+/// The one POST that does not change the registry.
 const TICKETS: &str = "/v1/events/tickets";
 
 pub(super) fn is_registry(path: &str) -> bool {
     REGISTRY.iter().any(|of_registry| path.starts_with(of_registry))
 }
 
-/// Has the server by way of which a request has come answer for itself, if the question is how a process is.
+/// Middleware: has the forwarding server answer requests about its own process.
 pub(super) async fn speak_for_process(State(app): State<App>, request: Request, next: Next) -> Response {
     let asked = PROCESS.into_iter().find(|path| *path == request.uri().path() && request.method().is_safe());
     let via = request.extensions().get::<Via>().map(|via| via.server);
@@ -58,7 +59,7 @@ pub(super) async fn speak_for_process(State(app): State<App>, request: Request, 
             let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);
             (status, [(CONTENT_TYPE, media_type)], body).into_response()
         }
-        // Of the first release, which had the leading server answer.
+        // A server of the first release, in which the leader answered these requests.
         Err(error) if error.kind() == io::ErrorKind::Unsupported => {
             next.run(Request::from_parts(parts, body)).await
         }
@@ -69,8 +70,8 @@ pub(super) async fn speak_for_process(State(app): State<App>, request: Request, 
     }
 }
 
-/// Has the other servers confirm that this one leads, before the registry is read. A server that was paused or cut off does
-/// not know yet that another one has changed it.
+/// Middleware: has a majority confirm that this server leads before the registry is read. A server that was paused or partitioned may
+/// not know yet that another one has changed the registry.
 pub(super) async fn confirm(State(app): State<App>, request: Request, next: Next) -> Response {
     let is_read = request.method().is_safe() && is_registry(request.uri().path());
     if let Some(since) = app.raft_group.leaderless_since {
@@ -86,8 +87,8 @@ pub(super) async fn confirm(State(app): State<App>, request: Request, next: Next
     next.run(request).await
 }
 
-/// Answers while no server leads: reads from what this one knows, with its age, unless the client wants the newest (RFC 9111, sections
-/// 5.1 and 5.2.1.4). Nothing is changed.
+/// Answers while no server leads. Reads come from the local copy, with its age, unless the client demands fresh data (RFC 9111,
+/// sections 5.1 and 5.2.1.4). Changes are refused.
 async fn answer_alone(since: Instant, is_read: bool, request: Request, next: Next) -> Response {
     let is_change = !request.method().is_safe() && request.uri().path() != TICKETS;
     if is_change || (is_read && wants_newest(request.headers())) {
@@ -108,18 +109,18 @@ fn wants_newest(headers: &HeaderMap) -> bool {
 /// One of several servers.
 #[derive(Serialize, ToSchema)]
 pub(super) struct ServerView {
-    /// Its name: that of its first seed, or its address.
+    /// The server's name: that of its first seed, or its address.
     #[schema(example = "a")]
     name: String,
-    /// Where the other servers reach it.
+    /// The address at which the other servers reach this one.
     #[schema(example = "10.0.1.1:8081")]
     raft_addr: String,
     /// `leader`, `follower`, `edge` if it does not vote, or `learner` until it has all changes.
     #[schema(example = "follower")]
     role: &'static str,
-    /// The number of changes that it does not have yet. `null` if it does not answer.
+    /// The number of changes that the server does not have yet. `null` if it does not answer.
     behind: Option<u64>,
-    /// When its process was started, in milliseconds since 1970. `null`: not known yet.
+    /// When the server's process was started, in milliseconds since 1970. `null` if not known yet.
     started_unix_ms: Option<i64>,
 }
 
@@ -150,7 +151,7 @@ pub(super) async fn list(_: Reader, State(app): State<App>) -> Json<ServerList> 
 #[utoipa::path(
     delete, path = "/v1/servers/{server}", tag = "server", operation_id = "remove_server", security(("admin" = [])),
     params(("server" = String, Path, description = "The server's name or its address")),
-    responses((status = NO_CONTENT, description = "It is removed"))
+    responses((status = NO_CONTENT, description = "The server was removed"))
 )]
 pub(super) async fn remove(
     Admin(actor): Admin,
@@ -161,7 +162,7 @@ pub(super) async fn remove(
     removed.await.map(|()| StatusCode::NO_CONTENT)
 }
 
-/// Does something with a server, and notes that it was done.
+/// Runs an operation on a server, and writes an audit entry.
 async fn operate(
     app: App,
     actor: Actor,
@@ -179,11 +180,11 @@ async fn operate(
     done.await
 }
 
-/// Has a server end in order. Whatever supervises it (systemd, Docker, Kubernetes) starts it again.
+/// Shuts a server down in order, so that its supervisor (systemd, Docker, Kubernetes) restarts it.
 #[utoipa::path(
     post, path = "/v1/servers/{server}/restart", tag = "server", operation_id = "restart_server", security(("admin" = [])),
     params(("server" = String, Path, description = "The server's name or its address")),
-    responses((status = NO_CONTENT, description = "It ends now"))
+    responses((status = NO_CONTENT, description = "The server is shutting down"))
 )]
 pub(super) async fn restart(
     Admin(actor): Admin,

@@ -1,4 +1,4 @@
-//! What nodes sign instead of showing a token: the body of a report, or a request itself.
+//! Authentication of nodes by signature instead of token: signed report bodies, and signed requests.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -26,7 +26,7 @@ use crate::clock::UnixMs;
 
 /// Signatures in [`SignatureCache`]. A node needs a new one every few minutes.
 const MAX_CACHED_SIGNATURES: usize = 8_192;
-/// The longest signature that is kept, as text. Most have 350 bytes.
+/// The longest `Authorization` value that is cached. Most have 350 bytes.
 const MAX_CACHED_LEN: usize = 1_024;
 
 /// A text that a node has signed.
@@ -35,17 +35,17 @@ const MAX_CACHED_LEN: usize = 1_024;
 pub(super) struct SignedBody {
     /// JSON, as text. The description of the body says which.
     payload: String,
-    /// When it was signed, in milliseconds since 1970; at most five minutes from this server's time.
+    /// When the payload was signed, in milliseconds since 1970; at most five minutes from this server's time.
     #[serde(deserialize_with = "number::required")]
     timestamp: u64,
-    /// Who has signed it.
+    /// The id of the signing node.
     node_id: String,
     /// Ed25519, in base64url without padding, over `meetpoint/v1/signed`, `timestamp`, `nodeId` and `payload`, with a line feed between each two.
     signature: String,
 }
 
 impl SignedBody {
-    /// The node that has signed it, and what.
+    /// Verifies the signature. Returns the signing node and the signed message.
     pub(super) fn verify(self, now: UnixMs) -> Result<(NodeId, Signed), Problem> {
         let Self { payload, timestamp, node_id, signature } = self;
         let signed = Signed { payload, timestamp, node_id, signature };
@@ -103,12 +103,12 @@ impl<T: DeserializeOwned> FromRequest<App> for CallerBody<T> {
     }
 }
 
-/// What a node signs of a request with a body.
+/// The payload that a node signs for a request with a body.
 pub(super) fn with_body(method: &Method, uri: &Uri, body: &[u8]) -> String {
     format!("{method} {uri} {}", HEXLOWER.encode(&Sha256::digest(body)))
 }
 
-/// An id for what a node has signed, if it has none of its own: the same for the same message, so that it counts once.
+/// The batch id for a signed message without one. A repeated message gets the same id, so that it is applied once.
 pub(super) fn batch_id(signature: &str) -> String {
     HEXLOWER.encode(&Sha256::digest(signature))
 }
@@ -136,14 +136,14 @@ fn refused(why: impl Display) -> Problem {
     Problem::new(ProblemCode::Unauthorized, why.to_string())
 }
 
-/// Verified signatures that stand for all requests below a path. To verify one takes longer than to answer a request.
+/// Verified signatures that cover all requests below a path. Verifying one takes longer than answering a request.
 #[derive(Default)]
 pub(super) struct SignatureCache(Mutex<HashMap<String, Grant>>);
 
 struct Grant {
     node: NodeId,
     signed_ms: u64,
-    /// What the requests begin with.
+    /// The prefix of the covered requests.
     begin: String,
 }
 

@@ -1,4 +1,4 @@
-//! The server's state, for everybody: it has no address and no node's name.
+//! REST: the server's public status, which contains no address and no node's name.
 
 use std::collections::BTreeMap;
 
@@ -26,51 +26,51 @@ pub(super) struct Status {
     warnings: Vec<StatusWarning>,
     /// The key with which this server proves that it is a seed (`/v1/seed-proof`).
     seed_key: String,
-    /// The ports on which it answers STUN.
+    /// The ports on which the server answers STUN.
     stun: StunPorts,
-    /// Since its start.
+    /// The time since the server's start.
     uptime_ms: u64,
     /// The server's clock.
     now_unix_ms: i64,
-    /// The clusters it serves.
+    /// The clusters the server serves.
     clusters: Vec<ClusterStatus>,
 }
 
 /// The ports on which a server answers STUN.
 #[derive(Debug, Clone, Copy, Serialize, ToSchema)]
 pub(crate) struct StunPorts {
-    /// By UDP.
+    /// The UDP port.
     #[schema(example = 3478)]
     pub(crate) udp: u16,
-    /// By TCP, if it does.
+    /// The TCP port, if there is one.
     pub(crate) tcp: Option<u16>,
-    /// By TLS, if it does.
+    /// The TLS port, if there is one.
     pub(crate) tls: Option<u16>,
 }
 
 /// A warning for the operator.
 #[derive(Serialize, ToSchema)]
 struct StatusWarning {
-    /// Stable.
+    /// The stable code, for programs.
     #[schema(example = "open_join")]
     code: &'static str,
-    /// For people.
+    /// The explanation, for people.
     message: String,
 }
 
 /// A cluster's state.
 #[derive(Serialize, ToSchema)]
 struct ClusterStatus {
-    /// Its name.
+    /// The cluster's name.
     #[schema(example = "default")]
     name: String,
-    /// Its home is another server.
+    /// Whether the cluster's home is another server.
     foreign: bool,
-    /// What it was created as. A foreign one is `DYNAMIC` here.
+    /// The type that the cluster was created with. A foreign cluster shows `DYNAMIC`.
     #[serde(rename = "type")]
     #[schema(example = "DYNAMIC")]
     kind: &'static str,
-    /// Its effective network type.
+    /// The cluster's effective network type.
     #[schema(example = "PUBLIC")]
     effective: &'static str,
     /// Nodes that are present.
@@ -106,12 +106,12 @@ pub(super) async fn status(State(app): State<App>) -> Result<Json<Status>, Probl
     }))
 }
 
-/// The clusters, still without those who are present.
+/// The clusters' status, with `nodes_present` still zero.
 fn clusters(app: &App) -> BTreeMap<ClusterName, ClusterStatus> {
     let (own, foreign) = (app.service.cache().clusters(), app.service.cache().foreign());
     let here = app.service.cache().effective_here();
     let own = own.values().map(|own| (&own.name, own.kind, own.effective, false));
-    // In this order: a foreign one may have the place of an own one.
+    // Foreign clusters come last, because one may replace an own cluster of the same name.
     let all = own.chain(foreign.keys().map(|name| (name, ClusterNetwork::Dynamic, here, true)));
     let status =
         |(name, kind, effective, foreign): (&ClusterName, ClusterNetwork, EffectiveNetwork, bool)| {

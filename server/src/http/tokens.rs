@@ -1,4 +1,4 @@
-//! Join tokens.
+//! REST: lists, creates and revokes join tokens.
 
 use axum::Json;
 use axum::extract::State;
@@ -27,14 +27,14 @@ const MAX_USES: u32 = 1_000_000;
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewTokenBody {
-    /// For people. At most 100 printable characters.
+    /// A label for people. At most 100 printable characters.
     #[serde(default)]
     #[schema(max_length = 100, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$", example = "laptops")]
     label: String,
-    /// Who can join with it: `node` (if absent) or `seed`.
+    /// The kind of client that can join with the token: `node` (the default) or `seed`.
     #[schema(example = "node", pattern = "^(node|seed)$")]
     scope: Option<String>,
-    /// The names that it allows, in which `*` stands for any characters; all names if absent.
+    /// The names that the token allows, in which `*` stands for any characters; all names if absent.
     #[schema(
         min_length = 1,
         max_length = 63,
@@ -42,11 +42,11 @@ pub(super) struct NewTokenBody {
         example = "web-*"
     )]
     name_pattern: Option<String>,
-    /// Seconds it can be used; for ever if absent.
+    /// The token's lifetime in seconds; unlimited if absent.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 315_360_000, example = 86_400)]
     expires_in_s: Option<u64>,
-    /// Nodes that may join by it; any number if absent. A node that comes back is not counted again.
+    /// The number of nodes that can join with the token; unlimited if absent. A node that comes back is not counted again.
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 1_000_000, example = 10)]
     max_uses: Option<u32>,
@@ -57,26 +57,26 @@ pub(super) struct NewTokenBody {
 pub(super) struct TokenView {
     /// Names the token without revealing it.
     id: String,
-    /// For people.
+    /// A label for people.
     label: String,
-    /// Who can join with it: `node` or `seed`.
+    /// The kind of client that can join with the token: `node` or `seed`.
     #[schema(example = "node")]
     scope: &'static str,
-    /// The names that it allows; all if absent.
+    /// The names that the token allows; all if absent.
     #[schema(example = "web-*")]
     name_pattern: Option<String>,
     /// `active`, `revoked`, `expired` or `used_up`.
     #[schema(example = "active")]
     state: &'static str,
-    /// Nodes that have joined with it.
+    /// Nodes that have joined with the token.
     uses: i64,
-    /// How many nodes can join with it; any number if absent.
+    /// How many nodes can join with the token; any number if absent.
     max_uses: Option<i64>,
-    /// When it was made.
+    /// When the token was made.
     created_unix_ms: i64,
-    /// When it ends.
+    /// When the token expires.
     expires_unix_ms: Option<i64>,
-    /// When it was revoked.
+    /// When the token was revoked.
     revoked_unix_ms: Option<i64>,
 }
 
@@ -92,7 +92,7 @@ pub(super) struct CreatedToken {
 /// A page of join tokens.
 #[derive(Serialize, ToSchema)]
 pub(super) struct TokenPage {
-    /// By id.
+    /// Ordered by id.
     items: Vec<TokenView>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,
@@ -176,7 +176,7 @@ pub(super) async fn list(
     post, path = "/v1/clusters/{cluster}/join-tokens", tag = "join-tokens", operation_id = "create_join_token", security(("admin" = [])),
     request_body = NewTokenBody,
     responses(
-        (status = CREATED, body = CreatedToken, description = "The new join token", headers(("Location" = String, description = "Where the token is")))
+        (status = CREATED, body = CreatedToken, description = "The new join token", headers(("Location" = String, description = "The token's path")))
     )
 )]
 pub(super) async fn create(

@@ -12,10 +12,10 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-/// How long nothing at all may go out although something waits to: a phone's change of network.
+/// How long a pending write may make no progress: enough for a phone's change of network.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A stream whose writes fail if none gets ahead for [`STALL_TIMEOUT`].
+/// A stream whose writes fail if none makes progress for [`STALL_TIMEOUT`].
 pub(super) struct TimeoutWriter<S> {
     stream: S,
     /// Runs while a write waits; most never do.
@@ -27,7 +27,7 @@ impl<S: AsyncWrite + Unpin> TimeoutWriter<S> {
         Self { stream, deadline: None }
     }
 
-    /// Starts the clock when a write has to wait, and stops it when one gets ahead.
+    /// Starts the timer when a write has to wait, and stops it when one makes progress.
     fn timed<T>(
         &mut self,
         cx: &mut Context<'_>,

@@ -6,11 +6,11 @@ use meetpoint_srv::{LookUpError, Resolver};
 
 use super::MAX_ADDRS;
 
-/// Targets whose addresses are looked up; each costs a question.
+/// SRV targets whose addresses are looked up; each costs a DNS query.
 const MAX_TARGETS: usize = 8;
 
-/// The addresses of those targets of `_meetpoint._tcp.HOST` that serve at the seed's port, the first to try first. A seed
-/// is one port, so a target with another port is not this seed.
+/// The addresses of the targets of `_meetpoint._tcp.HOST` that serve at the seed's port, in the order in which to try them. A seed has
+/// one port, so a target with another port is not this seed.
 pub(super) async fn addresses(host: &str, port: u16) -> Result<Vec<IpAddr>, LookUpError> {
     ask(&Resolver::system()?, host, port).await
 }

@@ -17,8 +17,7 @@ use crate::random;
 /// Why there is no proof.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unproven {
-    /// Nobody answered, or not as a Meetpoint server does. What happened instead is not told: it would
-    /// say which ports are open.
+    /// Nothing answered, or not as a Meetpoint server does. The details are withheld, because they would reveal which ports are open.
     Silent,
     /// A Meetpoint server answered, which does not know the address as its own.
     NotHere,

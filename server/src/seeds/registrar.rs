@@ -1,7 +1,7 @@
 //! The task that registers this server as a seed of another server's cluster.
 //!
-//! It tries until the other one has taken it, and again from time to time: the operator may have deleted
-//! the seed, or the other server may have lost its registry.
+//! The task retries until the other server accepts the registration, and repeats it periodically: the operator may have deleted the
+//! seed, or the other server may have lost its registry.
 
 use std::io;
 use std::net::SocketAddr;
@@ -29,14 +29,14 @@ const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(10);
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The longest pause after a failure.
 const LAST_PAUSE: Duration = Duration::from_secs(5 * 60);
-/// From one success to the next attempt.
+/// The time from a successful registration to the next one.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// Registers this server.
 pub(crate) struct Registrar {
     /// The other server. Its seed name is not used.
     pub(crate) home: SeedAddr,
-    /// Which seed this server is.
+    /// This server's own seed.
     pub(crate) seed: SeedAddr,
     pub(crate) declared: Option<NetworkType>,
     pub(crate) token: JoinToken,
@@ -58,21 +58,21 @@ enum Unregistered {
     Refused { status: StatusCode, detail: String },
 }
 
-/// What is needed of `/v1/status`.
+/// The members of `/v1/status` that a registration needs.
 #[derive(Deserialize)]
 struct Status {
     seed_key: PublicKey,
     now_unix_ms: u64,
 }
 
-/// What is needed of a problem.
+/// The member of a problem detail that is logged.
 #[derive(Deserialize)]
 struct Problem {
     code: String,
 }
 
 impl Registrar {
-    /// Works until told to stop.
+    /// Runs until `stop`.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let mut pause = FIRST_PAUSE;
         loop {

@@ -1,9 +1,8 @@
 //! The task that sends a cluster's revocations to its seeds.
 //!
-//! A seed that is another server admits the cluster's members by their certificates, and one of a removed node
-//! holds for a day at most. The cluster's signed word ends that sooner. It is no secret and proves itself, so it
-//! goes to whoever answers at a seed's address; and all of what is in force is told again from time to time, for
-//! a server that was away or that has forgotten.
+//! A seed that is another server admits the cluster's members by their certificates, and a removed node's certificate is valid for up
+//! to a day. A signed revocation ends that sooner. Revocations are not secret and are self-authenticating, so they go to whatever
+//! answers at a seed's address. All that are in force are sent again periodically, for a server that was down or has lost them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -23,7 +22,7 @@ use crate::clock::UnixMs;
 use crate::seed_facts::lookup;
 use crate::service::{Cluster, MAX_TOLD, Service};
 
-/// Between two rounds without a reason.
+/// The interval between rounds if no node is removed.
 const PUSH_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Timeout for one seed. One that hangs delays the others by no more than this.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,7 +38,7 @@ impl RevocationPusher {
         Self { service: Arc::clone(service), seed_identity: Arc::clone(seed_identity) }
     }
 
-    /// Works until told to stop.
+    /// Runs until `stop`.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let mut rounds = interval(PUSH_INTERVAL);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -74,7 +73,7 @@ impl RevocationPusher {
     }
 }
 
-/// As far as its cluster reaches, and no further.
+/// Whether the cluster's network type allows contacting this address.
 fn may_tell(cluster: &Cluster, ip: IpAddr) -> bool {
     match addr::classify(ip) {
         AddressClass::Public => cluster.kind != ClusterNetwork::Private,
@@ -92,7 +91,7 @@ async fn tell(at: SocketAddr, cluster: &Cluster, texts: &[RevocationText]) {
         };
         match timeout(PUSH_TIMEOUT, fetch(at, request)).await {
             Ok(Ok((status, _))) if status.is_success() => {}
-            // It may not serve this cluster, or be the home of another one of that name: it is told again.
+            // The seed may not serve this cluster, or may be the home of another one of that name. The next round tries again.
             Ok(Ok((status, _))) => debug!(%at, %status, "a seed does not take who was removed"),
             Ok(Err(error)) => return debug!(%at, %error, "a seed was not told who was removed"),
             Err(_) => return debug!(%at, "a seed was not told who was removed in time"),

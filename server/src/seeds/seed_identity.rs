@@ -18,7 +18,7 @@ pub(crate) struct SeedIdentity {
     pub(crate) addresses: AddressWatch,
     /// The addresses of the configured seed that is this server.
     pub(crate) own_addrs: Vec<SocketAddr>,
-    /// That seed, if it is at the address of a proxy, which may change.
+    /// This server's own seed, if it is at a proxy's address, which may change.
     pub(crate) proxied: Option<SeedAddr>,
 }
 
@@ -28,7 +28,7 @@ impl SeedIdentity {
         PublicKey::from(&self.key)
     }
 
-    /// Whether this server answers there, as far as it knows by itself.
+    /// Whether `at` is one of this server's addresses, as far as the server knows without asking anybody.
     pub(crate) fn is_at(&self, at: SocketAddr) -> bool {
         let at = addr::unmap(at);
         let is_outside = self.addresses.now().external == Some(at.ip());
@@ -45,9 +45,9 @@ impl SeedIdentity {
         is_own || listens()
     }
 
-    /// Proves that this server answers at the address `at`; `arrived_at` is the local address that received the
-    /// question. It signs for its own addresses only: else somebody could forward questions to this server and use its
-    /// key as proof for his own address.
+    /// Proves that this server answers at the address `at`; `arrived_at` is the local address that received the request. The server
+    /// signs only for its own addresses. Otherwise an attacker could forward requests here, and use this key as proof for the
+    /// attacker's address.
     pub(crate) fn prove(&self, nonce: &Nonce, at: SocketAddr, arrived_at: SocketAddr) -> Option<SeedProof> {
         // A forwarded port may have another number outside.
         let is_outside = self.addresses.now().external == Some(at.ip());
@@ -80,11 +80,11 @@ mod tests {
         check("10.0.0.7:8080", "10.0.0.7:8080", true);
         check("10.0.0.7:8080", "[::ffff:10.0.0.7]:8080", true);
         check("10.0.0.7:8080", "10.0.0.5:8080", false);
-        // Behind a NAT: what the operator said.
+        // Behind a NAT: the addresses that the operator configured.
         check("20.0.0.9:9000", "10.0.0.5:8080", true);
         check("20.0.0.1:443", "10.0.0.5:8080", true);
         check("20.0.0.1:444", "10.0.0.5:8080", false);
-        // What a stranger who passes the question on would like to have signed.
+        // The address of an attacker who forwards the request.
         check("66.0.0.1:8080", "10.0.0.5:8080", false);
         assert!(seed_identity.is_at("20.0.0.9:8080".parse().unwrap()));
         assert!(!seed_identity.is_at("20.0.0.9:9000".parse().unwrap()), "it may be another server's");

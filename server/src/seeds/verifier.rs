@@ -1,8 +1,8 @@
-//! The task that verifies the seeds: it asks each one some minutes after the last time whether it holds its key.
+//! The task that verifies the seeds: every few minutes it has each one prove its key.
 //!
-//! It writes the result to the registry; the service decides by the rules what that means for the cluster. Of a failed
-//! attempt it tells only that there was no proof, and always after the same time, so that nobody learns from this server
-//! which ports of other machines are open, closed or filtered.
+//! The task writes the results to the registry, and the service decides by the rules what they mean for the cluster. A failed attempt
+//! is reported only as "no proof", and always after the same time, so that this server can't be used to learn which ports of other
+//! machines are open, closed or filtered.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -34,7 +34,7 @@ const DOWN_AFTER: u32 = 3;
 
 type Key = (ClusterName, SeedName);
 
-/// What an attempt depends on. If it changes, the seed is asked again at once.
+/// The inputs of an attempt. If they change, the seed is probed again at once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Facts {
     addr: SeedAddr,
@@ -52,7 +52,7 @@ struct Entry {
     failures: u32,
 }
 
-/// What an attempt needs.
+/// One probe of a seed.
 struct Attempt {
     row: SeedRow,
     network: (ClusterNetwork, EffectiveNetwork),
@@ -70,7 +70,7 @@ enum Outcome {
     Later(Instant),
 }
 
-/// The task's state.
+/// The task that verifies the seeds, with the schedule of each one.
 pub(crate) struct Verifier {
     service: Arc<Service>,
     seed_identity: Arc<SeedIdentity>,
@@ -92,7 +92,7 @@ impl Verifier {
         }
     }
 
-    /// Works until told to stop.
+    /// Runs until `stop`.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let service = Arc::clone(&self.service);
         self.refresh();
@@ -112,7 +112,7 @@ impl Verifier {
         }
     }
 
-    /// Takes the seeds as they are registered now.
+    /// Updates the schedule from the registered seeds.
     fn refresh(&mut self) {
         let mut seen = BTreeMap::new();
         for cluster in self.service.cache().clusters().values() {
@@ -169,7 +169,7 @@ impl Verifier {
 
     async fn done(&mut self, key: Key, asked: SeedRow, outcome: Outcome) {
         let now = Instant::now();
-        // It may have been deleted meanwhile.
+        // The seed may have been deleted meanwhile.
         let Some(entry) = self.entries.get_mut(&key) else { return };
         entry.is_running = false;
         if (&entry.row.addr, entry.row.public_key) != (&asked.addr, asked.public_key) {
@@ -195,7 +195,7 @@ impl Verifier {
             }
         };
         if let Checked::Proven { key, .. } = &checked {
-            // What this attempt has pinned is no reason for another one.
+            // The key that this attempt has pinned must not trigger another attempt.
             entry.facts.key = Some(*key);
         }
         debug!(seed = %asked.addr, ?checked, "asked");
@@ -231,7 +231,7 @@ impl Attempt {
             Ok(key) => self.shown(key, ips),
             Err(Unproven::NotHere) => failed(Code::SeedNotHere),
             Err(Unproven::Silent) => {
-                // A closed port says so at once, a filtered one never.
+                // A closed port fails at once and a filtered one only at the timeout; waiting hides the difference.
                 tokio::time::sleep_until(ends).await;
                 failed(Code::SeedUnreachable)
             }
@@ -261,7 +261,7 @@ impl Attempt {
         Ok(ip)
     }
 
-    /// Somebody has shown this key.
+    /// The outcome when the server at the seed's address has proven this key.
     fn shown(&self, key: PublicKey, ips: Vec<IpAddr>) -> Outcome {
         let fits = self.row.public_key.is_none_or(|pinned| pinned == key);
         Outcome::Checked(if fits {
@@ -272,12 +272,12 @@ impl Attempt {
     }
 }
 
-/// Whether it is down is not the attempt's to say.
+/// A failed attempt. The verifier decides later whether the seed is down.
 fn failed(code: Code) -> Outcome {
     Outcome::Checked(Checked::Failed { code, is_down: false })
 }
 
-/// A tenth more or less, so that servers that started together do not ask together for ever.
+/// Varies a duration by up to a tenth, so that servers that started together do not stay synchronised.
 fn jittered(time: Duration) -> Duration {
     let [byte] = random::bytes::<1>().unwrap_or([128]);
     time.mul_f64(0.9 + f64::from(byte) * 0.2 / 255.0)

@@ -1,4 +1,4 @@
-//! Tells nodes of this server's new addresses, and the operator if the name of its own seed leads elsewhere.
+//! Notifies nodes of this server's new addresses, and warns the operator if the name of its own seed resolves elsewhere.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +19,8 @@ use crate::warning::Warning;
 
 /// How often the name of the own seed is looked up.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
-/// Lookups in a row by which it has to lead elsewhere: the name and `--external-ip` may follow a new address one after the
-/// other.
+/// Consecutive lookups that must resolve elsewhere before the warning: the name and `--external-ip` may follow a new address one after
+/// the other.
 const MISSED_LOOKUPS: u32 = 2;
 
 /// The task that announces new addresses of this server.
@@ -34,7 +34,7 @@ pub(super) struct AddressNotifier {
 }
 
 impl AddressNotifier {
-    /// Works until told to stop.
+    /// Runs until `stop`.
     pub(super) async fn run(self, stop: CancellationToken) {
         stop.run_until_cancelled(async { tokio::join!(self.tell_nodes(), self.watch_seed()) }).await;
     }
@@ -48,7 +48,7 @@ impl AddressNotifier {
                 relay: self.listen_addrs.relay_access(&now),
             };
             self.service.cache().set_stun(site.stun.clone());
-            // It fails only if the broker's task has ended, which stops the server.
+            // This fails only if the broker's task has ended, which stops the server.
             let _ = self.broker.tell(vec![Input::Moved(site)]).await;
         }
     }

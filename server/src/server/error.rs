@@ -1,4 +1,4 @@
-//! Why the server does not start, and why it ended by itself.
+//! The errors of the server's start and of its run.
 
 use std::io;
 use std::path::PathBuf;
@@ -44,7 +44,7 @@ pub enum StartError {
     Several {
         /// The directory.
         path: PathBuf,
-        /// The cause. Of the kind `InvalidInput` it stays until somebody does something about it.
+        /// The cause. The kind `InvalidInput` means that a restart won't help.
         source: io::Error,
     },
     /// The runtime does not take the listener.
@@ -102,13 +102,13 @@ pub enum RunError {
     /// Some task did not end in time.
     #[error("the server did not shut down in time; what was acknowledged is stored")]
     Stuck,
-    /// The other servers go on without this one, which knows nothing of them.
+    /// This server has founded a Raft group of its own, while another group still counts it as a member.
     #[error(
         "other servers know this address as that of one of them, but this one has founded a service of its own, because its --data was empty \
          or restored and it has no --join: give it an empty --data and --join, or stop the others if they are to join this one"
     )]
     SecondService,
-    /// Other servers have the registry now.
+    /// This server was removed from the group of servers that share the registry.
     #[error(
         "this server was removed from the others (by `meetpoint servers remove` or `recover`); to have it join them again, give it an empty --data"
     )]

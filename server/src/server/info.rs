@@ -1,4 +1,4 @@
-//! What the operator is told at the start: addresses, URL, tokens and warnings.
+//! The summary of a start for the operator: addresses, URL, tokens and warnings.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -19,22 +19,22 @@ use crate::seeds::Verdict;
 use crate::service::Established;
 use crate::warning::Warning;
 
-/// What the operator is told at the start. Secrets are in here: show them on a terminal only.
+/// The summary of a start for the operator. It contains secrets: show them on a terminal only.
 #[derive(Debug, Clone)]
 pub struct Info {
     /// The bound control and REST address. By default it is 0.0.0.0, and IPv6 clients are served too.
     pub http: SocketAddr,
-    /// The addresses under which this machine answers there, the most public first.
+    /// The IP addresses at which `http` is reachable, the most public first.
     pub http_ips: Vec<IpAddr>,
-    /// The best URL for nodes to reach it.
+    /// The best URL for nodes to reach the server.
     pub url: String,
     /// The STUN servers, as nodes are told.
     pub stun: Vec<StunServer>,
     /// The bound address of the listener for metrics, if there is one.
     pub metrics: Option<SocketAddr>,
-    /// Where STUN and TURN are answered over TCP.
+    /// The addresses of STUN and TURN over TCP.
     pub stun_tcp: Vec<SocketAddr>,
-    /// Where they are answered over TLS.
+    /// The addresses of STUN and TURN over TLS.
     pub stun_tls: Vec<SocketAddr>,
     /// The cluster's effective type.
     pub effective: EffectiveNetwork,
@@ -48,7 +48,7 @@ pub struct Info {
     pub join_token: Option<JoinToken>,
     /// The admin token, if this start has made it.
     pub new_admin_token: Option<Secret>,
-    /// What the operator should know.
+    /// Warnings for the operator.
     pub warnings: Vec<Warning>,
 }
 
@@ -131,8 +131,8 @@ pub(super) fn own_seed<'a>(config: &'a ServeConfig, verdict: &Verdict) -> Option
     config.seeds.iter().find(|seed| Some(&seed.name) == verdict.own.as_ref())
 }
 
-/// The best URL for nodes to reach the server: its own seed, its external address, or the most public
-/// of its addresses. Where nobody asked for IPv6 it is an IPv4 one if there is any, because not every node has IPv6.
+/// The best URL for nodes to reach the server: its own seed, its external address, or the most public of its addresses. Unless IPv6 was
+/// configured explicitly, IPv4 is preferred, because not every node has IPv6.
 fn url(config: &ServeConfig, sockets: &Sockets, verdict: &Verdict) -> String {
     if let Some(seed) = own_seed(config, verdict) {
         return format!("https://{}:{}", seed.host, seed.port);

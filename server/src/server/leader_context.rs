@@ -10,12 +10,12 @@ use crate::store::Replicas;
 /// The sockets, the relay and the consensus that a server brings along when it begins to lead.
 #[derive(Clone)]
 pub(crate) struct LeaderContext {
-    /// `None`: the registry is a copy.
+    /// The replicas that get each commit. `None` while no server leads and the registry is a local copy.
     pub(crate) replicas: Option<Arc<dyn Replicas>>,
     pub(crate) raft_group: RaftGroup,
     /// The port for clients stays open while the lead changes, so that none of them is refused.
     pub(crate) http: Arc<TcpListener>,
-    /// That of `--metrics`.
+    /// The listener of `--metrics`.
     pub(crate) metrics: Option<Arc<TcpListener>>,
     pub(crate) turn: RunningTurn,
 }

@@ -17,14 +17,14 @@ pub(crate) struct Sockets {
     pub(crate) http: TcpListener,
     pub(crate) http_addr: SocketAddr,
     pub(crate) metrics: Option<TcpListener>,
-    /// As the operator is told it.
+    /// The HTTP address as it is shown to the operator.
     pub(crate) http_shown: SocketAddr,
     pub(crate) listen_addrs: ListenAddrs,
     pub(crate) turn: Turn,
     pub(crate) addresses: AddressWatch,
 }
 
-/// What the STUN and TURN server is made of.
+/// The STUN and TURN server: sockets for a new one, or one that runs already.
 pub(crate) enum Turn {
     New(TurnSockets),
     Running(RunningTurn),

@@ -31,7 +31,7 @@ use crate::service::{
 };
 use crate::store::{self, Store};
 
-/// What to do about a damaged registry.
+/// The advice for a damaged registry.
 const DAMAGED: &str = "restore a backup, which `meetpoint backup` makes from a running server: `meetpoint restore --force FILE`";
 
 /// The network type of the cluster `default`, and the rules' verdict on the seeds of the flags.
@@ -40,13 +40,13 @@ pub(super) struct NetworkDecision {
     pub(super) verdict: Verdict,
 }
 
-/// Checks that the data directory is whole, and that of a server that is the only one.
+/// Checks that the data directory is intact, and does not belong to one of several servers.
 pub(super) async fn check_data(data: &Path) -> Result<(), StartError> {
     if data.join(files::RAFT_FOLDER).exists() {
         return Err(ConfigError::OneOfSeveral(data.into()).into());
     }
     check_files(data)?;
-    // A restoration that was interrupted replaces a damaged registry.
+    // Completing an interrupted restore comes first, because it replaces a damaged registry.
     restore::finish_unfinished(data)?;
     Ok(store::check_at_start(&data.join(files::REGISTRY), DAMAGED).await?)
 }
@@ -177,7 +177,7 @@ pub(super) async fn open_service(
     Ok(Arc::new(service))
 }
 
-/// The first entry of this run in the audit log, with the flags that decide who is let in.
+/// Writes this run's first entry to the audit log, with the flags that decide which nodes are admitted.
 pub(super) async fn note_start(
     store: &Store,
     now: UnixMs,

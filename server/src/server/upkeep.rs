@@ -1,6 +1,6 @@
-//! Removes what has had its time: from the registry credential secrets that no credential needs any more, ephemeral
-//! nodes that did not come back after a restart, and old entries of the audit log; from the directory of blocks what has
-//! expired, and the locations of nodes that are gone.
+//! Periodic removal of expired data. From the registry: credential secrets that no credential needs any more, ephemeral nodes that did
+//! not come back after a restart, and old audit entries. From the block directory: expired blocks, and the locations of nodes that are
+//! gone.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,24 +13,24 @@ use crate::blocks::Blocks;
 use crate::clock::UnixMs;
 use crate::service::Service;
 
-/// How long nodes of an earlier run have to come back until ephemeral ones, and the locations of absent ones, are
-/// forgotten. The audit log is not shortened earlier either, since all nodes join again after a start.
+/// How long the nodes of an earlier run have to come back, before ephemeral ones and the locations of absent ones are forgotten. The
+/// audit log is not shortened earlier either, because all nodes rejoin after a start.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(600);
 /// How often to look for credential secrets that are no longer needed: it compares a few numbers in memory.
 const RETIRE_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause after the registry has refused it.
+/// The pause after the registry has failed to drop a secret.
 const RETIRE_PAUSE: Duration = Duration::from_secs(60);
 /// How often the audit log is shortened.
 const SHORTEN_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 /// The pause between two transactions that drop many entries, so that others can write.
 const SHORTEN_PAUSE: Duration = Duration::from_millis(200);
-/// How often the directory of blocks is tidied. Each time it looks at what has become due.
+/// How often expired entries are removed from the block directory.
 const TIDY_INTERVAL: Duration = Duration::from_secs(60);
-/// How often the registry notes that nodes with blocks are present. Without it, a node that has been present for weeks
-/// would count as away for weeks after a crash of the server.
+/// How often the last-seen time of present nodes with blocks is stored. Without it, a node that has been present for weeks would count
+/// as absent for weeks after a crash of the server.
 const NOTE_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Until the whole registry is checked: after a start all nodes join again.
+/// The delay of the full registry check, because all nodes rejoin after a start.
 const CHECK_DELAY: Duration = Duration::from_secs(60);
 
 /// Removes expired rows and blocks from time to time.
@@ -44,7 +44,7 @@ pub(super) struct Upkeep {
 }
 
 impl Upkeep {
-    /// Works until told to stop.
+    /// Runs until `stop`.
     pub(super) async fn run(self, stop: CancellationToken) {
         let work = async {
             tokio::join!(
@@ -73,7 +73,7 @@ impl Upkeep {
         }
     }
 
-    /// Once: an earlier run's ephemeral nodes that did not come back.
+    /// Forgets, once, the ephemeral nodes of an earlier run that did not come back.
     async fn forget_unseen(&self) {
         sleep(RETURN_TIMEOUT).await;
         match self.service.forget_unseen(self.started).await {
@@ -113,7 +113,7 @@ impl Upkeep {
         }
     }
 
-    /// Forgets which blocks nodes had that are gone.
+    /// Forgets the block locations of nodes that are gone.
     async fn forget_locations(&self) {
         let mut tick = interval_at(Instant::now() + RETURN_TIMEOUT, TIDY_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -129,7 +129,7 @@ impl Upkeep {
         }
     }
 
-    /// Once: the whole registry, of which the start has checked a part.
+    /// Checks the whole registry once. The start has checked only a part.
     async fn check_registry(&self) {
         sleep(CHECK_DELAY).await;
         if let Err(error) = self.service.check_registry().await {
@@ -137,7 +137,7 @@ impl Upkeep {
         }
     }
 
-    /// Keeps the time at which nodes with blocks were last seen right to a day.
+    /// Keeps the last-seen time of nodes with blocks accurate to a day.
     async fn note_holders(&self) {
         let mut days = interval_at(Instant::now() + NOTE_INTERVAL, NOTE_INTERVAL);
         loop {

@@ -1,4 +1,4 @@
-//! What a member is told that wants to connect to a node which is not present: the node is away, or there is none of this name.
+//! The refusal for a member that wants to connect to a node that is absent or does not exist.
 
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{ClusterName, Code, NodeName};
@@ -11,7 +11,8 @@ use crate::store::nodes;
 const MAX_COMPARED: u32 = 10_000;
 
 impl Service {
-    /// The code is the same in both cases: an ephemeral node is forgotten when it leaves, and may come back.
+    /// The refusal for connecting to `peer`. Absent and unknown nodes get the same code, because an ephemeral node is forgotten when it
+    /// leaves, and may come back.
     pub(crate) async fn absent(&self, cluster: &ClusterName, peer: &str) -> Refusal {
         let refusal = Refusal::new(Code::PeerOffline);
         match self.node_named(cluster.as_str(), peer).await {
@@ -23,9 +24,9 @@ impl Service {
         }
     }
 
-    /// Says that no node has this name, and which one was probably meant.
+    /// The message that no node has this name, with the name that was probably meant.
     pub(crate) async fn unknown_name(&self, cluster: &str, name: &str) -> String {
-        // What is no name is not repeated: it may be markup.
+        // An invalid name is not echoed, because it may be markup.
         let Ok(name) = name.parse::<NodeName>() else {
             return "no node has such a name; names have letters, digits, '.', '_' and '-'".to_owned();
         };

@@ -1,7 +1,7 @@
-//! Whether nodes may join, decided on what the registry knows of them.
+//! Decides whether nodes may join, from the registry's rows about them.
 //!
 //! Pure: the nodes of a group are judged one after the other, in memory, each as if the ones before it were stored
-//! already. What is then to be stored is in [`Changes`].
+//! already. The resulting writes are collected in [`Changes`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,18 +16,18 @@ use crate::store::nodes::{Holder, Resume, Standing};
 use crate::store::tokens::TokenRow;
 use crate::token_fault::TokenFault;
 
-/// What lets a node in.
+/// A node's right to join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Right {
     /// The cluster is open.
     Open,
-    /// Its key, if that is registered under this name.
+    /// The node's key, if that is registered under this name.
     Key,
-    /// A join token that it has proven to hold.
+    /// A join token that the node has proven to hold.
     Token(TokenId),
-    /// A cluster secret that it has proven to hold.
+    /// A cluster secret that the node has proven to hold.
     Secret,
-    /// An operator wants it to join.
+    /// An operator registers the node.
     Operator,
 }
 
@@ -41,26 +41,26 @@ impl Right {
     }
 }
 
-/// What the registry knows of the nodes that want to join a cluster, changed by each admission.
+/// The registry's rows about the nodes that want to join a cluster, updated in memory by each admission.
 #[derive(Debug, Default)]
 pub(super) struct AdmissionState {
     nodes: i64,
     max_nodes: i64,
     revoked: BTreeSet<NodeId>,
     holders: BTreeMap<NodeId, Holder>,
-    /// Whose joins are to be stored, and the token that each came by.
+    /// The admitted requests by their index, each with its node and join token.
     joined: BTreeMap<usize, (NodeId, Option<TokenId>)>,
-    /// Nodes by [`folded_name`]. Of earlier releases two may have one name.
+    /// Nodes by [`folded_name`]. Earlier releases may have registered two nodes under one folded name.
     names: BTreeSet<(String, NodeId)>,
     tokens: BTreeMap<TokenId, TokenRow>,
     gone: BTreeSet<NodeId>,
     uses: BTreeMap<TokenId, i64>,
 }
 
-/// What is to be stored: first who is gone, then the joins in their order, and the uses.
+/// The writes for a group: first the removed nodes, then the joins in their order, and the tokens' uses.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Changes {
-    /// Whoever lost his name.
+    /// The absent ephemeral nodes whose names were taken over.
     pub(super) gone: BTreeSet<NodeId>,
     /// The requests that are admitted, by their index in the group, with node and join token. A node with two requests is there twice.
     pub(super) joined: Vec<(usize, Option<TokenId>)>,
@@ -88,9 +88,9 @@ impl AdmissionState {
         Changes { gone: self.gone, joined, uses: self.uses }
     }
 
-    /// Lets a node in or says why not. A use of a token is counted for each new node only.
+    /// Admits or refuses a node. A use of a token is counted for each new node only.
     ///
-    /// A right is for the first join: who is registered comes back by its key, until the operator removes it or ends its session.
+    /// A right is needed only for the first join: a registered node comes back by its key, until the operator removes it or ends its session.
     pub(super) fn judge(
         &mut self,
         number: usize,
@@ -122,8 +122,8 @@ impl AdmissionState {
         Ok(())
     }
 
-    /// Checks the token that a node has proven to hold. Returns the token that the node counts as come by: the last one that could
-    /// let it in.
+    /// Checks the token that a node has proven to hold. Returns the token to record for the node: the last one that was valid
+    /// for it.
     ///
     /// For a registered node it does not matter that the token has ended. Another name has to be one that the token allows.
     fn check_token(
@@ -151,7 +151,7 @@ impl AdmissionState {
     /// Makes sure that nobody else has the name. An ephemeral node that is not present has no claim:
     /// its key is gone with its process.
     fn free_name(&mut self, request: &AdmitRequest) -> Result<(), ServiceError> {
-        // An earlier release has registered the same name for another node too, in other letters: each keeps its own.
+        // An earlier release has registered the same name for another node too, in another case: each keeps its own.
         if self.holders.get(&request.node).is_some_and(|own| own.name == request.name) {
             return Ok(());
         }
@@ -201,12 +201,12 @@ impl AdmissionState {
 }
 
 impl Holder {
-    /// By which the holder of a name is found.
+    /// The holder's entry in the index of names.
     fn key(&self) -> (String, NodeId) {
         (folded_name(self.name.as_str()), self.id)
     }
 
-    /// A node with this key comes back without another right: the name is its own, and the operator has not ended its session.
+    /// Whether the node can rejoin by its key alone: the name is its own, and the operator has not ended its session.
     fn is_back_as(&self, name: &NodeName) -> bool {
         self.resume.is_some() && is_same_name(self.name.as_str(), name.as_str())
     }
@@ -221,7 +221,7 @@ fn check_fit(token: &TokenRow, name: &NodeName) -> Result<(), ServiceError> {
     }
 }
 
-/// Whether a token is for what its bearer comes as.
+/// Checks that a token has this scope.
 pub(super) fn check_scope(token: &TokenRow, scope: TokenScope) -> Result<(), ServiceError> {
     if token.scope == scope { Ok(()) } else { Err(ServiceError::TokenScope(token.scope)) }
 }

@@ -1,4 +1,4 @@
-//! Joins, returns, and renewed membership certificates.
+//! Admission of nodes: first joins, rejoins, and renewal of membership certificates.
 
 use std::sync::Arc;
 
@@ -19,14 +19,14 @@ use crate::store::nodes::Resume;
 use crate::store::{cluster_secrets, nodes};
 use crate::token_fault::TokenFault;
 
-/// How long a membership certificate is valid. Peers check it without asking the server, so a peer that was not told of a
-/// removal may accept the removed node for so long. A node that stays has its certificate renewed.
+/// How long a membership certificate is valid. Peers check it without asking the server, so a peer that missed a removal may accept the
+/// removed node for this long. The certificate of a present node is renewed.
 pub(crate) const CERTIFICATE_LIFETIME_S: u64 = 24 * 60 * 60;
 /// How long a resume token is valid after the node's last join or renewal: as long as its membership certificate. Servers of
 /// earlier releases want one from a node that shows no other right; this one lets registered nodes in by their keys.
 pub(crate) const RESUME_LIFETIME_MS: i64 = CERTIFICATE_LIFETIME_S as i64 * 1000;
 
-/// A join is stored.
+/// The result of a stored join.
 #[derive(Debug)]
 pub(crate) struct Admission {
     pub(crate) not_after_unix_s: u64,
@@ -54,7 +54,7 @@ impl Service {
         if let Some(token) = request.admission.as_ref().and_then(|claims| claims.resume) {
             match self.store_join(id, now, &request, Right::Key, resume_hash(&token)).await {
                 Ok(()) => return Ok(Admission { not_after_unix_s, credential, session_token: None }),
-                // Another right that it has shown may still let it in.
+                // Another right that the node has shown may still admit it.
                 Err(ServiceError::TokenRequired) => {}
                 Err(error) => return Err(error),
             }
@@ -64,7 +64,7 @@ impl Service {
         Ok(Admission { not_after_unix_s, credential, session_token: Some(token) })
     }
 
-    /// Stores the join by the right that the node has proven. If that is none, its key is enough if it is registered.
+    /// Stores the join with the right that the node has proven. Without one, a registered node's key suffices.
     async fn store_by_right(
         &self,
         cluster: ClusterId,
@@ -77,7 +77,7 @@ impl Service {
             Ok(right) => return self.store_join(cluster, now, request, right, resume_hash).await,
             Err(refusal) => refusal,
         };
-        // Strangers are refused here, and do not keep the writer busy.
+        // Unknown nodes are refused here, so that they do not keep the writer busy.
         if !self.store.timed(nodes::is_known(self.store.reads(), cluster, &request.node)).await? {
             return Err(refusal);
         }
@@ -98,7 +98,7 @@ impl Service {
         }
     }
 
-    /// A member of a foreign cluster: nothing of it is stored.
+    /// Admits a member of a foreign cluster. Nothing is stored.
     async fn admit_visitor(
         &self,
         now: UnixMs,
@@ -201,7 +201,7 @@ impl Service {
     }
 }
 
-/// What the registry keeps of a resume token. The token is random enough to need no salt.
+/// The hash under which the registry stores a resume token. The token is random enough to need no salt.
 pub(super) fn resume_hash(token: &ResumeToken) -> [u8; 32] {
     Sha256::new().chain_update(b"meetpoint/v1/session-token").chain_update(token.as_bytes()).finalize().into()
 }

@@ -1,9 +1,8 @@
 //! The audit log: who did what, when, from where.
 //!
-//! An entry is written in the same transaction as the change that it records. Entries are never changed; the oldest may be
-//! dropped (`--audit-retention`), which is recorded too.
-//! It records what operators do, the server's start and end, and joins that were refused for a bad token.
-//! Successful joins are not in it: they are many, and the registry and the events have them.
+//! An entry is written in the same transaction as the change that it records. Entries are never changed; the oldest may be dropped
+//! (`--audit-retention`), which is recorded too. The log records operators' actions, the server's start and stop, and joins that were
+//! refused for a bad token. Successful joins are left out: they are many, and the registry and the events have them.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -35,7 +34,7 @@ const DROP_AT_ONCE: u32 = 5_000;
 /// Entries that are read in one go when a log is checked offline.
 const VERIFY_PAGE: u32 = 500;
 
-/// Who did it.
+/// The initiator of an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Who {
     /// The bearer of the admin token.
@@ -59,7 +58,7 @@ impl fmt::Display for Who {
     }
 }
 
-/// Who did it, and from where.
+/// The initiator of an action, with its source address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Actor {
     pub(crate) who: Who,
@@ -71,17 +70,17 @@ impl Actor {
     /// The server.
     pub(crate) const SERVER: Self = Self { who: Who::Server, source: None };
 
-    /// The bearer of the admin token, there.
+    /// The bearer of the admin token at this address.
     pub(crate) const fn admin(source: IpAddr) -> Self {
         Self { who: Who::Admin, source: Some(source) }
     }
 
-    /// A seed, there.
+    /// A seed at this address.
     pub(crate) const fn seed(key: PublicKey, source: IpAddr) -> Self {
         Self { who: Who::Seed(key), source: Some(source) }
     }
 
-    /// A node, there.
+    /// A node at this address.
     pub(crate) const fn node(id: NodeId, source: IpAddr) -> Self {
         Self { who: Who::Node(id), source: Some(source) }
     }
@@ -89,15 +88,15 @@ impl Actor {
 
 macro_rules! actions {
     ($($variant:ident = $text:literal;)+) => {
-        /// What can be done. The word is part of the contract.
+        /// An audited action. Its text form is part of the contract.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub(crate) enum Action { $($variant),+ }
 
         impl Action {
-            /// All words.
+            /// The text forms of all actions.
             pub(crate) const WORDS: &'static [&'static str] = &[$($text),+];
 
-            /// The word in the log.
+            /// The action's name in the log.
             pub(crate) const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text),+ }
             }
@@ -190,7 +189,7 @@ impl Service {
         limit: u32,
     ) -> Result<(Page<AuditRow>, AuditHead), ServiceError> {
         let read = async {
-            // Both as they are at one moment.
+            // One transaction, so that both reads see the same snapshot.
             let mut moment = self.store.reads().begin().await?;
             let dropped = audit::dropped(&mut moment).await?;
             Ok::<_, StoreError>((audit::page(&mut *moment, after, filter, limit + 1).await?, dropped))
@@ -199,7 +198,7 @@ impl Service {
         Ok((Page::of(rows, limit, |row| row.entry.seq.to_string()), dropped))
     }
 
-    /// Drops entries that are older than that, some thousand at once. True if there may be more.
+    /// Drops a batch of entries that are older than `keep`. Returns true if there may be more.
     pub(crate) async fn shorten_audit(&self, now: UnixMs, keep: Duration) -> Result<bool, ServiceError> {
         let work = self.store.write(move |tx| {
             Box::pin(async move {
@@ -227,8 +226,8 @@ impl Service {
         note(&self.store, now, actor, action, target, detail).await
     }
 
-    /// Records a refused join, without waiting. Strangers cause these, so the caller has to limit them. `left_out` is how
-    /// many were left out since the last one.
+    /// Records a refused join without waiting for the commit. Unauthenticated clients cause these, so the caller must limit their rate.
+    /// `left_out` counts the refusals that were omitted since the last entry.
     pub(crate) fn note_refusal(
         &self,
         now: UnixMs,
@@ -258,7 +257,7 @@ pub enum AuditError {
     /// The registry can't be opened.
     #[error(transparent)]
     Registry(#[from] OpenError),
-    /// There is no log.
+    /// The registry has no audit log.
     #[error("there is no audit log in it")]
     NoLog,
 }
@@ -272,7 +271,7 @@ pub async fn verify_audit(data: &Path, noted: Option<AuditHead>) -> Result<Audit
     verify_chain(&mut conn, noted).await
 }
 
-/// Verifies all of an audit log, as it is at one moment.
+/// Verifies a snapshot of the whole audit log.
 pub(crate) async fn verify_chain(
     conn: &mut SqliteConnection,
     noted: Option<AuditHead>,

@@ -29,9 +29,9 @@ pub(crate) const DRAFT: &str = "backup.draft";
 /// Bytes that are read at once for the digest.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// A backup that can be read.
+/// A finished backup, ready to be read.
 pub(crate) struct Backup {
-    /// Unlinked, and at its beginning.
+    /// The unlinked file, positioned at its start.
     pub(crate) file: File,
     pub(crate) bytes: u64,
     pub(crate) sha256: [u8; 32],
@@ -40,7 +40,7 @@ pub(crate) struct Backup {
 }
 
 impl Service {
-    /// Makes a backup. One at a time, since each takes as much room as the registry.
+    /// Makes a backup. Only one exists at a time, because each takes as much disk space as the registry.
     pub(crate) async fn backup(
         &self,
         now: UnixMs,
@@ -71,7 +71,7 @@ impl Service {
     }
 }
 
-/// The file that a backup is made in. It goes with this.
+/// The file in which a backup is made. It is removed on drop.
 struct Draft(PathBuf);
 
 impl Drop for Draft {
@@ -99,7 +99,7 @@ impl Draft {
     }
 }
 
-/// An empty draft, and the files that go with it.
+/// Creates an empty draft, and reads the files to enclose in it.
 fn prepare(data: &DataDir) -> Result<(Draft, Vec<Enclosed>), ServiceError> {
     remove_leftovers(data).map_err(secrets::SecretsError::from).map_err(ServiceError::CredentialFile)?;
     let path = data.file(DRAFT);
@@ -121,7 +121,7 @@ fn prepare(data: &DataDir) -> Result<(Draft, Vec<Enclosed>), ServiceError> {
     Ok((draft, files))
 }
 
-/// Removes what a backup left behind that was killed.
+/// Removes the files that an interrupted backup left behind.
 pub(crate) fn remove_leftovers(data: &DataDir) -> Result<(), DataError> {
     data.remove(DRAFT)?;
     data.remove(&format!("{DRAFT}-journal"))

@@ -1,7 +1,6 @@
-//! The rows of the registry that this server keeps in memory: clusters with their seeds, foreign clusters, and what the
-//! relay's credentials are checked with.
+//! The rows of the registry that this server keeps in memory: clusters with their seeds, foreign clusters, and the relay's keys.
 //!
-//! Only the [publisher](super::publisher) changes them, after the commit of what it tells of. Everybody else reads.
+//! Only the [publisher](super::publisher) changes them, after each commit. All other code only reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,9 +23,9 @@ pub(crate) struct Cache {
     foreign: RwLock<ForeignClusters>,
     relay_secrets: RwLock<Arc<RelaySecrets>>,
     relay_keys: watch::Sender<RelayKeys>,
-    /// Told when a cluster or its seeds may be others than they were.
+    /// Notified when a cluster or its seeds may have changed.
     pub(crate) seeds_changed: Notify,
-    /// Told when a node was removed.
+    /// Notified when a node was removed.
     pub(crate) node_removed: Notify,
     stun: RwLock<Vec<StunServer>>,
 }
@@ -40,7 +39,7 @@ pub(super) struct RelaySecrets {
 }
 
 impl Cache {
-    /// Without a row yet. `stun` is where nodes have their mapping observed.
+    /// An empty cache. `stun` are the STUN servers that nodes are given.
     pub(super) fn new(stun: Vec<StunServer>, announces_hashes: bool) -> Result<Self, ServiceError> {
         let keys = relay_keys::closed(announces_hashes)?;
         Ok(Self {
@@ -57,7 +56,7 @@ impl Cache {
         })
     }
 
-    /// Changes where nodes have their mapping observed. The broker has to be told as well.
+    /// Replaces the STUN servers that nodes are given. The caller must also notify the broker.
     pub(crate) fn set_stun(&self, stun: Vec<StunServer>) {
         write(&self.stun, stun);
     }
@@ -67,7 +66,7 @@ impl Cache {
         read(&self.clusters)
     }
 
-    /// Those whose home is another server.
+    /// The clusters whose home is another server.
     pub(crate) fn foreign(&self) -> ForeignClusters {
         read(&self.foreign)
     }
@@ -90,13 +89,13 @@ impl Cache {
         let ids = |rows: &[SecretRow]| rows.iter().map(|row| row.id).collect::<Vec<_>>();
         let are_others = ids(&before.rows) != ids(&rows);
         write(&self.relay_secrets, Arc::new(RelaySecrets { rows, secrets: secrets.clone() }));
-        // Whoever only has to be kept longer is no news for the machines.
+        // The relay need not be notified if only a secret's expiry has changed.
         if are_others {
             self.relay_keys.send_modify(|keys| keys.secrets = secrets);
         }
     }
 
-    /// What the relay's credentials are checked with, now and whenever it changes.
+    /// Watches the keys with which the relay checks credentials.
     pub(crate) fn relay_keys(&self) -> watch::Receiver<RelayKeys> {
         self.relay_keys.subscribe()
     }
@@ -109,14 +108,14 @@ impl Cache {
         self.relay_keys.send_modify(|keys| keys.users = users);
     }
 
-    /// What this server's own cluster amounts to now, and with it every cluster whose home is elsewhere.
+    /// The effective network type of this server's own cluster, which also applies to all foreign clusters.
     pub(crate) fn effective_here(&self) -> EffectiveNetwork {
         let clusters = self.clusters();
         let own = clusters.values().find(|cluster| cluster.name.as_str() == DEFAULT_CLUSTER);
         own.map_or(EffectiveNetwork::Private, |own| own.effective)
     }
 
-    /// What a served cluster amounts to now; `None`: it is not served.
+    /// The effective network type of a cluster; `None` if it is not served.
     pub(crate) fn effective(&self, name: &ClusterName) -> Option<EffectiveNetwork> {
         if self.foreign().contains_key(name) {
             return Some(self.effective_here());

@@ -7,7 +7,7 @@ use super::audit::verify_chain;
 use crate::store::StoreError;
 
 impl Service {
-    /// Checks the registry and the chain of its audit log. What is wrong is logged, and kept for the status.
+    /// Checks the registry and its audit chain. A fault is logged, and kept for the status.
     pub(crate) async fn check_registry(&self) -> Result<(), StoreError> {
         let fault = match self.store.fault().await? {
             Some(fault) => Some(fault),
@@ -18,13 +18,13 @@ impl Service {
         };
         if let Some(fault) = fault {
             error!(%fault, "the registry is damaged: restore a backup");
-            // The first one is kept.
+            // Only the first fault is kept.
             let _ = self.registry_fault.set(fault);
         }
         Ok(())
     }
 
-    /// What the check has found.
+    /// The fault that the check has found, if any.
     pub(crate) fn registry_fault(&self) -> Option<&str> {
         self.registry_fault.get().map(String::as_str)
     }

@@ -1,4 +1,4 @@
-//! Cluster secrets: added, listed, dropped.
+//! Use cases for cluster secrets: add, list, drop and prove.
 //!
 //! All registered secrets are in use at the same time, and a node proves all that it holds. So a secret is replaced without
 //! disconnecting anybody: add the new one, give it to the nodes, drop the old one. Only a key derived from the secret for this
@@ -58,8 +58,8 @@ impl Service {
         Ok(self.store.timed(cluster_secrets::all(self.store.reads(), cluster)).await?)
     }
 
-    /// The answer to a node that proves its secrets over this channel, under the first one that a cluster of this server has;
-    /// with that cluster; `None` if there is none. The node does not say yet which cluster it means.
+    /// Answers a node's proofs of its secrets over this channel. Returns the server's proof for the first secret that one of its
+    /// clusters has, and that cluster; `None` if none matches. The node has not named a cluster yet.
     pub(crate) async fn prove_secret(
         &self,
         channel: &ChannelBinding,
@@ -74,7 +74,7 @@ impl Service {
         Ok(None)
     }
 
-    /// Makes these the only secrets. What is new comes into use before anything is dropped.
+    /// Makes these the only secrets. New ones are added before any is dropped.
     pub(crate) async fn replace_secrets(
         &self,
         now: UnixMs,

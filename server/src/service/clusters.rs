@@ -27,12 +27,12 @@ pub(crate) struct Cluster {
     pub(crate) id: ClusterId,
     pub(crate) name: ClusterName,
     pub(crate) kind: ClusterNetwork,
-    /// By its type and its seeds.
+    /// The effective network type, which follows from type and seeds.
     pub(crate) effective: EffectiveNetwork,
     pub(crate) created_ms: i64,
     pub(crate) open_join: bool,
     pub(crate) limits: ClusterLimits,
-    /// By name.
+    /// Ordered by name.
     pub(crate) seeds: Vec<SeedRow>,
     pub(super) key: SigningKey,
 }
@@ -40,9 +40,9 @@ pub(crate) struct Cluster {
 /// The served clusters, by name.
 pub(crate) type Clusters = Arc<BTreeMap<ClusterName, Arc<Cluster>>>;
 
-/// A cluster at the start of the server.
+/// The result of registering a cluster at the server's start.
 pub(crate) struct Established {
-    /// By its type and all its seeds, those of the operator and of earlier runs included.
+    /// The effective network type by all seeds, including those added over REST and in earlier runs.
     pub(crate) effective: EffectiveNetwork,
     /// Given seeds that the operator had deleted over REST.
     pub(crate) returned: Vec<SeedName>,
@@ -51,7 +51,7 @@ pub(crate) struct Established {
 impl Cluster {
     /// A registered cluster as it is served now.
     pub(super) fn new(row: ClusterRow, seeds: Vec<SeedRow>, open_join: bool) -> Self {
-        // No change is committed that the rules refuse, so only a damaged registry gets here with one.
+        // No change that violates the rules is committed, so this fails only with a damaged registry.
         let effective = effective(row.kind, &seeds).unwrap_or_else(|code| {
             error!(cluster = %row.name, %code, "the registered seeds do not fit the cluster's type");
             match row.kind {
@@ -72,12 +72,12 @@ impl Cluster {
         }
     }
 
-    /// What its certificates are checked with.
+    /// The key that verifies the cluster's certificates.
     pub(crate) fn public_key(&self) -> PublicKey {
         PublicKey::from(&self.key)
     }
 
-    /// One of its seeds.
+    /// The seed with this name, in any case. An exact match is preferred.
     pub(crate) fn seed(&self, name: &str) -> Option<&SeedRow> {
         let namesakes = self.seeds.iter().filter(|seed| is_same_name(seed.addr.name.as_str(), name));
         namesakes.max_by_key(|seed| seed.addr.name.as_str() == name)
@@ -116,7 +116,8 @@ async fn register(
     row.ok_or(StoreError::Missing("cluster of this name, or its row is damaged: see the log"))
 }
 
-/// Gives the seeds of the flags to all clusters but `default`, which has them. One whose type does not allow them stays as it is.
+/// Applies the seeds of the flags to all clusters except `default`, which has them already. A cluster whose type does not allow them
+/// stays unchanged.
 pub(crate) async fn establish_others(
     store: &Store,
     now: UnixMs,
@@ -150,7 +151,7 @@ async fn give_seeds(
             judged.seed.name = registered_name(seeds, &judged.seed.name);
             let before = seeds.remove(&judged.seed.name);
             let mut seed = fresh(judged.seed, before.as_ref(), now);
-            // A name that does not resolve today was public all the same.
+            // A seed that was public stays public even if its name does not resolve now.
             seed.is_public |= judged.is_public;
             seed.origin = SeedOrigin::Flag;
             seed.approved = true;
@@ -176,7 +177,8 @@ async fn drop_former(tx: &mut Tx, cluster: &ClusterRow, given: &[Judged]) -> Res
 }
 
 impl Service {
-    /// Makes this server the home of another cluster. It begins with the seeds of the flags. False if it exists.
+    /// Makes this server the home of another cluster, which starts with the seeds of the flags. Also returns whether the cluster is
+    /// new.
     pub(crate) async fn add_cluster(
         &self,
         now: UnixMs,
@@ -241,7 +243,7 @@ impl Service {
         removed.await
     }
 
-    /// Changes what is given. Returns the cluster as it is then.
+    /// Changes the given limits, and returns the updated cluster.
     pub(crate) async fn limit_cluster(
         &self,
         now: UnixMs,

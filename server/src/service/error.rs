@@ -1,4 +1,4 @@
-//! Why a use case was refused. A refused one has changed nothing.
+//! The errors of use cases, with their REST and wire codes. A refused use case has changed nothing.
 
 use meetpoint_proto::{Code, NamePattern, SeedAddr, SeedName, TokenScope};
 use thiserror::Error;

@@ -17,7 +17,7 @@ use crate::clock::UnixMs;
 use crate::store::foreign::{self, ForeignRow};
 use crate::store::{Store, Tx};
 
-/// Foreign clusters at most. Each takes room in every table of the broker, and more than a few are a mistake.
+/// The maximum number of foreign clusters. Each takes room in every table of the broker, and more than a few are a mistake.
 const MAX_FOREIGN: usize = 64;
 
 /// A foreign cluster.
@@ -30,7 +30,7 @@ pub(crate) struct Foreign {
     pub(super) key: SigningKey,
 }
 
-/// Those that are served, by name.
+/// The foreign clusters, by name.
 pub(crate) type ForeignClusters = Arc<BTreeMap<ClusterName, Arc<Foreign>>>;
 
 impl Foreign {
@@ -66,7 +66,7 @@ pub(crate) async fn establish_foreign(
 }
 
 impl Service {
-    /// Adds a foreign cluster. False if it is served already.
+    /// Adds a foreign cluster. Also returns whether it is new.
     pub(crate) async fn add_foreign(
         &self,
         now: UnixMs,

@@ -1,4 +1,4 @@
-//! Joins are stored in groups.
+//! Group commit of joins.
 //!
 //! After an outage a thousand nodes a second may join. One by one, each join would cost several SQL statements, and each
 //! statement two context switches. So the joins of a cluster gather while the writer is busy: one set of statements reads what
@@ -27,7 +27,7 @@ use crate::store::{Job, Store, StoreError, Tx, tokens};
 /// Joins of one cluster that wait for the writer: some seconds' worth. Further ones are refused, and their nodes try again.
 const MAX_WAITING: usize = 4096;
 
-/// Least time between two groups, so that a crowd makes few groups. A join that comes alone does not wait.
+/// The least time between two groups, so that a burst of joins makes few groups. A single join does not wait.
 const GROUP_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A node that wants to join.
@@ -49,7 +49,7 @@ struct Waiting {
 struct Lists {
     /// A cluster is in this map while a use case is queued that will take its joins.
     by_cluster: BTreeMap<ClusterId, Vec<Waiting>>,
-    /// When the writer last took some.
+    /// When the writer last took a group.
     taken: Option<Instant>,
 }
 
@@ -111,16 +111,16 @@ async fn enqueue_after(rest: Duration, store: Store, group: Group) {
     }
 }
 
-/// The use case.
+/// The writer's job that stores one group of joins.
 struct Group {
     joins: Joins,
     cluster: ClusterId,
     taken: Vec<Waiting>,
-    /// `None`: it has not run.
+    /// `None` until the job has run.
     outcome: Option<Result<Outcomes, StoreError>>,
 }
 
-/// Of a group's joins, in their order.
+/// The outcomes of a group's joins, in their order.
 type Outcomes = Vec<Result<(), ServiceError>>;
 
 impl Job for Group {
@@ -161,7 +161,7 @@ fn refuse(group: Vec<Waiting>, error: &StoreError) {
 /// Joins that meet a damaged row, by their number in the group.
 type Damaged = BTreeMap<usize, StoreError>;
 
-/// Judges a group, and writes what follows.
+/// Decides on a group's joins, and writes the resulting changes.
 pub(super) async fn admit(
     tx: &mut SqliteConnection,
     cluster: ClusterId,
@@ -236,10 +236,10 @@ mod tests {
     use crate::service::Service;
     use crate::service::tests::{CLUSTER, NOW, request, service, token};
 
-    /// What came of some joins: the outcomes, then the registry's rows.
+    /// The outcomes of some joins, and the registry's rows afterwards.
     type Seen = (Vec<String>, Vec<String>);
 
-    /// Small numbers, always the same ones.
+    /// A deterministic generator of small numbers.
     struct Numbers(u64);
 
     impl Numbers {
@@ -272,7 +272,7 @@ mod tests {
         (0..12).map(applicant).collect()
     }
 
-    /// Admits in groups of one size, looks, and undoes it all.
+    /// Admits in groups of one size, reads the rows, and rolls back.
     async fn outcome(service: &Service, applicants: &Arc<Vec<Applicant>>, size: usize) -> Seen {
         let cluster = service.cluster(CLUSTER).unwrap().id;
         let (seen, look) = (Arc::new(Mutex::new(Seen::default())), Arc::clone(applicants));
@@ -322,7 +322,7 @@ mod tests {
         assert!(joined > 500 && refused > 500, "{joined} {refused}");
     }
 
-    /// A group whose use case never ran, or whose commit failed, is told so; nobody waits for ever.
+    /// All joins of a group get an error if its job never ran or its commit failed.
     #[tokio::test]
     async fn a_failure_is_told_to_all_of_a_group() {
         let (service, _dir) = service(EffectiveNetwork::Private).await;

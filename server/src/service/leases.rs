@@ -1,7 +1,7 @@
 //! Leases and decisions in the registry. When a lease ends is for the broker to decide.
 //!
-//! The registry does not grow without bound, whatever names nodes make up: a lease that is free is forgotten, unless its holders have
-//! stored something. Of these the one that was taken longest ago is forgotten when a new lease finds no room.
+//! The registry stays bounded whatever names nodes invent: a free lease is forgotten unless it has a stored state. Of those with a
+//! state, the one that was taken longest ago is forgotten when a new lease finds no room.
 
 use meetpoint_broker::{LeaseAct, LeaseChange, LeaseChanged, LeaseTaker};
 use meetpoint_proto::LeaseName;
@@ -24,7 +24,7 @@ const MAX_DECISIONS: i64 = if cfg!(test) { 100 } else { 100_000 };
 const MAX_LEASES_PER_NODE: i64 = 64;
 
 impl Service {
-    /// Does what the broker asks for.
+    /// Applies a lease change that the broker requests.
     pub(crate) async fn change_lease(&self, change: &LeaseChange) -> Result<LeaseChanged, ServiceError> {
         if self.is_alone {
             return Err(StoreError::NoLeader.into());
@@ -50,7 +50,7 @@ impl Service {
                         return Ok(LeaseChanged::Decided(values));
                     }
                     LeaseAct::End { token } => {
-                        // One that has ended already is what was wanted.
+                        // Ending a lease that has ended already succeeds.
                         leases::end(tx, cluster, &name, token).await?;
                         true
                     }
@@ -72,7 +72,7 @@ impl Service {
         Ok(self.store.timed(leases::page(self.store.reads(), cluster, after, limit)).await?)
     }
 
-    /// Takes a lease from its holder. What the holder has stored stays.
+    /// Takes a lease from its holder. Its stored state is kept.
     pub(crate) async fn break_lease(
         &self,
         now: UnixMs,
@@ -123,7 +123,7 @@ async fn take(
     let known = leases::find(&mut **tx, cluster, name).await?;
     let is_new = known.is_none();
     if let Some(holder) = known.and_then(|lease| lease.holder) {
-        // Also if that is news to the broker.
+        // Publishes the holder even though it is unchanged, because the broker may not know it.
         tx.mark_changed(Change::Lease(cluster, name.clone()));
         if (holder.node, holder.request) != (taker.node, taker.request) {
             return Ok(LeaseChanged::Held);

@@ -1,7 +1,7 @@
 //! The use cases. Each takes the time as an argument, decides, and calls the store for the SQL.
 //!
-//! A use case that changes the registry is one transaction. What it changes is published after the commit by one task
-//! ([`publisher`]), so it takes effect even if the client has disconnected.
+//! A use case that changes the registry is one transaction. One task ([`publisher`]) publishes the changes after the commit, so they
+//! take effect even if the client has disconnected.
 //!
 //! Deliberately absent: HTTP, and presence, which only the broker knows.
 
@@ -70,7 +70,7 @@ pub(crate) const DEFAULT_CLUSTER: &str = "default";
 /// The use cases, over the registry.
 pub(crate) struct Service {
     store: Store,
-    /// What of the registry is in memory.
+    /// The rows of the registry that are kept in memory.
     cache: Arc<Cache>,
     data: Arc<DataDir>,
     broker: BrokerHandle,
@@ -80,7 +80,7 @@ pub(crate) struct Service {
     prolonging_secret: Mutex<()>,
     /// How long an allocation can be refreshed after its credentials have expired. Until then their secret is needed.
     credential_grace: Duration,
-    /// No server leads: this one has a copy of the registry, and what it changes there is lost.
+    /// True while no server leads: this one works on a copy of the registry, and its changes are lost.
     is_alone: bool,
     joins: joins::Joins,
     write_behind: write_behind::WriteBehind,
@@ -88,7 +88,7 @@ pub(crate) struct Service {
     events: Hub,
     /// One backup at a time: each takes as much disk space as the registry.
     backups: Arc<Semaphore>,
-    /// What is wrong with the registry.
+    /// The damage that the check of the registry has found.
     registry_fault: OnceLock<String>,
     publisher_ended: CancellationToken,
 }
@@ -97,7 +97,7 @@ pub(crate) struct Service {
 pub(crate) struct ServiceContext {
     pub(crate) data: Arc<DataDir>,
     pub(crate) broker: BrokerHandle,
-    /// Where nodes have their mapping observed.
+    /// The STUN servers that nodes are given.
     pub(crate) stun: Vec<StunServer>,
     /// Nodes join without a token.
     pub(crate) open_join: bool,
@@ -105,7 +105,7 @@ pub(crate) struct ServiceContext {
     pub(crate) announces_hashes: bool,
     /// How long an allocation can be refreshed after its credentials have expired.
     pub(crate) credential_grace: Duration,
-    /// No server leads: what this one changes is lost.
+    /// True while no server leads: this one works on a copy of the registry, and its changes are lost.
     pub(crate) is_alone: bool,
 }
 
@@ -176,18 +176,18 @@ impl Service {
         self.publisher_ended.clone().cancelled_owned()
     }
 
-    /// What of the registry is in memory.
+    /// The rows of the registry that are kept in memory.
     pub(crate) fn cache(&self) -> &Cache {
         &self.cache
     }
 
-    /// What happens, for those who watch.
+    /// The hub of the event stream.
     pub(crate) fn events(&self) -> &Hub {
         &self.events
     }
 
-    /// The name, as it is registered, of the served cluster that is meant by a text from outside. Case makes no difference, but earlier
-    /// servers have registered names that differ in nothing else.
+    /// Resolves a client's text to the registered name of a served cluster. Case is ignored, but an exact match is preferred, because
+    /// earlier releases registered names that differ only in case.
     pub(crate) fn cluster_name(&self, text: &str) -> Result<ClusterName, ServiceError> {
         let (own, foreign) = (self.cache.clusters(), self.cache.foreign());
         let namesakes = own.keys().chain(foreign.keys()).filter(|name| is_same_name(name.as_str(), text));
@@ -195,7 +195,7 @@ impl Service {
         meant.cloned().ok_or(ServiceError::UnknownCluster)
     }
 
-    /// A cluster that this server is the home of, by its name as it came from outside.
+    /// A cluster whose home is this server, by the name that a client gave.
     pub(crate) fn cluster(&self, name: &str) -> Result<Arc<Cluster>, ServiceError> {
         let name = self.cluster_name(name)?;
         self.cache.clusters().get(&name).cloned().ok_or_else(|| {
@@ -206,7 +206,7 @@ impl Service {
         })
     }
 
-    /// What a served cluster amounts to now.
+    /// The effective network type of a served cluster.
     pub(crate) fn effective(&self, name: &ClusterName) -> Result<EffectiveNetwork, ServiceError> {
         self.cache.effective(name).ok_or(ServiceError::UnknownCluster)
     }

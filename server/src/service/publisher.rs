@@ -1,13 +1,13 @@
-//! Tells all parts of the server what a commit has changed.
+//! Publishes the changes of each commit to all parts of the server.
 //!
-//! One task does it for all use cases, in the order of the commits: it renews what is in memory ([`Cache`]), tells the
-//! broker, publishes events, and only then answers whoever asked for the change. So what is committed comes into force
-//! even if the one who asked has hung up, and what is answered is in force.
+//! One task does this for all use cases, in commit order: it updates the [`Cache`], notifies the broker, publishes events, and only
+//! then answers the caller of the use case. So a committed change takes effect even if the caller has disconnected, and an acknowledged
+//! change is in force.
 //!
-//! Changes arrive as rows and not as use cases: a commit that another server has made is told in the same way.
+//! Changes arrive as rows and not as use cases, so another server's commit is published in the same way.
 //!
-//! Deliberately absent: the registry. What the changed rows say comes with the commit, so this task never waits for
-//! SQLite, and it ends with the registry's writer.
+//! Deliberately absent: the registry. The changed rows come with the commit, so this task never waits for SQLite, and it ends with the
+//! registry's writer.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -31,7 +31,7 @@ use crate::store::relay::SecretRow;
 use crate::store::seeds::SeedRow;
 use crate::store::{Commit, Rows};
 
-/// What is told of a seed that is no more.
+/// The status in the event for a deleted seed.
 const DELETED: &str = "deleted";
 
 /// The task that tells the parts of the server what commits have changed.
@@ -39,20 +39,20 @@ pub(super) struct Publisher {
     pub(super) cache: Arc<Cache>,
     pub(super) events: Hub,
     pub(super) broker: BrokerHandle,
-    /// Not held: a server that is gone has given its directory back, whatever this task still does.
+    /// Weak, so that a stopped server releases its data directory even while this task still runs.
     pub(super) data: Weak<DataDir>,
     /// Nodes of the cluster `default` join without a token.
     pub(super) open_join: bool,
-    /// The keys that welcomes to foreign clusters are signed with are derived from it.
+    /// The secret from which the keys are derived that sign welcomes to foreign clusters.
     pub(super) welcome_secret: [u8; 32],
-    /// What the broker was told last.
+    /// The clusters as they were last sent to the broker.
     pub(super) served: BTreeMap<ClusterName, ClusterConfig>,
-    /// The first commit tells what is in the registry, and not that it has come.
+    /// True for the first commit, which loads the existing rows and so publishes no events.
     pub(super) is_start: bool,
 }
 
 impl Publisher {
-    /// Works as long as somebody can write to the registry.
+    /// Runs as long as the registry can be written.
     pub(super) async fn run(mut self, mut commits: mpsc::Receiver<Commit>) {
         while let Some(mut commit) = commits.recv().await {
             for rows in std::mem::take(&mut commit.rows) {
@@ -94,7 +94,7 @@ impl Publisher {
         }
     }
 
-    /// If the broker is gone the server ends, and nobody has to be told any more.
+    /// Sends inputs to the broker. A failure is ignored, because the server ends if the broker is gone.
     async fn tell_broker(&self, inputs: Vec<Input>) {
         if !inputs.is_empty() {
             let _ = self.broker.tell(inputs).await;
@@ -122,7 +122,7 @@ impl Publisher {
         }
     }
 
-    /// Publishes what is new about a cluster and its seeds.
+    /// Publishes the changes of a cluster and its seeds.
     fn publish_cluster(&self, before: Option<&Arc<Cluster>>, now: &Cluster) {
         let seeds = before.map_or(&[][..], |before| &before.seeds);
         for gone in seeds.iter().filter(|seed| now.seed(seed.addr.name.as_str()).is_none()) {
@@ -174,14 +174,14 @@ impl Publisher {
             before.keys().filter(|name| !now.contains_key(*name)).map(|name| (name, "foreign_removed"));
         for (name, reason) in added.chain(gone) {
             info!(cluster = %name, reason, "foreign cluster");
-            // What it amounts to is found here, so that goes with it.
+            // A foreign cluster's effective network type is this server's own, so the event includes it.
             let (kind, effective) = (ClusterNetwork::Dynamic, self.cache.effective_here());
             let state = Event::ClusterState { kind, effective, reason: Some(reason) };
             self.events.publish(name, Sender::Server, &state);
         }
     }
 
-    /// Tells the broker of the clusters that are not as it was told last.
+    /// Sends the broker the clusters that have changed since the last call.
     async fn tell_broker_of_clusters(&mut self) {
         let now = self.cache.broker_clusters();
         let is_another =
@@ -234,7 +234,7 @@ impl Publisher {
         }
     }
 
-    /// Puts the current secret into its file, for programs that mint by themselves, unless it is there.
+    /// Writes the current secret to its file, for programs that mint credentials themselves, unless the file has it already.
     async fn write_secret(&self, secret: String) {
         let Some(data) = self.data.upgrade() else { return };
         let write = move || secrets::write_credential_secret(&data, &secret);
@@ -262,7 +262,7 @@ impl Publisher {
     }
 }
 
-/// What others hear of a seed; not when it was verified last.
+/// The fields of a seed whose change is published. The time of its last verification is not among them.
 fn told(row: &SeedRow) -> (&SeedAddr, bool, bool, SeedStatus, Option<Code>) {
     (&row.addr, row.is_public, row.approved, row.status, row.reason)
 }

@@ -17,7 +17,7 @@ use crate::random;
 use crate::store::nodes::Resume;
 use crate::token_fault::TokenFault;
 
-/// Who has a node registered.
+/// The initiator of a node's registration.
 #[derive(Debug)]
 pub(crate) enum Registrant {
     /// The node itself, by its right to join. An open cluster needs none.

@@ -1,4 +1,4 @@
-//! Nodes as they are registered.
+//! Queries and removal of registered nodes.
 
 use meetpoint_broker::Broker;
 use meetpoint_proto::{NodeId, NodeName};
@@ -50,7 +50,7 @@ impl Service {
         Ok(self.store.timed(nodes::count(self.store.reads(), self.cluster(cluster)?.id)).await?)
     }
 
-    /// Forgets the nodes that are away since that time. They can join again as new ones. Returns how many.
+    /// Forgets the nodes that have been absent since `since`. They can join again as new ones. Returns their number.
     pub(crate) async fn forget_away(
         &self,
         now: UnixMs,
@@ -66,7 +66,7 @@ impl Service {
             let mut unseen = self.store.timed(unseen).await?;
             let Some(last) = unseen.last().copied() else { return Ok(forgotten) };
             after = Some(last);
-            // One that is present was last seen when it joined.
+            // A present node's last-seen time is that of its join, so present nodes are filtered out.
             let of = name.clone();
             let away = move |broker: &Broker| {
                 unseen.retain(|node| broker.peer(&of, node).is_none());

@@ -1,9 +1,9 @@
 //! Credentials of the relay: static users, and the secrets of time-limited credentials.
 //!
-//! The registry has the last word; what is in force is in the [`Cache`](super::Cache), which the STUN server follows.
-//! The current secret also lies in a file of the data directory, for programs that mint by themselves. A file that
-//! holds an unknown secret at the start is taken over, so an operator can put his own there. Rotation has to be one
-//! commit with the note of how long the old secret is needed, which is why secrets are in the registry at all.
+//! The registry is authoritative; the [`Cache`](super::Cache) holds the keys in force, and the STUN server watches it. The current
+//! secret is also in a file of the data directory, for programs that mint credentials themselves. An unknown secret in that file is
+//! adopted at the start, so an operator can set one. Secrets are in the registry at all because a rotation and the record of how long
+//! the old secret is needed must be one commit.
 
 use std::sync::Arc;
 
@@ -27,26 +27,25 @@ use crate::secrets;
 use crate::store::relay::{self, SecretRow, UserRow};
 use crate::store::{Store, StoreError, Tx};
 
-/// How long time-limited credentials hold if nobody says otherwise: long enough for a meeting, short
-/// enough for a leak.
+/// The default lifetime of time-limited credentials: long enough for a meeting, and short enough to limit the harm of a leak.
 pub(crate) const DEFAULT_LIFETIME_S: u64 = 12 * 60 * 60;
-/// How long they hold at most: a week. They can't be taken back one by one.
+/// The longest lifetime of time-limited credentials, which can't be revoked individually.
 pub(crate) const MAX_LIFETIME_S: u64 = 7 * 24 * 60 * 60;
 /// The longest user of a time-limited username: leaves room for its expiry (RFC 8489, section 14.3).
 pub(crate) const MAX_MINTED_USER_LEN: usize = 128;
-/// A shorter password is found by trying, offline, from one request that somebody overheard.
+/// A shorter password can be brute-forced offline from one captured request.
 pub(crate) const MIN_PASSWORD_LEN: usize = 8;
 /// Longer ones protect no better.
 pub(crate) const MAX_PASSWORD_LEN: usize = 128;
-/// The longest secret that is taken: HMAC-SHA1 hashes what is longer than its block of 64 bytes.
+/// The longest accepted secret. HMAC-SHA1 hashes keys that exceed its block of 64 bytes anyway.
 pub(crate) const MAX_SECRET_LEN: usize = 128;
-/// Characters of a password we make: base32, so 160 bits, and no character that needs quoting.
+/// The length of a generated password: base32, so 160 bits, and no character that needs quoting.
 const MADE_PASSWORD_LEN: usize = 32;
-/// A secret is noted to be needed longer than the credential at hand, by one part in so many of its
-/// lifetime: then the next ones need no write, some hours long.
+/// A secret's expiry is extended beyond a credential's by the credential's lifetime divided by this. The credentials of the next hours
+/// then need no write.
 const FORESIGHT: i64 = 8;
 
-/// One is made at each start that finds none, and the current one is never dropped.
+/// The error if there is no secret. A start creates one if needed, and the current one is never dropped.
 const NO_SECRET: StoreError = StoreError::Missing("credential secret");
 /// How long an allocation lasts after it was refreshed.
 const ALLOCATION_MS: i64 = MAX_LIFETIME.as_millis() as i64;
@@ -56,13 +55,12 @@ const ALLOCATION_MS: i64 = MAX_LIFETIME.as_millis() as i64;
 pub(crate) struct ChangedUser {
     pub(crate) row: UserRow,
     pub(crate) is_new: bool,
-    /// If it was made here: it is told once and kept nowhere.
+    /// The password if it was generated here. It is shown once and not stored.
     pub(crate) made_password: Option<String>,
 }
 
-/// Sees to it that there is a current secret. One in the data directory that the registry does not have is taken over as
-/// the current one: it is from a time before the registry kept them, or the operator has put it there. Without any, one
-/// is made.
+/// Ensures that there is a current secret. One in the data directory that the registry lacks is adopted as the current one: it predates
+/// the registry's table, or the operator has put it there. If there is none at all, one is generated.
 pub(super) async fn establish_secrets(
     store: &Store,
     data: &DataDir,
@@ -76,7 +74,7 @@ pub(super) async fn establish_secrets(
             let known = relay::secrets(&mut **tx).await?;
             match given {
                 Some(given) if known.iter().all(|row| row.secret != given) => {
-                    // Others may have minted with it.
+                    // Other programs may have minted credentials with this secret.
                     let needed_until = after(now, MAX_LIFETIME_S);
                     install(tx, now, given, needed_until, DEFAULT_LIFETIME_S).await?;
                     record_added(tx, now, &Actor::SERVER, "file").await
@@ -93,8 +91,7 @@ pub(super) async fn establish_secrets(
 }
 
 impl Service {
-    /// Mints STUN and TURN credentials, valid until `expires_unix_s`. That the secret is needed so
-    /// long is stored first.
+    /// Mints STUN and TURN credentials, valid until `expires_unix_s`. The secret's expiry is extended first if necessary.
     pub(crate) async fn mint(
         &self,
         now: UnixMs,
@@ -104,10 +101,10 @@ impl Service {
         Ok(self.secrets_until(now, expires_unix_s).await?.mint(user, expires_unix_s))
     }
 
-    /// The secrets, of which the current one is kept at least as long as a credential needs it that ends then.
+    /// Returns the secrets, after ensuring that the current one is kept as long as a credential with this expiry needs it.
     async fn secrets_until(&self, now: UnixMs, expires_unix_s: u64) -> Result<Secrets, ServiceError> {
         let expires_ms = i64::try_from(expires_unix_s).unwrap_or(i64::MAX).saturating_mul(1000);
-        // What was allocated at the last moment lasts a little longer, and so do its requests.
+        // An allocation made at the last moment outlives the credential, and so do its requests.
         let grace_ms = signed_millis(self.credential_grace);
         let needed_ms = expires_ms.saturating_add(ALLOCATION_MS).saturating_add(grace_ms);
         let is_kept =
@@ -116,7 +113,7 @@ impl Service {
         if is_kept(&known) {
             return Ok(known.secrets.clone());
         }
-        // One write for all who come at once.
+        // Concurrent callers share one write.
         let _one_at_a_time = self.prolonging_secret.lock().await;
         loop {
             let known = self.cache.relay_secrets();
@@ -132,13 +129,13 @@ impl Service {
         }
     }
 
-    /// Credentials that end before anybody could replace the secret for good: nothing is stored for them.
+    /// Mints credentials for the readiness probe. They expire before a secret could be retired, so nothing is stored.
     pub(crate) fn mint_for_probe(&self, user: &str, expires_unix_s: u64) -> (String, String) {
         self.cache.relay_secrets().secrets.mint(user, expires_unix_s)
     }
 
-    /// Mints credentials for an operator. They are noted, outside the lock under which secrets change:
-    /// those of many callers go into one commit.
+    /// Mints credentials for an operator. The audit entry is written outside the lock for secrets, so that many callers share one
+    /// commit.
     pub(crate) async fn mint_for_operator(
         &self,
         now: UnixMs,
@@ -152,7 +149,7 @@ impl Service {
         Ok(credentials)
     }
 
-    /// The STUN credential of a node's session.
+    /// Mints the STUN credential for a node's presence.
     pub(crate) async fn mint_for_presence(
         &self,
         now: UnixMs,
@@ -171,9 +168,8 @@ impl Service {
         self.cache.relay_secrets().rows.clone()
     }
 
-    /// Takes a secret, or makes one, and mints with it from now on. The one before is accepted as long
-    /// as credentials known to be minted with it, or what they allocated, may last, and for `overlap_s`
-    /// at least. To be run to its end: the file and the registry change together.
+    /// Adds a given or generated secret, and mints with it from now on. The previous one is accepted as long as its known credentials
+    /// or their allocations may last, and for at least `overlap_s`. Must not be cancelled: the file and the registry change together.
     pub(crate) async fn add_relay_secret(
         &self,
         now: UnixMs,
@@ -187,8 +183,8 @@ impl Service {
         let _one_at_a_time = self.changing_secret.lock().await;
         let known = self.cache.relay_secrets();
         check_room(&known.rows, now, &secret)?;
-        // First the file: what is found there at the next start is the current secret then, so that
-        // neither a crash nor a full disk brings back one that was dropped.
+        // The file is written first: its secret becomes the current one at the next start, so neither a crash nor a full disk can bring
+        // back a dropped one.
         self.write_secret_file(secret.clone()).await?;
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
@@ -239,7 +235,7 @@ impl Service {
         dropped.await
     }
 
-    /// Drops the secrets whose credentials have all ended, and what was allocated with them too.
+    /// Drops the secrets whose credentials and allocations have all expired.
     pub(crate) async fn drop_unneeded_relay_secrets(&self, now: UnixMs) -> Result<(), ServiceError> {
         if self.cache.relay_secrets().rows.iter().skip(1).all(|row| row.needed_until_ms > now.0) {
             return Ok(());
@@ -290,7 +286,7 @@ impl Service {
         Ok(self.store.timed(relay::page_users(self.store.reads(), after, limit)).await?)
     }
 
-    /// Removes a static user. What it was granted lasts until it would have to be refreshed.
+    /// Removes a static user. Its allocations last until they would have to be refreshed.
     pub(crate) async fn remove_relay_user(
         &self,
         now: UnixMs,
@@ -310,12 +306,12 @@ impl Service {
     }
 }
 
-/// So many seconds later.
+/// The time `seconds` after `now`, in milliseconds since 1970.
 fn after(now: UnixMs, seconds: u64) -> i64 {
     now.0.saturating_add(i64::try_from(seconds).unwrap_or(i64::MAX).saturating_mul(1000))
 }
 
-/// Adds a secret as the current one. The one before is needed a while longer.
+/// Adds a secret as the current one, and keeps the previous one for `overlap_s`.
 async fn install(
     tx: &mut Tx,
     now: UnixMs,
@@ -331,7 +327,7 @@ async fn install(
     Ok(relay::insert_secret(tx, &secret, needed_until_ms, now.0).await?)
 }
 
-/// Notes that a secret was added: the one that is current now.
+/// Writes the audit entry for the addition of the current secret.
 async fn record_added(
     tx: &mut Tx,
     now: UnixMs,

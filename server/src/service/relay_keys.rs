@@ -1,4 +1,4 @@
-//! What the relay's credentials are checked with, as the registry has it.
+//! Loads the relay's keys (secrets and static users) from the registry.
 
 use meetpoint_proto::stun::REALM;
 use meetpoint_turn::{Secret, Secrets, User, Users};
@@ -10,8 +10,8 @@ use crate::random;
 use crate::relay::RelayKeys;
 use crate::store::relay::{self, SecretRow, UserRow};
 
-/// Before the registry is read nobody's credentials hold. Clients may send a hash instead of a static user's name if this server
-/// announces that.
+/// Keys that accept no credentials, for the time before the registry is read. `announces_hashes` lets clients send a hash instead of a
+/// static user's name.
 pub(crate) fn closed(announces_hashes: bool) -> Result<RelayKeys, ServiceError> {
     let secrets = Secrets::new(vec![Secret::new(random::text()?.as_bytes())?])?;
     let users = if announces_hashes { Users::default().announcing_hashes() } else { Users::default() };
@@ -32,7 +32,7 @@ pub(crate) async fn read(
     Ok(RelayKeys { secrets: Secrets::new(secrets)?, users })
 }
 
-/// Those that can be used.
+/// The valid secrets among the rows. Damaged ones are logged and skipped.
 pub(super) fn sound_secrets(rows: Vec<SecretRow>) -> (Vec<SecretRow>, Vec<Secret>) {
     let sound = rows.into_iter().filter_map(|row| match Secret::new(row.secret.as_bytes()) {
         Ok(secret) => Some((row, secret)),

@@ -20,10 +20,10 @@ use crate::store::{leases, nodes};
 
 /// Removed nodes of one cluster: as many as it may have nodes.
 const MAX_REVOCATIONS: i64 = 100_000;
-/// Of all clusters those that are told to seeds: as many as the broker keeps.
+/// Revocations of all clusters that are pushed to seeds: as many as the broker keeps.
 const MAX_IN_FORCE: u32 = 10_000;
 
-/// Revocations that are told in one request, and of which each is a signature to verify.
+/// Revocations per request; each is a signature to verify.
 pub(crate) const MAX_TOLD: usize = 16;
 
 impl Service {
@@ -111,7 +111,7 @@ impl Service {
             return Err(ServiceError::BadRevocation);
         }
         let inputs = told.into_iter().map(|text| Input::Told { cluster: name.clone(), text });
-        // If the broker is gone the server ends.
+        // This fails only if the broker is gone, which ends the server.
         let _ = self.broker.tell(inputs.collect()).await;
         Ok(())
     }
@@ -149,7 +149,7 @@ impl Service {
         self.forget_of_node(now, *actor, cluster, id, Action::SessionEnd).await
     }
 
-    /// Forgets what the action is about: that the node was removed, or its resume token.
+    /// Deletes a node's revocation or its resume token, depending on the action.
     async fn forget_of_node(
         &self,
         now: UnixMs,

@@ -46,7 +46,7 @@ pub(crate) struct SignedRegistration {
     pub(crate) by_token: Signature,
 }
 
-/// What the audit log tells of an edit.
+/// The audit entry for an edit of a seed.
 struct Act {
     actor: Actor,
     action: Action,
@@ -54,7 +54,7 @@ struct Act {
 }
 
 impl Act {
-    /// What is recorded of the seed, as it is after the edit.
+    /// The entry's detail: the seed after the edit.
     fn detail<T>(&self, edited: &Edited<T>) -> Value {
         let seed = edited.seed(&self.seed);
         json!({
@@ -83,7 +83,7 @@ impl Service {
         Ok(self.cluster(cluster)?.seeds.clone())
     }
 
-    /// One of them.
+    /// The seed with this name.
     pub(crate) fn seed(&self, cluster: &str, name: &str) -> Result<SeedRow, ServiceError> {
         self.cluster(cluster)?.seed(name).cloned().ok_or(ServiceError::UnknownSeed)
     }
@@ -159,7 +159,7 @@ impl Service {
         let cluster = self.cluster(cluster)?;
         let (id, kind) = (cluster.id, cluster.kind);
         self.check_signatures(&cluster, now, &signed).await?;
-        // After the signatures: a stranger must not make this server send DNS queries.
+        // Only after the signatures are checked: an unauthenticated client must not make this server send DNS queries.
         let ips = lookup(&signed.registration.seed).await;
         let Registration { seed, public_key, .. } = &signed.registration;
         let actor = Actor::seed(*public_key, source);
@@ -176,12 +176,12 @@ impl Service {
                 let row = tokens::find(&mut **tx, id, &token).await?;
                 let row = row.ok_or(ServiceError::BadToken(TokenFault::Unknown(token)))?;
                 check_scope(&row, TokenScope::Seed)?;
-                // A token is for the first registration. A known seed has shown its key.
+                // Only the first registration uses up the token. A known seed has proven its key.
                 if is_new {
                     check_state(&row, now, is_new)?;
                     tokens::count_uses(tx, id, &token, 1).await?;
                 }
-                // Names of seeds and of nodes are of one kind.
+                // Seed names have the same syntax as node names.
                 let name = seed.addr.name.as_str().parse::<NodeName>();
                 let fits = |names: &NamePattern| name.is_ok_and(|name| names.matches(&name));
                 if let Some(names) = row.names.filter(|names| !fits(names)) {

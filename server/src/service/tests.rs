@@ -1,4 +1,4 @@
-//! The use cases on a real registry, with the time as the test says.
+//! Helpers for the tests of the use cases, with a real registry and a fixed time.
 
 mod registered;
 mod relay_secrets;
@@ -33,7 +33,7 @@ const NEW_TOKEN: NewToken =
 pub(crate) const CLUSTER: &str = DEFAULT_CLUSTER;
 pub(crate) const NOW: UnixMs = UnixMs(1_800_000_000_000);
 
-/// The use cases on this registry, next to a broker that nobody runs if `broker` is not given.
+/// Opens the service on this registry. Without `broker`, the broker's channel has no receiver.
 pub(crate) async fn open(store: Store, data: Arc<DataDir>, broker: Option<BrokerHandle>) -> Service {
     let broker = broker.unwrap_or_else(|| broker_channel::channel().0);
     let context = ServiceContext {
@@ -48,7 +48,7 @@ pub(crate) async fn open(store: Store, data: Arc<DataDir>, broker: Option<Broker
     Service::open(store, NOW, context, &TaskTracker::new()).await.unwrap()
 }
 
-/// A start of the server on the registry in `dir`, and the given seeds that came back although they had been deleted.
+/// Simulates a start on the registry in `dir`. Also returns the given seeds that had been deleted and came back.
 pub(crate) async fn start(
     dir: &TempDir,
     kind: ClusterNetwork,
@@ -60,7 +60,7 @@ pub(crate) async fn start(
     let (store, _) = Store::open(&file, &TaskTracker::new(), Some(shadow)).await.unwrap();
     let name = CLUSTER.parse().unwrap();
     let established = establish_cluster(&store, NOW, name, kind, [1; 32], given).await.unwrap();
-    // Each start its own, since the one before may not have ended yet.
+    // Each start gets its own data directory, because the previous one may still be locked.
     let data = tempfile::tempdir_in(dir.path()).unwrap().keep();
     (open(store, Arc::new(DataDir::open(&data).unwrap()), None).await, established.returned)
 }
@@ -139,7 +139,7 @@ async fn join(service: &Service, now: UnixMs, request: AdmitRequest) -> Result<A
     service.admit(now, request).await
 }
 
-/// A node that has nothing to show but its session.
+/// The join request of a node that has only its resume token.
 fn returns(key: u8, name: &str, session: ResumeToken) -> AdmitRequest {
     let mut request = request(key, name, &"not-shown-to-anybody".parse().unwrap());
     let claims = request.admission.as_mut().unwrap();
@@ -147,12 +147,12 @@ fn returns(key: u8, name: &str, session: ResumeToken) -> AdmitRequest {
     request
 }
 
-/// A node that has nothing to show but its key.
+/// The join request of a node that has only its key.
 fn bare(key: u8, name: &str) -> AdmitRequest {
     AdmitRequest { admission: None, ..request(key, name, &"not-shown-to-anybody".parse().unwrap()) }
 }
 
-/// A node that shows these secrets, the first of them under the wrong key if it is to lie.
+/// The join request of a node with these secrets. With `lies`, the first one is proven with a wrong key.
 fn shows(key: u8, name: &str, secrets: &[&ClusterSecret], lies: bool) -> AdmitRequest {
     let mut request = request(key, name, &"not-shown-to-anybody".parse().unwrap());
     let cluster = CLUSTER.parse().unwrap();

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use crate::store::clusters::ClusterId;
 use crate::store::{Store, StoreError, tokens};
 
-/// Entries at most. When the cache is full it is emptied.
+/// The cache's capacity. A full cache is emptied.
 const MAX_KEYS: usize = 1024;
 
 /// The public keys of join tokens that were used lately.
@@ -20,7 +20,7 @@ const MAX_KEYS: usize = 1024;
 pub(super) struct TokenKeys(Mutex<BTreeMap<(ClusterId, TokenId), PublicKey>>);
 
 impl TokenKeys {
-    /// The key of a registered token. Unknown tokens are not cached: strangers can invent any number.
+    /// The key of a registered token. Unknown tokens are not cached, because clients can invent any number.
     pub(super) async fn get(
         &self,
         store: &Store,

@@ -1,7 +1,7 @@
-//! Join tokens: made, listed, revoked.
+//! Use cases for join tokens: create, list and revoke.
 //!
-//! A join token is the seed of an Ed25519 key, and only its public half is stored. So nobody can join with what a copy of the
-//! registry has. With an HMAC the server would have to keep the key that admits.
+//! A join token is the seed of an Ed25519 key, and only its public half is stored. So a copy of the registry lets nobody join. With an
+//! HMAC the server would have to store the key that admits.
 
 use meetpoint_proto::id::{Fingerprint, TokenId};
 use meetpoint_proto::{JoinToken, NamePattern, TokenScope};
@@ -17,9 +17,9 @@ use crate::store::tokens::{self, TokenRow};
 
 /// Longest label, in characters.
 pub(crate) const MAX_LABEL_LEN: usize = 100;
-/// Tokens of one cluster at most. Beyond that, old ones are forgotten that let nobody in any more.
+/// The maximum number of a cluster's tokens. Beyond it, old tokens that admit nobody any more are forgotten.
 const MAX_TOKENS: i64 = 10_000;
-/// So many at once, so that a cluster with many tokens is not searched for each new one.
+/// Tokens that are forgotten at a time, so that a full cluster is not searched for each new one.
 const FORGOTTEN_AT_ONCE: u32 = 1_000;
 /// The label of tokens that are registered at each start of the server. They are not forgotten: one that was revoked would be
 /// registered again.
@@ -28,12 +28,12 @@ pub(crate) const TOKEN_OF_START: &str = "of the server's start";
 /// Nodes that are removed in one transaction: joins wait meanwhile.
 const REMOVED_AT_ONCE: usize = 100;
 
-/// What a new token is to be.
+/// The properties of a new token.
 #[derive(Debug, Clone)]
 pub(crate) struct NewToken {
     pub(crate) label: String,
     pub(crate) scope: TokenScope,
-    /// The names that it allows; all if absent.
+    /// The names that the token allows; all if absent.
     pub(crate) names: Option<NamePattern>,
     pub(crate) expires_ms: Option<i64>,
     pub(crate) max_uses: Option<i64>,
@@ -135,7 +135,7 @@ impl Service {
 
     /// Revokes a token and removes all nodes that have joined with it. Returns how many.
     ///
-    /// If this fails on the way, the rest is removed when it is called again.
+    /// If this fails midway, calling it again removes the rest.
     pub(crate) async fn revoke_token_with_nodes(
         &self,
         now: UnixMs,
@@ -143,7 +143,7 @@ impl Service {
         cluster: &str,
         id: TokenId,
     ) -> Result<u64, ServiceError> {
-        // First, so that no more of them come.
+        // Revoked first, so that no further node joins with it.
         self.revoke(now, actor, cluster, id, json!({ "with_nodes": true })).await?;
         let of_cluster = self.cluster(cluster)?.id;
         let nodes = self.store.timed(nodes::by_token(self.store.reads(), of_cluster, &id)).await?;

@@ -1,8 +1,8 @@
 //! Updates that nobody waits for: a node's class, when it was last seen, ephemeral nodes that have left.
 //!
-//! They come in crowds: ten thousand when a server stops. So they gather while the writer is busy, one per node, and some
-//! hundred are written by one statement. A note may be written before a use case that was queued earlier. That is harmless:
-//! joins are no notes, and the broker's task notes nothing of a node whose join is under way.
+//! These updates come in bursts: ten thousand when a server stops. So they are collected while the writer is busy, one note per node,
+//! and several hundred are written by one statement. A note may be written before a use case that was queued earlier. That is harmless:
+//! joins are not notes, and the broker's task notes nothing about a node whose join is under way.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -30,7 +30,7 @@ pub(super) struct WriteBehind(Arc<Mutex<Waiting>>);
 #[derive(Debug, Default)]
 struct Waiting {
     notes: BTreeMap<(ClusterId, NodeId), Note>,
-    /// A use case is queued that will write them.
+    /// Whether a job is queued that will write the notes.
     is_queued: bool,
 }
 
@@ -46,7 +46,7 @@ impl WriteBehind {
         }
     }
 
-    /// False if the writer has no place; the next note tries again.
+    /// Queues the job that writes the notes. Returns false if the writer's queue is full; the next note tries again.
     fn queue(&self, store: &Store) -> bool {
         let waiting = Arc::clone(&self.0);
         store.post::<(), StoreError, _>(move |tx| {
@@ -69,7 +69,7 @@ impl WriteBehind {
 }
 
 impl Service {
-    /// Notes a verdict.
+    /// Notes a node's class.
     pub(crate) fn note_class(
         &self,
         now: UnixMs,

@@ -1,4 +1,4 @@
-//! The tokens of the REST interface are replaced while it is in use.
+//! Tests of replacing the REST tokens while they are in use.
 
 use hyper::Method;
 use serde_json::json;
@@ -47,7 +47,7 @@ async fn a_replaced_token_lasts_as_long_as_it_was_given_and_not_a_second_time() 
     none.assert_problem(404, "no_token_before");
     let audit = get("/v1/audit?action=api_token.replace").bearer(&fourth).send(server.info.http).await;
     assert_eq!(audit.json()["items"].as_array().unwrap().len(), 3, "{audit:?}");
-    // What lies in the data directory is digests, but for the token in use.
+    // The data directory holds only digests, except for the current token.
     let files =
         std::fs::read_dir(dir.path()).unwrap().filter_map(|file| std::fs::read(file.unwrap().path()).ok());
     let said: Vec<Vec<u8>> = files.collect();

@@ -1,4 +1,4 @@
-//! The audit log of a running server, and what is found when somebody lays hands on its file.
+//! Tests of a running server's audit log, and of the detection of tampering with its file.
 
 use std::path::Path;
 
@@ -40,7 +40,7 @@ async fn the_log_tells_what_was_done() {
     let id = made.json()["token"]["id"].as_str().unwrap().to_owned();
     assert_eq!(call(Method::DELETE, &location).admin(&server).await.status.as_u16(), 204);
     let node = format!("/v1/clusters/default/nodes/{}", alice.id());
-    // What is refused is not done: the viewer only looks on, and what is gone can't be removed again.
+    // Refused requests are not recorded: the viewer may not remove a node, and a removed one can't be removed again.
     assert_eq!(call(Method::DELETE, &node).viewer(&server).await.status.as_u16(), 403);
     assert_eq!(call(Method::DELETE, &node).admin(&server).await.status.as_u16(), 204);
     assert_eq!(call(Method::DELETE, &node).admin(&server).await.status.as_u16(), 404);
@@ -49,7 +49,7 @@ async fn the_log_tells_what_was_done() {
     let bob = Node::new(2, "bob", &stranger);
     assert_eq!(bob.is_refused(server.info.http).await, Code::BadToken);
 
-    // The writer works in order: behind this one, the refusal is stored.
+    // The writer works in order, so the refusal is stored after this write.
     let last = call(Method::POST, TOKENS).json(&json!({})).admin(&server).await.json();
     let log = entries(&server).await;
     let (token, removed) = (format!("default/{id}"), format!("default/{}", alice.id()));
@@ -73,7 +73,7 @@ async fn the_log_tells_what_was_done() {
     let by_action = get(&format!("{AUDIT}?action=join_token.create&limit=2")).viewer(&server).await.json();
     assert_eq!(short(by_action["items"].as_array().unwrap()), [expect[2], expect[3]]);
     assert_eq!(by_action["next"], "4");
-    // While it runs, the file is as whole as what it serves.
+    // The file verifies while the server runs, and matches what REST shows.
     let head = verify_audit(dir.path(), None).await.unwrap().head;
     assert_eq!(head.to_string(), format!("8:{}", log[7]["hash"].as_str().unwrap()));
     server.stop().await.unwrap();
@@ -91,7 +91,7 @@ async fn the_log_tells_what_was_done() {
 #[tokio::test]
 async fn a_guesser_does_not_fill_the_log() {
     let (server, _dir) = Running::fresh(&[]).await;
-    // From one address he would be stopped before that.
+    // From a single address the guesser would be blocked earlier.
     for number in 0..45 {
         let stranger: JoinToken = format!("a-token-nobody-gave-{number}").parse().unwrap();
         let bob = Node::new(2, "bob", &stranger);
@@ -107,7 +107,7 @@ async fn a_guesser_does_not_fill_the_log() {
     server.stop().await.unwrap();
 }
 
-/// Does this to a server's database.
+/// Runs SQL on a server's database.
 pub(crate) async fn tamper(data: &Path, sql: &str) {
     let mut conn = SqliteConnectOptions::new().filename(data.join("meetpoint.db")).connect().await.unwrap();
     sqlx::raw_sql(AssertSqlSafe(sql.to_owned()).into_sql_str()).execute(&mut conn).await.unwrap();
@@ -157,7 +157,7 @@ async fn whoever_lays_hands_on_the_file_is_found_out() {
     let other: AuditHead = format!("5:{}", "00".repeat(32)).parse().unwrap();
     check("", Some(other), Some(AuditBroken::MadeAnew { seq: 5 })).await;
 
-    // A server whose log's end was cut off goes on with it, and the noted head still tells.
+    // A server continues a truncated log, but the noted head still reveals the truncation.
     tamper(dir.path(), "DROP TRIGGER audit_is_not_deleted; DELETE FROM audit WHERE seq = 7").await;
     Running::start(config(dir.path(), &[])).await.unwrap().stop().await.unwrap();
     let found = verify_audit(dir.path(), noted).await;

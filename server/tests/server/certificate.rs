@@ -1,4 +1,4 @@
-//! What the operator is told of the certificate of `--tls-cert`, and of a registry that is damaged.
+//! Tests of the warnings about the certificate of `--tls-cert`, and about a damaged registry.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -53,7 +53,7 @@ async fn the_status_tells_of_a_certificate_that_has_to_be_replaced() {
     server.stop().await.unwrap();
 }
 
-/// As `cp` copies them while a server runs: the first half of the file is older than the second one.
+/// `cp` on a running server produces such a file: its first half is older than its second.
 #[tokio::test]
 async fn a_registry_of_two_moments_is_refused() {
     let dir = tempfile::tempdir().unwrap();

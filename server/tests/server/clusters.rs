@@ -56,7 +56,7 @@ async fn clusters_of_one_server_are_apart() {
     assert_eq!(limited["max_nodes"], 1);
     let bob = node_of(&server, "fleet", 2, "bob").await;
     assert_eq!(refused(&server, &bob).await, Code::ServerFull);
-    // Only those that are away can be forgotten to make room.
+    // Only absent nodes can be forgotten to make room.
     let forgotten = admin(&server, Method::DELETE, &format!("{FLEET}/nodes?away_days=1"), &Value::Null).await;
     assert_eq!(forgotten["removed"], 0);
 
@@ -74,7 +74,7 @@ async fn clusters_of_one_server_are_apart() {
     server.stop().await.unwrap();
 }
 
-/// Most machines of a registry are gone after some years. Those that are away for long can make room; those that are here stay.
+/// Most machines of a registry are gone after some years. Nodes that have been absent for long can make room; present ones stay.
 #[tokio::test]
 async fn nodes_that_are_long_gone_make_room() {
     let (server, dir) = Running::fresh(&FLAGS).await;
@@ -91,7 +91,7 @@ async fn nodes_that_are_long_gone_make_room() {
         }
     };
     tokio::time::timeout(Duration::from_secs(20), left).await.expect("it leaves");
-    // What is noted of its leave is stored before this.
+    // The node's deferred last-seen update is stored before this write.
     admin(&server, Method::POST, &format!("{CLUSTERS}/default/join-tokens"), &json!({})).await;
     tamper(dir.path(), "UPDATE nodes SET last_seen_ms = last_seen_ms - 100 * 86400000").await;
     for (days, removed) in [(101, 0), (99, 1), (99, 0)] {

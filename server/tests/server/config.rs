@@ -6,7 +6,7 @@ use meetpoint_server::{Server, StartError};
 
 use crate::running::{Running, args};
 
-/// What became of a set of flags.
+/// The error message for a set of flags; `None` if they are accepted.
 async fn refusal(data: &std::path::Path, flags: &[&str]) -> Option<String> {
     let args = match args(data, flags) {
         Ok(args) => args,
@@ -143,7 +143,7 @@ async fn a_port_in_use_is_named() {
     }
 }
 
-/// Nobody asked for TCP, so its port being taken is no reason not to start.
+/// TCP was not configured explicitly, so the server starts even if that port is taken.
 #[tokio::test]
 async fn a_port_that_nobody_named_may_be_in_use() {
     let holder = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -1,4 +1,4 @@
-//! `openapi.yaml` is what the handlers say, and what the running server serves.
+//! Tests that `openapi.yaml` matches the handlers and the running server.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -49,7 +49,7 @@ async fn the_documentation_loads_nothing_from_elsewhere() {
     server.stop().await.unwrap();
 }
 
-/// Who does not ask for what is packed gets text.
+/// A client that does not accept gzip gets plain text.
 #[tokio::test]
 async fn the_documentation_is_packed_for_who_takes_it() {
     let (server, _dir) = Running::fresh(&[]).await;
@@ -82,7 +82,7 @@ fn contract() -> Value {
     yaml_serde::from_str(&meetpoint_server::openapi_yaml()).expect("YAML")
 }
 
-/// Each operation: its method, its path, and what the contract says of it.
+/// All operations of the contract, each with its method and path.
 fn operations(contract: &Value) -> Vec<(String, &Value)> {
     let paths = contract["paths"].as_object().expect("paths").iter();
     let all = paths.flat_map(|(path, item)| {
@@ -160,7 +160,7 @@ fn each_operation_is_summed_up_and_has_examples_and_errors() {
     }
 }
 
-/// A refusal that several operations share stands among the components, once.
+/// A refusal that several operations share appears once, among the components.
 #[test]
 fn no_refusal_is_said_twice() {
     let contract = contract();

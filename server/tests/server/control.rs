@@ -78,7 +78,7 @@ async fn an_ephemeral_node_is_forgotten_when_it_leaves() {
     server.stop().await.unwrap();
 }
 
-/// What of a proof the server itself checks. The rest is the broker's, whose tests have it.
+/// Covers the parts of a proof that the server itself checks. The broker's tests cover the rest.
 #[tokio::test]
 async fn bad_proofs_are_refused() {
     type Change = fn(&mut Proof, Proof);
@@ -89,7 +89,7 @@ async fn bad_proofs_are_refused() {
         // The token's id is public enough; holding the token is what counts.
         (Code::BadToken, |proof, strangers| proof.admission = strangers.admission),
         (Code::TokenRequired, |proof, _| proof.admission = None),
-        // The same signature in another dress: s + L (attack: malleability).
+        // The same signature in another encoding: s + L (attack: malleability).
         (Code::BadSignature, |proof, _| proof.node = malleated(&proof.node)),
     ];
     for (code, change) in cases {
@@ -146,7 +146,7 @@ async fn bad_frames_are_refused() {
         control.frame(frame.clone()).await;
         assert_eq!(control.refused().await.code, expect, "{frame:.60?}");
     }
-    // A member is bound to the same words.
+    // The same rules apply to a member.
     let mut control = alice.joins(server.info.http).await;
     control.send(&ClientMessage::Hello(Box::new(alice.hello()))).await;
     assert_eq!(control.refused().await.code, Code::OutOfOrder);
@@ -198,14 +198,14 @@ async fn a_name_belongs_to_one_node() {
     drop(control);
     // A registered node keeps its name while it is away.
     assert_eq!(Node::new(2, "same", &token).is_refused(addr).await, Code::NameTaken);
-    // It may change it, and then the old one is free.
+    // A node may change its name, which frees the old one.
     let renamed = Node { name: "other".to_owned(), ..alice };
     drop(renamed.joins(addr).await);
     drop(Node::new(2, "same", &token).joins(addr).await);
     server.stop().await.unwrap();
 }
 
-/// One whose machine has crashed, which closes no connection.
+/// The node's machine has crashed, which closes no connection.
 #[tokio::test]
 async fn a_silent_node_gives_its_name_up() {
     let (server, _dir) = Running::fresh(&[]).await;
@@ -217,7 +217,7 @@ async fn a_silent_node_gives_its_name_up() {
     server.stop().await.unwrap();
 }
 
-/// It does not say goodbye, and the next one is there before the server has noticed.
+/// The node does not say goodbye, and its successor arrives before the server has noticed.
 #[tokio::test]
 async fn a_name_is_free_as_soon_as_its_node_is_gone() {
     let (server, _dir) = Running::fresh(&[]).await;
@@ -252,7 +252,7 @@ async fn of_two_processes_with_one_key_the_first_stays() {
     for _ in 0..3 {
         assert_eq!(copy.is_refused(addr).await, Code::KeyInUse);
     }
-    // It comes back by another network, and its first connection is not closed.
+    // The first process comes back over another network, while its old connection is still open.
     let again = home.joins(addr).await.lives();
     assert_eq!(copy.is_refused(addr).await, Code::KeyInUse);
     again.abort();

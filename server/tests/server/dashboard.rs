@@ -1,9 +1,9 @@
-//! The dashboard's files as they travel.
+//! Tests of how the dashboard's files are served.
 
 use crate::client::get;
 use crate::running::Running;
 
-/// All that a browser loads before anything is shown, as large as it is and as it travels.
+/// The limit for everything that a browser loads before it shows anything, in bytes.
 const MAX_FIRST_LOAD: usize = 600_000;
 
 #[tokio::test]
@@ -33,7 +33,7 @@ async fn the_page_and_its_files_are_small_and_kept() {
             "{path}"
         );
         small += packed.header("content-length").parse::<usize>().unwrap();
-        // Whoever has it is told so.
+        // A client that has the file gets 304.
         for reply in [&plain, &packed] {
             let again = get(&path).header("if-none-match", reply.header("etag")).send(at).await;
             assert_eq!((again.status.as_u16(), again.text.len()), (304, 0), "{path}");
@@ -44,7 +44,7 @@ async fn the_page_and_its_files_are_small_and_kept() {
         assert_eq!(stale.status.as_u16(), 200, "{path}");
         let kept = plain.header("cache-control").contains("immutable");
         assert_eq!(kept, path.contains("/vendor/"), "{path}");
-        // What it names is loaded too.
+        // The files that this one refers to are loaded too.
         if !path.contains("/vendor/") {
             for name in plain.text.split(['"', '\'']) {
                 let file = name.strip_prefix("./").or_else(|| name.strip_prefix("dashboard/"));

@@ -1,4 +1,4 @@
-//! Events as they arrive: an event stream and a WebSocket, held against `asyncapi.yaml`.
+//! Tests of the event stream and the events' WebSocket against `asyncapi.yaml`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -24,10 +24,10 @@ use crate::schema::{misfit, resolve};
 
 const EVENTS: &str = "/v1/events";
 const TICKETS: &str = "/v1/events/tickets";
-/// Longer than anything a server may take; a test that waits so long has failed.
+/// Timeout for any step of a test: longer than the server ever takes.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
-/// What both transports have in common.
+/// A client of the events, over either transport.
 enum Watch {
     Sse { body: Incoming, text: String },
     Socket(Box<WebSocketStream<TcpStream>>),
@@ -125,7 +125,7 @@ impl Watch {
     }
 }
 
-/// An event of an event stream, whose fields say the same as its envelope.
+/// Parses a server-sent event, and checks that its fields match its envelope.
 fn parsed(event: &str) -> Value {
     let lines: Vec<&str> = event.lines().collect();
     let [id, kind, data] = lines[..] else { panic!("{event:?}") };
@@ -210,7 +210,7 @@ async fn every_event_is_what_the_contract_says() {
     meet(&server).await;
     for transport in BOTH {
         let mut seen = BTreeSet::new();
-        // A place of another life of the server, so that there is a gap.
+        // A cursor of an earlier run of the server, which causes a gap.
         let mut watch = Watch::open(&server, transport, "?after=0123456789abcdef-7", None).await;
         if transport == Transport::Socket {
             watch.say(Message::text(json!({ "type": "system:ping" }).to_string())).await;
@@ -309,7 +309,7 @@ async fn a_stream_resumes_where_it_ended() {
     }
     let mut newest = Watch::open(&server, Transport::Sse, "?last=2", None).await;
     assert_eq!([newest.event().await, newest.event().await], all[all.len() - 2..]);
-    // A ping is a place too: behind the last event there is nothing yet.
+    // A ping carries a cursor too: that of the last event.
     let last = all.last().unwrap();
     let mut watch = Watch::open(&server, Transport::Sse, "", last["id"].as_str()).await;
     let ping = watch.next().await.unwrap();
@@ -387,7 +387,7 @@ async fn streams_have_bounds_of_their_own() {
     get(EVENTS).viewer(&server).await.assert_problem(503, "overloaded");
     assert_eq!(get("/v1/clusters").viewer(&server).await.status.as_u16(), 200, "others do not notice");
     streams.truncate(MAX_STREAMS - 2);
-    // Both kinds give their places back.
+    // Both transports release their permits.
     for transport in BOTH {
         let deadline = tokio::time::Instant::now() + PATIENCE;
         let headers = [("authorization", format!("Bearer {}", server.viewer_token()))];

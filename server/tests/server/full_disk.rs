@@ -1,5 +1,4 @@
-//! A full disk: reads go on, writes are refused, the server is not ready, and all is well again by itself when there is
-//! space.
+//! Tests of a full disk: reads continue, writes are refused, the server is not ready, and it recovers by itself when there is space.
 
 use std::path::Path;
 use std::time::Duration;
@@ -22,7 +21,7 @@ async fn body(data: &Path) {
     assert_eq!(get("/readyz").send(http).await.status.as_u16(), 200);
     let filler = data.join("filler");
     fill(&filler);
-    // What the log has room for already may still succeed.
+    // Writes that fit into the existing write-ahead log may still succeed.
     let mut refused = write(&server).await;
     for _ in 0..1000 {
         if refused.status.as_u16() != 201 {

@@ -1,4 +1,4 @@
-//! What an operator has asked for comes into force, even if his client hangs up before it is answered.
+//! Tests that an operator's change takes effect even if the client disconnects before the response.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -18,7 +18,7 @@ use crate::identity::{ADMIN, FLAGS, joins};
 use crate::node::{Control, Node};
 use crate::running::Running;
 
-/// For the server to read a request, and to notice that the client has gone.
+/// The time for the server to read a request, and to notice that the client has gone.
 const MOMENT: Duration = Duration::from_millis(100);
 /// How long a change may take to reach a node.
 const SOON: Duration = Duration::from_secs(1);
@@ -75,7 +75,7 @@ async fn a_change_is_in_force_whoever_hangs_up() {
     server.stop().await.unwrap();
 }
 
-/// The same for the word of a foreign cluster's home.
+/// As above, for a revocation from a foreign cluster's home.
 #[tokio::test]
 async fn a_revocation_is_in_force_whoever_hangs_up() {
     let key = SigningKey::from_bytes(&[42; 32]);

@@ -1,4 +1,4 @@
-//! Who may join, who may come back, and who may not.
+//! Tests of the rights to join and to rejoin.
 
 use hyper::Method;
 use meetpoint_proto::wire::{ClientMessage, Profile, ServerMessage, Welcome};
@@ -54,7 +54,7 @@ async fn a_node_comes_back_when_its_token_has_ended() {
     (alice.token, alice.session) = (None, None);
     let (control, _) = joins(&server, &mut alice).await;
 
-    // The operator may take it away.
+    // The operator can end that right.
     delete(&server, &format!("{CLUSTER}/nodes/{}/session", alice.id())).await;
     assert_eq!(control.refused().await.code, Code::SessionRevoked);
     assert_eq!(alice.is_refused(server.info.http).await, Code::TokenRequired);

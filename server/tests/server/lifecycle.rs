@@ -1,4 +1,4 @@
-//! What is on disk, what survives a restart, and how the server is reached.
+//! Tests of the data directory, of restarts, and of the server's port.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -98,7 +98,7 @@ async fn the_cluster_type_never_changes() {
     assert_eq!(error.exit_code(), 2);
     let message = error.to_string();
     assert!(message.contains("--cluster-network-type DYNAMIC") && message.contains("PRIVATE"), "{message}");
-    // Left out, the stored one holds, and so do its rules.
+    // Without the flag, the stored type and its rules apply.
     let public_seed = config(dir.path(), &["--seed", "a@20.0.0.1:80"]);
     let error = Server::bind(public_seed).await.err().unwrap();
     assert!(error.to_string().contains("public_seed_in_private_cluster"), "{error}");
@@ -187,7 +187,7 @@ fn write_pair(dir: &Path) -> (String, String) {
     (cert_file.to_str().unwrap().to_owned(), key_file.to_str().unwrap().to_owned())
 }
 
-/// Who comes now is told of the new key. That nobody who is there notices, the tests of the binary show.
+/// New clients get the new key. The tests of the binary show that connected clients are not affected.
 #[tokio::test]
 async fn a_new_certificate_rewrites_the_join_token_while_running() {
     let (files, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());

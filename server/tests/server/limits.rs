@@ -1,5 +1,5 @@
-//! Who comes too often: REST requests, failing joins, introductions, connections; and whose word about
-//! where somebody comes from counts. Each attack first succeeds where its defence is missing.
+//! Tests of the limits on REST requests, failed joins, introductions and connections, and of trusted proxies. Each attack first
+//! succeeds where its defence is missing.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use crate::running::{Running, config};
 const STATUS: &str = "/v1/status";
 const CLUSTERS: &str = "/v1/clusters";
 const NODES: &str = "/v1/clusters/default/nodes";
-/// Longer than anything here may take; what waits so long has failed.
+/// Timeout for any step of a test: longer than the server ever takes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The numbers of a `RateLimit` header, which a caller is told with each answer.
@@ -33,7 +33,7 @@ async fn rest_tells_what_is_left_and_when_to_come_again() {
     let (server, _dir) = Running::fresh(&flags).await;
     let http = server.info.http;
     for remaining in [2, 1, 0] {
-        // What is not found and what is not allowed counts like the rest.
+        // Requests that end in 404 or 401 count too.
         let path = ["/nowhere", CLUSTERS, STATUS][remaining as usize];
         let reply = get(path).send(http).await;
         assert_ne!(reply.status.as_u16(), 429);
@@ -54,7 +54,7 @@ async fn rest_tells_what_is_left_and_when_to_come_again() {
     for _ in 0..2 {
         assert!((200..=300).contains(&wait(&get("/docs/").send(http).await)), "a block");
     }
-    // Those who look after the server are not concerned, wherever they are.
+    // Health probes are not limited, from any address.
     for path in ["/healthz", "/readyz"] {
         let reply = get(path).send(http).await;
         assert_eq!((reply.status.as_u16(), reply.header("ratelimit")), (200, ""), "{path}");
@@ -64,7 +64,7 @@ async fn rest_tells_what_is_left_and_when_to_come_again() {
     server.stop().await.unwrap();
 }
 
-/// How many of so many requests are heard, each with another token that is none.
+/// The number of requests that are not rate limited, when each has another invalid token.
 async fn junk_heard(server: &Running, tries: u32) -> u32 {
     let mut heard = 0;
     for n in 0..tries {
@@ -83,12 +83,12 @@ async fn junk_heard(server: &Running, tries: u32) -> u32 {
 async fn junk_credentials_are_no_way_around_the_limit() {
     let (server, _dir) = Running::fresh(&["--limit-rest", "5/300s", "--limit-rest-block", "off"]).await;
     assert_eq!(junk_heard(&server, 20).await, 5);
-    // Nothing of it is the operator's, though he shares the address.
+    // The operator has a separate limit, even at the same address.
     for remaining in (0..5).rev() {
         let reply = get(CLUSTERS).admin(&server).await;
         assert_eq!((reply.status.as_u16(), left(&reply).0), (200, remaining));
     }
-    // Nor is his limit anybody else's.
+    // The operator's own limit applies too.
     get(CLUSTERS).admin(&server).await.assert_problem(429, "rate_limited");
     server.stop().await.unwrap();
 }
@@ -97,7 +97,7 @@ async fn junk_credentials_are_no_way_around_the_limit() {
 async fn guess(server: &Running, tokens: impl Iterator<Item = JoinToken>) -> (Vec<Code>, bool) {
     let mut refusals = Vec::new();
     for (n, token) in tokens.enumerate() {
-        // Each time another key: the block must not hang on the guesser's own.
+        // Each attempt uses another key: the block must not depend on the guesser's key.
         let guesser = Node::new(100 + n as u8, "mallory", &token);
         match Control::open(server.info.http).await.join(&guesser).await {
             Ok(_) => return (refusals, true),
@@ -132,7 +132,7 @@ async fn guessing_tokens_is_slowed_down() {
     server.stop().await.unwrap();
 }
 
-/// Whoever shares the address with a guesser: members come and go, others wait and are told how long.
+/// At a guesser's address, members can still rejoin; new nodes are told how long to wait.
 #[tokio::test]
 async fn a_guesser_does_not_lock_his_neighbours_out() {
     let flags = ["--limit-join-failures", "5/2s", "--limit-join-failures-block", "off"];
@@ -162,7 +162,7 @@ async fn a_guesser_does_not_lock_his_neighbours_out() {
     // A member shows its key, which is enough.
     drop(member.joins(http).await);
     drop(Node { token: Some(weak_token(1)), ..member.clone() }.joins(http).await);
-    // Whose key is known but who can't sign with it is no member.
+    // A client that names a member's key but can't sign with it is no member.
     let hello = member.hello();
     let mut control = Control::open(http).await;
     let challenge = control.challenge(&hello).await;
@@ -243,7 +243,7 @@ async fn introductions_are_counted_by_node() {
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED: &str = "forwarded";
 
-/// How many of so many requests are heard, each said to be for another client.
+/// The number of requests that are not rate limited, when each names another client.
 async fn clients_heard(server: &Running, name: &str, prefix: &str) -> usize {
     let mut heard = 0;
     for n in 1..=10 {
@@ -253,7 +253,7 @@ async fn clients_heard(server: &Running, name: &str, prefix: &str) -> usize {
     heard
 }
 
-/// A proxy that is trusted tells for whom it asks; what its client claims is hearsay.
+/// A trusted proxy's statement of the client's address counts; the client's own does not.
 #[tokio::test]
 async fn a_trusted_proxy_is_believed_and_its_clients_are_not() {
     let flags = ["--limit-rest", "2/300s", "--limit-rest-block", "off", "--trusted-proxy", "127.0.0.0/8"];
@@ -301,14 +301,14 @@ async fn a_claimed_address_is_no_way_into_a_private_cluster() {
     check(&trusted, "20.0.0.9", refused).await;
     check(&trusted, "10.0.0.9, 20.0.0.9", refused).await;
     check(&trusted, "20.0.0.9, 10.0.0.9", Ok("10.0.0.9:0")).await;
-    // Where everybody is trusted, the same client writes what it likes.
+    // If all addresses are trusted, the same client can forge its address.
     check(&["--trusted-proxy", "0.0.0.0/0"], "10.0.0.9, 20.0.0.9", Ok("10.0.0.9:0")).await;
-    // Where nobody is, it writes in vain.
+    // If no proxy is trusted, the header has no effect.
     check(&[], "20.0.0.9", Ok("127.0.0.1:")).await;
     check(&[], "10.0.0.9", Ok("127.0.0.1:")).await;
 }
 
-/// Reads until the server ends the connection; what it said.
+/// Reads until the server closes the connection, and returns the response.
 async fn until_closed(stream: &mut TcpStream) -> String {
     let mut said = Vec::new();
     let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut said)).await;
@@ -324,7 +324,7 @@ async fn connected(to: SocketAddr) -> TcpStream {
     TcpStream::connect(to).await.unwrap()
 }
 
-/// To the server all its clients would be at its own address, so the operator is told.
+/// All of the proxy's clients would appear at the proxy's address, so the operator is warned.
 #[tokio::test]
 async fn a_proxy_that_nobody_has_named_is_warned_of() {
     let (server, _dir) = Running::fresh(&[]).await;
@@ -374,7 +374,7 @@ async fn a_source_has_so_many_connections() {
     let mut held = Vec::new();
     for _ in 0..4 {
         let mut stream = connected(http).await;
-        // A first answer shows that it was let in; places are given back as the server notices.
+        // A first response shows that the connection was accepted; permits are released when the server notices a close.
         loop {
             stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
             match stream.read(&mut [0; 1024]).await {
@@ -424,7 +424,7 @@ async fn a_head_that_is_too_long_is_refused_in_words() {
     let header = |length: usize| get(STATUS).header("x-long", &"x".repeat(length));
     assert_eq!(header(30_000).send(http).await.status.as_u16(), 200);
     header(34_000).send(http).await.assert_problem(431, "headers_too_large");
-    // What can't even be read ends the connection.
+    // A head that exceeds the read buffer ends the connection.
     assert_eq!(header(100_000).send(http).await.status.as_u16(), 431);
     assert_eq!(get(STATUS).send(http).await.status.as_u16(), 200);
     server.stop().await.unwrap();

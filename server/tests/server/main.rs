@@ -1,4 +1,4 @@
-//! The server as its users meet it: real sockets on free ports, a real SQLite file, real clients.
+//! Black-box tests of the server: real sockets on free ports, a real SQLite file, real clients.
 
 #![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 

@@ -1,4 +1,4 @@
-//! The directory by WebSocket, held against `asyncapi.yaml`.
+//! Tests of the directory's WebSocket against `asyncapi.yaml`.
 
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,5 +1,5 @@
-//! Attack: names that are paths, terminal commands or markup. They are refused, what is quoted of them
-//! is escaped, and no way of writing a path leads to another one.
+//! Attack: names that are paths, terminal commands or markup. They are refused, quotations of them are escaped, and no spelling of a
+//! path leads to another resource.
 
 use hyper::Method;
 use meetpoint_proto::Code;
@@ -200,11 +200,11 @@ async fn no_spelling_of_a_path_leads_elsewhere() {
     for path in paths {
         let (status, body) = raw(&server, path).await;
         assert!(matches!(&*status, "400" | "404"), "{path}: {status} {body}");
-        // What is no request line at all gets a bare 400 and the end of the connection.
+        // An invalid request line gets a bare 400, and the connection is closed.
         assert!(body.is_empty() || body.contains("\"code\":"), "{path}: {body}");
         assert_harmless(&body, path);
     }
-    // The same way, as it should be written.
+    // The same method with a correct path succeeds.
     assert_eq!(raw(&server, "/v1/status").await.0, "200");
     assert_eq!(raw(&server, "/v1/clusters/%64efault").await.0, "200");
     // A name is the same in any case.

@@ -19,7 +19,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
-/// Longer than anything a server may take; a test that waits so long has failed.
+/// Timeout for any step of a test: longer than the server ever takes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A control connection.
@@ -54,7 +54,7 @@ impl Control {
     }
 
     pub(crate) async fn frame(&mut self, frame: Message) {
-        // A server that has already said no may close before it has read all.
+        // A server that has refused the node already may close before it has read everything.
         let _ = self.socket.send(frame).await;
     }
 
@@ -144,7 +144,7 @@ impl Control {
     }
 }
 
-/// A node's words.
+/// A test node's identity and rights, from which its messages are made.
 #[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) key: SigningKey,

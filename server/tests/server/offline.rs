@@ -1,4 +1,4 @@
-//! The committed `.sqlx` is what the queries and the migrations say. To refresh it:
+//! Tests that the committed `.sqlx` matches the queries and the migrations. To refresh it:
 //!
 //! ```sh
 //! rm -f .sqlx/* /tmp/registry.db && cat migrations/*.sql | sqlite3 /tmp/registry.db && touch server/src/lib.rs
@@ -33,9 +33,9 @@ fn sources(dir: &Path, all: &mut String) {
     }
 }
 
-/// A query that is not described does not compile offline; here is the rest: none is described that no longer exists, and
-/// each description fits the schema. And a join must cost the same in a cluster of ten nodes and of a hundred thousand: where
-/// SQLite goes through all nodes of a cluster, this says so.
+/// A query without a description does not compile offline. This test covers the rest: no description is left of a removed query, and
+/// each one fits the schema. A join must also cost the same in a cluster of ten nodes and of a hundred thousand, so the test fails if
+/// SQLite scans all nodes of a cluster.
 #[tokio::test]
 async fn the_described_queries_fit_the_schema_and_walk_no_nodes() {
     let mut code = String::new();

@@ -1,4 +1,4 @@
-//! What operators do with a running server: look at its metrics and its health, change it, end it.
+//! Tests of operating a running server: metrics, health, reload and drain.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -18,7 +18,7 @@ use crate::node::{Control, Node};
 use crate::relay::{Client, FLAGS};
 use crate::running::{Cli, Running, args, config};
 
-/// What `/metrics` says.
+/// The text of `/metrics`.
 async fn scraped(server: SocketAddr) -> String {
     let reply = get("/metrics").send(server).await;
     assert_eq!(reply.status.as_u16(), 200, "{reply:?}");
@@ -33,7 +33,7 @@ async fn scraped(server: SocketAddr) -> String {
     reply.text
 }
 
-/// The value of the one series that begins so.
+/// The value of the only series with this prefix.
 fn value(text: &str, series: &str) -> f64 {
     let lines: Vec<&str> = text.lines().filter(|line| line.starts_with(series)).collect();
     assert_eq!(lines.len(), 1, "{series}: {lines:?}");
@@ -82,7 +82,7 @@ async fn metrics_tell_what_happened() {
     server.stop().await.unwrap();
 }
 
-/// Who passes others on is not on this machine, wherever he stands himself.
+/// A forwarded request does not count as local, even if the proxy is.
 #[tokio::test]
 async fn metrics_are_for_this_machine_and_for_tokens() {
     let (server, _dir) = Running::fresh(&[]).await;
@@ -114,13 +114,13 @@ fn series(text: &str) -> BTreeSet<String> {
     lines.filter_map(|line| Some(line.rsplit_once(' ')?.0.to_owned())).collect()
 }
 
-/// Paths, methods, names, users and codes that strangers think of make no series.
+/// Paths, methods, names, users and codes that clients invent create no series.
 #[tokio::test]
 async fn hostile_words_are_no_labels() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let (http, stun) = (server.info.http, server.info.stun[0].primary);
     let attack = async |round: u8| {
-        // Which is a request too.
+        // A scrape is a request too.
         scraped(http).await;
         for number in 0..5 {
             let word = format!("evil-{round}-{number}");
@@ -156,7 +156,7 @@ async fn readiness_lists_what_was_tried() {
         .collect();
     let all = ["registry", "broker", "stun", "disk", "relay"];
     assert_eq!(checks, all.map(|name| (name, true)));
-    // What it allocated for this is gone again, and was nobody's.
+    // The probe's allocations are gone again, and counted for no user.
     let text = scraped(server.info.http).await;
     assert_eq!(value(&text, "meetpoint_relay_allocations "), 0.0);
     assert!(value(&text, "meetpoint_relay_bytes_total{direction=\"inside\"}") >= 16.0);
@@ -181,7 +181,8 @@ async fn configured(file: &Path, data: &Path) -> Running {
     Running::start_from(config, Some(source)).await.unwrap()
 }
 
-/// What the tests of the binary do not show of a reload: a renewed certificate, the policy of REST, and what has to wait.
+/// Covers the parts of a reload that the tests of the binary do not: a renewed certificate, the REST policy, and settings that need a
+/// restart.
 #[tokio::test]
 async fn a_reload_tells_what_it_changed() {
     let dir = tempfile::tempdir().unwrap();
@@ -209,7 +210,7 @@ async fn a_reload_tells_what_it_changed() {
     server.stop().await.unwrap();
 }
 
-/// `--external-ip` may be a name, and another one is in use after a reload. What is relayed already stays where it is.
+/// `--external-ip` may be a name, and a reload can change it. Existing allocations keep their addresses.
 #[tokio::test]
 async fn the_public_address_changes() {
     let dir = tempfile::tempdir().unwrap();
@@ -297,7 +298,7 @@ async fn what_a_node_has_left_behind_is_not_waited_for() {
     let begun = tokio::time::Instant::now();
     server.drain.begin();
     server.ended().await.unwrap();
-    // Had it been used, it would have been waited for: a quarter of the patience shows that it is not.
+    // An allocation in use would have been waited for; an unused one only for a quarter of the timeout.
     let took = begun.elapsed();
     assert!(took >= Duration::from_secs(3) && took < Duration::from_secs(11), "{took:?}");
 }

@@ -1,4 +1,4 @@
-//! Why two nodes meet as they do, over REST.
+//! Tests of the REST explanation of the path between two nodes.
 
 use hyper::Method;
 use meetpoint_proto::wire::{ClientMessage, Hello, ServerMessage, TicketOutcome};
@@ -17,13 +17,13 @@ async fn told(server: &Running, a: &str, b: &str) -> Value {
     reply.json()
 }
 
-/// The server has taken note of all that was said before.
+/// Waits until the server has processed all earlier messages.
 async fn settled(control: &mut Control) {
     control.send(&ClientMessage::Ping { seq: 7 }).await;
     control.until(|message| matches!(message, ServerMessage::Pong { seq: 7 }).then_some(())).await;
 }
 
-/// The list has the one path of the two.
+/// Checks that the list has the one path of the two nodes.
 async fn check_list(server: &Running, nodes: &[Node; 2]) {
     let paths = get(PATHS).viewer(server).await.json();
     let [path] = &paths["items"].as_array().unwrap()[..] else { panic!("{paths}") };
@@ -39,7 +39,7 @@ async fn check_list(server: &Running, nodes: &[Node; 2]) {
     get(&format!("{PATHS}?after={}", ids[0])).viewer(server).await.assert_problem(400, "bad_cursor");
 }
 
-/// And the pair says how it came about.
+/// Checks the explanation of that path.
 async fn check_explanation(server: &Running, nodes: &[Node; 2]) {
     let pair = told(server, "alice", "bob").await;
     let text = pair["text"].as_str().unwrap();
@@ -92,7 +92,7 @@ async fn a_pair_is_explained_by_what_became_of_its_introductions() {
     let pair = told(&server, "bob", &nodes[0].id().to_string()).await;
     assert_eq!(pair["introductions"][0]["outcome"], "pending", "{pair}");
 
-    // The one finds no path and the other does: that is one.
+    // One node finds no path and the other does, which counts as a path.
     bob.send(&ClientMessage::TicketResult { ticket, outcome: TicketOutcome::Failed, rtt_us: None }).await;
     settled(&mut bob).await;
     alice
@@ -106,14 +106,14 @@ async fn a_pair_is_explained_by_what_became_of_its_introductions() {
     check_list(&server, &nodes).await;
     check_explanation(&server, &nodes).await;
 
-    // Their connection is closed: no path is left, and why there was one is still known.
+    // The nodes close their connection: no path is left, but the explanation is still known.
     alice.send(&ClientMessage::PathEnded { peer: nodes[1].id() }).await;
     settled(&mut alice).await;
     let paths = get(PATHS).viewer(&server).await.json();
     assert_eq!(paths["items"], json!([]), "the path is given up");
     check_explanation(&server, &nodes).await;
 
-    // Away, it is known all the same.
+    // An absent node is still known.
     drop(bob);
     let id = nodes[1].id().to_string();
     let gone = async {
@@ -135,7 +135,7 @@ async fn a_pair_is_explained_by_what_became_of_its_introductions() {
     server.stop().await.unwrap();
 }
 
-/// A node that is refused is not just away: the operator sees why, in the list of nodes and wherever the node is asked for.
+/// A refused node is not just absent: the operator sees the reason, in the list of nodes and wherever the node is shown.
 #[tokio::test]
 async fn a_refused_node_is_shown_with_its_reason() {
     let (server, _dir) = Running::fresh(&[]).await;
@@ -144,7 +144,7 @@ async fn a_refused_node_is_shown_with_its_reason() {
     let (alice, bob) = (Node::new(1, "alice", &token), Node::new(2, "bob", &token));
     let control = alice.joins(server.info.http).await;
     drop(bob.joins(server.info.http).await);
-    // Bob's software is of another time, and a stranger has no good token.
+    // Bob has another protocol version, and an unknown node has no valid token.
     let mut old = Control::open(server.info.http).await;
     old.send(&ClientMessage::Hello(Box::new(Hello { protocol: 9, ..bob.hello() }))).await;
     assert_eq!(old.refused().await.code, Code::ProtocolVersion);

@@ -57,7 +57,7 @@ async fn peers_on_this_machine_are_refused() {
     }
 }
 
-/// RFC 8656, section 11.5: the client of a peer that is not there is told.
+/// RFC 8656, section 11.5: the client is notified if its peer is unreachable.
 #[tokio::test]
 async fn what_does_not_arrive_is_told() {
     let (server, dir) = Running::fresh(&FLAGS).await;

@@ -74,7 +74,7 @@ async fn a_new_secret_interrupts_nobody() {
     let file = std::fs::read_to_string(dir.path().join("credential-secret")).unwrap();
     assert_eq!(file.trim(), made["value"]);
 
-    // Under the old one everything goes on, and new clients come in under either.
+    // Clients of the old secret continue, and new clients can use either.
     assert_eq!(old.refresh().await, None);
     relays(&mut old, &peer).await;
     let mut new = minted(&server, "new", 3600).await;
@@ -82,7 +82,7 @@ async fn a_new_secret_interrupts_nobody() {
     new.allocate().await;
     own.allocate().await;
 
-    // Dropping the old one ends what was made under it, and nothing else.
+    // Dropping the old secret invalidates its credentials, and no others.
     delete(&server, &format!("{SECRETS}/{}", listed[1]["id"].as_str().unwrap())).await;
     assert_eq!(old.refresh().await, Some(401));
     assert_eq!((new.refresh().await, own.refresh().await), (None, None));
@@ -90,8 +90,7 @@ async fn a_new_secret_interrupts_nobody() {
     server.stop().await.unwrap();
 }
 
-/// This one has minted nothing, so nobody needs it. How long one that has is kept, the service's own
-/// tests tell, in virtual time.
+/// Nothing was minted with this secret, so it is not needed. The service's tests show, in virtual time, how long a used one is kept.
 #[tokio::test]
 async fn an_old_secret_goes_by_itself() {
     let (server, dir) = Running::fresh(&FLAGS).await;
@@ -117,7 +116,7 @@ async fn secrets_outlive_a_restart() {
         .await;
     put(&server, "alice", &json!({ "password": "winter garden" })).await;
     server.stop().await.unwrap();
-    // The operator puts a secret of his own into the file.
+    // The operator puts another secret into the file.
     std::fs::write(dir.path().join("credential-secret"), "the north wind and the sun\n").unwrap();
 
     let server = Running::start(config(dir.path(), &FLAGS)).await.unwrap();
@@ -146,7 +145,7 @@ async fn a_static_user_comes_and_goes() {
     bob.allocate().await;
     assert_eq!((alice.refresh().await, bob.refresh().await), (None, None));
 
-    // Another password is in force at once, for what there is as well.
+    // A new password takes effect at once, also for existing allocations.
     let (status, _) = put(&server, "bob", &json!({ "password": "autumn barn" })).await;
     assert_eq!(status, 200);
     assert_eq!(bob.refresh().await, Some(401));

@@ -1,4 +1,4 @@
-//! The REST interface: who may ask, what is refused and how, pages, and the life of a token.
+//! Tests of the REST interface: authorisation, problem details, pagination, and the life cycle of a join token.
 
 use hyper::Method;
 use serde_json::{Value, json};
@@ -61,7 +61,7 @@ async fn all_but_the_public_operations_want_a_token() {
     let (server, _dir) = Running::fresh(&[]).await;
     // Metrics are for this machine too, where this test is.
     let public = ["/healthz", "/readyz", "/metrics", "/v1/status", "/v1/seed-proof"];
-    // A seed registers itself by its own signature, a cluster's signature proves whom it has removed, and nodes sign what they report.
+    // A seed registers itself by its own signature, a cluster signs its revocations, and nodes sign their reports.
     let signed = ["/seeds", "/revocations"].map(|end| format!("/v1/clusters/default{end}"));
     let is_signed = |path: &str| {
         signed.iter().any(|signed| signed == path)
@@ -212,7 +212,7 @@ async fn bad_requests_are_problems() {
     server.stop().await.unwrap();
 }
 
-/// Load balancers ask so whether a server is there, HAProxy with `OPTIONS /` unless it is told otherwise.
+/// Load balancers use this as a health check; HAProxy sends `OPTIONS /` by default.
 #[tokio::test]
 async fn the_methods_of_a_path_can_be_asked_for() {
     let (server, _dir) = Running::fresh(&[]).await;

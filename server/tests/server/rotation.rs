@@ -21,7 +21,7 @@ const RELAY_SECRETS: &str = "/v1/relay/secrets";
 /// Joins that are to happen around each step of a rotation.
 const JOINS_PER_STEP: usize = 3 * NODES as usize;
 
-/// What the operator hands out. A node reads it whenever it joins anew.
+/// The rights that the operator hands out. A node reads them at each join.
 struct HandedOut {
     token: JoinToken,
     secrets: Vec<ClusterSecret>,
@@ -39,7 +39,7 @@ impl Crowd {
     async fn node(self: Arc<Self>, addr: std::net::SocketAddr, n: u8) {
         let mut session = None;
         while !self.stop.load(Ordering::Relaxed) {
-            // Held until the node is in: what the operator replaces is no longer on its way then.
+            // Held until the node has joined, so that no replaced right is still in use afterwards.
             let handed_out = self.handed_out.read().await;
             let base = Node::new(n + 1, &format!("n{n}"), &handed_out.token);
             let node = match n % 3 {
@@ -75,12 +75,12 @@ async fn ask(server: &Running, token: &str, method: Method, path: &str, body: &V
     if reply.text.is_empty() { Value::Null } else { reply.json() }
 }
 
-/// What the server makes of a token.
+/// The status that the server answers to this token.
 async fn status(server: &Running, token: &str) -> u16 {
     get("/v1/clusters").bearer(token).send(server.info.http).await.status.as_u16()
 }
 
-/// Waits until it does.
+/// Waits until the server answers this token with the expected status.
 async fn becomes(server: &Running, token: &str, expected: u16) {
     let wait = async {
         while status(server, token).await != expected {
@@ -108,7 +108,7 @@ async fn every_secret_is_replaced_and_no_node_is_dropped() {
         joins: AtomicUsize::new(0),
         stop: AtomicBool::new(false),
     });
-    // One that stays: rotation must not disturb it either.
+    // A node that stays connected: rotation must not disturb it either.
     let mut witness = Node::new(200, "witness", &server.join_token()).joins(server.info.http).await;
     let mut nodes = JoinSet::new();
     for n in 0..NODES {

@@ -1,4 +1,4 @@
-//! A server of the test's own.
+//! Runs a server inside the test's process.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub(crate) fn args(data: &Path, flags: &[&str]) -> Result<ServeArgs, clap::Error
     Cli::try_parse_from(line(data, flags)).map(|cli| cli.serve)
 }
 
-/// The same as a command line.
+/// The command line for [`args`].
 pub(crate) fn line(data: &Path, flags: &[&str]) -> impl Iterator<Item = String> {
     let data = data.to_str().unwrap();
     let base =
@@ -34,7 +34,7 @@ pub(crate) fn line(data: &Path, flags: &[&str]) -> impl Iterator<Item = String> 
     line.map(str::to_owned).collect::<Vec<_>>().into_iter()
 }
 
-/// As [`args`], validated. No seed is asked whether it is there: it may be a stranger's address.
+/// As [`args`], validated. Seeds are not probed, because their addresses may belong to others.
 pub(crate) fn config(data: &Path, flags: &[&str]) -> ServeConfig {
     let mut config = args(data, flags).unwrap().validate().unwrap();
     config.seed_timing.settle = Duration::from_secs(3600);
@@ -92,12 +92,12 @@ impl Running {
         file.trim().to_owned()
     }
 
-    /// Waits until it ends by itself.
+    /// Waits until the server ends by itself.
     pub(crate) async fn ended(self) -> Result<(), RunError> {
         self.task.await.unwrap()
     }
 
-    /// Asks it to end, and waits.
+    /// Shuts the server down, and waits for its end.
     pub(crate) async fn stop(self) -> Result<(), RunError> {
         self.stop.cancel();
         self.task.await.unwrap()

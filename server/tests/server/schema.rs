@@ -1,11 +1,11 @@
 //! Checks JSON against the part of JSON Schema that `asyncapi.yaml` and `openapi.yaml` use.
 //!
-//! Written out because the validators there are bring licences that `deny.toml` does not allow (MIT-0). It
-//! knows few words and fails at all others, so a schema that says more than is checked is noticed.
+//! Written here because the available validators have licences that `deny.toml` does not allow (MIT-0). It knows few keywords and fails
+//! on all others, so a schema that demands more than is checked is noticed.
 
 use serde_json::Value;
 
-/// What says nothing about a value, or in a language of its own.
+/// Keywords that are not checked: annotations, and those with a language of their own.
 const ANNOTATIONS: [&str; 8] = [
     "description",
     "summary",
@@ -75,7 +75,7 @@ fn check(document: &Value, schema: &Value, keyword: &str, rule: &Value, value: &
     }
 }
 
-/// What a reference inside the document stands for.
+/// Resolves a reference inside the document.
 pub(crate) fn resolve<'a>(document: &'a Value, reference: &Value) -> &'a Value {
     let reference = reference.as_str().expect("a reference is a text");
     let pointer = reference.strip_prefix('#').expect("references stay in the document");

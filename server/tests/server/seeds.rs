@@ -1,4 +1,4 @@
-//! Seeds over REST, and servers that ask each other whether they are there.
+//! Tests of seeds over REST, and of servers that verify each other.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -18,10 +18,10 @@ use crate::node::{Control, Node};
 use crate::running::{Running, config};
 
 const SEEDS: &str = "/v1/clusters/default/seeds";
-/// Longer than anything a server may take; a test that waits so long has failed.
+/// Timeout for any step of a test: longer than the server ever takes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A server that asks at once and often.
+/// The configuration of a server that probes its seeds at once and often.
 fn asking(data: &Path, flags: &[&str]) -> ServeConfig {
     let short = Duration::from_millis(50);
     let mut config = config(data, flags);
@@ -57,7 +57,7 @@ async fn seed_key(server: &Running) -> String {
     status["seed_key"].as_str().unwrap().to_owned()
 }
 
-/// What a server says to a node's first word, if it refuses it.
+/// The server's refusal of a node's hello, if it refuses.
 async fn hello(server: &Running, node: &Node) -> Option<Code> {
     let mut control = Control::open(server.info.http).await;
     control.send(&ClientMessage::Hello(Box::new(node.hello()))).await;
@@ -100,7 +100,7 @@ async fn a_public_seed_lifts_a_dynamic_cluster_while_nodes_are_there() {
     });
     assert_eq!((seed, &reply.json()["warning"]), (&expect, &Value::Null));
     assert_eq!((effective(&server).await.as_str(), warned().await), ("PUBLIC", false));
-    // Whoever comes now is judged by what the cluster has become.
+    // A node that joins now is checked against the cluster's new type.
     let late = Node::new(2, "bob", &token);
     let judged = async |refusal: Option<Code>| {
         let deadline = tokio::time::Instant::now() + PATIENCE;
@@ -344,7 +344,7 @@ async fn a_server_registers_itself_as_its_flags_say() {
         assert!(tokio::time::Instant::now() < deadline, "it has not registered");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    // Its message came from another of this machine's addresses.
+    // The registration came from another of this machine's addresses.
     let path = format!("{SEEDS}/second");
     while get(&path).bearer(&admin).send(home.info.http).await.json()["reason"] != "seed_not_approved" {
         assert!(tokio::time::Instant::now() < deadline, "it was asked before it was approved");

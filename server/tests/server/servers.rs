@@ -1,4 +1,4 @@
-//! Two servers with one registry, and what each of them says of itself.
+//! Tests of two servers with one registry, each of which reports its own health and metrics.
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::client::{Reply, get};
 use crate::running::config;
 
-/// Longer than anything a server may take; a test that waits so long has failed.
+/// Timeout for any step of a test: longer than the server ever takes.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 struct Member {
@@ -35,7 +35,7 @@ impl Member {
         Self { data: dir.join(ip.to_string()), http, raft, metrics, stop: CancellationToken::new() }
     }
 
-    /// Runs it in a thread, until it is stopped.
+    /// Runs the server in a thread, until it is stopped.
     fn start(&self, seeds: &str, join: &[&Self]) -> JoinHandle<()> {
         let (http, metrics) = (self.http.to_string(), self.metrics.to_string());
         let mut config = config(&self.data, &["--http", &http, "--metrics", &metrics, "--seed", seeds]);
@@ -83,7 +83,7 @@ async fn each_server_speaks_for_itself() {
     let (first, second) = (Member::new(dir.path(), "127.0.0.1"), Member::new(dir.path(), "127.0.0.2"));
     let seeds = format!("a@{},b@{}", first.http, second.http);
     let mut running = vec![second.start(&seeds, &[&first])];
-    // It waits for the other one. Whoever looks whether it lives must not have it restarted for that.
+    // The second server waits for the first. Its liveness probe must succeed meanwhile, or it would be restarted.
     until(second.http, "/healthz", "", |reply| reply.status == 200).await;
     get("/readyz").send(second.http).await.assert_problem(503, "not_ready");
     get("/v1/status").send(second.http).await.assert_problem(503, "not_leading");

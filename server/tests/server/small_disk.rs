@@ -8,8 +8,8 @@ use nix::sched::{CloneFlags, unshare};
 /// More than the server wants to be free, and little enough to be filled quickly.
 const SIZE: &str = "size=24m";
 
-/// Runs this where the directory is a small disk of its own, which nobody else sees: a mount belongs to the thread that
-/// made it, and to those it starts.
+/// Runs a function with a small private disk mounted on `dir`. The mount belongs to the thread that made it, and to the threads that it
+/// starts.
 pub(crate) fn on_a_small_disk(dir: &Path, run: impl FnOnce() + Send) {
     let mounted = || -> nix::Result<()> {
         unshare(CloneFlags::CLONE_FS | CloneFlags::CLONE_NEWNS)?;

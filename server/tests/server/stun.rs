@@ -24,7 +24,7 @@ async fn every_listener_answers() {
         for port in [stun.primary.port(), second] {
             let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
             socket.connect((ip, port)).await.unwrap();
-            // What is no STUN is not answered, and does no harm.
+            // A datagram that is not STUN gets no answer, and does no harm.
             socket.send(b"nonsense").await.unwrap();
             socket.send(&request(7)).await.unwrap();
             let mut answer = [0; 512];

@@ -22,7 +22,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 pub(crate) enum Wire {
     Udp(UdpSocket),
-    /// With what was read and is no whole frame yet.
+    /// A stream, with the bytes of an incomplete frame.
     Stream(Box<dyn Stream>, Vec<u8>),
 }
 
@@ -84,7 +84,7 @@ impl Client {
         Self::over(Wire::udp(server).await, data, user).await
     }
 
-    /// The same by another transport.
+    /// Like [`Self::new`], over any transport.
     pub(crate) async fn over(wire: Wire, data: &Path, user: &str) -> Self {
         let secret = std::fs::read_to_string(data.join("credential-secret")).expect("a secret");
         let secret = Secret::new(secret.trim().as_bytes()).expect("a secret");

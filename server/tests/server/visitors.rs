@@ -52,7 +52,7 @@ async fn a_member_visits_another_server() {
         })
         .await;
     assert_eq!(introduced.certificate, welcome.certificate);
-    // It can't renew what it did not make.
+    // A foreign server can't renew a certificate.
     at_away.send(&ClientMessage::Renew).await;
     at_away.send(&ClientMessage::Ping { seq: 5 }).await;
     let renewed = at_away
@@ -73,7 +73,7 @@ fn now_s() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
 }
 
-/// What a visitor must not bring, and what it is told. A clock that is wrong is told by how much.
+/// Covers the certificates that are refused, and the details of the refusals. A clock skew is reported with its size.
 #[tokio::test]
 async fn what_a_visitor_brings_is_checked() {
     let key = SigningKey::from_bytes(&[42; 32]);
@@ -122,7 +122,7 @@ async fn what_a_visitor_brings_is_checked() {
         assert_eq!(refusal.code, code, "{what}");
         assert!(refusal.detail.as_deref().is_some_and(|text| text.contains(detail)), "{what}: {refusal:?}");
     }
-    // Somebody else's certificate is of no use without his key.
+    // Another node's certificate is useless without that node's key.
     let thief = Node { key: SigningKey::from_bytes(&[3; 32]), certificate: Some(good.sign(&key)), ..alice };
     assert_eq!(thief.is_refused(away.info.http).await, Code::BadCertificate);
     away.stop().await.unwrap();
@@ -130,7 +130,7 @@ async fn what_a_visitor_brings_is_checked() {
 
 const CLUSTERS: &str = "/v1/clusters";
 
-/// What is served, by `/v1/clusters` and by `/v1/status`: name, whether it is foreign, and who is present.
+/// The served clusters, by `/v1/clusters` and by `/v1/status`: name, whether foreign, and the number of present nodes.
 async fn served(server: &Running) -> Vec<(String, bool, u64)> {
     let row = |cluster: &Value| {
         let present = cluster["nodes_present"].as_u64().unwrap();
@@ -177,7 +177,7 @@ async fn a_foreign_cluster_comes_and_goes_while_the_server_runs() {
     let mut visit = alice.joins(away.info.http).await;
     assert_eq!(served(&away).await, [own.clone(), ("fleet".to_owned(), true, 1)]);
     assert_eq!(ask(Method::GET, "/v1/clusters/fleet").send(away.info.http).await.json()["nodes_present"], 1);
-    // The same again changes nothing, and nobody is disconnected.
+    // The same request again changes nothing, and nobody is disconnected.
     let again = ask(Method::POST, CLUSTERS).json(&fleet).send(away.info.http).await;
     assert_eq!((again.status.as_u16(), &again.json()["nodes_present"]), (200, &json!(1)));
 
@@ -204,7 +204,7 @@ async fn a_foreign_cluster_comes_and_goes_while_the_server_runs() {
         ask(Method::GET, &path).send(away.info.http).await.assert_problem(409, "foreign_cluster");
     }
 
-    // It is in the registry.
+    // The foreign cluster survives a restart.
     drop(visit);
     away.stop().await.unwrap();
     let away = Running::start(config(dir.path(), &flags)).await.unwrap();
@@ -223,8 +223,8 @@ async fn a_foreign_cluster_comes_and_goes_while_the_server_runs() {
     away.stop().await.unwrap();
 }
 
-/// A node that the operator removes at home is out at the cluster's other servers too, at once and for as long as it
-/// has a certificate of before.
+/// A node that is removed at its home is refused at the cluster's other servers too, at once and for as long as its old certificate is
+/// valid.
 #[tokio::test]
 async fn a_removed_member_is_out_everywhere() {
     let (home, _home_dir) = Running::fresh(&FLAGS).await;
@@ -241,7 +241,7 @@ async fn a_removed_member_is_out_everywhere() {
         visits.push(joins(&away, node).await.0);
     }
     let [alice, bob] = &nodes;
-    // Strangers say so too, and are not believed.
+    // A revocation with another signature is refused.
     let path = "/v1/clusters/default/revocations";
     let told = |text: meetpoint_proto::wire::RevocationText| {
         call(Method::POST, path).json(&json!({ "revocations": [text] }))
@@ -258,14 +258,14 @@ async fn a_removed_member_is_out_everywhere() {
     let (mut bobs, alices) = (visits.pop().unwrap(), visits.pop().unwrap());
     assert_eq!(alices.refused().await.code, Code::Removed);
     assert_eq!(alice.is_refused(away.info.http).await, Code::Removed);
-    // Members that are there hear the cluster's own word.
+    // Connected members get the revocation with the cluster's signature.
     let heard = bobs.until(|message| match message {
         ServerMessage::Revoked(text) => Some(text),
         _ => None,
     });
     let heard = heard.await;
     assert_eq!(heard.id, alice.id());
-    // The operator lets it in again: its fresh certificate is not one of before.
+    // The operator lifts the revocation, which does not cover the node's new certificate.
     let lift = call(Method::DELETE, &format!("{path}/{}", alice.id())).bearer(ADMIN);
     assert_eq!(lift.send(home.info.http).await.status, 204);
     let certificate = loop {
@@ -282,7 +282,7 @@ async fn a_removed_member_is_out_everywhere() {
     home.stop().await.unwrap();
 }
 
-/// One that a flag names may take the place of this server's own, which comes back when it goes.
+/// A foreign cluster of the flags may replace this server's own, which comes back when the foreign one is removed.
 #[tokio::test]
 async fn an_own_cluster_comes_back() {
     let key = PublicKey::from(&SigningKey::from_bytes(&[42; 32]));

@@ -18,7 +18,7 @@ fn leave(number: u8) -> Event {
     Event::NodeLeave { node: node(number), graceful: true }
 }
 
-/// So many events of `default`.
+/// Publishes `count` events in the cluster `default`.
 fn publish(hub: &Hub, count: usize) {
     for _ in 0..count {
         hub.publish(&cluster("default"), Sender::Server, &leave(1));
@@ -29,7 +29,7 @@ fn envelope(frame: &Frame) -> Value {
     serde_json::from_slice(&frame.json()).unwrap()
 }
 
-/// All that is told without waiting, as `seq` of an event or `(from, to, reason)` of a gap.
+/// Everything that can be read without waiting: `seq` of each event, `(from, to, reason)` of each gap.
 fn told(subscription: &mut Subscription) -> Vec<String> {
     let mut told = Vec::new();
     while let Some(frame) = subscription.next().now_or_never() {
@@ -55,7 +55,7 @@ async fn an_event_is_told_in_both_forms() {
     let mut reader = hub.subscribe(None, Filter::default());
     let event = Event::SeedStatus {
         name: "main".parse().unwrap(),
-        // What could end a line or a field must not.
+        // Line and field separators in a value must be escaped.
         host: "a\ndata: forged\r\n\n\u{2028}\"<script>".to_owned(),
         port: 80,
         status: "up",
@@ -130,7 +130,7 @@ fn a_stream_resumes() {
     check("1", &["2", "3"]);
     check("3", &[]);
     check(&format!("{epoch:016x}-2"), &["3"]);
-    // A number or an epoch that this server has not given is another life's.
+    // A number or an epoch that this hub has not issued belongs to an earlier run.
     check("4", &["0..0 restarted", "1", "2", "3"]);
     check("18446744073709551615", &["0..0 restarted", "1", "2", "3"]);
     check(&format!("{:016x}-2", epoch ^ 1), &["0..0 restarted", "1", "2", "3"]);
@@ -166,7 +166,7 @@ fn who_reads_slowly_is_told_of_a_gap_and_delays_nobody() {
     assert_eq!(slow.next().now_or_never().unwrap().seq, 1);
     publish(&hub, RING_EVENTS);
     let heard = told(&mut slow);
-    // What it had taken already is not lost.
+    // Events that the reader had copied already are not lost.
     assert_eq!(&heard[..9], ["2", "3", "4", "5", "6", "7", "8", "9", "10"]);
     assert_eq!(heard.len(), 9 + RING_EVENTS);
     publish(&hub, RING_EVENTS + 5);
@@ -209,7 +209,7 @@ fn filters_choose() {
         let filter = Filter { kinds: kinds.iter().copied().collect(), cluster: of.map(cluster) };
         let mut reader = hub.subscribe(Some("0".parse().unwrap()), filter);
         assert_eq!(told(&mut reader), expect, "{kinds:?} {of:?}");
-        // What was not wanted is behind it all the same.
+        // The position also advances past events that the filter rejects.
         assert_eq!(envelope(&reader.say(&Event::Ping {}))["seq"], 3);
     };
     check(&[], None, &["1", "2", "3"]);

@@ -1,4 +1,4 @@
-//! Which entries a request asks for.
+//! Query parameters of the audit log.
 
 use meetpoint_proto::number::unix_ms;
 use serde::Deserialize;
@@ -10,12 +10,12 @@ use crate::http::problem::{Problem, ProblemCode};
 use crate::service::Action;
 use crate::store::audit::AuditFilter;
 
-/// Which page of which entries.
+/// The page and the filter of a request for audit entries.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct AuditQuery {
-    /// Entries at most.
+    /// The maximum number of entries.
     #[param(minimum = 1, maximum = 500, default = 100)]
     limit: Option<u32>,
     /// `next` of the page before, or the number of an entry; leave it out for the first page.
@@ -24,9 +24,9 @@ pub(in crate::http) struct AuditQuery {
     /// Only entries of this action.
     #[param(schema_with = action_schema)]
     action: Option<String>,
-    /// Only entries that are not older.
+    /// Only entries at or after this time.
     since_unix_ms: Option<i64>,
-    /// Only entries that are older.
+    /// Only entries before this time.
     until_unix_ms: Option<i64>,
 }
 

@@ -1,4 +1,4 @@
-//! Changes of metadata and temperatures, for programs that keep a copy.
+//! REST: changes of metadata and temperatures, for programs that keep a copy.
 
 use axum::Json;
 use axum::extract::State;
@@ -18,44 +18,45 @@ use crate::http::path_alias::ClusterPlace;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::http::signed::CallerBody;
 
-/// What a program has of the metadata: all up to a version, or something in ranges.
+/// The state of a program's copy of the metadata: a version up to which it is complete, or digests of ranges.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct MetadataSyncBody {
     /// `next` of the last answer. Leave it out if you have nothing yet.
     #[schema(pattern = "^[0-9a-f]{16}$")]
     after: Option<String>,
-    /// To compare ranges, after an answer with `stale`. 1,000 at most, none of them within another one.
+    /// The ranges to compare, after an answer with `stale`. At most 1,000, and none inside another one.
     #[serde(default)]
     #[schema(max_items = 1000)]
     ranges: Vec<RangeView>,
 }
 
-/// What a program has in a range of hashes.
+/// The digest of a program's copy in a range of hashes.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct RangeView {
-    /// What the hashes begin with. All begin with nothing.
+    /// The common prefix of the hashes. The empty prefix matches all.
     #[schema(pattern = "^[0-9a-f]{0,16}$")]
     range: String,
-    /// The first 16 hexadecimal digits of the SHA-256 of the versions of the blocks in it, as one text, in the order of the hashes.
+    /// The first 16 hexadecimal digits of the SHA-256 of the concatenated versions of the range's blocks, in the order of their hashes.
     digest: String,
 }
 
-/// What has changed of the metadata.
+/// The changes of the metadata.
 #[derive(Serialize, ToSchema)]
 pub(in crate::http) struct MetadataSyncView {
     /// Metadata that is new, has changed or is forgotten.
     items: Vec<VersionedMetadataView>,
     /// Give it as `after` the next time.
     next: String,
-    /// There are more changes now.
+    /// Whether more changes are available now.
     more: bool,
-    /// The changes after `after` are not known any more. Compare ranges, beginning with that of all hashes, and then go on with this `next`.
+    /// Whether the changes after `after` are no longer known. If so, compare ranges, beginning with the range of all hashes, and then
+    /// continue with this `next`.
     stale: bool,
-    /// Ranges that differ, of which `items` has all blocks. What else you have there is forgotten.
+    /// Differing ranges whose blocks are all in `items`. Delete any other block that you have in them.
     whole: Vec<String>,
-    /// Ranges that differ and have more blocks. Ask for the 16 ranges that each consists of.
+    /// Differing ranges with too many blocks. Ask for the 16 subranges of each.
     split: Vec<String>,
 }
 
@@ -65,16 +66,16 @@ pub(in crate::http) struct MetadataSyncView {
 pub(in crate::http) struct VersionedMetadataView {
     /// The hash of the block, by which ranges are compared.
     hash: String,
-    /// Changes with the metadata.
+    /// A version that changes whenever the metadata does.
     version: String,
     /// The block's id; `null` if it is forgotten.
     #[schema(example = "films/1")]
     block_id: Option<String>,
-    /// What is known of it; `null` if it is forgotten.
+    /// The block's metadata; `null` if the block is forgotten.
     metadata: Option<MetadataView>,
 }
 
-/// Which temperatures a program has.
+/// The state of a program's copy of the temperatures.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct TemperatureSyncBody {
@@ -87,7 +88,7 @@ pub(in crate::http) struct TemperatureSyncBody {
     since: Option<i64>,
 }
 
-/// Which blocks were used. All others have only cooled.
+/// The blocks that were used. All other blocks have only cooled down.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::http) struct TemperatureSyncView {
@@ -95,22 +96,22 @@ pub(in crate::http) struct TemperatureSyncView {
     items: Vec<BlockHeatView>,
     /// Give it as `after` the next time.
     next: String,
-    /// There is more now.
+    /// Whether more blocks are available now.
     more: bool,
-    /// After so many milliseconds without use a block is half as hot.
+    /// The time in which an unused block's temperature halves, in milliseconds.
     half_life_ms: u64,
 }
 
-/// How hot a block was when it was used last.
+/// A block's temperature at its last use.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::http) struct BlockHeatView {
-    /// Its id.
+    /// The block's id.
     #[schema(example = "films/1")]
     block_id: String,
-    /// Its temperature at that time.
+    /// The temperature at the time `at`.
     temperature: f64,
-    /// That time, in milliseconds since 1970.
+    /// The time of the last use, in milliseconds since 1970.
     at: u64,
 }
 
@@ -167,7 +168,7 @@ impl From<TemperatureAnswer> for TemperatureSyncView {
     }
 }
 
-/// Tells a program that keeps a copy of the metadata what has changed. A node signs the request as for `sync/request`.
+/// Lists the changes of metadata, for a program that keeps a copy. A node signs the request as for `sync/request`.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/metadata", tag = "blocks", operation_id = "sync_metadata", security(("viewer" = []), ("admin" = [])),
     request_body = MetadataSyncBody,
@@ -181,7 +182,8 @@ pub(in crate::http) async fn metadata(
     Ok(Json(app.blocks.changed_metadata(&place.cluster, caller, body.try_into()?).await?.into()))
 }
 
-/// Tells a program that keeps a copy of the temperatures which blocks were used. A node signs the request as for `sync/request`.
+/// Lists the blocks that were used, for a program that keeps a copy of the temperatures. A node signs the request as for
+/// `sync/request`.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/temperature", tag = "blocks", operation_id = "sync_temperatures", security(("viewer" = []), ("admin" = [])),
     request_body = TemperatureSyncBody,

@@ -1,4 +1,4 @@
-//! How a cluster's blocks are spread, and the blocks that are rare.
+//! REST: the distribution of a cluster's blocks, and the rare blocks.
 
 use std::collections::BTreeMap;
 
@@ -16,20 +16,20 @@ use crate::http::peers::MetricsView;
 use crate::http::problem::Problem;
 use crate::page::Page;
 
-/// How a cluster's blocks are spread, and a page of those that fewer present nodes have than should.
+/// The distribution of a cluster's blocks, and a page of the rare ones, which have too few present holders.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::http) struct RareBlockPage {
     /// Nodes that are present, with blocks or without.
     active_nodes: usize,
-    /// How many of them are in each region, of those that say where they are: the 100 regions with the most nodes.
+    /// Present nodes per region, counting those that announce one. Limited to the 100 regions with the most nodes.
     #[schema(example = json!({"eu-west": 2}))]
     region_distribution: BTreeMap<String, usize>,
     /// Blocks that at least one node has, present or not.
     total_blocks: u64,
-    /// How many present nodes have a block, on the average.
+    /// The average number of present holders per block.
     average_redundancy: f64,
-    /// The present nodes that have reported, and how many blocks each has: those with the most first, 500 at most. Empty if a node asks.
+    /// The present nodes that have reported blocks, those with the most blocks first. At most 500; empty if the caller is a node.
     nodes: Vec<HoldingView>,
     /// The rare blocks, in the server's own order.
     items: Vec<RareBlockView>,
@@ -37,34 +37,34 @@ pub(in crate::http) struct RareBlockPage {
     next: Option<String>,
 }
 
-/// A node, how many blocks it has, and what it says of itself.
+/// A node with its number of blocks, its region and its metrics.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::http) struct HoldingView {
-    /// Its id.
+    /// The node's id.
     node_id: String,
-    /// Its name.
+    /// The node's name.
     #[schema(example = "alice")]
     name: String,
-    /// How many blocks it has.
+    /// The number of blocks that the node has.
     blocks: u64,
-    /// Where it says that it is.
+    /// The region that the node announces.
     #[schema(example = "eu-west")]
     region: Option<String>,
-    /// What it has done since its start, as it says.
+    /// The counters that the node reports, since its start.
     metrics: Option<MetricsView>,
 }
 
-/// A block that fewer present nodes have than should.
+/// A block with too few present holders.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::http) struct RareBlockView {
-    /// Its id.
+    /// The block's id.
     #[schema(example = "films/1")]
     block_id: String,
-    /// How many present nodes have it.
+    /// The number of present holders.
     active_holders: usize,
-    /// How many should have it: `redundancy` of its metadata, else 3.
+    /// The required number of holders: `redundancy` of the block's metadata, else 3.
     redundancy: u32,
 }
 
@@ -87,8 +87,8 @@ impl From<Rare> for RareBlockView {
     }
 }
 
-/// Shows how the blocks are spread, and lists those that fewer present nodes have than should. An answer may be some seconds old. A node can ask
-/// as for a single block.
+/// Shows the distribution of the blocks, and lists those with too few present holders. An answer may be some seconds old. A node
+/// authenticates as for a single block.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks", tag = "blocks", operation_id = "list_rare_blocks", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<BlockId>),

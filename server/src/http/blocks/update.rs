@@ -1,4 +1,4 @@
-//! One update of a block: signed by the node that it is about, or by an operator for that node.
+//! REST: single updates of a block, signed by the node or sent by an operator on its behalf.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -15,7 +15,7 @@ use crate::http::path_alias::BlockPlace;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::service::Action;
 
-/// Says that a block was used, so many times.
+/// Reports uses of a block.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/blocks/{block}/temperature", tag = "blocks", operation_id = "heat_block", security((), ("admin" = [])),
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"TEMPERATURE\", \"blockId\": \"films/1\", \"data\": {\"amount\": 1}, \"cluster\": \"default\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"amount": 1}})),
@@ -31,7 +31,7 @@ pub(in crate::http) async fn heat(
     store(app, place, sent).await.map_err(IntoResponse::into_response)
 }
 
-/// Says that a node has a block, or no longer.
+/// Reports that a node has a block, or no longer has it.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/blocks/{block}/location", tag = "blocks", operation_id = "locate_block", security((), ("admin" = [])),
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"LOCATION\", \"blockId\": \"films/1\", \"data\": {\"held\": true}, \"cluster\": \"default\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"held": true}})),

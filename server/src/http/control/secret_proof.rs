@@ -1,7 +1,7 @@
 //! Proves the cluster secret to a node that trusts this server by nothing else, if the node has proven it first.
 //!
-//! See [`meetpoint_proto::secret::channel`]. The node's join still has to prove a right of its own. A server that is not the
-//! cluster's home can't let it join, so the answer also names the cluster's seeds.
+//! [`meetpoint_proto::secret::channel`] describes the proof. The node's join must still show a right of its own. A server that is not
+//! the cluster's home can't admit the node, so the answer also names the cluster's seeds.
 
 use std::net::SocketAddr;
 
@@ -43,7 +43,7 @@ pub(super) async fn answer(
     Err((differs, Problem::new(ProblemCode::SecretDiffers, "the cluster secret differs")).into_response())
 }
 
-/// Those that the operator has approved. One at a loopback address is of use on this machine only.
+/// The approved seeds. Seeds with a loopback address are named only to clients on this machine.
 fn seeds(cluster: &Cluster, source: SocketAddr) -> String {
     let is_here = addr::unmap(source).ip().is_loopback();
     let leads_there =

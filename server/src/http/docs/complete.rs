@@ -17,7 +17,7 @@ use crate::http::servers::is_registry;
 
 /// An example of each body, by the name of its schema. `"@Name"` stands for the example of another one.
 const EXAMPLES: &str = include_str!("examples.json");
-/// A parameter's example, by its name. Only of those that have to be given: the user interface fills them in.
+/// Examples of required parameters, by name. Swagger UI fills them in.
 const PARAMETERS: [(&str, &str); 7] = [
     ("server", "a"),
     ("block", "films/1"),
@@ -27,7 +27,7 @@ const PARAMETERS: [(&str, &str); 7] = [
     ("role", "viewer"),
     ("nonce", NODE),
 ];
-/// A node's id, and what an identifier is about where the path ends so.
+/// An example node id. [`IDS`] has the example identifier for each ending of a path.
 const NODE: &str = "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa";
 const IDS: [(&str, &str); 13] = [
     ("/nodes/{id}", NODE),
@@ -45,7 +45,7 @@ const IDS: [(&str, &str); 13] = [
     ("/clusters/{name}", "fleet"),
 ];
 
-/// Adds it all.
+/// Adds path parameters, examples and problems to all operations.
 pub(super) fn complete(contract: &mut OpenApi) {
     let examples = Examples::new();
     let components = contract.components.get_or_insert_default();
@@ -92,7 +92,7 @@ fn give_example(path: &str, parameter: &mut Parameter) {
     }
 }
 
-/// What an operation can answer with besides what it is for.
+/// The problems that an operation can answer with.
 fn problems(path: &str, operation: &Operation, is_change: bool) -> Vec<ProblemCode> {
     use ProblemCode as P;
     let id = operation.operation_id.as_deref().unwrap_or_default();
@@ -123,7 +123,7 @@ fn takes_json(operation: &Operation) -> bool {
     body.is_some_and(|body| matches!(body, RefOr::T(body) if body.content.contains_key("application/json")))
 }
 
-/// What follows from nothing else.
+/// The problems of an operation that do not follow from its properties.
 fn of_operation(id: &str) -> &'static [ProblemCode] {
     use ProblemCode as P;
     match id {
@@ -199,7 +199,7 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
     }
 }
 
-/// What the operations of the relay answer besides.
+/// The specific problems of the relay's operations.
 fn of_relay(id: &str) -> &'static [ProblemCode] {
     use ProblemCode as P;
     match id {
@@ -212,7 +212,7 @@ fn of_relay(id: &str) -> &'static [ProblemCode] {
     }
 }
 
-/// The same for the directory of blocks.
+/// The specific problems of the block directory's operations.
 fn of_blocks(id: &str) -> &'static [ProblemCode] {
     use ProblemCode as P;
     match id {
@@ -254,7 +254,7 @@ fn of_blocks(id: &str) -> &'static [ProblemCode] {
     }
 }
 
-/// Adds a problem to the answers of its status. What it looks like is said once, among the components.
+/// Adds a problem to the response with its status. The example is a reference into the components.
 fn add_problem(operation: &mut Operation, code: ProblemCode) {
     let status = code.status().as_str().to_owned();
     let reason = code.status().canonical_reason().unwrap_or("Refused");
@@ -313,7 +313,7 @@ impl Examples {
         };
     }
 
-    /// The example of a schema. What refers in a circle has none.
+    /// The example of a schema. Circular references are cut at [`MAX_DEPTH`].
     fn of(&self, name: &str) -> Option<Value> {
         self.0.get(name).map(|example| self.resolved(example, MAX_DEPTH))
     }
@@ -345,7 +345,7 @@ macro_rules! metrics {
     };
 }
 
-/// Bodies that are no JSON. Two are bytes.
+/// Examples of bodies that are not JSON. Two of them are binary.
 const TEXTS: [(&str, &str); 5] = [
     ("application/octet-stream", "\0\0\0\0"),
     ("text/event-stream", EVENT),
@@ -353,7 +353,7 @@ const TEXTS: [(&str, &str); 5] = [
     ("application/openmetrics-text", metrics!("# EOF\n")),
     ("application/vnd.sqlite3", "SQLite format 3\0"),
 ];
-/// Bodies are no deeper.
+/// The nesting depth up to which references in examples are resolved.
 const MAX_DEPTH: usize = 8;
 /// An event of an event stream.
 const EVENT: &str = "id: 00c5d1a2b3e4f596-7\nevent: node:leave\ndata: {\"id\":\"00c5d1a2b3e4f596-7\",\"seq\":7,\"type\":\"node:leave\",\

@@ -7,12 +7,12 @@ use utoipa::openapi::{OpenApi, Ref, RefOr, Response};
 use super::complete::operations;
 use crate::http::problem::MEDIA_TYPE;
 
-/// The name of a refusal of which no particular problem is told.
+/// The component name of a refusal without specific problem codes.
 const ANY: &str = "refused";
-/// Between the codes of the problems that an answer may be. A code has no such letter.
+/// Separates the problem codes in a component name. No code contains a hyphen.
 const OR: &str = "-or-";
 
-/// Puts references in the place of refusals that occur more than once.
+/// Replaces refusals that occur more than once by references.
 pub(super) fn share(contract: &mut OpenApi) {
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
     each_refusal(contract, |refusal| *seen.entry(text(refusal)).or_default() += 1);
@@ -23,7 +23,7 @@ pub(super) fn share(contract: &mut OpenApi) {
         else {
             return;
         };
-        // Two that differ in their words only can't have the same name: the later one stays where it is.
+        // Two refusals that differ only in their description can't share a name, so the later one stays inline.
         if shared.entry(name.clone()).or_insert_with(|| refusal.clone()) == refusal {
             *answer = RefOr::Ref(Ref::from_response_name(name));
         }
@@ -50,12 +50,12 @@ fn each_refusal(contract: &mut OpenApi, mut visit: impl FnMut(&Response)) {
     });
 }
 
-/// All of it.
+/// The whole response as text, for comparison.
 fn text(answer: &Response) -> String {
     serde_json::to_string(answer).unwrap_or_default()
 }
 
-/// The problems that an answer may be; nothing if it may be something else.
+/// The component name for a refusal, made of its problem codes; `None` if the response is no refusal.
 fn name(answer: &Response) -> Option<String> {
     let mut contents = answer.content.iter();
     let (Some((media_type, RefOr::T(content))), None) = (contents.next(), contents.next()) else {

@@ -1,4 +1,4 @@
-//! What a request for events asks for.
+//! Query parameters and headers of a request for events.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use crate::events::{Cursor, Filter, Kind};
 use crate::http::problem::{Problem, ProblemCode};
 use crate::service::Service;
 
-/// Where a client that reconnects says what it has (WHATWG HTML, section 9.2.3).
+/// The header in which a reconnecting client names its last event (WHATWG HTML, section 9.2.3).
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
-/// Whoever wants to watch for longer does so without an end.
+/// The longest `for_s`. A client that wants to watch for longer omits the parameter.
 const MAX_SECONDS: u64 = 3600;
 
-/// Which events.
+/// The filter, start and duration of an event stream.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
@@ -35,7 +35,7 @@ pub(in crate::http) struct WatchQuery {
     /// Begin with the newest stored events, at most this many of those asked for. Ignored if the request says after which event it resumes.
     #[param(example = 10)]
     pub(super) last: Option<u32>,
-    /// End the stream after so many seconds. If absent, it does not end.
+    /// End the stream after this many seconds. If absent, the stream does not end.
     #[param(minimum = 1, maximum = 3600, example = 5)]
     for_s: Option<u64>,
     /// A ticket, for a WebSocket.
@@ -61,8 +61,7 @@ impl WatchQuery {
         Ok(Some(Duration::from_secs(seconds)))
     }
 
-    /// The place to resume from. The header says what this client has had most recently: it wins over
-    /// the URL that it once began with.
+    /// The position to resume from. The header names the client's latest event, so it takes precedence over the original URL.
     pub(super) fn after(&self, headers: &HeaderMap) -> Result<Option<Cursor>, Problem> {
         let header = headers.get(LAST_EVENT_ID).map(|value| value.to_str().unwrap_or("?"));
         let after = header.filter(|text| !text.is_empty()).or(self.after.as_deref());
@@ -76,7 +75,8 @@ pub(super) fn wants_socket(headers: &HeaderMap) -> bool {
     headers.get(UPGRADE).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"websocket"))
 }
 
-/// Whether it accepts an event stream, or leaves it open (RFC 9110, section 12.5.1). Weights do not matter for one type.
+/// Whether the request accepts an event stream, or states no preference (RFC 9110, section 12.5.1). Weights do not matter for a single
+/// type.
 pub(super) fn accepts_event_stream(headers: &HeaderMap) -> bool {
     let mut lists = headers.get_all(ACCEPT).into_iter().filter_map(|list| list.to_str().ok()).peekable();
     if lists.peek().is_none() {

@@ -1,6 +1,6 @@
-//! Events over a WebSocket: one envelope a text frame.
+//! Events over a WebSocket: one envelope per text frame.
 //!
-//! The client may ping, and may answer the server's pings; it has nothing else to say.
+//! The client may send pings and answer the server's pings, and nothing else.
 
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::Response;
@@ -11,12 +11,12 @@ use crate::events::{Event, Kind};
 use crate::http::App;
 use crate::http::frames::{self, End, send};
 
-/// The longest word of a client: a whole envelope, should it send a ping back as it came.
+/// The longest message from a client: a whole envelope, in case it echoes a ping.
 const MAX_MESSAGE_BYTES: usize = 4 * 1024;
-/// Words of a client between two pings of the server.
+/// Messages that a client may send between two pings of the server.
 const MAX_WORDS: u32 = 16;
 
-/// What a client may say.
+/// A message from the client.
 #[derive(Deserialize)]
 struct Word {
     #[serde(rename = "type")]
@@ -36,7 +36,7 @@ async fn serve(mut socket: WebSocket, mut stream: Stream) {
     frames::close(socket, end).await;
 }
 
-/// Tells events until the server ends.
+/// Sends events until the stream ends.
 async fn tell(socket: &mut WebSocket, stream: &mut Stream) -> Result<(), End> {
     let mut words = 0;
     loop {
@@ -61,7 +61,7 @@ async fn tell(socket: &mut WebSocket, stream: &mut Stream) -> Result<(), End> {
     }
 }
 
-/// What the client says, if it is something.
+/// Parses a client's message. `None` for WebSocket control frames.
 fn hear(message: Option<Result<Message, axum::Error>>) -> Result<Option<Kind>, End> {
     match message {
         Some(Ok(Message::Text(text))) => {

@@ -9,12 +9,12 @@ use sha2::{Digest, Sha256};
 
 use crate::random;
 
-/// How long a ticket waits to be used: a page's round trip, on a bad network.
+/// How long a ticket is valid: enough for a page's round trip on a bad network.
 pub(super) const TICKET_LIFETIME: Duration = Duration::from_secs(30);
-/// Tickets that wait. Who gives more to pages that do not use them errs.
+/// Unused tickets at a time. More than that points to a faulty client.
 const MAX_TICKETS: usize = 1024;
 
-/// The tickets that wait to be used, by digest: looking one up takes no longer the more of it is right.
+/// The unused tickets, by digest, so that the time of a lookup does not reveal how much of a guess is right.
 #[derive(Default)]
 pub(super) struct Tickets(Mutex<BTreeMap<[u8; 32], Instant>>);
 

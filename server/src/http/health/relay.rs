@@ -1,7 +1,7 @@
 //! The readiness check of the relay: a datagram from one allocation to another, both made by the server itself.
 //!
-//! Their user is one that no other credential can name, so they use up nobody's quota. A relay that has reached its limit of
-//! allocations answers so, which counts as ready.
+//! The allocations belong to a user that no other credential can name, so they use up nobody's quota. A relay that reports that it has
+//! reached its limit of allocations counts as ready.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,21 +16,21 @@ use crate::clock::UnixMs;
 use crate::random;
 use crate::service::Service;
 
-/// With a space, which names that are handed out can't have.
+/// The probe's user. It contains a space, which issued user names can't have.
 const USER: &str = "the server itself";
-/// Seconds that its credentials hold.
+/// The lifetime of the probe's credentials.
 const LIFETIME_S: u64 = 60;
 /// UDP (RFC 8656, section 18.8).
 const UDP: [u8; 4] = [17, 0, 0, 0];
-/// Those that say that there is enough (RFC 8656, section 19).
+/// The error codes 486 (Allocation Quota Reached) and 508 (Insufficient Capacity) of RFC 8656, section 19.
 const FULL: [[u8; 2]; 2] = [[4, 86], [5, 8]];
-/// That there are no addresses of this family.
+/// The error code 440 (Address Family not Supported).
 const NO_FAMILY: [u8; 2] = [4, 40];
 /// IPv6 (RFC 8656, section 18.6).
 const IPV6: [u8; 4] = [2, 0, 0, 0];
 const MAX_ANSWER_BYTES: usize = 1500;
 
-/// One of the two.
+/// One of the probe's two TURN clients.
 struct Client {
     socket: UdpSocket,
     username: String,
@@ -39,7 +39,7 @@ struct Client {
     key: IntegrityKey,
 }
 
-/// What the relay says to an Allocate.
+/// The result of an Allocate request.
 enum Allocated {
     At(SocketAddr),
     Full,
@@ -93,7 +93,7 @@ fn allocate_request(family: Option<[u8; 4]>) -> io::Result<Writer> {
 }
 
 impl Client {
-    /// Asks for the challenge.
+    /// Opens a socket, and gets realm and nonce from the relay's challenge.
     async fn new(server: SocketAddr, username: &str, password: &str) -> io::Result<Self> {
         let socket = socket_towards(server).await?;
         let mut ask = writer(Class::Request, ALLOCATE)?;
@@ -129,7 +129,7 @@ impl Client {
         self.receive().await
     }
 
-    /// An IPv4 address, or an IPv6 one where there are no others.
+    /// Allocates an IPv4 address, or an IPv6 address if the relay has no IPv4.
     async fn allocate(&mut self) -> io::Result<Allocated> {
         let mut answer = self.ask(allocate_request(None)?).await?;
         let first = Message::parse(&answer).map_err(|_| unexpected("the answer is no STUN"))?;

@@ -1,4 +1,4 @@
-//! What clients say, and the answers. The rules are those of REST, because the functions are.
+//! Incoming messages and their answers. They are handled by the same functions as REST requests, so the same rules apply.
 
 use std::net::IpAddr;
 
@@ -24,21 +24,21 @@ use crate::http::signed::{SignedBody, batch_id, read};
 
 const ACCEPTED: &str = "system:accepted";
 const PROBLEM: &str = "system:problem";
-/// Characters of what may be a signature; a real one has 86.
+/// The longest signature that is echoed in an answer; a real one has 86 characters.
 const MAX_SIGNATURE_LEN: usize = 128;
 
-/// What a node signs.
+/// The payload that a node signs.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SignedMessage<'a> {
     r#type: Kind,
     #[serde(borrow)]
     data: &'a RawValue,
-    /// When it was made.
+    /// When the message was created.
     #[serde(deserialize_with = "number::required")]
     timestamp: u64,
     sender: String,
-    /// For which cluster. Whoever has seen the message could send it to another one, unless it names its own.
+    /// The cluster that the message is for. Without it, anybody who has seen the message could replay it to another cluster.
     cluster: Option<String>,
 }
 
@@ -73,7 +73,7 @@ struct Several<'a> {
     updates: Option<Vec<&'a RawValue>>,
 }
 
-/// An update as a message has it.
+/// A block update in the format of WebSocket messages.
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 struct Item<'a> {
@@ -87,7 +87,7 @@ struct Item<'a> {
     metadata: Option<&'a RawValue>,
 }
 
-/// A node's blocks in a range of hashes, as `POST .../sync/request` has them in bytes.
+/// A sketch of a node's blocks in a range of hashes: the JSON form of the body of `POST .../sync/request`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Range {
@@ -105,7 +105,7 @@ enum Answer {
     Pong,
 }
 
-/// The answer to a message, unless that is an answer itself.
+/// The answer to a message; `None` if the message is an answer itself.
 pub(super) async fn answer(app: &App, cluster: &ClusterName, source: IpAddr, message: &str) -> Option<Bytes> {
     let message: Value = match serde_json::from_str(message) {
         Ok(message) => message,
@@ -196,7 +196,7 @@ async fn announce(
     Ok(Answer::Announced(until))
 }
 
-/// The updates of a message, as a report by REST has them.
+/// Converts a message's updates to a batch as REST has it.
 fn batch(said: &SignedMessage<'_>, signature: &str) -> Result<RawBatch, Problem> {
     let Several { batch_id: id, updates } = read(said.data.get())?;
     let updates = updates.unwrap_or_else(|| vec![said.data]);
@@ -205,7 +205,7 @@ fn batch(said: &SignedMessage<'_>, signature: &str) -> Result<RawBatch, Problem>
     Ok(RawBatch { batch_id, timestamp: said.timestamp, updates, cluster: None })
 }
 
-/// What is missing stays so: the directory says what is wrong with an update.
+/// Converts one update. Missing members stay missing, so that the directory reports the error.
 fn as_in_batch(kind: Kind, item: &RawValue) -> Box<RawValue> {
     let Item { block_id, held, amount, metadata } = serde_json::from_str(item.get()).unwrap_or_default();
     let member = |name: &str, value: Option<&RawValue>| value.map(|value| format!("\"{name}\":{value}"));

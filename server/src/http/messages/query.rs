@@ -1,4 +1,4 @@
-//! What a connection asks to be told.
+//! Query parameters of the directory's WebSocket.
 
 use std::collections::BTreeSet;
 
@@ -8,19 +8,19 @@ use utoipa::IntoParams;
 use super::{BLOCK_LOCATION, BLOCK_TEMPERATURE, METADATA_UPDATE, NODE_ANNOUNCE, NODE_LEAVE, NODE_STATUS};
 use crate::http::problem::{Problem, ProblemCode};
 
-/// What can be asked for.
+/// The message types that a client can subscribe to.
 const TYPES: [&str; 6] =
     [NODE_ANNOUNCE, NODE_LEAVE, NODE_STATUS, BLOCK_LOCATION, BLOCK_TEMPERATURE, METADATA_UPDATE];
 
-/// What a connection is to be told.
+/// The subscriptions of a connection.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct TellQuery {
-    /// The types of events to be told, separated by commas. If absent, there are only answers.
+    /// The types of events to subscribe to, separated by commas. If absent, only answers are sent.
     #[param(example = "block:location,metadata:update")]
     types: Option<String>,
-    /// A ticket, where no header can be set.
+    /// A ticket, for clients that can't set headers.
     #[serde(rename = "ticket")]
     _ticket: Option<String>,
 }

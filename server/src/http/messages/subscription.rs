@@ -1,4 +1,4 @@
-//! What a connection is told besides answers: each source is a stream of its own, so that none waits for another one.
+//! The subscriptions of a connection. Each source is a stream of its own, so that none waits for another.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::service::ServiceError;
 
 const GAP: &str = "system:gap";
 
-/// The messages that a connection is sent without having asked, until it has to end.
+/// The messages that are pushed to a connection. An error ends the connection.
 pub(super) type Subscription = SelectAll<BoxStream<'static, Result<Bytes, End>>>;
 
 /// A block whose metadata has changed.
@@ -58,7 +58,7 @@ pub(super) fn subscribe(
     select_all(sources)
 }
 
-/// At once and then regularly. They end when the node was removed.
+/// Pings, the first one at once. They end the connection when its node has been removed.
 fn pings(app: &App, cluster: &ClusterName, node: Option<NodeId>) -> BoxStream<'static, Result<Bytes, End>> {
     let mut ticks = interval(PING_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -73,7 +73,7 @@ fn pings(app: &App, cluster: &ClusterName, node: Option<NodeId>) -> BoxStream<'s
             Err(ServiceError::UnknownNode | ServiceError::UnknownCluster) => {
                 Err(End::Told(close_code::POLICY, "the node was removed"))
             }
-            // If the registry does not answer, the node's next message says so.
+            // If the registry fails, the answer to the node's next message reports it.
             Ok(()) | Err(_) => Ok(text(PING, json!({}), None)),
         };
         Some((ping, (ticks, service, cluster)))
@@ -81,7 +81,7 @@ fn pings(app: &App, cluster: &ClusterName, node: Option<NodeId>) -> BoxStream<'s
     pings.boxed()
 }
 
-/// Events of nodes, as event streams have them.
+/// Node events, in the format of the event stream.
 fn nodes(app: &App, cluster: &ClusterName, kinds: BTreeSet<Kind>) -> BoxStream<'static, Result<Bytes, End>> {
     let types: Vec<&str> = kinds.iter().map(|kind| kind.as_str()).collect();
     let filter = Filter { kinds, cluster: Some(cluster.clone()) };
@@ -112,7 +112,7 @@ fn news(
         match news.recv().await {
             Ok(one) => Some((one, news)),
             Err(RecvError::Lagged(_)) => Some((Arc::new(BlockChange::Missed), news)),
-            // The server ends.
+            // The server is shutting down.
             Err(RecvError::Closed) => None,
         }
     });
@@ -131,7 +131,7 @@ fn news(
     news.filter_map(move |news| std::future::ready(tell(news))).boxed()
 }
 
-/// Some messages of these types were left out.
+/// The notice that messages of these types were dropped.
 fn gap(types: &[&str]) -> Bytes {
     text(GAP, json!({ "types": types }), None)
 }

@@ -1,4 +1,4 @@
-//! Lists the paths between a cluster's nodes.
+//! REST: lists the paths between a cluster's nodes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -30,22 +30,22 @@ pub(in crate::http) struct PathView {
     path: &'static str,
     /// The path's round trip when it was reported.
     rtt_ms: Option<f64>,
-    /// From their introduction to the first verified packet, if the path is direct.
+    /// The time from the introduction to the first verified packet, if a direct path was found.
     elapsed_ms: Option<u32>,
-    /// When it was reported.
+    /// When the path was reported.
     said_unix_ms: i64,
 }
 
 /// A page of paths.
 #[derive(Serialize, ToSchema)]
 pub(in crate::http) struct PathPage {
-    /// By both ids.
+    /// Ordered by both ids.
     items: Vec<PathView>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,
 }
 
-/// The place behind a pair.
+/// The cursor of the list: a pair of node ids.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::http) struct Pair([NodeId; 2]);
 

@@ -1,6 +1,6 @@
 //! A page for each problem, at the URI that its `type` names, and one that lists them all.
 //!
-//! They are for people who find a problem in a log and follow its link. They are static: nothing of a request is on them.
+//! The pages are for people who find a problem in a log and follow its link. They are static and contain nothing from a request.
 
 use std::fmt::Write;
 
@@ -14,7 +14,7 @@ use axum::routing::get;
 use super::{Problem, ProblemCode, TYPES};
 use crate::http::App;
 
-/// The dashboard's sheet, and nothing else.
+/// Allows only the dashboard's style sheet and icon.
 const POLICY: &str = "default-src 'none'; style-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// `/problems` and `/problems/CODE`.
@@ -41,7 +41,7 @@ fn page(html: &str) -> Response {
     (headers, html.to_owned()).into_response()
 }
 
-/// `root` leads from the page to `/`: a proxy may have all pages below a path of its own.
+/// Wraps a page's body. `root` is the relative path from the page to `/`, because a proxy may add a path prefix.
 fn frame(root: &str, title: &str, body: &str) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
@@ -99,7 +99,7 @@ fn capitalised(text: &str) -> String {
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }
 
-/// Text as HTML, with what stands in backticks as code.
+/// Escapes text as HTML, and marks up text in backticks as code.
 fn markup(text: &str) -> String {
     let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     let parts = escaped.split('`').enumerate();

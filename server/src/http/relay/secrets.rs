@@ -1,4 +1,4 @@
-//! The secrets that time-limited credentials are made with.
+//! REST: the secrets from which time-limited relay credentials are derived.
 
 use std::sync::Arc;
 
@@ -37,25 +37,25 @@ pub(in crate::http) struct NewSecret {
 /// A secret, without its value.
 #[derive(Serialize, ToSchema)]
 pub(in crate::http) struct SecretView {
-    /// Its id, which is never used again.
+    /// The secret's id, which is never used again.
     #[schema(example = "1")]
     id: String,
     /// `current` (new credentials are made with it) or `accepted`.
     #[schema(example = "current")]
     state: &'static str,
-    /// When it was added.
+    /// When the secret was added.
     created_unix_ms: i64,
-    /// When it is dropped. Absent for the current one.
+    /// When the secret is dropped. Absent for the current one.
     accepted_until_unix_ms: Option<i64>,
 }
 
 /// A new secret.
 #[derive(Serialize, ToSchema)]
 pub(in crate::http) struct CreatedSecret {
-    /// Its id and state.
+    /// The secret's id and state.
     secret: SecretView,
-    /// Its value, for programs that make credentials themselves. It is also in the file `credential-secret` of the
-    /// server's data directory.
+    /// The secret's value, for programs that make credentials themselves. It is also in the file `credential-secret` of the server's
+    /// data directory.
     value: String,
 }
 

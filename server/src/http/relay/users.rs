@@ -1,4 +1,4 @@
-//! Static users of the relay.
+//! REST: static users of the relay.
 
 use axum::Json;
 use axum::extract::State;
@@ -31,9 +31,9 @@ pub(in crate::http) struct UserView {
     /// The username of the TURN client.
     #[schema(example = "alice")]
     name: String,
-    /// When it was made.
+    /// When the user was created.
     created_unix_ms: i64,
-    /// When its password was last set.
+    /// When the password was last set.
     changed_unix_ms: i64,
 }
 
@@ -50,7 +50,7 @@ pub(in crate::http) struct PutUserView {
 /// A page of static users.
 #[derive(Serialize, ToSchema)]
 pub(in crate::http) struct UserPage {
-    /// By name.
+    /// Ordered by name.
     items: Vec<UserView>,
     /// Give it as `after` for the next page. Absent on the last one.
     next: Option<String>,

@@ -1,9 +1,9 @@
-//! What may be asked of a seed.
+//! Query parameters of a seed proof.
 
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-/// Which address is meant, and what is to be signed.
+/// The address to prove, and the nonce to sign.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]

@@ -1,5 +1,5 @@
-//! A seed's registration is no port scanner. Only listeners of the tests themselves are ever asked: whether another
-//! address may be asked is decided before anything is sent, and is tested without sending.
+//! Tests that registering seeds can't be used as a port scanner. Only the tests' own listeners are ever contacted: whether another
+//! address may be probed is decided before anything is sent, and is tested without sending.
 
 use ed25519_dalek::SigningKey;
 use meetpoint_proto::{SeedOrigin, SeedStatus};
@@ -9,7 +9,7 @@ use super::*;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A service that says nothing.
+/// A listener that never answers.
 async fn silent_service(ip: &str) -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind((ip, 0)).await.unwrap();
     let addr = listener.local_addr().unwrap();
@@ -31,7 +31,7 @@ struct Scan {
 }
 
 impl Scan {
-    /// In a cluster that lets everything be asked that this machine has.
+    /// A scan in a cluster that allows probing all addresses of this machine.
     fn new() -> Self {
         Self {
             cooldown: Arc::new(Mutex::new(ProbeCooldown::new(MINUTE))),

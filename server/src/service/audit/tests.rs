@@ -1,4 +1,4 @@
-//! What is recorded, that it can't be changed, and that nobody can write into it what he likes.
+//! Tests of the audit log: what is recorded, that entries can't be changed, and that clients can't inject text.
 
 use std::sync::Arc;
 
@@ -141,7 +141,7 @@ async fn nothing_but_the_next_entry_is_taken() {
         .unwrap();
 }
 
-/// Hostile names do not become lines, fields or directions of the log.
+/// Hostile names can't add lines or fields to the log, or change its text direction.
 #[tokio::test]
 async fn nobody_writes_between_the_lines() {
     let (service, dir) = service().await;

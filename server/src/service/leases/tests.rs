@@ -73,7 +73,7 @@ async fn one_node_holds_a_lease_and_tokens_only_grow() {
     end(&service, "job", 1).await;
     assert_eq!(take(&service, "job", 3, 5).await, Ok(None), "the end of an earlier grant ends no other");
 
-    // One without a state is forgotten when it is free, and its tokens are not.
+    // A free lease without a state is forgotten, but its tokens are not reused.
     assert_eq!(take(&service, "other", 1, 7).await, Ok(Some((3, Vec::new()))));
     end(&service, "other", 3).await;
     assert_eq!(service.leases(CLUSTER, None, 10).await.unwrap().items.len(), 1);
@@ -94,7 +94,7 @@ async fn made_up_names_do_not_fill_the_registry() {
     let full = Err(ServiceError::TooManyLeases.to_string());
     assert_eq!(take(&service, "b", 1, 100).await, full);
 
-    // As many as there may be, each with a state.
+    // Fills the cluster with free leases that have a state.
     let free = MAX_LEASES - MAX_LEASES_PER_NODE;
     execute(
         &service,

@@ -30,9 +30,9 @@ pub(super) const MAX_PENDING: usize = 32;
 /// A cluster's seeds, by name.
 pub(in crate::service) type Seeds = BTreeMap<SeedName, SeedRow>;
 
-/// What came of an edit.
+/// The result of an edit.
 pub(in crate::service) struct Edited<T> {
-    /// What the edit itself gives.
+    /// The value that the edit returned.
     pub(in crate::service) value: T,
     /// The cluster's effective network type now.
     pub(in crate::service) effective: EffectiveNetwork,
@@ -41,7 +41,7 @@ pub(in crate::service) struct Edited<T> {
 }
 
 impl<T> Edited<T> {
-    /// A seed as it is now; as it was, if it is gone.
+    /// A seed after the edit, or before it if it was deleted.
     pub(super) fn seed(&self, name: &SeedName) -> Option<&SeedRow> {
         let of = |seeds: &'_ Seeds| registered_name(seeds, name);
         self.after.get(&of(&self.after)).or_else(|| self.before.get(&of(&self.before)))

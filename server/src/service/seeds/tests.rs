@@ -1,4 +1,4 @@
-//! Seeds on a real registry, with the time as the test says.
+//! Tests of the use cases for seeds, with a real registry and a fixed time.
 
 use ed25519_dalek::SigningKey;
 use futures_util::FutureExt;
@@ -91,7 +91,7 @@ async fn a_dynamic_cluster_is_lifted_by_a_public_seed_until_the_last_one_is_dele
     expect(Private, true);
     service.approve_seed(NOW, ACTOR, CLUSTER, "d", true).await.unwrap();
     expect(Public, true);
-    // It moves to where it is not public.
+    // The seed moves to a private address.
     put(&service, new_seed("d@10.0.0.4:80")).await.unwrap();
     expect(Private, true);
     assert!(matches!(
@@ -140,7 +140,7 @@ async fn the_rules_refuse_seeds_and_name_them() {
         (Public, "b@nowhere.invalid:80", None, Err(Code::BadSeedInPublicCluster)),
         (Public, "b@20.0.0.2:80", Some(N::Private), Err(Code::DeclaredPrivateButPublic)),
         (Public, "b@20.0.0.2:80", Some(N::Public), Ok(true)),
-        // It would be the last public one.
+        // The seed is the last public one.
         (Public, "first@10.0.0.2:80", None, Err(Code::BadSeedInPublicCluster)),
         (Dynamic, "b@10.0.0.2:80", Some(N::Public), Err(Code::DeclaredPublicButPrivate)),
         (Dynamic, "b@224.0.0.1:80", None, Err(Code::SeedAddressRefused)),
@@ -198,7 +198,7 @@ async fn what_was_found_out_is_noted() {
     let refused = check(&service, "b", Checked::Refused(Code::SeedWrongKey)).await;
     assert_eq!((refused.status, refused.reason), (SeedStatus::Refused, Some(Code::SeedWrongKey)));
 
-    // The same words again change nothing; another place or key does.
+    // The same request again changes nothing; another address or key does.
     let (same, is_new) = put(&service, new_seed("b@10.0.0.2:80")).await.unwrap();
     assert_eq!((same.public_key, is_new), (up.public_key, false));
     let asked = seed(&service, "b");
@@ -208,14 +208,14 @@ async fn what_was_found_out_is_noted() {
     assert_eq!(seed(&service, "b").status, SeedStatus::Unverified, "that was said of another place");
     let pinned = NewSeed { public_key: Some(PublicKey::from(&key(8))), ..new_seed("b@10.0.0.3:80") };
     assert_eq!(put(&service, pinned).await.unwrap().0.public_key, Some(PublicKey::from(&key(8))));
-    // Who is asked may be deleted meanwhile.
+    // A seed may be deleted while it is probed.
     let gone = seed(&service, "b");
     service.delete_seed(NOW, ACTOR, CLUSTER, "b").await.unwrap();
     service.note_seed_check(NOW, CLUSTER, gone, proven(8, "10.0.0.3")).await.unwrap();
     assert!(matches!(service.seed(CLUSTER, "b"), Err(ServiceError::UnknownSeed)));
 }
 
-/// A name that did not resolve may come to stand for an address that befits the cluster, or does not.
+/// A name that did not resolve may later resolve to an address that fits the cluster's type, or to one that does not.
 #[tokio::test]
 async fn a_name_is_judged_by_what_it_comes_to_stand_for() {
     use ClusterNetwork::{Dynamic, Private};
@@ -268,7 +268,7 @@ async fn a_restart_keeps_the_operators_seeds_and_brings_back_those_of_the_flags(
     assert_eq!(seed(&service, "a").public_key, Some(PublicKey::from(&key(7))), "it is still pinned");
     put(&service, new_seed("d@20.0.0.4:80")).await.unwrap();
 
-    // What is no longer given is no longer there; the operator's public seed counts all the same.
+    // A seed that the flags no longer name is gone; the operator's public seed still counts.
     let (service, returned) = start(&dir, ClusterNetwork::Dynamic, given()[..1].to_vec()).await;
     assert!(returned.is_empty(), "once is enough: {returned:?}");
     assert_eq!(names(&service).await, [flag("a"), operators("c"), operators("d")]);
@@ -291,7 +291,7 @@ async fn scoped(
     made.await.unwrap().1
 }
 
-/// A registration as its seed signs it, so many milliseconds from now.
+/// A signed registration, issued `later_ms` after [`NOW`].
 fn registration(byte: u8, text: &str, token: &JoinToken, later_ms: i64) -> SignedRegistration {
     let registration = Registration {
         cluster: CLUSTER.to_owned(),
@@ -320,7 +320,7 @@ async fn a_seed_that_named_itself_counts_once_it_is_approved() {
     assert_eq!(row.registered_from, Some([10, 9, 9, 9].into()));
     check(&service, "b", proven(1, "20.0.0.2")).await;
     assert_eq!(effective(&service), EffectiveNetwork::Private);
-    // It may move, as long as nobody stands by it; it uses the token once.
+    // An unapproved seed may change its address, and uses the token only once.
     let (row, is_new) = register(&service, registration(1, "b@20.0.0.3:80", &token, 1)).await.unwrap();
     assert_eq!((row.status, is_new), (SeedStatus::Unverified, false));
     let used_up = register(&service, registration(1, "c@20.0.0.3:80", &token, 2)).await;
@@ -376,8 +376,7 @@ async fn registrations_are_signed_for_this_server_just_now() {
     register(&service, registration(1, "eu-1@10.0.0.3:80", &of_others, 0)).await.unwrap();
 }
 
-/// Seed poisoning: a stranger with a token writes over the entry of another seed, so that its nodes come
-/// to him.
+/// Seed poisoning: an attacker with a token overwrites another seed's entry, to attract its nodes.
 #[tokio::test]
 async fn a_seed_is_written_by_its_key_or_the_operator() {
     let (service, _dir) = fresh_service(ClusterNetwork::Dynamic).await;
@@ -406,7 +405,7 @@ async fn there_are_so_many_seeds() {
         assert!(matches!(outcome, Err(ServiceError::TooManySeeds)), "{outcome:?}");
     };
     full(register(&service, registration(1, "more@10.1.0.99:80", &token, 0)).await);
-    // The operator is kept from nothing.
+    // Pending seeds do not use up the operator's share.
     for n in 1..MAX_SEEDS {
         put(&service, new_seed(&format!("s{n}@10.2.0.{n}:80"))).await.unwrap();
     }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::data_dir::files;
 
-/// However many there are, and whether or not a node is known: they are written by few statements.
+/// Any number of deferred updates, for known and unknown nodes, takes few statements.
 #[tokio::test]
 async fn notes_are_written_together() {
     use meetpoint_proto::{Evidence, NetworkClass};
@@ -20,11 +20,11 @@ async fn notes_are_written_together() {
     service.note_class(later, &cluster, id(1), verdict);
     service.note_seen(later, &cluster, id(2));
     for key in 0..=u8::MAX {
-        // Most are nobody's, and only an ephemeral one goes.
+        // Most of these nodes are unknown, and only an ephemeral one is removed.
         service.forget(&cluster, id(key));
         service.note_seen(later, &cluster, NodeId::from_bytes([key; 32]));
     }
-    // The writer works in order: behind this one, the notes are stored.
+    // The writer works in order, so the updates are stored after this write.
     service.probe(later).await.unwrap();
     let judged = service.node(CLUSTER, &id(1)).await.unwrap();
     let found = (judged.class.unwrap(), judged.evidence.unwrap(), judged.observed);
@@ -82,7 +82,7 @@ async fn names_that_differ_only_in_case_are_one() {
     for name in ["living-pc", "LIVING-PC.", "Living-PC"] {
         let taken = code(&service, NOW, request(2, name, &token)).await.unwrap_err();
         assert_eq!(taken.0, Code::NameTaken, "{name}");
-        // It is found by any of them, and shown as its owner writes it.
+        // The node is found by any spelling, and shown in its own.
         assert_eq!(service.node_named(CLUSTER, name).await.unwrap().name.as_str(), "Living-PC");
     }
     code(&service, NOW, bare(1, "living-PC")).await.unwrap();
@@ -147,7 +147,7 @@ async fn a_stolen_session_is_worth_nothing() {
     let cluster = service.cluster(CLUSTER).unwrap().id;
     let thief = returns(2, "a", session);
 
-    // It lets in no other key, and the registry gives it to nobody.
+    // The token admits no other key, and the registry does not contain it.
     assert_eq!(code(&service, NOW, thief).await.unwrap_err().0, Code::TokenRequired);
     for file in ["meetpoint.db", "meetpoint.db-wal"] {
         let bytes = std::fs::read(dir.path().join(file)).unwrap();
@@ -171,7 +171,7 @@ async fn a_removed_node_stays_out_until_it_is_let_in() {
     let cluster = CLUSTER.parse().unwrap();
     let renewal = service.renew(NOW, &cluster, node, PresenceId::from_bytes([7; 16])).await;
     assert_eq!(renewal.unwrap_err().code(), Code::Removed);
-    // Others are told as long as a certificate may hold; the operator sees it as long as it lasts.
+    // The revocation is pushed as long as a certificate may be valid, and listed until it is lifted.
     let told = service.signed_revocations(NOW).await.unwrap();
     let until_unix_s = NOW.unsigned() / 1000 + CERTIFICATE_LIFETIME_S;
     assert_eq!(
@@ -229,7 +229,7 @@ async fn nodes_of_an_earlier_run_are_forgotten_if_ephemeral() {
     assert_eq!(service.node_count(CLUSTER).await.unwrap(), 2);
 }
 
-/// Somebody has edited the file, or a disk has lost something: whoever is not concerned notices nothing.
+/// A row is damaged by an edit or a disk fault. Nodes that do not need the row are not affected.
 #[tokio::test]
 async fn a_damaged_row_fails_only_those_who_need_it() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
@@ -260,7 +260,7 @@ async fn a_damaged_row_fails_only_those_who_need_it() {
     };
     assert!(of_node.contains(&format!("DELETE FROM nodes WHERE node_id = x'{node}'")), "{of_node}");
     assert!(of_token.contains("join_tokens.name_pattern"), "{of_token}");
-    // Lists go on without it, also where it would have been the last of a page.
+    // Lists skip the damaged row, also if it would be the last of a page.
     let mut listed = Vec::new();
     let mut after = None;
     loop {

@@ -24,7 +24,7 @@ fn at(hours: i64) -> UnixMs {
     UnixMs(NOW.0 + hours * HOUR_MS)
 }
 
-/// The accepted secrets, the current one first, and for how many hours the others are.
+/// The accepted secrets, the current one first, each with the hours for which it is kept.
 async fn accepted(service: &Service) -> Vec<(i64, i64)> {
     let rows = service.relay_secrets();
     rows.iter().map(|row| (row.id, (row.needed_until_ms - NOW.0) / HOUR_MS)).collect()
@@ -39,8 +39,7 @@ async fn a_secret_is_accepted_as_long_as_it_is_needed() {
         service.mint(now, "alice", expires_unix_s).await.unwrap()
     };
     let first = mint(NOW, 24).await;
-    // An allocation may outlive them by an hour. An eighth more is noted: what is minted within the
-    // next hours changes nothing.
+    // An allocation may outlive the credentials by an hour. An eighth is added, so that minting in the next hours changes nothing.
     assert_eq!(accepted(&service).await, [(1, 28)]);
     mint(at(3), 24).await;
     mint(at(3), 8).await;
@@ -86,7 +85,7 @@ async fn the_secret_in_the_file_is_the_current_one() {
     let second = service.relay_secrets()[0].secret.clone();
     assert_eq!(std::fs::read_to_string(&file).unwrap().trim(), second);
 
-    // An unknown one is taken over, with what may have been minted with it elsewhere.
+    // An unknown secret is adopted, and kept for credentials that may have been minted elsewhere.
     std::fs::write(&file, "the north wind and the sun").unwrap();
     let service = start(at(1)).await;
     assert_eq!(accepted(&service).await, [(3, 1 + 7 * 24), (2, 13), (1, 2)]);

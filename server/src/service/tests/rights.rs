@@ -9,7 +9,7 @@ async fn a_token_ends_at_its_time() {
     code(&service, UnixMs(NOW.0 + 999), request(1, "a", &token)).await.unwrap();
     let expired = Err((Code::BadToken, "the join token has expired".to_owned()));
     assert_eq!(code(&service, UnixMs(NOW.0 + 1000), request(2, "b", &token)).await, expired);
-    // It is for the first join: a registered node comes back.
+    // The token is needed only for the first join: a registered node comes back.
     code(&service, UnixMs(NOW.0 + 1000), request(1, "a", &token)).await.unwrap();
 }
 
@@ -78,9 +78,9 @@ async fn all_who_came_by_a_token_are_removed_with_it() {
         code(&service, NOW, request(key, &format!("n{key}"), &lost)).await.unwrap();
     }
     code(&service, NOW, request(200, "other", &good)).await.unwrap();
-    // The operator has given this one another token meanwhile.
+    // The operator has given this node another token meanwhile.
     code(&service, NOW, request(1, "n1", &good)).await.unwrap();
-    // These come back as they always did, and one of them by its key alone.
+    // These nodes come back as usual, one of them by its key alone.
     code(&service, late, request(2, "n2", &lost)).await.unwrap();
     code(&service, late, bare(3, "n3")).await.unwrap();
     // As if it had joined before the registry noted tokens: it shows its own again.
@@ -104,7 +104,7 @@ async fn all_who_came_by_a_token_are_removed_with_it() {
     for (key, name) in [(1, "n1"), (5, "n5"), (200, "other")] {
         code(&service, late, bare(key, name)).await.unwrap();
     }
-    // One that the operator wants back needs a token like any new node, and not the old one.
+    // A node whose revocation is lifted needs a valid token like any new node.
     let node = NodeId::from(&SigningKey::from_bytes(&[2; 32]));
     service.restore_node(late, &Actor::SERVER, CLUSTER, node).await.unwrap();
     assert_eq!(code(&service, late, request(2, "n2", &lost)).await.unwrap_err().0, Code::BadToken);
@@ -137,7 +137,7 @@ async fn old_tokens_make_room_for_new_ones() {
     for kept in [&of_start, &in_force, &new] {
         service.token(CLUSTER, &kept.id()).await.unwrap();
     }
-    // It is not registered anew.
+    // The revoked token of the start is not registered again.
     let row = service.register_token(NOW, &Actor::SERVER, CLUSTER, start(), &of_start).await.unwrap();
     assert!(row.revoked_ms.is_some());
 }
