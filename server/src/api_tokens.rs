@@ -108,12 +108,12 @@ impl TokenDigest {
 
 /// A replaced token that stays valid until `until_ms`.
 #[derive(Debug, Clone, Copy)]
-struct Before {
+struct PreviousToken {
     digest: TokenDigest,
     until_ms: i64,
 }
 
-impl Before {
+impl PreviousToken {
     fn parse(text: &str) -> Option<Self> {
         let (digest, until) = text.split_once(' ')?;
         let digest: Fingerprint = digest.parse().ok()?;
@@ -137,14 +137,14 @@ pub(crate) enum Source {
 }
 
 #[derive(Debug, Clone)]
-struct Held {
+struct TokenState {
     source: Source,
     digest: TokenDigest,
-    before: Option<Before>,
+    before: Option<PreviousToken>,
 }
 
-impl Held {
-    fn before(&self, now: UnixMs) -> Option<Before> {
+impl TokenState {
+    fn before(&self, now: UnixMs) -> Option<PreviousToken> {
         self.before.filter(|before| now.0 < before.until_ms)
     }
 
@@ -189,8 +189,8 @@ impl From<DataError> for RereadError {
 /// The tokens of the REST interface.
 pub(crate) struct ApiTokens {
     data: Arc<DataDir>,
-    admin: RwLock<Held>,
-    viewer: RwLock<Held>,
+    admin: RwLock<TokenState>,
+    viewer: RwLock<TokenState>,
     /// Held during each change, so that files and memory stay consistent.
     changing: tokio::sync::Mutex<()>,
 }
@@ -241,12 +241,12 @@ impl ApiTokens {
         }
         let value = role.mint()?;
         let until_ms = now.0.saturating_add(overlap_ms);
-        let before = (overlap_ms > 0).then_some(Before { digest: held.digest, until_ms });
+        let before = (overlap_ms > 0).then_some(PreviousToken { digest: held.digest, until_ms });
         let before_until_ms = before.map(|before| before.until_ms);
         let detail = json!({ "by": "request", "before_until_unix_ms": before_until_ms });
         service.note(now, *actor, Action::ApiTokenReplace, role.as_str().to_owned(), detail).await?;
         self.write(role, Some(value.clone()), before).await?;
-        self.set(role, |held| Held { digest: TokenDigest::of(&value), before, ..held });
+        self.set(role, |held| TokenState { digest: TokenDigest::of(&value), before, ..held });
         Ok(Replacement { value, before_until_ms })
     }
 
@@ -264,7 +264,7 @@ impl ApiTokens {
         }
         service.note(now, *actor, Action::ApiTokenDrop, role.as_str().to_owned(), json!({})).await?;
         self.write(role, None, None).await?;
-        self.set(role, |held| Held { before: None, ..held });
+        self.set(role, |held| TokenState { before: None, ..held });
         Ok(())
     }
 
@@ -298,7 +298,7 @@ impl ApiTokens {
     }
 
     /// The content of a token's file; `None` if the token has no file.
-    fn read_again(&self, role: Role, held: &Held) -> Result<Option<String>, RereadError> {
+    fn read_again(&self, role: Role, held: &TokenState) -> Result<Option<String>, RereadError> {
         Ok(match &held.source {
             Source::Data => {
                 let text = self.data.read(role.file())?;
@@ -326,7 +326,7 @@ impl ApiTokens {
         if matches!(held.source, Source::Data) {
             self.write(role, None, None).await?;
         }
-        self.set(role, |held| Held { digest, before: None, ..held });
+        self.set(role, |held| TokenState { digest, before: None, ..held });
         Ok(true)
     }
 
@@ -335,7 +335,7 @@ impl ApiTokens {
         &self,
         role: Role,
         token: Option<String>,
-        before: Option<Before>,
+        before: Option<PreviousToken>,
     ) -> Result<(), ServiceError> {
         let data = Arc::clone(&self.data);
         let work = move || -> Result<(), SecretsError> {
@@ -352,18 +352,18 @@ impl ApiTokens {
         written.map_err(|_| StoreError::Closed)?.map_err(ServiceError::ApiTokenFile)
     }
 
-    fn slot(&self, role: Role) -> &RwLock<Held> {
+    fn slot(&self, role: Role) -> &RwLock<TokenState> {
         match role {
             Role::Admin => &self.admin,
             Role::Viewer => &self.viewer,
         }
     }
 
-    fn held(&self, role: Role) -> Held {
+    fn held(&self, role: Role) -> TokenState {
         self.slot(role).read().clone()
     }
 
-    fn set(&self, role: Role, change: impl FnOnce(Held) -> Held) {
+    fn set(&self, role: Role, change: impl FnOnce(TokenState) -> TokenState) {
         let mut held = self.slot(role).write();
         *held = change(held.clone());
     }
@@ -374,17 +374,17 @@ fn establish(
     role: Role,
     given: Option<&GivenToken>,
     data: &DataDir,
-) -> Result<(Held, Option<Secret>), SecretsError> {
+) -> Result<(TokenState, Option<Secret>), SecretsError> {
     if let Some(GivenToken { secret, file }) = given {
         let source = file.clone().map_or(Source::Flag, Source::File);
-        return Ok((Held { source, digest: TokenDigest::of(secret.reveal()), before: None }, None));
+        return Ok((TokenState { source, digest: TokenDigest::of(secret.reveal()), before: None }, None));
     }
     let before = data.read(role.file_before())?.map(|text| {
         let damaged = || SecretsError::TokenBefore { file: role.file_before() };
-        Before::parse(&text).ok_or_else(damaged)
+        PreviousToken::parse(&text).ok_or_else(damaged)
     });
     let before = before.transpose()?;
-    let held = |text: &str| Held { source: Source::Data, digest: TokenDigest::of(text), before };
+    let held = |text: &str| TokenState { source: Source::Data, digest: TokenDigest::of(text), before };
     if let Some(stored) = data.read(role.file())? {
         return Ok((held(&checked(role, stored)?), None));
     }

@@ -90,7 +90,7 @@ pub(crate) struct Blocks {
     directory: OnceCell<Directory>,
     service: Arc<Service>,
     broker: BrokerHandle,
-    kept: health::Kept,
+    results: health::ResultCache,
     comparisons: Semaphore,
     changes: changes::ChangeFeed,
 }
@@ -98,9 +98,9 @@ pub(crate) struct Blocks {
 impl Blocks {
     pub(crate) fn new(data: &Path, service: Arc<Service>, broker: BrokerHandle) -> Self {
         let folder = folder(data);
-        let (kept, comparisons) = (health::Kept::default(), Semaphore::new(MAX_COMPARISONS));
+        let (results, comparisons) = (health::ResultCache::default(), Semaphore::new(MAX_COMPARISONS));
         let changes = changes::ChangeFeed::default();
-        Self { folder, directory: OnceCell::new(), service, broker, kept, comparisons, changes }
+        Self { folder, directory: OnceCell::new(), service, broker, results, comparisons, changes }
     }
 
     /// Applies a node's batch of updates.
@@ -129,7 +129,7 @@ impl Blocks {
     ) -> Result<Answer, BlocksError> {
         let name = self.service.cluster(cluster)?.name.clone();
         self.service.node(cluster, &node).await?;
-        let _place = self.comparisons.try_acquire().map_err(|_| BlocksError::Busy)?;
+        let _permit = self.comparisons.try_acquire().map_err(|_| BlocksError::Busy)?;
         Ok(self.open().await?.compare(&name, node, question).await?)
     }
 

@@ -45,9 +45,9 @@ const PAIR_LIFETIME: Duration = Duration::from_secs(CERTIFICATE_LIFETIME_S);
 
 /// Burst of refused joins that are written to the audit log. Unauthenticated clients cause them, so their number must be bounded; the
 /// next entry counts the omitted ones.
-const NOTED_REFUSALS: u32 = 20;
+const AUDITED_REFUSAL_BURST: u32 = 20;
 /// The interval between audited refusals after the burst: about 400 KB a day at most.
-const NOTED_REFUSAL_EVERY: Duration = Duration::from_secs(60);
+const AUDITED_REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 
 struct Outbound {
     messages: mpsc::Sender<Outgoing>,
@@ -100,8 +100,8 @@ impl BrokerTask {
             answer_sender,
             connections: BTreeMap::new(),
             joining: BTreeMap::new(),
-            noted_refusals: TokenBucket::new(NOTED_REFUSALS, NOTED_REFUSAL_EVERY),
-            logged_secrets: TokenBucket::new(NOTED_REFUSALS, NOTED_REFUSAL_EVERY),
+            noted_refusals: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
+            logged_secrets: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
             limiters: Limiters::new(access),
             meetings: Meetings::default(),
         }

@@ -233,7 +233,7 @@ impl Server {
             supervisor.spawn("listener", listener.run());
         }
         supervisor.spawn("watch over the configuration", reloads::follow(app.clone(), reload, soft.clone()));
-        supervisor.spawn("feed of block changes", Arc::clone(&app.blocks).tell_news(soft.clone()));
+        supervisor.spawn("feed of block changes", Arc::clone(&app.blocks).publish_changes(soft.clone()));
         background.spawn(&mut supervisor, &soft);
         let drained = core.spawn(draining(&app).run(soft.clone()));
         let outcome = tokio::select! {

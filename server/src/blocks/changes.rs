@@ -23,15 +23,15 @@ use crate::clock::UnixMs;
 /// How often the collected changes are published.
 const COLLECT_INTERVAL: Duration = Duration::from_secs(1);
 /// Blocks with changed metadata per interval. Beyond that, subscribers get [`BlockChange::Missed`].
-const MAX_CHANGED: usize = 2_048;
+const MAX_CHANGED_BLOCKS: usize = 2_048;
 /// Blocks whose uses are counted per interval. Uses of further blocks are ignored.
-const MAX_USED: usize = 4_096;
+const MAX_USED_BLOCKS: usize = 4_096;
 /// Temperatures that are read per interval, for the blocks with the most uses.
-const MAX_READ: usize = 256;
+const MAX_TEMPERATURE_READS: usize = 256;
 /// Changes queued for a subscriber. Beyond that it misses the oldest ones, and is notified of the gap.
 const MAX_WAITING_CHANGES: usize = 1_024;
 /// The lowest temperature that is published. Above it, each doubling is published.
-const HOT: f64 = 8.0;
+const MIN_NOTABLE_TEMPERATURE: f64 = 8.0;
 
 /// A change of a cluster's blocks.
 #[derive(Debug, PartialEq)]
@@ -46,9 +46,9 @@ pub(crate) enum BlockChange {
 
 /// Collects block changes for each cluster that has a subscriber.
 #[derive(Default)]
-pub(super) struct ChangeFeed(Mutex<BTreeMap<ClusterName, Followed>>);
+pub(super) struct ChangeFeed(Mutex<BTreeMap<ClusterName, ClusterFeed>>);
 
-struct Followed {
+struct ClusterFeed {
     listeners: broadcast::Sender<Arc<BlockChange>>,
     collected: Collected,
 }
@@ -63,7 +63,7 @@ struct Collected {
 
 impl ChangeFeed {
     fn listen(&self, cluster: &ClusterName) -> broadcast::Receiver<Arc<BlockChange>> {
-        let new = || Followed {
+        let new = || ClusterFeed {
             listeners: broadcast::Sender::new(MAX_WAITING_CHANGES),
             collected: Collected::default(),
         };
@@ -101,7 +101,7 @@ impl Collected {
         match update {
             Update::Location { .. } => {}
             Update::Metadata { block_id, .. } => {
-                if self.changed.len() < MAX_CHANGED {
+                if self.changed.len() < MAX_CHANGED_BLOCKS {
                     self.changed.insert(block_id);
                 } else {
                     self.is_missed |= !self.changed.contains(&block_id);
@@ -110,7 +110,7 @@ impl Collected {
             Update::Temperature { block_id, data } => {
                 if let Some(uses) = self.used.get_mut(&block_id) {
                     *uses += data.amount;
-                } else if self.used.len() < MAX_USED {
+                } else if self.used.len() < MAX_USED_BLOCKS {
                     self.used.insert(block_id, data.amount);
                 }
             }
@@ -121,15 +121,16 @@ impl Collected {
     fn most_used(&mut self) -> Vec<(BlockId, f64)> {
         let mut used: Vec<_> = std::mem::take(&mut self.used).into_iter().collect();
         used.sort_by(|a, b| b.1.total_cmp(&a.1));
-        used.truncate(MAX_READ);
+        used.truncate(MAX_TEMPERATURE_READS);
         used
     }
 }
 
-/// Whether the latest uses have raised a temperature past [`HOT`] or one of its doublings.
+/// Whether the latest uses have raised a temperature past [`MIN_NOTABLE_TEMPERATURE`] or one of its doublings.
 fn is_notable(temperature: f64, uses: f64) -> bool {
-    let doublings = |temperature: f64| (temperature / HOT).log2().floor();
-    temperature >= HOT && doublings(temperature) > doublings((temperature - uses).max(HOT / 2.0))
+    let doublings = |temperature: f64| (temperature / MIN_NOTABLE_TEMPERATURE).log2().floor();
+    temperature >= MIN_NOTABLE_TEMPERATURE
+        && doublings(temperature) > doublings((temperature - uses).max(MIN_NOTABLE_TEMPERATURE / 2.0))
 }
 
 impl Blocks {
@@ -139,7 +140,7 @@ impl Blocks {
     }
 
     /// Publishes the collected changes once per interval, until `stop`.
-    pub(crate) async fn tell_news(self: Arc<Self>, stop: CancellationToken) {
+    pub(crate) async fn publish_changes(self: Arc<Self>, stop: CancellationToken) {
         let mut tick = interval(COLLECT_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while stop.run_until_cancelled(tick.tick()).await.is_some() {
@@ -206,21 +207,21 @@ mod tests {
     fn what_is_collected_has_bounds() {
         let mut collected = Collected::default();
         let update = |text: String| serde_json::from_str::<Update>(&text).unwrap();
-        for number in 0..MAX_USED + 10 {
+        for number in 0..MAX_USED_BLOCKS + 10 {
             collected.add(update(format!(
                 r#"{{"type":"TEMPERATURE","blockId":"{number}","data":{{"amount":{}}}}}"#,
                 number + 1
             )));
             collected.add(update(format!(
                 r#"{{"type":"METADATA","blockId":"{}","data":{{}}}}"#,
-                number % MAX_CHANGED
+                number % MAX_CHANGED_BLOCKS
             )));
         }
-        assert_eq!((collected.used.len(), collected.changed.len()), (MAX_USED, MAX_CHANGED));
+        assert_eq!((collected.used.len(), collected.changed.len()), (MAX_USED_BLOCKS, MAX_CHANGED_BLOCKS));
         assert!(!collected.is_missed, "each change is told");
         collected.add(update(r#"{"type":"METADATA","blockId":"one more","data":{}}"#.to_owned()));
         assert!(collected.is_missed);
         let most = collected.most_used();
-        assert_eq!((most.len(), most[0].1), (MAX_READ, MAX_USED as f64));
+        assert_eq!((most.len(), most[0].1), (MAX_TEMPERATURE_READS, MAX_USED_BLOCKS as f64));
     }
 }

@@ -19,8 +19,8 @@ impl Blocks {
         let name = self.open_to(cluster, asker).await?;
         // Only a comparison reads all blocks, so only it needs a permit.
         let is_comparison = !question.ranges.is_empty();
-        let place = is_comparison.then(|| self.comparisons.try_acquire()).transpose();
-        let _place = place.map_err(|_| BlocksError::Busy)?;
+        let permit = is_comparison.then(|| self.comparisons.try_acquire()).transpose();
+        let _permit = permit.map_err(|_| BlocksError::Busy)?;
         Ok(self.open().await?.changed_metadata(&name, question).await?)
     }
 

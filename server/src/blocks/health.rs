@@ -19,16 +19,16 @@ use crate::page::MAX_LIMIT;
 /// The shortest time for which a result is cached.
 const MIN_RESULT_LIFETIME: Duration = Duration::from_secs(2);
 /// A result is cached for this multiple of its scan's duration, so that scans take at most a tenth of the time.
-const KEEP_TIMES: u32 = 10;
+const LIFETIME_PER_SCAN_TIME: u32 = 10;
 /// Cached results, about 100 KB each.
-const MAX_KEPT: usize = 64;
+const MAX_CACHED_RESULTS: usize = 64;
 /// Nodes in a result. Those with the most blocks are chosen.
 const MAX_NODES: usize = 500;
 /// Regions in a result. Those with the most nodes are chosen.
 const MAX_REGIONS: usize = 100;
 
 /// The cached result of each page, with its expiry. Locked during a scan, so only one scan runs at a time.
-pub(super) type Kept = Mutex<HashMap<(ClusterName, Option<BlockId>), (Instant, Arc<Health>)>>;
+pub(super) type ResultCache = Mutex<HashMap<(ClusterName, Option<BlockId>), (Instant, Arc<Health>)>>;
 
 /// The distribution of a cluster's blocks, and a page of the rare ones.
 #[derive(Debug, Default, PartialEq)]
@@ -87,21 +87,21 @@ impl Blocks {
         after: Option<BlockId>,
     ) -> Result<Arc<Health>, BlocksError> {
         let key = (self.open_to(cluster, asker).await?, after);
-        let mut kept = self.kept.lock().await;
+        let mut results = self.results.lock().await;
         let begun = Instant::now();
-        kept.retain(|_, (until, _)| *until > begun);
-        if let Some((_, health)) = kept.get(&key) {
+        results.retain(|_, (until, _)| *until > begun);
+        if let Some((_, health)) = results.get(&key) {
             return Ok(Arc::clone(health));
         }
-        let health = Arc::new(self.look(&key.0, key.1.clone()).await?);
-        if kept.len() < MAX_KEPT {
-            let until = Instant::now() + MIN_RESULT_LIFETIME.max(begun.elapsed() * KEEP_TIMES);
-            kept.insert(key, (until, Arc::clone(&health)));
+        let health = Arc::new(self.scan(&key.0, key.1.clone()).await?);
+        if results.len() < MAX_CACHED_RESULTS {
+            let until = Instant::now() + MIN_RESULT_LIFETIME.max(begun.elapsed() * LIFETIME_PER_SCAN_TIME);
+            results.insert(key, (until, Arc::clone(&health)));
         }
         Ok(health)
     }
 
-    async fn look(&self, cluster: &ClusterName, after: Option<BlockId>) -> Result<Health, BlocksError> {
+    async fn scan(&self, cluster: &ClusterName, after: Option<BlockId>) -> Result<Health, BlocksError> {
         let name = cluster.clone();
         let Census { present: active_nodes, regions } =
             self.broker.query(move |broker| broker.census(&name)).await?;

@@ -90,7 +90,7 @@ async fn rare_blocks_are_found_once_for_all_who_ask() {
     has(&blocks, &rig, 1, &["a", "b", "c"]).await;
     has(&blocks, &rig, 2, &["a", "b"]).await;
     has(&blocks, &rig, 3, &["a"]).await;
-    blocks.kept.lock().await.clear();
+    blocks.results.lock().await.clear();
     let health = ask(None).await;
     assert_eq!((health.active_nodes, health.total_blocks, health.average_redundancy), (3, 3, 2.0));
     assert_eq!(health.nodes.iter().map(|node| node.blocks).collect::<Vec<_>>(), [3, 2, 1]);

@@ -14,7 +14,7 @@ use crate::clock::UnixMs;
 use crate::service::ServiceError;
 
 /// Nodes per query to the broker, so that introductions are not delayed for long.
-const NODES_A_QUERY: usize = 500;
+const NODES_PER_QUERY: usize = 500;
 
 impl Blocks {
     /// Removes expired blocks and the directory's temporary records.
@@ -59,7 +59,7 @@ impl Blocks {
         let totals = directory.totals(cluster).await?;
         let nodes: Vec<NodeId> = totals.nodes.keys().copied().collect();
         let mut present = BTreeMap::new();
-        for some in nodes.chunks(NODES_A_QUERY) {
+        for some in nodes.chunks(NODES_PER_QUERY) {
             let (cluster, some) = (cluster.clone(), some.to_vec());
             let found = self.broker.query(move |broker| {
                 let found = some.iter().filter_map(|node| broker.peer(&cluster, node));

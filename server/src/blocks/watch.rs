@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct RareWatch {
     blocks: Arc<Blocks>,
     cluster: ClusterName,
-    next_look: Instant,
+    next_poll: Instant,
     /// The first page of rare blocks, as last reported to the watcher.
     told: Vec<RareBlock>,
     rare: VecDeque<RareBlock>,
@@ -34,7 +34,7 @@ pub(crate) struct RareWatch {
 impl RareWatch {
     pub(crate) fn new(blocks: Arc<Blocks>, cluster: ClusterName) -> Self {
         let (rare, well) = (VecDeque::new(), VecDeque::new());
-        Self { blocks, cluster, next_look: Instant::now(), told: Vec::new(), rare, well }
+        Self { blocks, cluster, next_poll: Instant::now(), told: Vec::new(), rare, well }
     }
 
     /// The next change, starting with the blocks that are rare now. Cancelling this future restarts a scan that may be long.
@@ -49,8 +49,8 @@ impl RareWatch {
                     Err(error) => debug!(%error, "a block is not told of that is no longer rare"),
                 }
             }
-            sleep_until(self.next_look).await;
-            self.next_look = Instant::now() + POLL_INTERVAL;
+            sleep_until(self.next_poll).await;
+            self.next_poll = Instant::now() + POLL_INTERVAL;
             match self.blocks.health(self.cluster.as_str(), None, None).await {
                 Ok(health) => {
                     let rare = health.rare.iter().take(MAX_LIMIT as usize);

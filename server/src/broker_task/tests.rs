@@ -51,7 +51,7 @@ pub(crate) async fn rig() -> Rig {
         .unwrap();
     let (handle, broker_requests) = channel();
     let context = ServiceContext {
-        is_alone: false,
+        is_leaderless: false,
         data: Arc::new(DataDir::open(dir.path()).unwrap()),
         broker: handle.clone(),
         stun: Vec::new(),

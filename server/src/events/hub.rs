@@ -20,9 +20,9 @@ use crate::clock::UnixMs;
 use crate::metrics::instruments::StreamLag;
 
 /// Stored events. Several thousand nodes may rejoin at once, with two events each, while a reader is briefly disconnected.
-const RING_EVENTS: usize = 16 * 1024;
+const MAX_RING_EVENTS: usize = 16 * 1024;
 /// Total size of the stored events. An event has 300 to 500 bytes.
-const RING_BYTES: usize = 8 * 1024 * 1024;
+const MAX_RING_BYTES: usize = 8 * 1024 * 1024;
 /// Events that a reader copies per lock of the ring.
 const MAX_EVENTS_PER_READ: usize = 64;
 /// Events that a reader examines per lock, so that a reader with a narrow filter does not hold the ring for long.
@@ -247,7 +247,7 @@ impl Ring {
     fn push(&mut self, frame: Frame) {
         self.bytes += frame.text.len();
         self.frames.push_back(frame);
-        while self.frames.len() > RING_EVENTS || self.bytes > RING_BYTES {
+        while self.frames.len() > MAX_RING_EVENTS || self.bytes > MAX_RING_BYTES {
             let Some(oldest) = self.frames.pop_front() else { break };
             self.bytes -= oldest.text.len();
         }

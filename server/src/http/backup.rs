@@ -44,14 +44,14 @@ pub(super) async fn make(Admin(actor): Admin, State(app): State<App>) -> Result<
         (REPR_DIGEST, digest),
     ];
     let file = tokio::fs::File::from_std(backup.file);
-    let sending = Sending { file, _place: backup.place };
+    let sending = Sending { file, _permit: backup.permit };
     Ok((headers, Body::from_stream(futures_util::stream::try_unfold(sending, next))).into_response())
 }
 
 /// A backup that is being downloaded.
 struct Sending {
     file: tokio::fs::File,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 /// Reads the next chunk. An error aborts the connection, so the client notices the missing bytes.

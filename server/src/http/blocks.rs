@@ -23,7 +23,7 @@ use utoipa::ToSchema;
 
 use super::App;
 use super::extract::{Body, Path};
-use super::path_alias::{BlockPlace, ClusterPlace};
+use super::path_alias::{BlockPath, ClusterPath};
 use super::problem::{Problem, ProblemCode};
 use super::signed::{Caller, SignedBody, read, signature, signer, with_body};
 use crate::blocks::{BlocksError, Found};
@@ -197,7 +197,7 @@ pub(super) async fn report(
 )]
 pub(super) async fn sync(
     State(app): State<App>,
-    Path(ClusterPlace { cluster }): Path<ClusterPlace>,
+    Path(ClusterPath { cluster }): Path<ClusterPath>,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,
@@ -221,7 +221,7 @@ pub(super) async fn sync(
 pub(super) async fn get(
     Caller(caller): Caller,
     State(app): State<App>,
-    Path(place): Path<BlockPlace>,
+    Path(place): Path<BlockPath>,
 ) -> Result<Json<BlockView>, Problem> {
     Ok(Json(find(&app, caller, &place).await?.into()))
 }
@@ -236,13 +236,13 @@ pub(super) async fn get(
 pub(super) async fn metadata(
     Caller(caller): Caller,
     State(app): State<App>,
-    Path(place): Path<BlockPlace>,
+    Path(place): Path<BlockPath>,
 ) -> Result<Json<MetadataView>, Problem> {
     let found = find(&app, caller, &place).await?;
     Ok(Json(found.block.metadata.unwrap_or_default().into()))
 }
 
-async fn find(app: &App, caller: Option<NodeId>, place: &BlockPlace) -> Result<Found, Problem> {
+async fn find(app: &App, caller: Option<NodeId>, place: &BlockPath) -> Result<Found, Problem> {
     let id: BlockId =
         place.block.parse().map_err(|error| Problem::new(ProblemCode::Invalid, format!("block: {error}")))?;
     let found = app.blocks.find(&place.cluster, &id, caller, UnixMs::now()).await?;

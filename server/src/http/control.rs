@@ -31,7 +31,7 @@ use tokio::time::timeout;
 use tracing::debug;
 
 use super::App;
-use super::frames::{is_too_long, words};
+use super::frames::{error_text, is_too_long};
 use super::problem::{Problem, ProblemCode};
 use crate::broker_channel::{BrokerHandle, Connection, Outgoing, Via};
 use crate::clock::millis;
@@ -99,13 +99,13 @@ impl IntoResponse for NoUpgrade {
 
 async fn serve(socket: WebSocket, app: App, source: SocketAddr, via: Option<Via>) {
     let (sink, stream) = socket.split();
-    let place = match enter(&app, source) {
-        Ok(place) => place,
+    let permit = match admit(&app, source) {
+        Ok(permit) => permit,
         // Boxed, so that this future does not enlarge the tasks of admitted connections.
-        Err(refusal) => return Box::pin(turn_away(sink, stream, refusal)).await,
+        Err(refusal) => return Box::pin(refuse(sink, stream, refusal)).await,
     };
     let Ok(Connection { id, outbound, too_slow }) = app.broker.open(source, via).await else { return };
-    let mut writer = Writer { sink, place: Some(place) };
+    let mut writer = Writer { sink, permit: Some(permit) };
     let end = {
         let write = writer.run(outbound);
         let read =
@@ -144,7 +144,7 @@ enum End {
 
 /// Takes a permit for a connection that has not joined yet, or returns the refusal. A source with too many failed joins is not refused
 /// here: whether the node is a member is known only after it has signed.
-fn enter(app: &App, source: SocketAddr) -> Result<ConnectionPermit, Refusal> {
+fn admit(app: &App, source: SocketAddr) -> Result<ConnectionPermit, Refusal> {
     if let Some(until) = app.lifecycle.drain.until() {
         let left = until.at.saturating_duration_since(Instant::now());
         let wait_ms = millis(left).max(1);
@@ -156,9 +156,9 @@ fn enter(app: &App, source: SocketAddr) -> Result<ConnectionPermit, Refusal> {
     })
 }
 
-async fn turn_away(sink: SplitSink<WebSocket, Message>, stream: SplitStream<WebSocket>, refusal: Refusal) {
+async fn refuse(sink: SplitSink<WebSocket, Message>, stream: SplitStream<WebSocket>, refusal: Refusal) {
     debug!(code = %refusal.code, "turned away");
-    let mut writer = Writer { sink, place: None };
+    let mut writer = Writer { sink, permit: None };
     let goodbye = async {
         if writer.send(&ServerMessage::Rejected(refusal)).await.is_ok() {
             writer.close().await;
@@ -175,7 +175,7 @@ struct Broken;
 struct Writer {
     sink: SplitSink<WebSocket, Message>,
     /// Released when the node has joined.
-    place: Option<ConnectionPermit>,
+    permit: Option<ConnectionPermit>,
 }
 
 impl Writer {
@@ -196,7 +196,7 @@ impl Writer {
             let text = match &outgoing {
                 Outgoing::Message(message) => {
                     if matches!(**message, ServerMessage::Welcome(_)) {
-                        self.place = None;
+                        self.permit = None;
                     }
                     Utf8Bytes::from(encode(message))
                 }
@@ -269,7 +269,7 @@ fn as_decode_error(error: &axum::Error) -> Option<DecodeError> {
     if is_too_long(error) {
         return Some(DecodeError::TooLarge { len: MAX_FRAME_BYTES + 1 });
     }
-    let text = words(error);
+    let text = error_text(error);
     let is_protocol = text.contains("protocol error") || text.contains("UTF-8");
     (is_protocol && !text.contains("closing handshake")).then_some(DecodeError::Malformed(text))
 }

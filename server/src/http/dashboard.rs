@@ -22,16 +22,16 @@ use flate2::write::GzEncoder;
 use sha2::{Digest, Sha256};
 
 use super::App;
-use super::gzip::takes_gzip;
+use super::gzip::accepts_gzip;
 
 /// Allows only the server's own scripts and style sheets, no framing, and no markup made from text (trusted types), because nodes
 /// choose their own names.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
                       form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 /// Browsers revalidate these files each time, so that they never mix two versions after an upgrade of the server.
-const ASK: &str = "no-cache";
+const REVALIDATE: &str = "no-cache";
 /// Files with a version in their name never change.
-const KEEP: &str = "public, max-age=31536000, immutable";
+const IMMUTABLE: &str = "public, max-age=31536000, immutable";
 /// Bytes of a file's hash that form its ETag.
 const TAG_BYTES: usize = 12;
 
@@ -59,20 +59,20 @@ macro_rules! files {
 }
 
 files! {
-    "/" = "index.html", HTML, ASK;
-    "/dashboard/icon.svg" = "icon.svg", IMAGE, ASK;
-    "/dashboard/style.css" = "style.css", SHEET, ASK;
-    "/dashboard/app.js" = "app.js", SCRIPT, ASK;
-    "/dashboard/api.js" = "api.js", SCRIPT, ASK;
-    "/dashboard/blocks.js" = "blocks.js", SCRIPT, ASK;
-    "/dashboard/charts.js" = "charts.js", SCRIPT, ASK;
-    "/dashboard/dom.js" = "dom.js", SCRIPT, ASK;
-    "/dashboard/graph.js" = "graph.js", SCRIPT, ASK;
-    "/dashboard/store.js" = "store.js", SCRIPT, ASK;
-    "/dashboard/table.js" = "table.js", SCRIPT, ASK;
-    "/dashboard/views.js" = "views.js", SCRIPT, ASK;
-    "/dashboard/vendor/uplot-1.6.32.min.js" = "vendor/uplot-1.6.32.min.js", SCRIPT, KEEP;
-    "/dashboard/vendor/uplot-1.6.32.min.css" = "vendor/uplot-1.6.32.min.css", SHEET, KEEP;
+    "/" = "index.html", HTML, REVALIDATE;
+    "/dashboard/icon.svg" = "icon.svg", IMAGE, REVALIDATE;
+    "/dashboard/style.css" = "style.css", SHEET, REVALIDATE;
+    "/dashboard/app.js" = "app.js", SCRIPT, REVALIDATE;
+    "/dashboard/api.js" = "api.js", SCRIPT, REVALIDATE;
+    "/dashboard/blocks.js" = "blocks.js", SCRIPT, REVALIDATE;
+    "/dashboard/charts.js" = "charts.js", SCRIPT, REVALIDATE;
+    "/dashboard/dom.js" = "dom.js", SCRIPT, REVALIDATE;
+    "/dashboard/graph.js" = "graph.js", SCRIPT, REVALIDATE;
+    "/dashboard/store.js" = "store.js", SCRIPT, REVALIDATE;
+    "/dashboard/table.js" = "table.js", SCRIPT, REVALIDATE;
+    "/dashboard/views.js" = "views.js", SCRIPT, REVALIDATE;
+    "/dashboard/vendor/uplot-1.6.32.min.js" = "vendor/uplot-1.6.32.min.js", SCRIPT, IMMUTABLE;
+    "/dashboard/vendor/uplot-1.6.32.min.css" = "vendor/uplot-1.6.32.min.css", SHEET, IMMUTABLE;
 }
 
 /// A file prepared for sending.
@@ -80,7 +80,7 @@ struct Asset {
     file: &'static File,
     tag: String,
     /// The content compressed with gzip.
-    small: Bytes,
+    gzipped: Bytes,
 }
 
 /// Built at the first request, so that an unused dashboard costs nothing.
@@ -92,14 +92,14 @@ impl Asset {
         let tag = HEXLOWER.encode(&hash[..TAG_BYTES]);
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
         // Writing to memory can't fail. If it did, the result would be empty, and the file would be sent uncompressed.
-        let small =
+        let gzipped =
             encoder.write_all(file.text.as_bytes()).and_then(|()| encoder.finish()).unwrap_or_default();
-        Self { file, tag, small: small.into() }
+        Self { file, tag, gzipped: gzipped.into() }
     }
 
     fn answer(&self, headers: &HeaderMap) -> Response {
-        let is_small = !self.small.is_empty() && takes_gzip(headers);
-        let tag = if is_small { format!("\"{}-gz\"", self.tag) } else { format!("\"{}\"", self.tag) };
+        let is_gzipped = !self.gzipped.is_empty() && accepts_gzip(headers);
+        let tag = if is_gzipped { format!("\"{}-gz\"", self.tag) } else { format!("\"{}\"", self.tag) };
         let file = self.file;
         let fixed = [
             (CONTENT_TYPE, file.media_type),
@@ -114,9 +114,9 @@ impl Asset {
         if headers.get_all(IF_NONE_MATCH).iter().any(known) {
             return (StatusCode::NOT_MODIFIED, fixed, [(ETAG, tag)]).into_response();
         }
-        if is_small {
+        if is_gzipped {
             let encoding = [(CONTENT_ENCODING, HeaderValue::from_static("gzip"))];
-            return (fixed, encoding, [(ETAG, tag)], self.small.clone()).into_response();
+            return (fixed, encoding, [(ETAG, tag)], self.gzipped.clone()).into_response();
         }
         (fixed, [(ETAG, tag)], file.text).into_response()
     }

@@ -19,7 +19,7 @@ use utoipa_swagger_ui::{Config, SwaggerUi};
 
 pub(super) use self::complete::operations;
 use super::App;
-use super::gzip::unpack_for_others;
+use super::gzip::decompress_unless_accepted;
 use super::problem::Problem;
 
 const CONTRACT_PATH: &str = "/openapi.yaml";
@@ -96,15 +96,15 @@ pub(super) fn routes() -> Router<App> {
     let policy = HeaderValue::from_static(UI_POLICY);
     // Swagger UI's files are compiled in with gzip.
     Router::from(SwaggerUi::new("/docs").config(config))
-        .layer(from_fn(unpack_for_others))
-        .layer(map_response(lead_on))
+        .layer(from_fn(decompress_unless_accepted))
+        .layer(map_response(make_redirect_relative))
         .layer(SetResponseHeaderLayer::if_not_present(CONTENT_SECURITY_POLICY, policy))
         .route(CONTRACT_PATH, get(move || std::future::ready((media_type, CONTRACT.as_str()))))
         .route("/asyncapi.yaml", get(move || std::future::ready(events)))
 }
 
 /// Makes Swagger UI's only redirect, from `/docs` to `/docs/`, relative, for proxies that add a path prefix.
-async fn lead_on(mut response: Response) -> Response {
+async fn make_redirect_relative(mut response: Response) -> Response {
     if let Some(location) = response.headers_mut().get_mut(LOCATION) {
         *location = HeaderValue::from_static("docs/");
     }

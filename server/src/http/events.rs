@@ -49,20 +49,20 @@ const NO_BUFFERING: (HeaderName, HeaderValue) =
 
 /// The limit on concurrent streams, and the tickets that open them.
 pub(super) struct Streams {
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     tickets: Tickets,
 }
 
 impl Streams {
     pub(super) fn new() -> Self {
-        Self { places: Arc::new(Semaphore::new(MAX_STREAMS)), tickets: Tickets::default() }
+        Self { permits: Arc::new(Semaphore::new(MAX_STREAMS)), tickets: Tickets::default() }
     }
 
     /// Takes a permit for one more stream.
-    pub(super) fn place(&self) -> Result<OwnedSemaphorePermit, Problem> {
+    pub(super) fn permit(&self) -> Result<OwnedSemaphorePermit, Problem> {
         let full =
             |_| Problem::new(ProblemCode::Overloaded, "there are as many event streams as there may be");
-        Arc::clone(&self.places).try_acquire_owned().map_err(full)
+        Arc::clone(&self.permits).try_acquire_owned().map_err(full)
     }
 }
 
@@ -139,12 +139,12 @@ pub(super) async fn watch(
     if !is_socket && !accepts_event_stream(&headers) {
         return Err(Problem::new(ProblemCode::NotAcceptable, "Accept has another media type"));
     }
-    let place = app.access.streams.place()?;
+    let permit = app.access.streams.permit()?;
     let events = match (after, query.last) {
         (None, Some(last)) => app.service.events().subscribe_to_last(last as usize, filter),
         (after, _) => app.service.events().subscribe(after, filter),
     };
-    let mut stream = Stream::new(&app, events, place);
+    let mut stream = Stream::new(&app, events, permit);
     stream.over = query.lasts()?.map(|lasts| tokio::time::Instant::now() + lasts);
     if !is_socket {
         return Ok(stream.into_response());
@@ -163,11 +163,11 @@ struct Stream {
     /// When the stream ends, if the request limits its duration.
     over: Option<tokio::time::Instant>,
     shutdown: CancellationToken,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Stream {
-    fn new(app: &App, events: Subscription, place: OwnedSemaphorePermit) -> Self {
+    fn new(app: &App, events: Subscription, permit: OwnedSemaphorePermit) -> Self {
         let mut pings = tokio::time::interval_at(tokio::time::Instant::now() + PING_INTERVAL, PING_INTERVAL);
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self {
@@ -176,7 +176,7 @@ impl Stream {
             pings,
             over: None,
             shutdown: app.lifecycle.shutdown.clone(),
-            _place: place,
+            _permit: permit,
         }
     }
 

@@ -24,7 +24,7 @@ const MAX_HOPS: usize = 32;
 
 /// Why the client's address is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Unclear {
+enum ForwardedError {
     /// The hop that would decide is not a valid address.
     Malformed,
     /// More addresses than a chain of proxies has.
@@ -33,7 +33,7 @@ enum Unclear {
     Contradiction,
 }
 
-impl fmt::Display for Unclear {
+impl fmt::Display for ForwardedError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Malformed => "X-Forwarded-For or Forwarded has something else than an address",
@@ -44,28 +44,32 @@ impl fmt::Display for Unclear {
 }
 
 /// The client's address. The port is 0 if the proxy did not give it.
-fn client(proxies: &TrustedProxies, peer: SocketAddr, headers: &HeaderMap) -> Result<SocketAddr, Unclear> {
+fn client(
+    proxies: &TrustedProxies,
+    peer: SocketAddr,
+    headers: &HeaderMap,
+) -> Result<SocketAddr, ForwardedError> {
     if !proxies.has(peer.ip()) {
         if headers.contains_key(X_FORWARDED_FOR) || headers.contains_key(FORWARDED) {
             proxies.note_unnamed(peer.ip());
         }
         return Ok(peer);
     }
-    let by_list = first_stranger(proxies, &in_lists(headers)?)?;
-    let by_elements = first_stranger(proxies, &in_elements(headers)?)?;
+    let by_list = last_untrusted_hop(proxies, &in_lists(headers)?)?;
+    let by_elements = last_untrusted_hop(proxies, &in_elements(headers)?)?;
     match (by_list, by_elements) {
         (None, None) => Ok(peer),
         (Some(client), None) | (None, Some(client)) => Ok(client),
         (Some(a), Some(b)) if a.ip() == b.ip() => Ok(if a.port() == 0 { b } else { a }),
-        (Some(_), Some(_)) => Err(Unclear::Contradiction),
+        (Some(_), Some(_)) => Err(ForwardedError::Contradiction),
     }
 }
 
 /// Searching from the end, the first hop that is not a trusted proxy. If all are trusted, the first hop.
-fn first_stranger(proxies: &TrustedProxies, hops: &[&str]) -> Result<Option<SocketAddr>, Unclear> {
+fn last_untrusted_hop(proxies: &TrustedProxies, hops: &[&str]) -> Result<Option<SocketAddr>, ForwardedError> {
     let mut furthest = None;
     for hop in hops.iter().rev() {
-        let hop = address(hop).ok_or(Unclear::Malformed)?;
+        let hop = address(hop).ok_or(ForwardedError::Malformed)?;
         furthest = Some(hop);
         if !proxies.has(hop.ip()) {
             break;
@@ -75,41 +79,41 @@ fn first_stranger(proxies: &TrustedProxies, hops: &[&str]) -> Result<Option<Sock
 }
 
 /// The entries of X-Forwarded-For, unparsed.
-fn in_lists(headers: &HeaderMap) -> Result<Vec<&str>, Unclear> {
+fn in_lists(headers: &HeaderMap) -> Result<Vec<&str>, ForwardedError> {
     let mut hops = Vec::new();
     for line in headers.get_all(X_FORWARDED_FOR) {
         hops.extend(text(line)?.split(',').take(MAX_HOPS + 1));
         if hops.len() > MAX_HOPS {
-            return Err(Unclear::TooLong);
+            return Err(ForwardedError::TooLong);
         }
     }
     Ok(hops)
 }
 
 /// The `for` parameters of Forwarded (RFC 7239), unparsed.
-fn in_elements(headers: &HeaderMap) -> Result<Vec<&str>, Unclear> {
+fn in_elements(headers: &HeaderMap) -> Result<Vec<&str>, ForwardedError> {
     let mut hops = Vec::new();
     for line in headers.get_all(FORWARDED) {
         let mut rest = text(line)?;
         let mut said = None;
         loop {
-            let (name, after) = rest.split_once('=').ok_or(Unclear::Malformed)?;
-            let (value, after) = value(after).ok_or(Unclear::Malformed)?;
+            let (name, after) = rest.split_once('=').ok_or(ForwardedError::Malformed)?;
+            let (value, after) = value(after).ok_or(ForwardedError::Malformed)?;
             if name.trim().eq_ignore_ascii_case("for") && said.replace(value).is_some() {
-                return Err(Unclear::Malformed);
+                return Err(ForwardedError::Malformed);
             }
             let (is_end, is_last) = match after.bytes().next() {
                 None => (true, true),
                 Some(b',') => (true, false),
                 Some(b';') => (false, false),
-                Some(_) => return Err(Unclear::Malformed),
+                Some(_) => return Err(ForwardedError::Malformed),
             };
             if is_end {
                 // An element without `for` is still a hop, so it can't be skipped.
-                hops.push(said.take().ok_or(Unclear::Malformed)?);
+                hops.push(said.take().ok_or(ForwardedError::Malformed)?);
             }
             if hops.len() > MAX_HOPS {
-                return Err(Unclear::TooLong);
+                return Err(ForwardedError::TooLong);
             }
             if is_last {
                 break;
@@ -138,8 +142,8 @@ fn value(text: &str) -> Option<(&str, &str)> {
     Some((&quoted[..end], quoted[end + 1..].trim_start()))
 }
 
-fn text(line: &HeaderValue) -> Result<&str, Unclear> {
-    line.to_str().map_err(|_| Unclear::Malformed)
+fn text(line: &HeaderValue) -> Result<&str, ForwardedError> {
+    line.to_str().map_err(|_| ForwardedError::Malformed)
 }
 
 /// `192.0.2.7`, `192.0.2.7:80`, `2001:db8::7`, `[2001:db8::7]`, `[2001:db8::7]:80`.
@@ -175,7 +179,7 @@ mod tests {
     const PROXY: &str = "10.0.0.1:4000";
     const STRANGER: &str = "20.0.0.9:4000";
 
-    fn check(peer: &str, headers: &[(&HeaderName, &str)], expect: Result<&str, Unclear>) {
+    fn check(peer: &str, headers: &[(&HeaderName, &str)], expect: Result<&str, ForwardedError>) {
         let proxies =
             TrustedProxies::new(vec!["10.0.0.0/8".parse().unwrap(), "2001:db8::/32".parse().unwrap()]);
         let mut map = HeaderMap::new();
@@ -239,9 +243,9 @@ mod tests {
             "1.1.1.1, x, 10.0.0.2",
             "30.0.0.1 40.0.0.1",
         ] {
-            x(unclear, Err(Unclear::Malformed));
+            x(unclear, Err(ForwardedError::Malformed));
         }
-        x(&["10.0.0.2"; MAX_HOPS + 1].join(","), Err(Unclear::TooLong));
+        x(&["10.0.0.2"; MAX_HOPS + 1].join(","), Err(ForwardedError::TooLong));
     }
 
     #[test]
@@ -269,9 +273,9 @@ mod tests {
             "for=30.0.0.1, proto=https",
             "for=\", for=30.0.0.1",
         ] {
-            f(unclear, Err(Unclear::Malformed));
+            f(unclear, Err(ForwardedError::Malformed));
         }
-        f(&["for=10.0.0.2"; MAX_HOPS + 1].join(","), Err(Unclear::TooLong));
+        f(&["for=10.0.0.2"; MAX_HOPS + 1].join(","), Err(ForwardedError::TooLong));
     }
 
     #[test]
@@ -279,7 +283,7 @@ mod tests {
         let both = |x: &str, f: &str, expect| check(PROXY, &[(&X_FORWARDED_FOR, x), (&FORWARDED, f)], expect);
         both("30.0.0.1", "for=30.0.0.1", Ok("30.0.0.1:0"));
         both("30.0.0.1", "for=\"30.0.0.1:7\"", Ok("30.0.0.1:7"));
-        both("30.0.0.1", "for=40.0.0.1", Err(Unclear::Contradiction));
-        both("30.0.0.1", "nonsense", Err(Unclear::Malformed));
+        both("30.0.0.1", "for=40.0.0.1", Err(ForwardedError::Contradiction));
+        both("30.0.0.1", "nonsense", Err(ForwardedError::Malformed));
     }
 }

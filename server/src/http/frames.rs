@@ -24,11 +24,11 @@ pub(super) enum End {
     /// The client is gone.
     Gone,
     /// The server closes with a status code (RFC 6455, section 7.4.1) and a reason.
-    Told(u16, &'static str),
+    Close(u16, &'static str),
 }
 
 /// The end of a connection at the server's shutdown.
-pub(super) const STOPPING: End = End::Told(close_code::AWAY, "the server is going away");
+pub(super) const STOPPING: End = End::Close(close_code::AWAY, "the server is going away");
 
 /// Serves a WebSocket until it ends or the server halts.
 pub(super) fn upgrade<F: Future<Output = ()> + Send + 'static>(
@@ -62,7 +62,7 @@ pub(super) async fn send(socket: &mut WebSocket, text: Bytes) -> Result<(), End>
 
 /// Tells the client why the connection ends, and gives it time to read that.
 pub(super) async fn close(mut socket: WebSocket, end: End) {
-    let End::Told(code, reason) = end else { return };
+    let End::Close(code, reason) = end else { return };
     debug!(code, reason, "a connection of a program ends");
     let frame = CloseFrame { code, reason: reason.into() };
     let goodbye = async {
@@ -79,12 +79,12 @@ pub(super) async fn close(mut socket: WebSocket, end: End) {
 }
 
 /// The message of the WebSocket library's error, whose type is not part of axum's interface.
-pub(super) fn words(error: &axum::Error) -> String {
+pub(super) fn error_text(error: &axum::Error) -> String {
     error.source().map_or_else(|| error.to_string(), ToString::to_string)
 }
 
 /// Whether a message is longer than the connection takes.
 pub(super) fn is_too_long(error: &axum::Error) -> bool {
-    let words = words(error);
-    words.contains("too long") || words.contains("Space limit")
+    let error_text = error_text(error);
+    error_text.contains("too long") || error_text.contains("Space limit")
 }

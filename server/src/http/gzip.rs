@@ -16,7 +16,7 @@ use super::problem::{Problem, ProblemCode};
 const MAX_BYTES: usize = 16 << 20;
 
 /// Whether Accept-Encoding names gzip with a weight above zero (RFC 9110, section 12.5.3).
-pub(super) fn takes_gzip(headers: &HeaderMap) -> bool {
+pub(super) fn accepts_gzip(headers: &HeaderMap) -> bool {
     let lists = headers.get_all(ACCEPT_ENCODING).into_iter().filter_map(|list| list.to_str().ok());
     let mut codings =
         lists.flat_map(|list| list.split(',')).map(|coding| coding.split_once(';').unwrap_or((coding, "")));
@@ -25,14 +25,14 @@ pub(super) fn takes_gzip(headers: &HeaderMap) -> bool {
 }
 
 /// Middleware: decompresses a precompressed response for clients that do not accept gzip.
-pub(super) async fn unpack_for_others(request: Request, next: Next) -> Response {
-    let takes_gzip = takes_gzip(request.headers());
+pub(super) async fn decompress_unless_accepted(request: Request, next: Next) -> Response {
+    let accepts_gzip = accepts_gzip(request.headers());
     let mut answer = next.run(request).await;
     if answer.headers().get(CONTENT_ENCODING).is_none_or(|coding| coding != "gzip") {
         return answer;
     }
     answer.headers_mut().append(VARY, HeaderValue::from_static("accept-encoding"));
-    if takes_gzip {
+    if accepts_gzip {
         return answer;
     }
     let (mut parts, body) = answer.into_parts();
@@ -62,7 +62,7 @@ mod tests {
     fn accept_encoding_table() {
         let check = |value: Option<&'static str>, expect: bool| {
             let headers = value.map(|value| (ACCEPT_ENCODING, HeaderValue::from_static(value)));
-            assert_eq!(takes_gzip(&headers.into_iter().collect()), expect, "{value:?}");
+            assert_eq!(accepts_gzip(&headers.into_iter().collect()), expect, "{value:?}");
         };
         check(None, false);
         check(Some(""), false);

@@ -24,7 +24,7 @@ use crate::limits::{Block, Key, Limiter, Policy, Quota, Verdict};
 
 /// Paths that are not rate limited: the probes, which a load balancer may send from an address that others misuse, and the control
 /// channel, whose failed joins are counted elsewhere.
-const UNCOUNTED: [&str; 3] = ["/healthz", "/readyz", CONTROL_PATH];
+const UNLIMITED_PATHS: [&str; 3] = ["/healthz", "/readyz", CONTROL_PATH];
 /// The longest path and query. The contract's longest path with the longest names has under 300 bytes.
 const MAX_URL_BYTES: usize = 4 * 1024;
 /// The total size of all headers: enough for a bearer token and a browser's cookies for localhost.
@@ -126,7 +126,7 @@ pub(super) async fn rest(
     request: Request,
     next: Next,
 ) -> Response {
-    if UNCOUNTED.contains(&request.uri().path()) {
+    if UNLIMITED_PATHS.contains(&request.uri().path()) {
         return next.run(request).await;
     }
     match app.access.rest.count(Instant::now(), key(&app, client, request.headers())) {

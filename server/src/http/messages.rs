@@ -23,21 +23,21 @@ use meetpoint_proto::{ClusterName, NodeId};
 use serde::Serialize;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use self::query::TellQuery;
+use self::query::SubscriptionQuery;
 use self::subscription::Subscription;
 use super::App;
 use super::control::NoUpgrade;
 use super::events::Watcher;
 use super::extract::{Path, Query};
 use super::frames::{self, End, is_too_long, send};
-use super::path_alias::ClusterPlace;
+use super::path_alias::ClusterPath;
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
 
 /// The longest message: the same as the longest REST body.
 const MAX_MESSAGE_BYTES: usize = super::MAX_BODY_BYTES;
 /// Concurrent connections without subscriptions. Those with subscriptions count as event streams.
-const MAX_SILENT: usize = 4_096;
+const MAX_UNSUBSCRIBED_CONNECTIONS: usize = 4_096;
 /// Burst of messages from a client.
 const MESSAGE_BURST: u32 = 256;
 /// The interval between messages after the burst.
@@ -55,11 +55,11 @@ const PING: &str = "system:ping";
 const PONG: &str = "system:pong";
 
 /// Permits for connections without subscriptions.
-pub(super) struct Silent(Arc<Semaphore>);
+pub(super) struct UnsubscribedPermits(Arc<Semaphore>);
 
-impl Default for Silent {
+impl Default for UnsubscribedPermits {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(MAX_SILENT)))
+        Self(Arc::new(Semaphore::new(MAX_UNSUBSCRIBED_CONNECTIONS)))
     }
 }
 
@@ -82,7 +82,7 @@ impl FromRequestParts<App> for WebSocketCaller {
 /// `Authorization` as for a block.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/messages", tag = "blocks", operation_id = "open_messages", security(("viewer" = []), ("admin" = [])),
-    params(TellQuery),
+    params(SubscriptionQuery),
     responses(
         (status = SWITCHING_PROTOCOLS, description = "A WebSocket")
     )
@@ -91,8 +91,8 @@ pub(super) async fn open(
     WebSocketCaller(node): WebSocketCaller,
     State(app): State<App>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
-    Path(ClusterPlace { cluster }): Path<ClusterPlace>,
-    Query(query): Query<TellQuery>,
+    Path(ClusterPath { cluster }): Path<ClusterPath>,
+    Query(query): Query<SubscriptionQuery>,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
     let types = query.types()?;
@@ -104,15 +104,15 @@ pub(super) async fn open(
         Ok(upgrade) => upgrade,
         Err(error) => return Ok(NoUpgrade(error.body_text()).into_response()),
     };
-    let place = if types.is_empty() {
+    let permit = if types.is_empty() {
         let full = |_| Problem::new(ProblemCode::Overloaded, "there are as many connections as there may be");
-        Arc::clone(&app.access.silent.0).try_acquire_owned().map_err(full)?
+        Arc::clone(&app.access.unsubscribed.0).try_acquire_owned().map_err(full)?
     } else {
-        app.access.streams.place()?
+        app.access.streams.permit()?
     };
     let subscription = subscription::subscribe(&app, &cluster, node, &types);
     let (source, bucket) = (source.ip(), TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL));
-    let connection = Connection { app: app.clone(), cluster, source, subscription, bucket, _place: place };
+    let connection = Connection { app: app.clone(), cluster, source, subscription, bucket, _permit: permit };
     Ok(frames::upgrade(upgrade, &app, MAX_MESSAGE_BYTES, |socket| connection.serve(socket)))
 }
 
@@ -123,7 +123,7 @@ struct Connection {
     source: IpAddr,
     subscription: Subscription,
     bucket: TokenBucket,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Connection {
@@ -143,7 +143,7 @@ impl Connection {
             Some(message) = self.subscription.next() => return send(socket, message?).await,
             message = socket.recv() => message,
         };
-        if let Some(text) = hear(message)?
+        if let Some(text) = text_of(message)?
             && let Some(answer) = incoming::answer(&self.app, &self.cluster, self.source, &text).await
         {
             send(socket, answer).await?;
@@ -154,14 +154,14 @@ impl Connection {
 }
 
 /// The text of a message; `None` for WebSocket control frames.
-fn hear(message: Option<Result<Frame, axum::Error>>) -> Result<Option<Utf8Bytes>, End> {
+fn text_of(message: Option<Result<Frame, axum::Error>>) -> Result<Option<Utf8Bytes>, End> {
     match message {
         Some(Ok(Frame::Text(text))) => Ok(Some(text)),
         // Answered by the library.
         Some(Ok(Frame::Ping(_) | Frame::Pong(_))) => Ok(None),
-        Some(Ok(Frame::Binary(_))) => Err(End::Told(close_code::UNSUPPORTED, "messages are text")),
+        Some(Ok(Frame::Binary(_))) => Err(End::Close(close_code::UNSUPPORTED, "messages are text")),
         Some(Err(error)) if is_too_long(&error) => {
-            Err(End::Told(close_code::SIZE, "a message has at most 64 KiB"))
+            Err(End::Close(close_code::SIZE, "a message has at most 64 KiB"))
         }
         Some(Ok(Frame::Close(_)) | Err(_)) | None => Err(End::Gone),
     }

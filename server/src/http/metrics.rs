@@ -24,12 +24,12 @@ const NO_ROUTE: &str = "none";
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// Extractor: the request comes from this machine, or has a token.
-pub(super) struct Observer;
+pub(super) struct Scraper;
 
-impl FromRequestParts<App> for Observer {
-    type Rejection = Unobserved;
+impl FromRequestParts<App> for Scraper {
+    type Rejection = ScrapeDenied;
 
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Unobserved> {
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ScrapeDenied> {
         if is_from_here(parts) {
             return Ok(Self);
         }
@@ -39,7 +39,7 @@ impl FromRequestParts<App> for Observer {
             }
             None => Reader::from_request_parts(parts, app).await.map(|_| Self),
         };
-        granted.map_err(Unobserved)
+        granted.map_err(ScrapeDenied)
     }
 }
 
@@ -53,9 +53,9 @@ fn basic_password(headers: &HeaderMap) -> Option<String> {
 }
 
 /// A scrape without a valid token.
-pub(super) struct Unobserved(Denied);
+pub(super) struct ScrapeDenied(Denied);
 
-impl IntoResponse for Unobserved {
+impl IntoResponse for ScrapeDenied {
     /// Offers Basic authentication too: some scrapers send a password only after they were asked for one.
     fn into_response(self) -> Response {
         let mut response = self.0.into_response();
@@ -88,7 +88,7 @@ pub(super) fn is_from_here(parts: &Parts) -> bool {
         )
     )
 )]
-pub(super) async fn metrics(_: Observer, app: State<App>, headers: HeaderMap) -> Result<Response, Problem> {
+pub(super) async fn metrics(_: Scraper, app: State<App>, headers: HeaderMap) -> Result<Response, Problem> {
     scrape(app, headers).await
 }
 

@@ -174,7 +174,7 @@ pub(crate) fn contract() -> String {
 fn router(app: App) -> Router {
     let no_store = header(CACHE_CONTROL, "no-store");
     let api = Router::from(api()).layer(from_fn_with_state(app.clone(), servers::confirm));
-    let api = api.layer(from_fn_with_state(app.clone(), servers::speak_for_process));
+    let api = api.layer(from_fn_with_state(app.clone(), servers::ask_forwarding_server));
     let sync = Router::from(sync_api()).layer(from_fn_with_state(app.clone(), servers::confirm));
     let [api, sync, slow] =
         [api, sync, Router::from(slow_api())].map(|routes| routes.layer(no_store.clone()));

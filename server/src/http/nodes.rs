@@ -74,7 +74,7 @@ pub(super) struct NodeView {
 }
 
 /// The broker's view of a node.
-struct Stay {
+struct NodeActivity {
     connected: Option<PresenceView>,
     /// The time of the node's last announcement, if it is not connected.
     announced: Option<Instant>,
@@ -82,7 +82,7 @@ struct Stay {
     refused: Option<RefusedView>,
 }
 
-impl Stay {
+impl NodeActivity {
     fn of(broker: &Broker, cluster: &ClusterName, node: &NodeId) -> Self {
         let connected = broker.presence_of(cluster, node);
         let by_itself = broker.peer(cluster, node).filter(|peer| !peer.is_connected);
@@ -158,7 +158,7 @@ pub(super) struct NodePage {
 }
 
 impl NodeView {
-    fn new(row: NodeRow, stay: Stay, now: UnixMs) -> Self {
+    fn new(row: NodeRow, stay: NodeActivity, now: UnixMs) -> Self {
         Self {
             id: row.id.to_string(),
             name: row.name.to_string(),
@@ -221,8 +221,9 @@ pub(super) async fn list(
     let name = app.service.cluster(&cluster)?.name.clone();
     let Page { items: rows, next } = app.service.nodes(&cluster, after, limit).await?;
     let ids: Vec<NodeId> = rows.iter().map(|row| row.id).collect();
-    let look_up =
-        move |broker: &Broker| -> Vec<Stay> { ids.iter().map(|id| Stay::of(broker, &name, id)).collect() };
+    let look_up = move |broker: &Broker| -> Vec<NodeActivity> {
+        ids.iter().map(|id| NodeActivity::of(broker, &name, id)).collect()
+    };
     let stays = app.broker.query(look_up).await?;
     let now = UnixMs::now();
     let items = rows.into_iter().zip(stays).map(|(row, stay)| NodeView::new(row, stay, now));
@@ -273,7 +274,7 @@ pub(super) async fn get(
     let name = app.service.cluster(&cluster)?.name.clone();
     let id = parse_id(&id)?;
     let row = app.service.node(&cluster, &id).await?;
-    let stay = app.broker.query(move |broker| Stay::of(broker, &name, &id)).await?;
+    let stay = app.broker.query(move |broker| NodeActivity::of(broker, &name, &id)).await?;
     Ok(Json(NodeView::new(row, stay, UnixMs::now())))
 }
 

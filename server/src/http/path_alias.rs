@@ -1,6 +1,6 @@
 //! Short paths, which storage networks use: `/blocks/{block}` is `/v1/clusters/default/blocks/{block}`.
 //!
-//! Both paths have the same handler. If the path names no cluster, [`ClusterPlace`] and [`BlockPlace`] use `default`.
+//! Both paths have the same handler. If the path names no cluster, [`ClusterPath`] and [`BlockPath`] use `default`.
 
 use serde::Deserialize;
 use utoipa::openapi::RefOr;
@@ -18,14 +18,14 @@ pub(super) const SUFFIX: &str = "_in_default";
 
 /// Path parameters: a cluster.
 #[derive(Deserialize)]
-pub(super) struct ClusterPlace {
+pub(super) struct ClusterPath {
     #[serde(default = "default_cluster")]
     pub(super) cluster: String,
 }
 
 /// Path parameters: a cluster and a block.
 #[derive(Deserialize)]
-pub(super) struct BlockPlace {
+pub(super) struct BlockPath {
     #[serde(default = "default_cluster")]
     pub(super) cluster: String,
     pub(super) block: String,

@@ -87,7 +87,7 @@ struct PairSide {
 }
 
 /// The broker's view of the two nodes.
-struct Known {
+struct PairState {
     present: [Option<PresenceView>; 2],
     refused: [Option<RefusedView>; 2],
     attempts: Vec<PairAttempt>,
@@ -135,7 +135,7 @@ pub(super) async fn explain(
 }
 
 /// Looks up both nodes in the broker. `ids` has the id of each one that is registered.
-fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Option<NodeId>; 2]) -> Known {
+fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Option<NodeId>; 2]) -> PairState {
     let present = words.each_ref().map(|word| broker.find(cluster, word));
     let id = |at: usize| present[at].as_ref().map(|presence| presence.node).or(ids[at]);
     let attempts = match (id(0), id(1)) {
@@ -146,7 +146,7 @@ fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Opti
         Some(id) => broker.refused(cluster, &id).cloned(),
         None => broker.refused_by_name(cluster, &words[at].parse().ok()?).cloned(),
     });
-    Known { present, refused, attempts }
+    PairState { present, refused, attempts }
 }
 
 impl PairNode {
@@ -183,7 +183,7 @@ impl PairNode {
 }
 
 impl PairView {
-    fn new(nodes: Vec<PairNode>, known: &Known) -> Self {
+    fn new(nodes: Vec<PairNode>, known: &PairState) -> Self {
         let introductions: Vec<PairIntroduction> = known.attempts.iter().map(PairIntroduction::new).collect();
         let attempts: Vec<Attempt> = known.attempts.iter().map(attempt).collect();
         let party = |at: usize| Party {

@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 use super::App;
 use super::extract::{Admin, Body, Denied, PageQuery, Path, Query};
 use super::node_message::{NodeMessage, VerifiedMessage};
-use super::path_alias::ClusterPlace;
+use super::path_alias::ClusterPath;
 use super::problem::{Problem, ProblemCode};
 use super::signed::Caller;
 use crate::blocks::{MessageOrigin, Peer};
@@ -136,7 +136,7 @@ pub(super) async fn announce(
     admin: Result<Admin, Denied>,
     State(app): State<App>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
-    Path(ClusterPlace { cluster }): Path<ClusterPlace>,
+    Path(ClusterPath { cluster }): Path<ClusterPath>,
     Body(body): Body<NodeMessage>,
 ) -> Result<Json<AnnouncedView>, Response> {
     let mut sent = body.verify(admin, &cluster, &[("type", "node:announce")])?;
@@ -163,7 +163,7 @@ pub(super) async fn disconnect(
     admin: Result<Admin, Denied>,
     State(app): State<App>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
-    Path(ClusterPlace { cluster }): Path<ClusterPlace>,
+    Path(ClusterPath { cluster }): Path<ClusterPath>,
     Body(body): Body<NodeMessage>,
 ) -> Result<StatusCode, Response> {
     let sent = body.verify(admin, &cluster, &[("type", "node:leave")])?;
@@ -182,7 +182,7 @@ pub(super) async fn disconnect(
 pub(super) async fn list(
     Caller(caller): Caller,
     State(app): State<App>,
-    Path(ClusterPlace { cluster }): Path<ClusterPlace>,
+    Path(ClusterPath { cluster }): Path<ClusterPath>,
     Query(page): Query<PageQuery<NodeId>>,
 ) -> Result<Json<PeerPage>, Problem> {
     let (after, limit) = page.parse::<NodeId>()?;

@@ -18,7 +18,7 @@ pub(super) use crate::problem_code::ProblemCode;
 use crate::service::ServiceError;
 
 /// The path of the problems' pages.
-const TYPES: &str = "/problems";
+const PAGES_PATH: &str = "/problems";
 /// The media type of problem details.
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
 

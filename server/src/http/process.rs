@@ -2,7 +2,7 @@
 //! `/metrics`.
 //!
 //! The leader answers them as part of its REST interface. A follower forwards its clients to the leader, which asks that follower in
-//! turn ([`super::servers::speak_for_process`]). While no server leads, each one answers these endpoints itself, and no others.
+//! turn ([`super::servers::ask_forwarding_server`]). While no server leads, each one answers these endpoints itself, and no others.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

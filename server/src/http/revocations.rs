@@ -14,7 +14,7 @@ use super::nodes::parse_id;
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
 use crate::page::Page;
-use crate::service::MAX_TOLD;
+use crate::service::MAX_REVOCATIONS_PER_REQUEST;
 use crate::store::revocations::RevocationRow;
 
 /// A node that was removed and may not come back.
@@ -118,8 +118,11 @@ pub(super) async fn tell(
     Path(cluster): Path<String>,
     Body(body): Body<ToldRevocations>,
 ) -> Result<StatusCode, Problem> {
-    if body.revocations.len() > MAX_TOLD {
-        return Err(Problem::new(ProblemCode::Invalid, format!("revocations: at most {MAX_TOLD}")));
+    if body.revocations.len() > MAX_REVOCATIONS_PER_REQUEST {
+        return Err(Problem::new(
+            ProblemCode::Invalid,
+            format!("revocations: at most {MAX_REVOCATIONS_PER_REQUEST}"),
+        ));
     }
     let told: Result<Vec<RevocationText>, Problem> =
         body.revocations.iter().map(SignedRevocation::parse).collect();

@@ -1,6 +1,6 @@
 //! Proves to other servers that this server is a seed at an address.
 
-mod question;
+mod query;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -13,7 +13,7 @@ use meetpoint_proto::id::Nonce;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use self::question::Question;
+use self::query::ProofQuery;
 use super::App;
 use super::extract::Query;
 use super::problem::{Problem, ProblemCode};
@@ -36,7 +36,7 @@ fn is_site(site: &Site, ip: IpAddr) -> bool {
 /// Proves that this server answers at an address, by a signature with its seed key, which `/v1/status` shows.
 #[utoipa::path(
     get, path = "/v1/seed-proof", tag = "status", operation_id = "prove_seed",
-    params(Question),
+    params(ProofQuery),
     responses(
         (status = OK, body = SeedProof, description = "The proof"),
         (status = "default", body = Problem, content_type = "application/problem+json", description = "Refused, with 421 if the server does not know the address as its own")
@@ -47,7 +47,7 @@ pub(super) async fn prove(
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     Extension(ArrivedAt(arrived_at)): Extension<ArrivedAt>,
     via: Option<Extension<Via>>,
-    Query(question): Query<Question>,
+    Query(question): Query<ProofQuery>,
 ) -> Result<Json<SeedProof>, Response> {
     app.access.unauthenticated.pass(Instant::now(), source.ip())?;
     let bad = |detail: String| Problem::new(ProblemCode::BadQuery, detail).into_response();

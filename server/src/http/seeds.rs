@@ -21,7 +21,7 @@ use crate::service::{NewSeed, SignedRegistration};
 use crate::store::seeds::SeedRow;
 
 /// The warning when a seed that a flag names is changed.
-const RETURNS: &str = "the server's --seed names this seed: it is as it was there again after the next start, unless it is changed there too";
+const FLAG_SEED_WARNING: &str = "the server's --seed names this seed: it is as it was there again after the next start, unless it is changed there too";
 
 /// A rendezvous server as an entry of a cluster.
 #[derive(Serialize, ToSchema)]
@@ -158,7 +158,7 @@ impl From<SeedRow> for SeedView {
 
 impl From<SeedRow> for SeedChanged {
     fn from(row: SeedRow) -> Self {
-        let warning = (row.origin == SeedOrigin::Flag).then_some(RETURNS);
+        let warning = (row.origin == SeedOrigin::Flag).then_some(FLAG_SEED_WARNING);
         Self { seed: row.into(), warning }
     }
 }

@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 
 use super::App;
 use super::extract::{Admin, Path, Reader};
-use super::metrics::Observer;
+use super::metrics::Scraper;
 use super::problem::{Problem, ProblemCode};
 use super::process::ProcessResponse;
 use crate::broker_channel::Via;
@@ -27,30 +27,31 @@ use crate::service::{Action, Actor};
 use crate::store::StoreError;
 
 /// Prefixes of the paths that read or change the registry.
-const REGISTRY: [&str; 5] = ["/v1/audit", "/v1/clusters", "/v1/relay/", "/blocks/", "/node/peers"];
+const REGISTRY_PATHS: [&str; 5] = ["/v1/audit", "/v1/clusters", "/v1/relay/", "/blocks/", "/node/peers"];
 
 pub(super) const METRICS: &str = "/metrics";
 /// Paths about the process that the client connected to. `/healthz` is not among them: a forwarded request proves that the process is
 /// alive.
-const PROCESS: [&str; 2] = ["/readyz", METRICS];
+const PROCESS_PATHS: [&str; 2] = ["/readyz", METRICS];
 
 /// The one POST that does not change the registry.
-const TICKETS: &str = "/v1/events/tickets";
+const TICKETS_PATH: &str = "/v1/events/tickets";
 
 pub(super) fn is_registry(path: &str) -> bool {
-    REGISTRY.iter().any(|of_registry| path.starts_with(of_registry))
+    REGISTRY_PATHS.iter().any(|of_registry| path.starts_with(of_registry))
 }
 
 /// Middleware: has the forwarding server answer requests about its own process.
-pub(super) async fn speak_for_process(State(app): State<App>, request: Request, next: Next) -> Response {
-    let asked = PROCESS.into_iter().find(|path| *path == request.uri().path() && request.method().is_safe());
+pub(super) async fn ask_forwarding_server(State(app): State<App>, request: Request, next: Next) -> Response {
+    let asked =
+        PROCESS_PATHS.into_iter().find(|path| *path == request.uri().path() && request.method().is_safe());
     let via = request.extensions().get::<Via>().map(|via| via.server);
     let (Some(path), Some(via), Some(servers)) = (asked, via, app.raft_group.servers.clone()) else {
         return next.run(request).await;
     };
     let (mut parts, body) = request.into_parts();
     if path == METRICS
-        && let Err(denied) = Observer::from_request_parts(&mut parts, &app).await
+        && let Err(denied) = Scraper::from_request_parts(&mut parts, &app).await
     {
         return denied.into_response();
     }
@@ -75,7 +76,7 @@ pub(super) async fn speak_for_process(State(app): State<App>, request: Request, 
 pub(super) async fn confirm(State(app): State<App>, request: Request, next: Next) -> Response {
     let is_read = request.method().is_safe() && is_registry(request.uri().path());
     if let Some(since) = app.raft_group.leaderless_since {
-        return answer_alone(since, is_read, request, next).await;
+        return answer_without_leader(since, is_read, request, next).await;
     }
     if let Some(servers) = app.raft_group.servers.as_ref().filter(|_| is_read)
         && !servers.confirm().await
@@ -89,8 +90,8 @@ pub(super) async fn confirm(State(app): State<App>, request: Request, next: Next
 
 /// Answers while no server leads. Reads come from the local copy, with its age, unless the client demands fresh data (RFC 9111,
 /// sections 5.1 and 5.2.1.4). Changes are refused.
-async fn answer_alone(since: Instant, is_read: bool, request: Request, next: Next) -> Response {
-    let is_change = !request.method().is_safe() && request.uri().path() != TICKETS;
+async fn answer_without_leader(since: Instant, is_read: bool, request: Request, next: Next) -> Response {
+    let is_change = !request.method().is_safe() && request.uri().path() != TICKETS_PATH;
     if is_change || (is_read && wants_newest(request.headers())) {
         return Problem::new(ProblemCode::NotLeading, StoreError::NoLeader.to_string()).into_response();
     }

@@ -82,7 +82,7 @@ pub(crate) struct Access {
     /// Limits the signatures that are made and verified for callers that have not authenticated.
     pub(super) unauthenticated: limit::UnauthenticatedLimiter,
     pub(super) streams: events::Streams,
-    pub(super) silent: messages::Silent,
+    pub(super) unsubscribed: messages::UnsubscribedPermits,
     pub(super) signatures: signed::SignatureCache,
     pub(super) proxies: Arc<TrustedProxies>,
 }
@@ -151,7 +151,7 @@ impl Access {
             rest: limit::RestLimiter::new(limits),
             unauthenticated: limit::UnauthenticatedLimiter::default(),
             streams: events::Streams::new(),
-            silent: messages::Silent::default(),
+            unsubscribed: messages::UnsubscribedPermits::default(),
             signatures: signed::SignatureCache::default(),
             proxies: Arc::new(TrustedProxies::new(limits.trusted_proxies.clone())),
         }

@@ -26,9 +26,9 @@ const CLUSTER: &str = "default";
 /// The time limit of both requests together.
 const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first pause after a failure; each further one is twice as long.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest pause after a failure.
-const LAST_PAUSE: Duration = Duration::from_secs(5 * 60);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
 /// The time from a successful registration to the next one.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
@@ -74,7 +74,7 @@ struct Problem {
 impl Registrar {
     /// Runs until `stop`.
     pub(crate) async fn run(self, stop: CancellationToken) {
-        let mut pause = FIRST_PAUSE;
+        let mut pause = MIN_RETRY_DELAY;
         loop {
             let tried = tokio::time::timeout(REGISTRATION_TIMEOUT, self.register());
             let Some(outcome) = stop.run_until_cancelled(tried).await else { return };
@@ -82,13 +82,13 @@ impl Registrar {
             let next = match outcome.unwrap_or(Err(Unregistered::TimedOut)) {
                 Ok(()) => {
                     info!(%home, seed = %self.seed, "registered as a seed there");
-                    pause = FIRST_PAUSE;
+                    pause = MIN_RETRY_DELAY;
                     RENEWAL_INTERVAL
                 }
                 Err(error) => {
                     warn!(%home, seed = %self.seed, %error, "not registered as a seed there; tried again");
                     let now = pause;
-                    pause = LAST_PAUSE.min(pause * 2);
+                    pause = MAX_RETRY_DELAY.min(pause * 2);
                     now
                 }
             };

@@ -20,7 +20,7 @@ use super::http_client::{Request, fetch};
 use super::seed_identity::SeedIdentity;
 use crate::clock::UnixMs;
 use crate::seed_facts::lookup;
-use crate::service::{Cluster, MAX_TOLD, Service};
+use crate::service::{Cluster, MAX_REVOCATIONS_PER_REQUEST, Service};
 
 /// The interval between rounds if no node is removed.
 const PUSH_INTERVAL: Duration = Duration::from_secs(5 * 60);
@@ -83,7 +83,7 @@ fn may_tell(cluster: &Cluster, ip: IpAddr) -> bool {
 }
 
 async fn tell(at: SocketAddr, cluster: &Cluster, texts: &[RevocationText]) {
-    for texts in texts.chunks(MAX_TOLD) {
+    for texts in texts.chunks(MAX_REVOCATIONS_PER_REQUEST) {
         let request = Request {
             method: Method::POST,
             path: format!("/v1/clusters/{}/revocations", cluster.name),

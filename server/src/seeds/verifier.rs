@@ -28,9 +28,9 @@ use crate::service::Service;
 use crate::store::seeds::SeedRow;
 
 /// How many attempts run at once. The others wait.
-const MAX_RUNNING: usize = 16;
+const MAX_CONCURRENT_PROBES: usize = 16;
 /// Failed attempts in a row that make a seed down.
-const DOWN_AFTER: u32 = 3;
+const FAILURES_UNTIL_DOWN: u32 = 3;
 
 type Key = (ClusterName, SeedName);
 
@@ -99,7 +99,7 @@ impl Verifier {
         loop {
             self.start_due();
             let waiting = self.entries.values().filter(|entry| !entry.is_running).map(|entry| entry.due);
-            let due = if self.running.len() < MAX_RUNNING { waiting.min() } else { None };
+            let due = if self.running.len() < MAX_CONCURRENT_PROBES { waiting.min() } else { None };
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = service.cache().seeds_changed.notified() => self.refresh(),
@@ -143,7 +143,7 @@ impl Verifier {
     fn start_due(&mut self) {
         let now = Instant::now();
         for (key, entry) in &mut self.entries {
-            if self.running.len() >= MAX_RUNNING {
+            if self.running.len() >= MAX_CONCURRENT_PROBES {
                 return;
             }
             if entry.is_running || now < entry.due {
@@ -187,7 +187,7 @@ impl Verifier {
             Checked::Failed { code, .. } => {
                 entry.failures = entry.failures.saturating_add(1);
                 entry.due = now + jittered(self.timing.per_target);
-                Checked::Failed { code, is_down: entry.failures >= DOWN_AFTER }
+                Checked::Failed { code, is_down: entry.failures >= FAILURES_UNTIL_DOWN }
             }
             other => {
                 entry.failures = 0;

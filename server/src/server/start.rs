@@ -32,7 +32,7 @@ use crate::service::{
 use crate::store::{self, Store};
 
 /// The advice for a damaged registry.
-const DAMAGED: &str = "restore a backup, which `meetpoint backup` makes from a running server: `meetpoint restore --force FILE`";
+const DAMAGE_ADVICE: &str = "restore a backup, which `meetpoint backup` makes from a running server: `meetpoint restore --force FILE`";
 
 /// The network type of the cluster `default`, and the rules' verdict on the seeds of the flags.
 pub(super) struct NetworkDecision {
@@ -48,7 +48,7 @@ pub(super) async fn check_data(data: &Path) -> Result<(), StartError> {
     check_files(data)?;
     // Completing an interrupted restore comes first, because it replaces a damaged registry.
     restore::finish_unfinished(data)?;
-    Ok(store::check_at_start(&data.join(files::REGISTRY), DAMAGED).await?)
+    Ok(store::check_at_start(&data.join(files::REGISTRY), DAMAGE_ADVICE).await?)
 }
 
 /// The cluster's type, and its effective type by the seeds. If there is a registry already, its type holds, and a flag
@@ -152,7 +152,7 @@ pub(super) fn service_context(
         open_join: config.open_join,
         announces_hashes: config.relay.as_ref().is_some_and(|relay| relay.username_anonymity),
         credential_grace: config.stun_limits.relay.credential_grace,
-        is_alone: raft_group.leaderless_since.is_some(),
+        is_leaderless: raft_group.leaderless_since.is_some(),
     }
 }
 

@@ -8,7 +8,7 @@ use crate::nearest::nearest;
 use crate::store::nodes;
 
 /// Names that a mistyped one is compared with.
-const MAX_COMPARED: u32 = 10_000;
+const MAX_COMPARED_NAMES: u32 = 10_000;
 
 impl Service {
     /// The refusal for connecting to `peer`. Absent and unknown nodes get the same code, because an ephemeral node is forgotten when it
@@ -31,7 +31,9 @@ impl Service {
             return "no node has such a name; names have letters, digits, '.', '_' and '-'".to_owned();
         };
         let known = match self.cluster(cluster) {
-            Ok(cluster) => self.store.timed(nodes::names(self.store.reads(), cluster.id, MAX_COMPARED)).await,
+            Ok(cluster) => {
+                self.store.timed(nodes::names(self.store.reads(), cluster.id, MAX_COMPARED_NAMES)).await
+            }
             Err(_) => Ok(Vec::new()),
         };
         // Without the other names the message is still right.

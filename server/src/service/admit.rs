@@ -44,7 +44,7 @@ impl Service {
         if let Some(until_unix_s) = request.visitor_until_unix_s {
             return self.admit_visitor(now, &request, until_unix_s).await;
         }
-        self.check_alone(&request).await?;
+        self.check_leaderless(&request).await?;
         let cluster = self.cluster(request.cluster.as_str())?;
         let (id, is_open) = (cluster.id, cluster.open_join);
         let not_after_unix_s = now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S;
@@ -88,8 +88,8 @@ impl Service {
     }
 
     /// While no server leads, nodes that are registered can come back, and no new ones can join.
-    async fn check_alone(&self, request: &AdmitRequest) -> Result<(), ServiceError> {
-        if !self.is_alone {
+    async fn check_leaderless(&self, request: &AdmitRequest) -> Result<(), ServiceError> {
+        if !self.is_leaderless {
             return Ok(());
         }
         match self.node(request.cluster.as_str(), &request.node).await {

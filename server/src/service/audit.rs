@@ -30,13 +30,13 @@ const MAX_TARGET_LEN: usize = 256;
 /// names are of ordinary length; a page of 500 of the longest is still less than what a client takes.
 const MAX_DETAIL_BYTES: usize = 8 * 1024;
 /// Entries that are dropped in one transaction: some 30 ms of the writer's time.
-const DROP_AT_ONCE: u32 = 5_000;
+const ENTRIES_PER_DROP: u32 = 5_000;
 /// Entries that are read in one go when a log is checked offline.
-const VERIFY_PAGE: u32 = 500;
+const VERIFY_PAGE_ENTRIES: u32 = 500;
 
 /// The initiator of an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Who {
+pub(crate) enum Principal {
     /// The bearer of the admin token.
     Admin,
     /// A node that has proven its key.
@@ -47,7 +47,7 @@ pub(crate) enum Who {
     Server,
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Admin => f.write_str("admin"),
@@ -61,28 +61,28 @@ impl fmt::Display for Who {
 /// The initiator of an action, with its source address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Actor {
-    pub(crate) who: Who,
+    pub(crate) who: Principal,
     /// The source address of the connection; `None` for the server.
     pub(crate) source: Option<IpAddr>,
 }
 
 impl Actor {
     /// The server.
-    pub(crate) const SERVER: Self = Self { who: Who::Server, source: None };
+    pub(crate) const SERVER: Self = Self { who: Principal::Server, source: None };
 
     /// The bearer of the admin token at this address.
     pub(crate) const fn admin(source: IpAddr) -> Self {
-        Self { who: Who::Admin, source: Some(source) }
+        Self { who: Principal::Admin, source: Some(source) }
     }
 
     /// A seed at this address.
     pub(crate) const fn seed(key: PublicKey, source: IpAddr) -> Self {
-        Self { who: Who::Seed(key), source: Some(source) }
+        Self { who: Principal::Seed(key), source: Some(source) }
     }
 
     /// A node at this address.
     pub(crate) const fn node(id: NodeId, source: IpAddr) -> Self {
-        Self { who: Who::Node(id), source: Some(source) }
+        Self { who: Principal::Node(id), source: Some(source) }
     }
 }
 
@@ -202,13 +202,13 @@ impl Service {
     pub(crate) async fn shorten_audit(&self, now: UnixMs, keep: Duration) -> Result<bool, ServiceError> {
         let work = self.store.write(move |tx| {
             Box::pin(async move {
-                let old = audit::last_before(tx, now.minus(keep).0, DROP_AT_ONCE).await?;
+                let old = audit::last_before(tx, now.minus(keep).0, ENTRIES_PER_DROP).await?;
                 let Some(last) = old else { return Ok(false) };
                 let dropped = last.seq - audit::dropped(tx).await?.seq;
                 let detail = json!({ DROPPED: last.to_string() });
                 record(tx, now, &Actor::SERVER, Action::AuditShorten, "audit", detail).await?;
                 audit::drop_until(tx, last).await?;
-                Ok(dropped >= u64::from(DROP_AT_ONCE))
+                Ok(dropped >= u64::from(ENTRIES_PER_DROP))
             })
         });
         work.await
@@ -281,7 +281,7 @@ pub(crate) async fn verify_chain(
     let dropped = audit::dropped(&mut conn).await.map_err(unreadable)?;
     let (mut chain, all) = (AuditChain::new(dropped, noted), AuditFilter::default());
     loop {
-        let page = audit::page(&mut *conn, chain.head().seq, &all, VERIFY_PAGE);
+        let page = audit::page(&mut *conn, chain.head().seq, &all, VERIFY_PAGE_ENTRIES);
         let page = page.await.map_err(unreadable)?;
         if page.is_empty() {
             return Ok(chain.finish()?);

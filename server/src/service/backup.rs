@@ -36,7 +36,7 @@ pub(crate) struct Backup {
     pub(crate) bytes: u64,
     pub(crate) sha256: [u8; 32],
     /// The next backup can be made when this is dropped.
-    pub(crate) place: OwnedSemaphorePermit,
+    pub(crate) permit: OwnedSemaphorePermit,
 }
 
 impl Service {
@@ -47,8 +47,8 @@ impl Service {
         actor: Actor,
         fingerprint: Fingerprint,
     ) -> Result<Backup, ServiceError> {
-        let place = Arc::clone(&self.backups).try_acquire_owned();
-        let place = place.map_err(|_| ServiceError::BackupRuns)?;
+        let permit = Arc::clone(&self.backups).try_acquire_owned();
+        let permit = permit.map_err(|_| ServiceError::BackupRuns)?;
         // Recorded before the snapshot, so that the backup has the entry.
         let detail = json!({ "fingerprint": fingerprint.to_string() });
         self.note(now, actor, Action::BackupMake, DEFAULT_CLUSTER.to_owned(), detail).await?;
@@ -67,7 +67,7 @@ impl Service {
         let finished = tokio::task::spawn_blocking(move || draft.finish()).await;
         let (file, bytes, sha256) =
             finished.map_err(|_| StoreError::Closed)?.map_err(ServiceError::BackupFile)?;
-        Ok(Backup { file, bytes, sha256, place })
+        Ok(Backup { file, bytes, sha256, permit })
     }
 }
 

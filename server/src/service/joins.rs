@@ -237,7 +237,7 @@ mod tests {
     use crate::service::tests::{CLUSTER, NOW, request, service, token};
 
     /// The outcomes of some joins, and the registry's rows afterwards.
-    type Seen = (Vec<String>, Vec<String>);
+    type Observed = (Vec<String>, Vec<String>);
 
     /// A deterministic generator of small numbers.
     struct Numbers(u64);
@@ -273,9 +273,9 @@ mod tests {
     }
 
     /// Admits in groups of one size, reads the rows, and rolls back.
-    async fn outcome(service: &Service, applicants: &Arc<Vec<Applicant>>, size: usize) -> Seen {
+    async fn outcome(service: &Service, applicants: &Arc<Vec<Applicant>>, size: usize) -> Observed {
         let cluster = service.cluster(CLUSTER).unwrap().id;
-        let (seen, look) = (Arc::new(Mutex::new(Seen::default())), Arc::clone(applicants));
+        let (seen, look) = (Arc::new(Mutex::new(Observed::default())), Arc::clone(applicants));
         let found = Arc::clone(&seen);
         let undone = service.store.write::<(), StoreError, _>(move |tx| {
             Box::pin(async move {

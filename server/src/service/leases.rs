@@ -26,7 +26,7 @@ const MAX_LEASES_PER_NODE: i64 = 64;
 impl Service {
     /// Applies a lease change that the broker requests.
     pub(crate) async fn change_lease(&self, change: &LeaseChange) -> Result<LeaseChanged, ServiceError> {
-        if self.is_alone {
+        if self.is_leaderless {
             return Err(StoreError::NoLeader.into());
         }
         let cluster = self.cluster(change.cluster.as_str())?.id;

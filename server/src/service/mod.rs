@@ -52,7 +52,7 @@ pub(crate) use relay::{
     DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN, MAX_PASSWORD_LEN, MAX_SECRET_LEN,
     MIN_PASSWORD_LEN,
 };
-pub(crate) use revocations::MAX_TOLD;
+pub(crate) use revocations::MAX_REVOCATIONS_PER_REQUEST;
 pub(crate) use seeds::{NewSeed, SignedRegistration};
 pub(crate) use tokens::{MAX_LABEL_LEN, NewToken, TOKEN_OF_START};
 
@@ -81,7 +81,7 @@ pub(crate) struct Service {
     /// How long an allocation can be refreshed after its credentials have expired. Until then their secret is needed.
     credential_grace: Duration,
     /// True while no server leads: this one works on a copy of the registry, and its changes are lost.
-    is_alone: bool,
+    is_leaderless: bool,
     joins: joins::Joins,
     write_behind: write_behind::WriteBehind,
     token_keys: token_keys::TokenKeys,
@@ -106,7 +106,7 @@ pub(crate) struct ServiceContext {
     /// How long an allocation can be refreshed after its credentials have expired.
     pub(crate) credential_grace: Duration,
     /// True while no server leads: this one works on a copy of the registry, and its changes are lost.
-    pub(crate) is_alone: bool,
+    pub(crate) is_leaderless: bool,
 }
 
 impl Service {
@@ -117,8 +117,15 @@ impl Service {
         context: ServiceContext,
         tasks: &TaskTracker,
     ) -> Result<Self, ServiceError> {
-        let ServiceContext { data, broker, stun, open_join, announces_hashes, credential_grace, is_alone } =
-            context;
+        let ServiceContext {
+            data,
+            broker,
+            stun,
+            open_join,
+            announces_hashes,
+            credential_grace,
+            is_leaderless,
+        } = context;
         relay::establish_secrets(&store, &data, now).await?;
         let (cache, events) = (Arc::new(Cache::new(stun, announces_hashes)?), Hub::new());
         let publisher = Publisher {
@@ -160,7 +167,7 @@ impl Service {
             changing_secret: Mutex::default(),
             prolonging_secret: Mutex::default(),
             credential_grace,
-            is_alone,
+            is_leaderless,
             joins: joins::Joins::new(tasks.clone()),
             write_behind: write_behind::WriteBehind::default(),
             token_keys: token_keys::TokenKeys::default(),

@@ -130,7 +130,7 @@ impl Publisher {
         }
         for seed in &now.seeds {
             let known = seeds.iter().find(|known| known.addr.name == seed.addr.name);
-            if known.is_none_or(|known| told(known) != told(seed)) {
+            if known.is_none_or(|known| published_fields(known) != published_fields(seed)) {
                 self.publish_seed(&now.name, seed, seed.status.as_str());
             }
         }
@@ -263,6 +263,6 @@ impl Publisher {
 }
 
 /// The fields of a seed whose change is published. The time of its last verification is not among them.
-fn told(row: &SeedRow) -> (&SeedAddr, bool, bool, SeedStatus, Option<Code>) {
+fn published_fields(row: &SeedRow) -> (&SeedAddr, bool, bool, SeedStatus, Option<Code>) {
     (&row.addr, row.is_public, row.approved, row.status, row.reason)
 }

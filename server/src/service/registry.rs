@@ -12,7 +12,7 @@ use crate::store::StoreError;
 use crate::store::nodes::{self, NodeRow};
 
 /// Nodes that are forgotten in one transaction: joins wait meanwhile.
-const FORGOTTEN_AT_ONCE: u32 = 1_000;
+const NODES_PER_FORGET: u32 = 1_000;
 
 impl Service {
     /// At most `limit` nodes with an id above `after`.
@@ -62,7 +62,7 @@ impl Service {
         let id = self.cluster(cluster)?.id;
         let (mut after, mut forgotten) = (None, 0);
         loop {
-            let unseen = nodes::unseen(self.store.reads(), id, since.0, after, FORGOTTEN_AT_ONCE);
+            let unseen = nodes::unseen(self.store.reads(), id, since.0, after, NODES_PER_FORGET);
             let mut unseen = self.store.timed(unseen).await?;
             let Some(last) = unseen.last().copied() else { return Ok(forgotten) };
             after = Some(last);

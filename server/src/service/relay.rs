@@ -43,7 +43,7 @@ pub(crate) const MAX_SECRET_LEN: usize = 128;
 const MADE_PASSWORD_LEN: usize = 32;
 /// A secret's expiry is extended beyond a credential's by the credential's lifetime divided by this. The credentials of the next hours
 /// then need no write.
-const FORESIGHT: i64 = 8;
+const EXTENSION_DIVISOR: i64 = 8;
 
 /// The error if there is no secret. A start creates one if needed, and the current one is never dropped.
 const NO_SECRET: StoreError = StoreError::Missing("credential secret");
@@ -121,7 +121,7 @@ impl Service {
                 return Ok(known.secrets.clone());
             }
             let id = known.rows.first().ok_or(NO_SECRET)?.id;
-            let until_ms = needed_ms.saturating_add((expires_ms - now.0) / FORESIGHT);
+            let until_ms = needed_ms.saturating_add((expires_ms - now.0) / EXTENSION_DIVISOR);
             let noted = self.store.write::<_, ServiceError, _>(move |tx| {
                 Box::pin(async move { Ok(relay::need_secret(tx, id, until_ms).await?) })
             });

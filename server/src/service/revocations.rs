@@ -24,7 +24,7 @@ const MAX_REVOCATIONS: i64 = 100_000;
 const MAX_IN_FORCE: u32 = 10_000;
 
 /// Revocations per request; each is a signature to verify.
-pub(crate) const MAX_TOLD: usize = 16;
+pub(crate) const MAX_REVOCATIONS_PER_REQUEST: usize = 16;
 
 impl Service {
     /// Removes a node, disconnects it, and refuses it until the revocation is lifted.

@@ -47,13 +47,13 @@ pub(crate) struct SignedRegistration {
 }
 
 /// The audit entry for an edit of a seed.
-struct Act {
+struct AuditedEdit {
     actor: Actor,
     action: Action,
     seed: SeedName,
 }
 
-impl Act {
+impl AuditedEdit {
     /// The entry's detail: the seed after the edit.
     fn detail<T>(&self, edited: &Edited<T>) -> Value {
         let seed = edited.seed(&self.seed);
@@ -99,7 +99,7 @@ impl Service {
     ) -> Result<(SeedRow, bool), ServiceError> {
         let kind = self.cluster(cluster)?.kind;
         let ips = lookup(&new.addr).await;
-        let act = Act { actor: *actor, action: Action::SeedPut, seed: new.addr.name.clone() };
+        let act = AuditedEdit { actor: *actor, action: Action::SeedPut, seed: new.addr.name.clone() };
         self.edit_seeds(now, cluster, Some(act), move |seeds| put(kind, seeds, new, &ips, now)).await
     }
 
@@ -114,7 +114,7 @@ impl Service {
     ) -> Result<SeedRow, ServiceError> {
         let kind = self.cluster(cluster)?.kind;
         let name: SeedName = name.parse().map_err(|_| ServiceError::UnknownSeed)?;
-        let act = Act { actor: *actor, action: Action::SeedApprove, seed: name.clone() };
+        let act = AuditedEdit { actor: *actor, action: Action::SeedApprove, seed: name.clone() };
         let edit = move |seeds: &mut Seeds| {
             let seed = seeds.get_mut(&registered_name(seeds, &name)).ok_or(ServiceError::UnknownSeed)?;
             seed.approved = approved;
@@ -139,7 +139,7 @@ impl Service {
     ) -> Result<SeedRow, ServiceError> {
         let kind = self.cluster(cluster)?.kind;
         let name: SeedName = name.parse().map_err(|_| ServiceError::UnknownSeed)?;
-        let act = Act { actor: *actor, action: Action::SeedDelete, seed: name.clone() };
+        let act = AuditedEdit { actor: *actor, action: Action::SeedDelete, seed: name.clone() };
         let edit = move |seeds: &mut Seeds| {
             let gone = seeds.remove(&registered_name(seeds, &name)).ok_or(ServiceError::UnknownSeed)?;
             check_rules(kind, seeds, &gone.addr, || "it is the last one".to_owned())?;
@@ -163,7 +163,7 @@ impl Service {
         let ips = lookup(&signed.registration.seed).await;
         let Registration { seed, public_key, .. } = &signed.registration;
         let actor = Actor::seed(*public_key, source);
-        let act = Act { actor, action: Action::SeedRegister, seed: seed.name.clone() };
+        let act = AuditedEdit { actor, action: Action::SeedRegister, seed: seed.name.clone() };
         let name = cluster.name.clone();
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
@@ -242,7 +242,7 @@ impl Service {
         &self,
         now: UnixMs,
         cluster: &str,
-        act: Option<Act>,
+        act: Option<AuditedEdit>,
         edit: E,
     ) -> Result<T, ServiceError>
     where

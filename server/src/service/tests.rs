@@ -37,7 +37,7 @@ pub(crate) const NOW: UnixMs = UnixMs(1_800_000_000_000);
 pub(crate) async fn open(store: Store, data: Arc<DataDir>, broker: Option<BrokerHandle>) -> Service {
     let broker = broker.unwrap_or_else(|| broker_channel::channel().0);
     let context = ServiceContext {
-        is_alone: false,
+        is_leaderless: false,
         data,
         broker,
         stun: Vec::new(),

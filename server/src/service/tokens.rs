@@ -20,13 +20,13 @@ pub(crate) const MAX_LABEL_LEN: usize = 100;
 /// The maximum number of a cluster's tokens. Beyond it, old tokens that admit nobody any more are forgotten.
 const MAX_TOKENS: i64 = 10_000;
 /// Tokens that are forgotten at a time, so that a full cluster is not searched for each new one.
-const FORGOTTEN_AT_ONCE: u32 = 1_000;
+const TOKENS_PER_FORGET: u32 = 1_000;
 /// The label of tokens that are registered at each start of the server. They are not forgotten: one that was revoked would be
 /// registered again.
 pub(crate) const TOKEN_OF_START: &str = "of the server's start";
 
 /// Nodes that are removed in one transaction: joins wait meanwhile.
-const REMOVED_AT_ONCE: usize = 100;
+const NODES_PER_REMOVAL: usize = 100;
 
 /// The properties of a new token.
 #[derive(Debug, Clone)]
@@ -83,7 +83,7 @@ impl Service {
                     return Ok(known);
                 }
                 if tokens::count(tx, cluster).await? >= MAX_TOKENS
-                    && tokens::forget_ended(tx, cluster, now.0, TOKEN_OF_START, FORGOTTEN_AT_ONCE).await? == 0
+                    && tokens::forget_ended(tx, cluster, now.0, TOKEN_OF_START, TOKENS_PER_FORGET).await? == 0
                 {
                     return Err(ServiceError::ClusterFull);
                 }
@@ -148,7 +148,7 @@ impl Service {
         let of_cluster = self.cluster(cluster)?.id;
         let nodes = self.store.timed(nodes::by_token(self.store.reads(), of_cluster, &id)).await?;
         let mut removed = 0;
-        for some in nodes.chunks(REMOVED_AT_ONCE) {
+        for some in nodes.chunks(NODES_PER_REMOVAL) {
             removed += self.remove_nodes(now, actor, cluster, some.to_vec()).await?;
         }
         Ok(removed)

@@ -25,7 +25,7 @@ use crate::schema::{misfit, resolve};
 const EVENTS: &str = "/v1/events";
 const TICKETS: &str = "/v1/events/tickets";
 /// Timeout for any step of a test: longer than the server ever takes.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A client of the events, over either transport.
 enum Watch {
@@ -82,7 +82,7 @@ impl Watch {
                 },
             }
         };
-        tokio::time::timeout(PATIENCE, next).await.expect("no event in time")
+        tokio::time::timeout(STEP_TIMEOUT, next).await.expect("no event in time")
     }
 
     /// The next event that is not a ping.
@@ -116,7 +116,7 @@ impl Watch {
             return None;
         };
         loop {
-            match tokio::time::timeout(PATIENCE, socket.next()).await.expect("no frame in time") {
+            match tokio::time::timeout(STEP_TIMEOUT, socket.next()).await.expect("no frame in time") {
                 Some(Ok(Message::Close(Some(CloseFrame { code, .. })))) => return Some(code.into()),
                 Some(Ok(_)) => {}
                 other => panic!("it ends without a word: {other:?}"),
@@ -389,7 +389,7 @@ async fn streams_have_bounds_of_their_own() {
     streams.truncate(MAX_STREAMS - 2);
     // Both transports release their permits.
     for transport in BOTH {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + STEP_TIMEOUT;
         let headers = [("authorization", format!("Bearer {}", server.viewer_token()))];
         loop {
             let is_open = match transport {

@@ -19,9 +19,9 @@ use crate::node::{Control, Node};
 use crate::running::Running;
 
 /// The time for the server to read a request, and to notice that the client has gone.
-const MOMENT: Duration = Duration::from_millis(100);
+const READ_DELAY: Duration = Duration::from_millis(100);
 /// How long a change may take to reach a node.
-const SOON: Duration = Duration::from_secs(1);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Keeps the server from writing until it is dropped.
 async fn busy_registry(data: &Path) -> SqliteConnection {
@@ -31,7 +31,7 @@ async fn busy_registry(data: &Path) -> SqliteConnection {
 }
 
 /// Sends a request, and hangs up without waiting for the answer.
-async fn ask_and_go(server: SocketAddr, head: &str, body: &str) {
+async fn send_and_disconnect(server: SocketAddr, head: &str, body: &str) {
     let mut stream = TcpStream::connect(server).await.unwrap();
     let request = format!(
         "{head} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {ADMIN}\r\ncontent-type: application/json\r\n\
@@ -39,12 +39,12 @@ async fn ask_and_go(server: SocketAddr, head: &str, body: &str) {
         body.len()
     );
     stream.write_all(request.as_bytes()).await.unwrap();
-    sleep(MOMENT).await;
+    sleep(READ_DELAY).await;
 }
 
 /// Why the server ends a node's connection, if it does so soon.
 async fn ended(control: Control) -> Option<Code> {
-    timeout(SOON, control.refused()).await.ok().map(|refusal| refusal.code)
+    timeout(PROPAGATION_TIMEOUT, control.refused()).await.ok().map(|refusal| refusal.code)
 }
 
 #[tokio::test]
@@ -57,8 +57,8 @@ async fn a_change_is_in_force_whoever_hangs_up() {
         loop {
             let (control, _) = joins(&server, &mut node).await;
             let busy = busy_registry(dir.path()).await;
-            ask_and_go(server.info.http, &format!("DELETE {registered}{path}"), "").await;
-            sleep(MOMENT).await;
+            send_and_disconnect(server.info.http, &format!("DELETE {registered}{path}"), "").await;
+            sleep(READ_DELAY).await;
             busy.close().await.unwrap();
             if let Some(code) = ended(control).await {
                 assert_eq!(code, expect);
@@ -96,7 +96,7 @@ async fn a_revocation_is_in_force_whoever_hangs_up() {
     let word = Revocation { node: alice.id(), until_unix_s: now_s + 7200 }.sign(&certificate.cluster, &key);
     let body = json!({ "revocations": [word] }).to_string();
     loop {
-        ask_and_go(away.info.http, "POST /v1/clusters/fleet/revocations", &body).await;
+        send_and_disconnect(away.info.http, "POST /v1/clusters/fleet/revocations", &body).await;
         if let Some(code) = ended(control).await {
             break assert_eq!(code, Code::Removed);
         }

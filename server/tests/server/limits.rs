@@ -18,7 +18,7 @@ const STATUS: &str = "/v1/status";
 const CLUSTERS: &str = "/v1/clusters";
 const NODES: &str = "/v1/clusters/default/nodes";
 /// Timeout for any step of a test: longer than the server ever takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The numbers of a `RateLimit` header, which a caller is told with each answer.
 fn left(reply: &Reply) -> (u32, u64) {
@@ -179,7 +179,7 @@ async fn a_guesser_does_not_lock_his_neighbours_out() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, patience).await.expect("a newcomer is locked out for ever");
+    tokio::time::timeout(STEP_TIMEOUT, patience).await.expect("a newcomer is locked out for ever");
     server.stop().await.unwrap();
 }
 
@@ -311,7 +311,7 @@ async fn a_claimed_address_is_no_way_into_a_private_cluster() {
 /// Reads until the server closes the connection, and returns the response.
 async fn until_closed(stream: &mut TcpStream) -> String {
     let mut said = Vec::new();
-    let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut said)).await;
+    let read = tokio::time::timeout(STEP_TIMEOUT, stream.read_to_end(&mut said)).await;
     match read.expect("the server keeps the connection") {
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::ConnectionReset => {}
@@ -353,7 +353,7 @@ async fn a_head_that_never_ends_is_not_waited_for() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, dribble).await.expect("a slow head is waited for");
+    tokio::time::timeout(STEP_TIMEOUT, dribble).await.expect("a slow head is waited for");
     // Nor does a connection stay that was used once.
     let mut stream = connected(server.info.http).await;
     stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
@@ -395,7 +395,7 @@ async fn a_source_has_so_many_connections() {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, again).await.expect("places are never given back");
+    tokio::time::timeout(STEP_TIMEOUT, again).await.expect("places are never given back");
     server.stop().await.unwrap();
 }
 

@@ -16,7 +16,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::client::{call, get};
-use crate::events::{PATIENCE, messages, socket};
+use crate::events::{STEP_TIMEOUT, messages, socket};
 use crate::node::{Control, Node};
 use crate::running::{Running, config};
 use crate::schema::misfit;
@@ -37,12 +37,12 @@ fn message(key: &SigningKey, kind: &str, data: &Value) -> String {
 }
 
 /// A connection whose messages are compared with the contract.
-struct Talk {
+struct MessageClient {
     socket: WebSocketStream<TcpStream>,
     contract: Value,
 }
 
-impl Talk {
+impl MessageClient {
     async fn open(server: &Running, path: &str, authorization: &str) -> Self {
         let headers = [("authorization", authorization.to_owned())];
         let socket = socket(server.info.http, path, &headers).await.expect("the server upgrades");
@@ -62,7 +62,7 @@ impl Talk {
 
     /// The next message, which fits the contract.
     async fn next(&mut self) -> Value {
-        let frame = tokio::time::timeout(PATIENCE, self.socket.next()).await.expect("in time");
+        let frame = tokio::time::timeout(STEP_TIMEOUT, self.socket.next()).await.expect("in time");
         let Some(Ok(Message::Text(text))) = frame else { panic!("no message: {frame:?}") };
         let message: Value = serde_json::from_str(&text).unwrap();
         let schemas = self.contract["channels"]["messages"]["messages"].as_object().unwrap().keys();
@@ -111,7 +111,7 @@ impl Talk {
     /// Reads on to the end, and gives its code.
     async fn closed(&mut self) -> u16 {
         loop {
-            match tokio::time::timeout(PATIENCE, self.socket.next()).await.expect("in time") {
+            match tokio::time::timeout(STEP_TIMEOUT, self.socket.next()).await.expect("in time") {
                 Some(Ok(Message::Close(Some(close)))) => return close.code.into(),
                 Some(Ok(_)) => {}
                 other => panic!("it ends without a word: {other:?}"),
@@ -130,18 +130,19 @@ async fn join(server: &Running, seed: u8, name: &str) -> (SigningKey, Control) {
 async fn a_node_reports_by_messages() {
     let (server, _dir) = Running::fresh(&[]).await;
     let (alice, _control) = join(&server, 1, "alice").await;
-    let mut talk = Talk::of_node(&server, &alice, "/messages").await;
+    let mut client = MessageClient::of_node(&server, &alice, "/messages").await;
     let accepted = |answer: &Value| (answer["data"]["accepted"].as_u64(), answer["data"]["rejected"].clone());
 
-    let answer = talk.report(&alice, "block:location", json!({"blockId": "films/1", "held": true})).await;
+    let answer = client.report(&alice, "block:location", json!({"blockId": "films/1", "held": true})).await;
     assert_eq!(accepted(&answer), (Some(1), json!([])), "{answer}");
     let metadata = json!({"size": 7, "redundancy": 1, "fields": {"codec": "av1"}});
-    let answer = talk.report(&alice, "metadata:update", json!({"blockId": "films/1", "metadata": metadata}));
+    let answer =
+        client.report(&alice, "metadata:update", json!({"blockId": "films/1", "metadata": metadata}));
     assert_eq!(accepted(&answer.await), (Some(1), json!([])));
     let uses = [json!({"blockId": "films/1", "amount": 2}), json!({"blockId": "films/1", "amount": 3.5})];
     let batch = json!({"batchId": "b1", "updates": uses});
     for repeated in [false, true] {
-        let answer = talk.report(&alice, "block:temperature", batch.clone()).await;
+        let answer = client.report(&alice, "block:temperature", batch.clone()).await;
         assert_eq!(answer["data"]["repeated"], repeated, "{answer}");
     }
     let seen = get("/blocks/films%2F1").viewer(&server).await.json();
@@ -155,14 +156,14 @@ async fn a_node_reports_by_messages() {
     // An empty sketch of all hashes: the node no longer has its block.
     let sketch = BASE64URL_NOPAD.encode(&Sketch::new(60).encode());
     let range = json!({"first": "0000000000000000", "last": "ffffffffffffffff", "sketch": sketch});
-    let answer = talk.report(&alice, "block:sync", range).await;
+    let answer = client.report(&alice, "block:sync", range).await;
     assert_eq!((&answer["type"], &answer["data"]["withdraw"]), (&json!("block:sync"), &json!(["films/1"])));
-    assert_eq!(talk.report(&alice, "system:ping", json!({})).await["type"], "system:pong");
-    talk.say(json!({"type": "system:pong"}).to_string()).await;
-    talk.say(json!({"type": "system:ping"}).to_string()).await;
-    assert_eq!(talk.until(|message| message["type"] == "system:pong").await["answerTo"], Value::Null);
+    assert_eq!(client.report(&alice, "system:ping", json!({})).await["type"], "system:pong");
+    client.say(json!({"type": "system:pong"}).to_string()).await;
+    client.say(json!({"type": "system:ping"}).to_string()).await;
+    assert_eq!(client.until(|message| message["type"] == "system:pong").await["answerTo"], Value::Null);
     server.stop().await.unwrap();
-    assert_eq!(talk.closed().await, 1001);
+    assert_eq!(client.closed().await, 1001);
 }
 
 #[tokio::test]
@@ -170,7 +171,7 @@ async fn what_is_wrong_is_named() {
     let (server, _dir) = Running::fresh(&[]).await;
     let (alice, _control) = join(&server, 1, "alice").await;
     let stranger = SigningKey::from_bytes(&[9; 32]);
-    let mut talk = Talk::of_operator(&server, MESSAGES).await;
+    let mut client = MessageClient::of_operator(&server, MESSAGES).await;
     let location = json!({"blockId": "films/1", "held": true});
     let said = message(&alice, "block:location", &location);
     let now = now_ms();
@@ -186,13 +187,13 @@ async fn what_is_wrong_is_named() {
         (Signed::new(&alice, now, message(&alice, "block:sync", &location)), 422, "invalid"),
         (Signed::new(&alice, now, "no JSON".to_owned()), 422, "invalid"),
     ] {
-        let answer = talk.ask(&signed).await;
+        let answer = client.ask(&signed).await;
         let problem = &answer["data"];
         assert_eq!((&problem["status"], &problem["code"]), (&json!(status), &json!(code)), "{answer}");
     }
     for (text, code) in [("{", "bad_json"), ("{}", "bad_signature"), (&said, "bad_signature")] {
-        talk.say(text.to_owned()).await;
-        let answer = talk.until(|message| message["type"] == "system:problem").await;
+        client.say(text.to_owned()).await;
+        let answer = client.until(|message| message["type"] == "system:problem").await;
         assert_eq!((&answer["answerTo"], &answer["data"]["code"]), (&Value::Null, &json!(code)), "{answer}");
     }
     // A wrong update does not spoil the others.
@@ -218,7 +219,7 @@ async fn what_is_wrong_is_named() {
         ),
     ] {
         let signed = Signed::new(&alice, now_ms(), message(&alice, kind, &json!({"updates": updates})));
-        let answer = talk.ask(&signed).await;
+        let answer = client.ask(&signed).await;
         let rejected = answer["data"]["rejected"].as_array().expect("a list").iter();
         let places: Vec<&Value> = rejected.map(|rejected| &rejected["index"]).collect();
         assert_eq!(
@@ -228,9 +229,9 @@ async fn what_is_wrong_is_named() {
         );
     }
     for (frame, code) in [(Message::text("x".repeat(70_000)), 1009), (Message::binary(vec![1]), 1003)] {
-        let mut talk = Talk::of_operator(&server, MESSAGES).await;
-        talk.socket.send(frame).await.unwrap();
-        assert_eq!(talk.closed().await, code);
+        let mut client = MessageClient::of_operator(&server, MESSAGES).await;
+        client.socket.send(frame).await.unwrap();
+        assert_eq!(client.closed().await, code);
     }
     server.stop().await.unwrap();
 }
@@ -238,12 +239,12 @@ async fn what_is_wrong_is_named() {
 #[tokio::test]
 async fn who_asks_is_told_of_nodes_and_blocks() {
     let (server, _dir) = Running::fresh(&[]).await;
-    let mut watch = Talk::of_operator(&server, &format!("{MESSAGES}?types={EVENTS}")).await;
+    let mut watch = MessageClient::of_operator(&server, &format!("{MESSAGES}?types={EVENTS}")).await;
     let (alice, control) = join(&server, 1, "alice").await;
     let (bob, _control) = join(&server, 2, "bob").await;
     watch.until(|message| message["type"] == "node:announce" && message["data"]["name"] == "bob").await;
-    let mut talk = Talk::of_node(&server, &alice, MESSAGES).await;
-    talk.report(&alice, "block:location", json!({"blockId": "a", "held": true})).await;
+    let mut client = MessageClient::of_node(&server, &alice, MESSAGES).await;
+    client.report(&alice, "block:location", json!({"blockId": "a", "held": true})).await;
     let rarity = |holders: u64, wanted: u64| {
         move |message: &Value| {
             let told = json!({"blockId": "a", "activeHolders": holders, "redundancy": wanted});
@@ -253,8 +254,8 @@ async fn who_asks_is_told_of_nodes_and_blocks() {
     watch.until(rarity(1, 3)).await;
 
     let metadata = json!({"blockId": "a", "metadata": {"size": 7, "redundancy": 1}});
-    talk.report(&alice, "metadata:update", metadata).await;
-    talk.report(&alice, "block:temperature", json!({"blockId": "a", "amount": 100})).await;
+    client.report(&alice, "metadata:update", metadata).await;
+    client.report(&alice, "block:temperature", json!({"blockId": "a", "amount": 100})).await;
     let mut missing = vec!["metadata:update", "block:temperature", "block:location"];
     while !missing.is_empty() {
         let message = watch.until(|message| missing.iter().any(|kind| message["type"] == *kind)).await;
@@ -271,7 +272,7 @@ async fn who_asks_is_told_of_nodes_and_blocks() {
     drop(control);
     watch.until(|message| message["type"] == "node:leave").await;
     watch.until(rarity(0, 1)).await;
-    talk.report(&bob, "block:location", json!({"blockId": "a", "held": true})).await;
+    client.report(&bob, "block:location", json!({"blockId": "a", "held": true})).await;
     watch.until(rarity(1, 1)).await;
     server.stop().await.unwrap();
 }
@@ -300,18 +301,18 @@ async fn only_nodes_and_operators_are_let_in() {
 
     // A node that is removed is told nothing from then on.
     let (alice, _control) = join(&server, 1, "alice").await;
-    let mut talk = Talk::of_node(&server, &alice, MESSAGES).await;
+    let mut client = MessageClient::of_node(&server, &alice, MESSAGES).await;
     let node = format!("/v1/clusters/default/nodes/{}", NodeId::from(&alice));
     assert!(call(Method::DELETE, &node).admin(&server).await.status.is_success());
-    assert_eq!(talk.closed().await, 1008);
+    assert_eq!(client.closed().await, 1008);
     server.stop().await.unwrap();
 }
 
 async fn on_a_full_disk(data: &Path) {
     let server = Running::start(config(data, &[])).await.unwrap();
     let (alice, _control) = join(&server, 1, "alice").await;
-    let mut talk = Talk::of_node(&server, &alice, MESSAGES).await;
-    let answer = talk.report(&alice, "block:location", json!({"blockId": "a", "held": true})).await;
+    let mut client = MessageClient::of_node(&server, &alice, MESSAGES).await;
+    let answer = client.report(&alice, "block:location", json!({"blockId": "a", "held": true})).await;
     assert_eq!(
         (&answer["data"]["status"], &answer["data"]["code"]),
         (&json!(507), &json!("disk_full")),

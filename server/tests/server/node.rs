@@ -20,7 +20,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
 /// Timeout for any step of a test: longer than the server ever takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A control connection.
 pub(crate) struct Control {
@@ -70,7 +70,8 @@ impl Control {
     /// The next message; `None` when the server has closed.
     pub(crate) async fn next(&mut self) -> Option<ServerMessage> {
         loop {
-            let frame = tokio::time::timeout(PATIENCE, self.socket.next()).await.expect("no frame in time");
+            let frame =
+                tokio::time::timeout(STEP_TIMEOUT, self.socket.next()).await.expect("no frame in time");
             match frame? {
                 Ok(Message::Text(text)) => return Some(decode_server(&text).unwrap()),
                 Ok(Message::Close(_)) | Err(_) => return None,

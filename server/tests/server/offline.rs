@@ -12,7 +12,7 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{AssertSqlSafe, Column, ConnectOptions, Executor, SqlSafeStr, Statement, TypeInfo};
 
 /// Queries that may go through all nodes: one runs when the server starts, the others when an operator removes many nodes.
-const RARE: [&str; 3] = [
+const ALLOWED_SCANS: [&str; 3] = [
     "DELETE FROM nodes WHERE ephemeral = 1 AND last_seen_ms < ?",
     "SELECT node_id FROM nodes WHERE cluster_id = ? AND token_id = ?",
     "SELECT node_id FROM nodes WHERE cluster_id = ? AND node_id > ? AND last_seen_ms < ?",
@@ -62,7 +62,7 @@ async fn the_described_queries_fit_the_schema_and_walk_no_nodes() {
             assert!(kind == "NULL" || kind.eq_ignore_ascii_case(expect), "refresh .sqlx: {query}");
         }
         queries += 1;
-        let is_rare = RARE.iter().any(|rare| query.starts_with(rare));
+        let is_rare = ALLOWED_SCANS.iter().any(|rare| query.starts_with(rare));
         if !query.contains("nodes") || is_rare {
             continue;
         }

@@ -240,7 +240,9 @@ async fn the_public_address_changes() {
                 next.release().await;
             }
         };
-        tokio::time::timeout(crate::turn_client::PATIENCE, moved).await.expect("relayed addresses are there");
+        tokio::time::timeout(crate::turn_client::STEP_TIMEOUT, moved)
+            .await
+            .expect("relayed addresses are there");
     }
     assert_eq!(first.refresh().await, None, "the first one goes on");
     server.stop().await.unwrap();

@@ -7,7 +7,7 @@ use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
 use crate::client::{call, get};
-use crate::relay::{CREDENTIALS, Client, FLAGS, PATIENCE};
+use crate::relay::{CREDENTIALS, Client, FLAGS, STEP_TIMEOUT};
 use crate::running::{Running, config};
 
 const USERS: &str = "/v1/relay/users";
@@ -48,7 +48,7 @@ async fn relays(client: &mut Client, peer: &UdpSocket) {
     let to = peer.local_addr().unwrap();
     client.send(to, b"there").await;
     let mut buffer = [0; 64];
-    let (len, from) = timeout(PATIENCE, peer.recv_from(&mut buffer)).await.unwrap().unwrap();
+    let (len, from) = timeout(STEP_TIMEOUT, peer.recv_from(&mut buffer)).await.unwrap().unwrap();
     assert_eq!(&buffer[..len], b"there");
     peer.send_to(b"and back", from).await.unwrap();
     assert_eq!(client.data().await, b"and back");
@@ -102,7 +102,7 @@ async fn an_old_secret_goes_by_itself() {
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         }
     };
-    timeout(PATIENCE, gone).await.unwrap();
+    timeout(STEP_TIMEOUT, gone).await.unwrap();
     assert_eq!(client.refresh().await, Some(401));
     server.stop().await.unwrap();
 }

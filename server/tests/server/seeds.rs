@@ -19,7 +19,7 @@ use crate::running::{Running, config};
 
 const SEEDS: &str = "/v1/clusters/default/seeds";
 /// Timeout for any step of a test: longer than the server ever takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The configuration of a server that probes its seeds at once and often.
 fn asking(data: &Path, flags: &[&str]) -> ServeConfig {
@@ -70,7 +70,7 @@ async fn hello(server: &Running, node: &Node) -> Option<Code> {
 
 /// Waits until a seed has this status.
 async fn until(server: &Running, bearer: &str, name: &str, status: &str) -> Value {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + STEP_TIMEOUT;
     loop {
         let seed = get(&format!("{SEEDS}/{name}")).bearer(bearer).send(server.info.http).await.json();
         if seed["status"] == status {
@@ -103,7 +103,7 @@ async fn a_public_seed_lifts_a_dynamic_cluster_while_nodes_are_there() {
     // A node that joins now is checked against the cluster's new type.
     let late = Node::new(2, "bob", &token);
     let judged = async |refusal: Option<Code>| {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + STEP_TIMEOUT;
         while hello(&server, &late).await != refusal {
             assert!(tokio::time::Instant::now() < deadline, "the broker has not heard of the change");
         }
@@ -339,7 +339,7 @@ async fn a_server_registers_itself_as_its_flags_say() {
     let http = at.to_string();
     let flags = ["--http", &http, "--seed", &seed, "--register-with", &with, "--seed-token", token.reveal()];
     let second = Running::start(config(dirs[1].path(), &flags)).await.unwrap();
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + STEP_TIMEOUT;
     while get(&format!("{SEEDS}/second")).admin(&home).await.status.as_u16() == 404 {
         assert!(tokio::time::Instant::now() < deadline, "it has not registered");
         tokio::time::sleep(Duration::from_millis(10)).await;

@@ -16,7 +16,7 @@ use crate::client::{Reply, get};
 use crate::running::config;
 
 /// Timeout for any step of a test: longer than the server ever takes.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Member {
     data: PathBuf,
@@ -56,7 +56,7 @@ impl Member {
 
 /// Asks until the answer is as expected.
 async fn until(at: SocketAddr, path: &str, token: &str, is_well: impl Fn(&Reply) -> bool) -> Reply {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     while TcpStream::connect(at).await.is_err() {
         assert!(Instant::now() < deadline, "{at} does not listen");
         sleep(Duration::from_millis(20)).await;

@@ -13,7 +13,7 @@ use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
 /// Longer than any answer on loopback takes, and short enough to notice a lost datagram.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// UDP between relay and peer, which each Allocate asks for.
 pub(crate) const TRANSPORT: (u16, &[u8]) = (attr::REQUESTED_TRANSPORT, &[17, 0, 0, 0]);
 
@@ -54,7 +54,7 @@ impl Wire {
         match self {
             Self::Udp(socket) => {
                 let mut buffer = vec![0; 65_536];
-                let received = timeout(PATIENCE, socket.recv(&mut buffer)).await.expect("lost");
+                let received = timeout(STEP_TIMEOUT, socket.recv(&mut buffer)).await.expect("lost");
                 buffer.truncate(received.expect("received"));
                 buffer
             }
@@ -62,7 +62,7 @@ impl Wire {
                 if let Some(len) = frame_len(read).expect("frames").filter(|len| *len <= read.len()) {
                     return read.drain(..len).collect();
                 }
-                let more = timeout(PATIENCE, stream.read_buf(read)).await.expect("lost").expect("read");
+                let more = timeout(STEP_TIMEOUT, stream.read_buf(read)).await.expect("lost").expect("read");
                 assert!(more > 0, "the server has closed the stream");
             },
         }

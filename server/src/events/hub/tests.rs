@@ -164,13 +164,13 @@ fn who_reads_slowly_is_told_of_a_gap_and_delays_nobody() {
     let mut slow = hub.subscribe(None, Filter::default());
     publish(&hub, 10);
     assert_eq!(slow.next().now_or_never().unwrap().seq, 1);
-    publish(&hub, RING_EVENTS);
+    publish(&hub, MAX_RING_EVENTS);
     let heard = told(&mut slow);
     // Events that the reader had copied already are not lost.
     assert_eq!(&heard[..9], ["2", "3", "4", "5", "6", "7", "8", "9", "10"]);
-    assert_eq!(heard.len(), 9 + RING_EVENTS);
-    publish(&hub, RING_EVENTS + 5);
-    let last = 10 + RING_EVENTS;
+    assert_eq!(heard.len(), 9 + MAX_RING_EVENTS);
+    publish(&hub, MAX_RING_EVENTS + 5);
+    let last = 10 + MAX_RING_EVENTS;
     assert_eq!(told(&mut slow)[0], format!("{}..{} expired", last + 1, last + 5));
     assert_eq!(from(&hub, "1")[0], format!("2..{} expired", last + 5));
 }
@@ -180,7 +180,7 @@ fn the_ring_is_bounded_in_bytes_too() {
     let hub = Hub::new();
     let long = Event::SeedStatus {
         name: "main".parse().unwrap(),
-        host: "x".repeat(RING_BYTES / 16),
+        host: "x".repeat(MAX_RING_BYTES / 16),
         port: 80,
         status: "up",
         reason: None,
@@ -189,7 +189,7 @@ fn the_ring_is_bounded_in_bytes_too() {
         hub.publish(&cluster("default"), Sender::Server, &long);
     }
     let ring = hub.ring();
-    assert!(ring.bytes <= RING_BYTES);
+    assert!(ring.bytes <= MAX_RING_BYTES);
     assert_eq!(ring.frames.len(), 15);
     assert_eq!(ring.bytes, ring.frames.iter().map(|frame| frame.text.len()).sum::<usize>());
 }
@@ -230,7 +230,7 @@ async fn a_ping_never_runs_ahead_of_what_was_told() {
         assert_eq!(reader.next().await.seq, seq);
         assert_eq!(place(&reader), seq);
     }
-    publish(&hub, RING_EVENTS + 1);
+    publish(&hub, MAX_RING_EVENTS + 1);
     assert!(reader.take());
     assert_eq!(place(&reader), 5, "the gap has not been told yet");
     assert_eq!(envelope(&reader.next().await)["data"]["to"], 6);
@@ -242,13 +242,13 @@ fn a_flood_of_statuses_does_not_push_out_the_rest() {
     let hub = Hub::new();
     let status = Event::NodeStatus { node: node(1), status: "introduced", peer: None, reason: None };
     publish(&hub, 1);
-    for _ in 0..RING_EVENTS {
+    for _ in 0..MAX_RING_EVENTS {
         hub.publish(&cluster("default"), Sender::Server, &status);
     }
     publish(&hub, 1);
     let told = from(&hub, "0");
     assert_eq!(told[0], "1");
-    assert!(told.len() < RING_EVENTS / 2, "{}", told.len());
+    assert!(told.len() < MAX_RING_EVENTS / 2, "{}", told.len());
     // Another cluster has a share of its own.
     hub.publish(&cluster("other"), Sender::Server, &status);
     assert_eq!(from(&hub, "0").len(), told.len() + 1);

@@ -14,7 +14,7 @@ use super::MetadataView;
 use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::extract::Path;
-use crate::http::path_alias::ClusterPlace;
+use crate::http::path_alias::ClusterPath;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::http::signed::CallerBody;
 
@@ -176,7 +176,7 @@ impl From<TemperatureAnswer> for TemperatureSyncView {
 )]
 pub(in crate::http) async fn metadata(
     State(app): State<App>,
-    Path(place): Path<ClusterPlace>,
+    Path(place): Path<ClusterPath>,
     CallerBody(caller, body): CallerBody<MetadataSyncBody>,
 ) -> Result<Json<MetadataSyncView>, Problem> {
     Ok(Json(app.blocks.changed_metadata(&place.cluster, caller, body.try_into()?).await?.into()))
@@ -191,7 +191,7 @@ pub(in crate::http) async fn metadata(
 )]
 pub(in crate::http) async fn temperature(
     State(app): State<App>,
-    Path(place): Path<ClusterPlace>,
+    Path(place): Path<ClusterPath>,
     CallerBody(caller, body): CallerBody<TemperatureSyncBody>,
 ) -> Result<Json<TemperatureSyncView>, Problem> {
     let now = UnixMs::now();

@@ -11,7 +11,7 @@ use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::extract::{Admin, Body, Denied, Path};
 use crate::http::node_message::{NodeMessage, VerifiedMessage};
-use crate::http::path_alias::BlockPlace;
+use crate::http::path_alias::BlockPath;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::service::Action;
 
@@ -24,7 +24,7 @@ use crate::service::Action;
 pub(in crate::http) async fn heat(
     admin: Result<Admin, Denied>,
     State(app): State<App>,
-    Path(place): Path<BlockPlace>,
+    Path(place): Path<BlockPath>,
     Body(body): Body<NodeMessage>,
 ) -> Result<StatusCode, Response> {
     let sent = body.verify(admin, &place.cluster, &[("type", "TEMPERATURE"), ("blockId", &place.block)])?;
@@ -40,7 +40,7 @@ pub(in crate::http) async fn heat(
 pub(in crate::http) async fn locate(
     admin: Result<Admin, Denied>,
     State(app): State<App>,
-    Path(place): Path<BlockPlace>,
+    Path(place): Path<BlockPath>,
     Body(body): Body<NodeMessage>,
 ) -> Result<StatusCode, Response> {
     let sent = body.verify(admin, &place.cluster, &[("type", "LOCATION"), ("blockId", &place.block)])?;
@@ -49,7 +49,7 @@ pub(in crate::http) async fn locate(
 
 async fn store(
     app: App,
-    BlockPlace { cluster, block }: BlockPlace,
+    BlockPath { cluster, block }: BlockPath,
     sent: VerifiedMessage,
 ) -> Result<StatusCode, Problem> {
     let VerifiedMessage { node, operator, at_ms, id, message } = sent;

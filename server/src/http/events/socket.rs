@@ -14,11 +14,11 @@ use crate::http::frames::{self, End, send};
 /// The longest message from a client: a whole envelope, in case it echoes a ping.
 const MAX_MESSAGE_BYTES: usize = 4 * 1024;
 /// Messages that a client may send between two pings of the server.
-const MAX_WORDS: u32 = 16;
+const MAX_MESSAGES_PER_PING: u32 = 16;
 
 /// A message from the client.
 #[derive(Deserialize)]
-struct Word {
+struct ClientMessage {
     #[serde(rename = "type")]
     kind: String,
 }
@@ -28,8 +28,8 @@ pub(super) fn upgrade(upgrade: WebSocketUpgrade, app: &App, stream: Stream) -> R
 }
 
 async fn serve(mut socket: WebSocket, mut stream: Stream) {
-    let end = match tell(&mut socket, &mut stream).await {
-        Ok(()) if !stream.shutdown.is_cancelled() => End::Told(close_code::NORMAL, "the time is over"),
+    let end = match send_events(&mut socket, &mut stream).await {
+        Ok(()) if !stream.shutdown.is_cancelled() => End::Close(close_code::NORMAL, "the time is over"),
         Ok(()) => frames::STOPPING,
         Err(end) => end,
     };
@@ -37,23 +37,23 @@ async fn serve(mut socket: WebSocket, mut stream: Stream) {
 }
 
 /// Sends events until the stream ends.
-async fn tell(socket: &mut WebSocket, stream: &mut Stream) -> Result<(), End> {
-    let mut words = 0;
+async fn send_events(socket: &mut WebSocket, stream: &mut Stream) -> Result<(), End> {
+    let mut received = 0;
     loop {
         tokio::select! {
             frame = stream.next() => {
                 let Some(frame) = frame else { return Ok(()) };
                 if frame.kind() == Kind::Ping {
-                    words = 0;
+                    received = 0;
                 }
                 send(socket, frame.json()).await?;
             }
             message = socket.recv() => {
-                words += 1;
-                if words > MAX_WORDS {
-                    return Err(End::Told(close_code::POLICY, "too many messages"));
+                received += 1;
+                if received > MAX_MESSAGES_PER_PING {
+                    return Err(End::Close(close_code::POLICY, "too many messages"));
                 }
-                if hear(message)? == Some(Kind::Ping) {
+                if parse(message)? == Some(Kind::Ping) {
                     send(socket, stream.events.say(&Event::Pong {}).json()).await?;
                 }
             }
@@ -62,16 +62,16 @@ async fn tell(socket: &mut WebSocket, stream: &mut Stream) -> Result<(), End> {
 }
 
 /// Parses a client's message. `None` for WebSocket control frames.
-fn hear(message: Option<Result<Message, axum::Error>>) -> Result<Option<Kind>, End> {
+fn parse(message: Option<Result<Message, axum::Error>>) -> Result<Option<Kind>, End> {
     match message {
         Some(Ok(Message::Text(text))) => {
-            let word = serde_json::from_str::<Word>(&text).ok();
+            let word = serde_json::from_str::<ClientMessage>(&text).ok();
             match word.and_then(|word| word.kind.parse().ok()) {
                 Some(kind @ (Kind::Ping | Kind::Pong)) => Ok(Some(kind)),
-                _ => Err(End::Told(close_code::POLICY, "a client says system:ping or system:pong")),
+                _ => Err(End::Close(close_code::POLICY, "a client says system:ping or system:pong")),
             }
         }
-        Some(Ok(Message::Binary(_))) => Err(End::Told(close_code::UNSUPPORTED, "messages are text")),
+        Some(Ok(Message::Binary(_))) => Err(End::Close(close_code::UNSUPPORTED, "messages are text")),
         // Answered by the library.
         Some(Ok(Message::Ping(_) | Message::Pong(_))) => Ok(None),
         Some(Ok(Message::Close(_)) | Err(_)) | None => Err(End::Gone),

@@ -23,9 +23,9 @@ const LIFETIME_S: u64 = 60;
 /// UDP (RFC 8656, section 18.8).
 const UDP: [u8; 4] = [17, 0, 0, 0];
 /// The error codes 486 (Allocation Quota Reached) and 508 (Insufficient Capacity) of RFC 8656, section 19.
-const FULL: [[u8; 2]; 2] = [[4, 86], [5, 8]];
+const CAPACITY_ERRORS: [[u8; 2]; 2] = [[4, 86], [5, 8]];
 /// The error code 440 (Address Family not Supported).
-const NO_FAMILY: [u8; 2] = [4, 40];
+const FAMILY_NOT_SUPPORTED: [u8; 2] = [4, 40];
 /// IPv6 (RFC 8656, section 18.6).
 const IPV6: [u8; 4] = [2, 0, 0, 0];
 const MAX_ANSWER_BYTES: usize = 1500;
@@ -134,13 +134,13 @@ impl Client {
         let mut answer = self.ask(allocate_request(None)?).await?;
         let first = Message::parse(&answer).map_err(|_| unexpected("the answer is no STUN"))?;
         if let Some([_, _, class, number, ..]) = first.attribute(attr::ERROR_CODE)
-            && [*class, *number] == NO_FAMILY
+            && [*class, *number] == FAMILY_NOT_SUPPORTED
         {
             answer = self.ask(allocate_request(Some(IPV6))?).await?;
         }
         let answer = Message::parse(&answer).map_err(|_| unexpected("the answer is no STUN"))?;
         if let Some([_, _, class, number, ..]) = answer.attribute(attr::ERROR_CODE)
-            && FULL.contains(&[*class, *number])
+            && CAPACITY_ERRORS.contains(&[*class, *number])
         {
             return Ok(Allocated::Full);
         }

@@ -67,7 +67,7 @@ enum Kind {
 /// One update, or several of the same type.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Several<'a> {
+struct Updates<'a> {
     batch_id: Option<String>,
     #[serde(borrow)]
     updates: Option<Vec<&'a RawValue>>,
@@ -198,7 +198,7 @@ async fn announce(
 
 /// Converts a message's updates to a batch as REST has it.
 fn batch(said: &SignedMessage<'_>, signature: &str) -> Result<RawBatch, Problem> {
-    let Several { batch_id: id, updates } = read(said.data.get())?;
+    let Updates { batch_id: id, updates } = read(said.data.get())?;
     let updates = updates.unwrap_or_else(|| vec![said.data]);
     let updates = updates.into_iter().map(|item| as_in_batch(said.r#type, item)).collect();
     let batch_id = id.unwrap_or_else(|| batch_id(signature));

@@ -16,7 +16,7 @@ const TYPES: [&str; 6] =
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct TellQuery {
+pub(in crate::http) struct SubscriptionQuery {
     /// The types of events to subscribe to, separated by commas. If absent, only answers are sent.
     #[param(example = "block:location,metadata:update")]
     types: Option<String>,
@@ -25,7 +25,7 @@ pub(in crate::http) struct TellQuery {
     _ticket: Option<String>,
 }
 
-impl TellQuery {
+impl SubscriptionQuery {
     /// The types asked for.
     pub(super) fn types(&self) -> Result<BTreeSet<&'static str>, Problem> {
         let words = self.types.as_deref().unwrap_or_default().split(',').filter(|word| !word.is_empty());

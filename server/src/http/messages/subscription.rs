@@ -71,7 +71,7 @@ fn pings(app: &App, cluster: &ClusterName, node: Option<NodeId>) -> BoxStream<'s
         };
         let ping = match known {
             Err(ServiceError::UnknownNode | ServiceError::UnknownCluster) => {
-                Err(End::Told(close_code::POLICY, "the node was removed"))
+                Err(End::Close(close_code::POLICY, "the node was removed"))
             }
             // If the registry fails, the answer to the node's next message reports it.
             Ok(()) | Err(_) => Ok(text(PING, json!({}), None)),

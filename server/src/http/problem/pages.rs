@@ -11,7 +11,7 @@ use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 
-use super::{Problem, ProblemCode, TYPES};
+use super::{PAGES_PATH, Problem, ProblemCode};
 use crate::http::App;
 
 /// Allows only the dashboard's style sheet and icon.
@@ -21,8 +21,8 @@ const POLICY: &str = "default-src 'none'; style-src 'self'; img-src 'self'; base
 pub(in crate::http) fn routes() -> Router<App> {
     let one = |Path(word): Path<String>| std::future::ready(one(&word));
     Router::new()
-        .route(TYPES, get(|| std::future::ready(page(&index()))))
-        .route(&format!("{TYPES}/{{code}}"), get(one))
+        .route(PAGES_PATH, get(|| std::future::ready(page(&index()))))
+        .route(&format!("{PAGES_PATH}/{{code}}"), get(one))
 }
 
 fn one(word: &str) -> Response {
@@ -50,7 +50,7 @@ fn frame(root: &str, title: &str, body: &str) -> String {
          <link rel=\"stylesheet\" href=\"{root}/dashboard/style.css\">\n</head>\n<body>\n<header class=\"bar\">\
          <a class=\"brand\" href=\"{root}/\">Meetpoint</a></header>\n<main>\n{body}</main>\n\
          <footer class=\"foot\"><a href=\"{root}/\">Dashboard</a><a href=\"{root}/docs/\">REST interface</a>\
-         <a href=\"{root}{TYPES}\">Problems</a></footer>\n</body>\n</html>\n"
+         <a href=\"{root}{PAGES_PATH}\">Problems</a></footer>\n</body>\n</html>\n"
     )
 }
 
@@ -70,7 +70,7 @@ fn text(code: ProblemCode) -> String {
         "<section class=\"card\"><header><h2>Likely causes</h2></header><div class=\"body\"><ul>{causes}</ul></div></section>\n\
          <section class=\"card\"><header><h2>What to do</h2></header><div class=\"body\"><p>{}.</p></div></section>\n\
          <p class=\"soft\">The answer's <code>detail</code> has details; its header <code>x-request-id</code> is \
-         in the server's log. <a href=\"..{TYPES}\">All problems</a></p>",
+         in the server's log. <a href=\"..{PAGES_PATH}\">All problems</a></p>",
         markup(&capitalised(code.hint()))
     );
     frame("..", word, &body)
@@ -81,7 +81,7 @@ fn index() -> String {
         let (word, status) = (code.as_str(), code.status().as_u16());
         let means = markup(code.meaning());
         format!(
-            "<tr><td><a href=\".{TYPES}/{word}\"><code>{word}</code></a></td><td class=\"right\">{status}</td><td class=\"long\">{means}</td></tr>\n"
+            "<tr><td><a href=\".{PAGES_PATH}/{word}\"><code>{word}</code></a></td><td class=\"right\">{status}</td><td class=\"long\">{means}</td></tr>\n"
         )
     };
     let rows: String = ProblemCode::ALL.iter().map(row).collect();

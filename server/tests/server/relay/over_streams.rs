@@ -17,7 +17,7 @@ async fn check(client: &mut Client, is_padded: bool) -> SocketAddr {
     client.ask(CREATE_PERMISSION, &[], Some(peer_addr)).await;
     client.send(peer_addr, b"out").await;
     let mut buffer = vec![0; 65_536];
-    let (len, from) = timeout(PATIENCE, peer.recv_from(&mut buffer)).await.unwrap().unwrap();
+    let (len, from) = timeout(STEP_TIMEOUT, peer.recv_from(&mut buffer)).await.unwrap().unwrap();
     assert_eq!((&buffer[..len], from), (&b"out"[..], relayed));
     peer.send_to(b"in", relayed).await.unwrap();
     assert_eq!(client.data().await, b"in");
@@ -27,7 +27,7 @@ async fn check(client: &mut Client, is_padded: bool) -> SocketAddr {
         let len = u16::try_from(data.len()).unwrap();
         let framed = [&[0x40, 0][..], &len.to_be_bytes(), data].concat();
         client.wire.send(&framed).await;
-        let (len, _) = timeout(PATIENCE, peer.recv_from(&mut buffer)).await.unwrap().unwrap();
+        let (len, _) = timeout(STEP_TIMEOUT, peer.recv_from(&mut buffer)).await.unwrap().unwrap();
         assert_eq!(&buffer[..len], data);
         peer.send_to(data, relayed).await.unwrap();
         let received = client.wire.receive().await;
@@ -48,7 +48,7 @@ async fn bytes_are_relayed_both_ways() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(PATIENCE, is_free).await.unwrap();
+    timeout(STEP_TIMEOUT, is_free).await.unwrap();
 
     let tcp = Wire::stream(TcpStream::connect(server.info.stun_tcp[0]).await.unwrap());
     let encrypted = Wire::stream(tls(server.info.stun_tls[0]).await);
@@ -64,7 +64,7 @@ async fn bytes_are_relayed_both_ways() {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(PATIENCE, gone).await.unwrap();
+        timeout(STEP_TIMEOUT, gone).await.unwrap();
     }
     server.stop().await.unwrap();
 }

@@ -7,7 +7,7 @@ use utoipa::IntoParams;
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Question {
+pub(crate) struct ProofQuery {
     /// 32 random bytes in lower-case base32.
     #[param(min_length = 52, max_length = 52)]
     pub(super) nonce: String,
