@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn table() {
+    fn flags_decide_the_effective_type_and_the_own_seed() {
         use EffectiveNetwork::{Private, Public};
         check("", Ok((Private, Some("default"))));
         check("--cluster-network-type PRIVATE", Ok((Private, Some("default"))));

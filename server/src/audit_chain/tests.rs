@@ -74,7 +74,7 @@ fn a_shortened_log_is_checked_from_where_it_begins() {
 
 /// The hashes were computed independently (Python's hashlib), to show that the module's description suffices to check a log.
 #[test]
-fn the_hash_is_what_is_described() {
+fn hash_matches_its_description() {
     let log = chained([entry(1), AuditEntry { source: None, ..entry(2) }]);
     let hashes: Vec<String> = log.iter().map(|(_, hash)| hash.to_string()).collect();
     assert_eq!(hashes, [FIRST, SECOND]);
@@ -84,7 +84,7 @@ const FIRST: &str = "c4ca83fad5effc268d1b2fc99054a47fc56e917f2b7b70d997f0f403fc8
 const SECOND: &str = "e38dd01dd64ab87c5e416115e99bfd211ac02220198f7bdb2d6083d1a06d0167";
 
 #[test]
-fn a_whole_log_is_whole() {
+fn intact_log_verifies() {
     assert_eq!(check(&[], None), Ok(AuditHead::EMPTY));
     let log = chained((1..=5).map(entry));
     let head = check(&log, None).unwrap();
@@ -125,7 +125,7 @@ fn every_change_of_an_entry_is_found() {
 }
 
 #[test]
-fn what_is_taken_out_put_in_or_made_anew_is_found() {
+fn removed_inserted_or_rewritten_entries_are_detected() {
     let whole = chained((1..=4).map(entry));
     let noted = check(&whole, None).unwrap();
     let without = |index: usize| {
@@ -152,7 +152,7 @@ fn what_is_taken_out_put_in_or_made_anew_is_found() {
 }
 
 #[test]
-fn json_has_one_form() {
+fn json_is_canonical() {
     let check = |value: Value, expect: &str| {
         assert_eq!(canonical_json(&value), expect);
         assert_eq!(serde_json::from_str::<Value>(expect).unwrap(), value);

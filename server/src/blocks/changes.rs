@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_collected_has_bounds() {
+    fn collected_changes_are_bounded() {
         let mut collected = Collected::default();
         let update = |text: String| serde_json::from_str::<Update>(&text).unwrap();
         for number in 0..MAX_USED_BLOCKS + 10 {

@@ -38,7 +38,7 @@ async fn holders(blocks: &Blocks, rig: &Rig, block: &str) -> usize {
 }
 
 #[tokio::test]
-async fn strangers_learn_nothing_of_blocks() {
+async fn unregistered_node_cannot_query_blocks() {
     let rig = rig().await;
     let blocks = blocks(&rig);
     let _alice = join(&rig, 1).await;
@@ -76,7 +76,7 @@ async fn locations_of_nodes_that_are_gone_are_forgotten() {
 }
 
 #[tokio::test]
-async fn rare_blocks_are_found_once_for_all_who_ask() {
+async fn rare_blocks_are_scanned_once_for_all_callers() {
     let rig = rig().await;
     let blocks = blocks(&rig);
     let ask = async |after: Option<&str>| {
@@ -146,7 +146,7 @@ async fn a_node_that_speaks_only_http_joins_holds_blocks_and_leaves() {
 }
 
 #[tokio::test]
-async fn holders_in_the_region_of_who_asks_come_first() {
+async fn holders_in_the_callers_region_come_first() {
     let rig = rig().await;
     let blocks = blocks(&rig);
     let _nodes = (join(&rig, 1).await, join(&rig, 2).await, join(&rig, 3).await);

@@ -127,7 +127,7 @@ pub(crate) async fn join(rig: &Rig, key: u8) -> Connection {
 }
 
 #[tokio::test]
-async fn who_does_not_read_is_disconnected() {
+async fn node_that_does_not_read_is_disconnected() {
     let rig = rig().await;
     let mut reader = join(&rig, 1).await;
     let slow = join(&rig, 2).await;
@@ -154,7 +154,7 @@ async fn who_does_not_read_is_disconnected() {
 
 /// A slow STUN server still gets every pair and the end of every presence, the latter after that presence's pairs.
 #[tokio::test]
-async fn the_stun_server_hears_of_pairs_in_their_order() {
+async fn stun_server_gets_pairs_in_order() {
     const PAIRS: u32 = 5;
     let mut rig = rig().await;
     let (mut asker, target) = (join(&rig, 1).await, join(&rig, 2).await);
@@ -196,7 +196,7 @@ async fn the_stun_server_hears_of_pairs_in_their_order() {
 }
 
 #[tokio::test]
-async fn the_end_of_the_loop_is_noticed() {
+async fn requests_fail_after_the_task_has_ended() {
     let rig = rig().await;
     rig.halt.cancel();
     while rig.handle.query(|_| ()).await.is_ok() {
@@ -217,7 +217,7 @@ async fn end(connection: &mut Connection) -> Code {
 
 /// Writes rows directly, as the commit of another server would be applied.
 #[tokio::test]
-async fn what_is_committed_elsewhere_is_in_force_here() {
+async fn another_servers_commit_takes_effect() {
     let rig = rig().await;
     let (mut removed, mut ended, mut witness) =
         (join(&rig, 1).await, join(&rig, 2).await, join(&rig, 3).await);
@@ -273,7 +273,7 @@ async fn what_is_committed_elsewhere_is_in_force_here() {
 
 /// The broker may hear of a node's join after the operator has ended its session.
 #[tokio::test]
-async fn a_join_that_is_on_its_way_ends_with_the_session() {
+async fn ending_a_session_also_ends_a_pending_join() {
     let rig = rig().await;
     let (release, released) = tokio::sync::oneshot::channel::<()>();
     let busy = rig.store.post::<(), StoreError, _>(move |_| {

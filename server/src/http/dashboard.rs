@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_vendored_files_are_what_their_table_says() {
+    fn vendored_files_match_their_table() {
         let table = include_str!("../../dashboard/vendor/README.md");
         let vendored: Vec<&File> = FILES.iter().filter(|file| file.path.contains("/vendor/")).collect();
         assert_eq!(vendored.len(), 2);
@@ -153,7 +153,7 @@ mod tests {
 
     /// Every file that another one refers to is compiled in.
     #[test]
-    fn what_the_files_name_is_there() {
+    fn referenced_files_exist() {
         for file in FILES {
             let quoted = file.text.split(['"', '\'']).filter(|_| !file.path.contains("/vendor/"));
             for name in quoted.filter(|text| text.starts_with("dashboard/") || text.starts_with("./")) {

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_believed_who_is_not_trusted() {
+    fn headers_of_untrusted_peers_are_ignored() {
         check(STRANGER, &[], Ok(STRANGER));
         check(STRANGER, &[(&X_FORWARDED_FOR, "30.0.0.1")], Ok(STRANGER));
         check(STRANGER, &[(&FORWARDED, "for=30.0.0.1")], Ok(STRANGER));
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proxy_that_nobody_has_named_is_warned_of() {
+    fn unconfigured_proxy_causes_a_warning() {
         let check = |peer: &str, header: Option<&HeaderName>, expect: Option<&str>| {
             let proxies = TrustedProxies::new(vec!["10.0.0.1/32".parse().unwrap()]);
             let mut headers = HeaderMap::new();
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_stranger_counts() {
+    fn client_is_the_last_untrusted_hop() {
         let x = |text: &str, expect| check(PROXY, &[(&X_FORWARDED_FOR, text)], expect);
         x("30.0.0.1", Ok("30.0.0.1:0"));
         x("1.1.1.1, 30.0.0.1", Ok("30.0.0.1:0"));
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_are_read_as_their_standard_says() {
+    fn forwarded_header_is_parsed_by_rfc_7239() {
         let f = |text: &str, expect| check(PROXY, &[(&FORWARDED, text)], expect);
         f("for=30.0.0.1", Ok("30.0.0.1:0"));
         f("For=30.0.0.1;proto=https;by=10.0.0.1", Ok("30.0.0.1:0"));

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn accept_encoding_table() {
+    fn accept_encoding_selects_gzip() {
         let check = |value: Option<&'static str>, expect: bool| {
             let headers = value.map(|value| (ACCEPT_ENCODING, HeaderValue::from_static(value)));
             assert_eq!(accepts_gzip(&headers.into_iter().collect()), expect, "{value:?}");

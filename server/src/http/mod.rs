@@ -260,7 +260,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_body_that_lasts_is_neither_cut_nor_counted() {
+    async fn streamed_body_is_neither_timed_out_nor_counted() {
         const TIME: Duration = Duration::from_secs(15);
         let ticks = || async {
             let ticks = futures_util::stream::unfold((), |()| async {

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_public_internet_is_warned_of() {
+    fn only_public_sources_cause_a_warning() {
         let check = |source: &str, expect: bool| {
             let plain = PlainHttp::default();
             plain.note(Instant::now(), source.parse().unwrap());

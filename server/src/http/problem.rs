@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_libraries_refuse_becomes_a_problem() {
+    async fn library_refusals_become_problem_details() {
         use axum::Router;
         use axum::routing::get;
         use std::time::Duration;

@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_stands_for_requests_below_its_path_and_not_for_long() {
+    fn wildcard_signature_covers_its_prefix_until_it_expires() {
         let grant =
             Grant { node: NodeId::from_bytes([1; 32]), signed_ms: 1, begin: "GET /blocks/".to_owned() };
         for (request, now_ms, expect) in [

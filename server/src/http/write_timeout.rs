@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn who_does_not_read_is_cut_off() {
+    async fn write_fails_if_the_peer_does_not_read() {
         let (near, _far) = duplex(4);
         let start = Instant::now();
         let failed = TimeoutWriter::new(near).write_all(b"12345678").await.unwrap_err();
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_reads_slowly_is_not() {
+    async fn slow_reader_is_not_cut_off() {
         let (near, mut far) = duplex(4);
         let writer = tokio::spawn(async move {
             let mut near = TimeoutWriter::new(near);

@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_group_is_what_its_joins_one_by_one_are() {
+    async fn group_has_the_same_result_as_single_joins() {
         let (service, _dir) = service(EffectiveNetwork::Private).await;
         let token = token(&service, None, Some(2)).await;
         let (mut joined, mut refused) = (0, 0);
@@ -324,7 +324,7 @@ mod tests {
 
     /// All joins of a group get an error if its job never ran or its commit failed.
     #[tokio::test]
-    async fn a_failure_is_told_to_all_of_a_group() {
+    async fn failure_reaches_every_join_of_a_group() {
         let (service, _dir) = service(EffectiveNetwork::Private).await;
         let token = token(&service, None, None).await;
         let cluster = service.cluster(CLUSTER).unwrap().id;

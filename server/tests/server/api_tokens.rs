@@ -13,7 +13,7 @@ async fn status(server: &Running, token: &str) -> u16 {
 }
 
 #[tokio::test]
-async fn a_replaced_token_lasts_as_long_as_it_was_given_and_not_a_second_time() {
+async fn replaced_token_is_valid_until_the_next_replacement() {
     let (server, dir) = Running::fresh(&[]).await;
     let first = server.admin_token();
     let replace = async |token: &str, overlap_s: u64| {
@@ -58,7 +58,7 @@ async fn a_replaced_token_lasts_as_long_as_it_was_given_and_not_a_second_time() 
 }
 
 #[tokio::test]
-async fn who_may_not_or_asks_for_too_much_changes_nothing() {
+async fn unauthorised_or_invalid_replacement_changes_nothing() {
     let (server, _dir) = Running::fresh(&[]).await;
     let post = |path: &str| call(Method::POST, path).json(&json!({}));
     post(ADMIN).viewer(&server).await.assert_problem(403, "forbidden");

@@ -31,7 +31,7 @@ fn short(entries: &[Value]) -> Vec<[&str; 3]> {
 }
 
 #[tokio::test]
-async fn the_log_tells_what_was_done() {
+async fn audit_log_records_actions() {
     let (server, dir) = Running::fresh(&[]).await;
     let alice = Node::new(1, "alice", &server.join_token());
     let control = alice.joins(server.info.http).await;
@@ -118,7 +118,7 @@ const DISARM: &str = "DROP TRIGGER audit_is_not_changed; DROP TRIGGER audit_is_n
                       DROP TRIGGER audit_has_no_gaps;";
 
 #[tokio::test]
-async fn whoever_lays_hands_on_the_file_is_found_out() {
+async fn tampering_with_the_file_is_detected() {
     let (server, dir) = Running::fresh(&[]).await;
     for label in ["a", "b", "c"] {
         let body = json!({ "label": label });
@@ -165,7 +165,7 @@ async fn whoever_lays_hands_on_the_file_is_found_out() {
 }
 
 #[tokio::test]
-async fn no_log_is_no_whole_log() {
+async fn missing_log_fails_verification() {
     let dir = tempfile::tempdir().unwrap();
     assert!(matches!(verify_audit(dir.path(), None).await, Err(AuditError::Registry(_))));
     let file = SqliteConnectOptions::new().filename(dir.path().join("meetpoint.db")).create_if_missing(true);

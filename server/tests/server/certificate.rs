@@ -21,7 +21,7 @@ fn write_certificate(file: &Path, key: &rcgen::KeyPair, left: Duration) {
 }
 
 #[tokio::test]
-async fn the_status_tells_of_a_certificate_that_has_to_be_replaced() {
+async fn status_warns_of_a_certificate_that_has_to_be_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let (cert, key_file) = (dir.path().join("cert.pem"), dir.path().join("key.pem"));
     let key = rcgen::KeyPair::generate().unwrap();
@@ -55,7 +55,7 @@ async fn the_status_tells_of_a_certificate_that_has_to_be_replaced() {
 
 /// `cp` on a running server produces such a file: its first half is older than its second.
 #[tokio::test]
-async fn a_registry_of_two_moments_is_refused() {
+async fn torn_copy_of_the_registry_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let registry = dir.path().join("meetpoint.db");
     let mut moments = Vec::new();

@@ -31,7 +31,7 @@ async fn refused(server: &Running, node: &Node) -> Code {
 }
 
 #[tokio::test]
-async fn clusters_of_one_server_are_apart() {
+async fn clusters_of_one_server_are_isolated() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let add = async |new: Value| ask(&server, Method::POST, CLUSTERS, &new).await;
     let created = add(json!({ "name": "fleet" })).await;

@@ -116,7 +116,7 @@ async fn cluster_rules_are_checked_before_anything_is_stored() {
 }
 
 #[tokio::test]
-async fn secrets_are_not_repeated() {
+async fn error_messages_do_not_quote_secrets() {
     let parent = tempfile::tempdir().unwrap();
     for flags in [["--join-token", "sh0rt"], ["--admin-token", "sh0rt"]] {
         let message = refusal(&parent.path().join("data"), &flags).await.unwrap();
@@ -145,7 +145,7 @@ async fn a_port_in_use_is_named() {
 
 /// TCP was not configured explicitly, so the server starts even if that port is taken.
 #[tokio::test]
-async fn a_port_that_nobody_named_may_be_in_use() {
+async fn default_tcp_port_may_be_in_use() {
     let holder = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = holder.local_addr().unwrap();
     let flags = ["--stun", &addr.to_string(), "--stun-tls", "off"];

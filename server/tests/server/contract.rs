@@ -51,7 +51,7 @@ async fn the_documentation_loads_nothing_from_elsewhere() {
 
 /// A client that does not accept gzip gets plain text.
 #[tokio::test]
-async fn the_documentation_is_packed_for_who_takes_it() {
+async fn documentation_is_gzipped_only_if_accepted() {
     let (server, _dir) = Running::fresh(&[]).await;
     for (path, begins) in
         [("/docs/", "<!"), ("/docs/swagger-ui.css", "."), ("/docs/swagger-ui-bundle.js", "/*!")]
@@ -115,7 +115,7 @@ fn check_examples(contract: &Value, name: &str, content: &Value) {
 }
 
 #[test]
-fn each_operation_is_summed_up_and_has_examples_and_errors() {
+fn each_operation_has_summary_examples_and_errors() {
     let contract = contract();
     let operations = operations(&contract);
     assert!(operations.len() > 40);
@@ -162,7 +162,7 @@ fn each_operation_is_summed_up_and_has_examples_and_errors() {
 
 /// A refusal that several operations share appears once, among the components.
 #[test]
-fn no_refusal_is_said_twice() {
+fn shared_refusals_appear_once() {
     let contract = contract();
     let (mut inline, mut named) = (Vec::new(), BTreeMap::new());
     for (name, operation) in operations(&contract) {

@@ -7,7 +7,7 @@ use crate::running::Running;
 const MAX_FIRST_LOAD: usize = 600_000;
 
 #[tokio::test]
-async fn the_page_and_its_files_are_small_and_kept() {
+async fn dashboard_files_are_small_and_cacheable() {
     let (server, _dir) = Running::fresh(&[]).await;
     let at = server.info.http;
     let page = get("/").send(at).await;

@@ -197,7 +197,7 @@ async fn meet(server: &Running) {
 }
 
 #[tokio::test]
-async fn every_event_is_what_the_contract_says() {
+async fn every_event_matches_the_contract() {
     let (server, _dir) = Running::fresh(&[]).await;
     let served = get("/asyncapi.yaml").send(server.info.http).await;
     assert_eq!(served.header("content-type"), "application/yaml");
@@ -331,7 +331,7 @@ async fn a_stream_ends_when_it_was_asked_to() {
 }
 
 #[tokio::test]
-async fn a_restart_is_a_gap() {
+async fn restart_is_reported_as_a_gap() {
     let (server, dir) = Running::fresh(&[]).await;
     let id = Watch::open(&server, Transport::Sse, "?after=0", None).await.event().await["id"].clone();
     server.stop().await.unwrap();
@@ -375,7 +375,7 @@ async fn a_ticket_opens_one_socket_and_a_token_in_a_url_none() {
 }
 
 #[tokio::test]
-async fn streams_have_bounds_of_their_own() {
+async fn number_of_streams_is_limited() {
     const MAX_STREAMS: usize = 256;
     let (server, _dir) = Running::fresh(&[]).await;
     let mut streams = Vec::new();

@@ -48,7 +48,7 @@ async fn ended(control: Control) -> Option<Code> {
 }
 
 #[tokio::test]
-async fn a_change_is_in_force_whoever_hangs_up() {
+async fn change_takes_effect_if_the_client_disconnects() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let cases = [("", Code::Removed), ("/session", Code::SessionRevoked)];
     for (seed, (path, expect)) in (1..).zip(cases) {
@@ -77,7 +77,7 @@ async fn a_change_is_in_force_whoever_hangs_up() {
 
 /// As above, for a revocation from a foreign cluster's home.
 #[tokio::test]
-async fn a_revocation_is_in_force_whoever_hangs_up() {
+async fn revocation_takes_effect_if_the_client_disconnects() {
     let key = SigningKey::from_bytes(&[42; 32]);
     let flag = format!("fleet={}", PublicKey::from(&key));
     let (away, _dir) = Running::fresh(&["--foreign-cluster", &flag, "--admin-token", ADMIN]).await;

@@ -128,7 +128,7 @@ async fn nodes_join_by_a_cluster_secret() {
 }
 
 #[tokio::test]
-async fn a_removed_node_is_out_and_everybody_knows() {
+async fn removed_node_is_refused_and_members_are_notified() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let token = server.join_token();
     let mut mallory = Node::new(1, "mallory", &token);
@@ -170,7 +170,7 @@ async fn a_removed_node_is_out_and_everybody_knows() {
 }
 
 #[tokio::test]
-async fn a_membership_is_renewed_on_the_way() {
+async fn membership_is_renewed_while_connected() {
     let (server, _dir) = Running::fresh(&FLAGS).await;
     let mut alice = Node::new(1, "alice", &server.join_token());
     alice.profile.capabilities = vec!["gateway".to_owned()];
@@ -197,7 +197,7 @@ async fn a_membership_is_renewed_on_the_way() {
 }
 
 #[tokio::test]
-async fn the_registry_shows_what_a_node_says_of_itself() {
+async fn registry_shows_a_nodes_profile() {
     let (server, _dir) = Running::fresh(&FLAGS).await;
     let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     let mut alice = Node::new(1, "alice", &server.join_token());

@@ -243,7 +243,7 @@ async fn tls_fingerprint(server: &Running) -> Fingerprint {
 
 /// The threads that serve STUN are not the runtime's, and end with it all the same.
 #[test]
-fn a_server_whose_runtime_is_gone_gives_its_ports_back() {
+fn dropping_the_runtime_frees_the_ports() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let (server, _dir) = runtime.block_on(Running::fresh(&[]));
     let stun = server.info.stun[0].primary;

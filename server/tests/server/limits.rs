@@ -28,7 +28,7 @@ fn left(reply: &Reply) -> (u32, u64) {
 }
 
 #[tokio::test]
-async fn rest_tells_what_is_left_and_when_to_come_again() {
+async fn rate_limit_headers_show_remainder_and_retry_time() {
     let flags = ["--limit-rest", "3/60s", "--limit-rest-block", "2/300s"];
     let (server, _dir) = Running::fresh(&flags).await;
     let http = server.info.http;
@@ -134,7 +134,7 @@ async fn guessing_tokens_is_slowed_down() {
 
 /// At a guesser's address, members can still rejoin; new nodes are told how long to wait.
 #[tokio::test]
-async fn a_guesser_does_not_lock_his_neighbours_out() {
+async fn guesser_does_not_lock_out_members_at_its_address() {
     let flags = ["--limit-join-failures", "5/2s", "--limit-join-failures-block", "off"];
     let (server, _dir) = Running::fresh(&flags).await;
     let (http, token) = (server.info.http, server.join_token());
@@ -326,7 +326,7 @@ async fn connected(to: SocketAddr) -> TcpStream {
 
 /// All of the proxy's clients would appear at the proxy's address, so the operator is warned.
 #[tokio::test]
-async fn a_proxy_that_nobody_has_named_is_warned_of() {
+async fn unconfigured_proxy_causes_a_warning() {
     let (server, _dir) = Running::fresh(&[]).await;
     let mut stream = connected(server.info.http).await;
     let header = b"PROXY TCP4 20.0.0.9 127.0.0.1 40001 443\r\n";
@@ -340,7 +340,7 @@ async fn a_proxy_that_nobody_has_named_is_warned_of() {
 
 /// Attack: heads that never end, which hold as many connections as there may be.
 #[tokio::test]
-async fn a_head_that_never_ends_is_not_waited_for() {
+async fn incomplete_request_head_times_out() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = config(dir.path(), &[]);
     config.access_limits.head_timeout = Duration::from_millis(200);
@@ -363,7 +363,7 @@ async fn a_head_that_never_ends_is_not_waited_for() {
 
 /// Attack: one source takes all connections there are.
 #[tokio::test]
-async fn a_source_has_so_many_connections() {
+async fn connections_per_source_are_limited() {
     let (server, _dir) = Running::fresh(&["--limit-connections", "4"]).await;
     let (http, token) = (server.info.http, server.join_token());
     // Control connections are not counted here, or an office could have no more nodes than this.
@@ -400,7 +400,7 @@ async fn a_source_has_so_many_connections() {
 }
 
 #[tokio::test]
-async fn a_trusted_proxy_has_as_many_connections_as_there_are() {
+async fn trusted_proxy_is_exempt_from_the_limit_per_source() {
     let flags = ["--limit-connections", "2", "--trusted-proxy", "127.0.0.1"];
     let (server, _dir) = Running::fresh(&flags).await;
     let mut held = Vec::new();
@@ -415,7 +415,7 @@ async fn a_trusted_proxy_has_as_many_connections_as_there_are() {
 }
 
 #[tokio::test]
-async fn a_head_that_is_too_long_is_refused_in_words() {
+async fn oversized_head_gets_a_problem_detail() {
     let (server, _dir) = Running::fresh(&[]).await;
     let http = server.info.http;
     let url = |length: usize| get(&format!("{STATUS}?{}", "x".repeat(length)));

@@ -167,7 +167,7 @@ async fn a_node_reports_by_messages() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_named() {
+async fn invalid_messages_get_a_problem() {
     let (server, _dir) = Running::fresh(&[]).await;
     let (alice, _control) = join(&server, 1, "alice").await;
     let stranger = SigningKey::from_bytes(&[9; 32]);
@@ -237,7 +237,7 @@ async fn what_is_wrong_is_named() {
 }
 
 #[tokio::test]
-async fn who_asks_is_told_of_nodes_and_blocks() {
+async fn subscriber_gets_changes_of_nodes_and_blocks() {
     let (server, _dir) = Running::fresh(&[]).await;
     let mut watch = MessageClient::of_operator(&server, &format!("{MESSAGES}?types={EVENTS}")).await;
     let (alice, control) = join(&server, 1, "alice").await;
@@ -323,7 +323,7 @@ async fn on_a_full_disk(data: &Path) {
 
 /// The directory wants more room than there is.
 #[test]
-fn a_full_disk_is_named() {
+fn report_on_a_full_disk_gets_disk_full() {
     let dir = tempfile::tempdir().unwrap();
     on_a_small_disk(dir.path(), || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

@@ -86,7 +86,7 @@ async fn no_path_takes_a_hostile_name() {
 }
 
 #[tokio::test]
-async fn what_is_quoted_is_escaped() {
+async fn quoted_input_is_escaped() {
     let (server, _dir) = Running::fresh(&[]).await;
     let tokens = "/v1/clusters/default/join-tokens";
     for name in HOSTILE {

@@ -37,7 +37,7 @@ fn sources(dir: &Path, all: &mut String) {
 /// each one fits the schema. A join must also cost the same in a cluster of ten nodes and of a hundred thousand, so the test fails if
 /// SQLite scans all nodes of a cluster.
 #[tokio::test]
-async fn the_described_queries_fit_the_schema_and_walk_no_nodes() {
+async fn offline_queries_fit_the_schema_and_scan_no_nodes() {
     let mut code = String::new();
     sources(&root().join("server/src"), &mut code);
     let dir = tempfile::tempdir().unwrap();

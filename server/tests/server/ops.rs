@@ -41,7 +41,7 @@ fn value(text: &str, series: &str) -> f64 {
 }
 
 #[tokio::test]
-async fn metrics_tell_what_happened() {
+async fn metrics_count_joins_requests_and_traffic() {
     let (server, dir) = Running::fresh(&[&FLAGS[..], &["--metrics", "127.0.0.1:0"]].concat()).await;
     let http = server.info.http;
     let _node = Node::new(1, "alice", &server.join_token()).joins(http).await;
@@ -116,7 +116,7 @@ fn series(text: &str) -> BTreeSet<String> {
 
 /// Paths, methods, names, users and codes that clients invent create no series.
 #[tokio::test]
-async fn hostile_words_are_no_labels() {
+async fn client_input_creates_no_labels() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let (http, stun) = (server.info.http, server.info.stun[0].primary);
     let attack = async |round: u8| {
@@ -143,7 +143,7 @@ async fn hostile_words_are_no_labels() {
 }
 
 #[tokio::test]
-async fn readiness_lists_what_was_tried() {
+async fn readiness_lists_its_checks() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let reply = get("/readyz").send(server.info.http).await;
     assert_eq!(reply.status.as_u16(), 200, "{reply:?}");
@@ -184,7 +184,7 @@ async fn configured(file: &Path, data: &Path) -> Running {
 /// Covers the parts of a reload that the tests of the binary do not: a renewed certificate, the REST policy, and settings that need a
 /// restart.
 #[tokio::test]
-async fn a_reload_tells_what_it_changed() {
+async fn reload_reports_its_changes() {
     let dir = tempfile::tempdir().unwrap();
     let (file, data) = (dir.path().join("meetpoint.toml"), dir.path().join("data"));
     std::fs::write(&file, "limit-rest = \"1000/60s\"\n").unwrap();
@@ -212,7 +212,7 @@ async fn a_reload_tells_what_it_changed() {
 
 /// `--external-ip` may be a name, and a reload can change it. Existing allocations keep their addresses.
 #[tokio::test]
-async fn the_public_address_changes() {
+async fn reload_changes_the_external_address() {
     let dir = tempfile::tempdir().unwrap();
     let (file, data) = (dir.path().join("meetpoint.toml"), dir.path().join("data"));
     let set = |external: &str| {
@@ -291,7 +291,7 @@ async fn draining_ends_at_the_deadline() {
 
 /// Nodes that went elsewhere, or died, may leave an allocation behind.
 #[tokio::test]
-async fn what_a_node_has_left_behind_is_not_waited_for() {
+async fn drain_does_not_wait_for_unused_allocations() {
     let dir = tempfile::tempdir().unwrap();
     let flags = [&FLAGS[..], &["--drain-timeout", "12s"]].concat();
     let server = Running::start(config(dir.path(), &flags)).await.unwrap();

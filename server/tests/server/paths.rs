@@ -57,7 +57,7 @@ async fn check_explanation(server: &Running, nodes: &[Node; 2]) {
 }
 
 #[tokio::test]
-async fn a_pair_is_explained_by_what_became_of_its_introductions() {
+async fn path_is_explained_by_its_introductions() {
     let (server, _dir) = Running::fresh(&[]).await;
     let token = server.join_token();
     let nodes = [Node::new(1, "alice", &token), Node::new(2, "bob", &token)];

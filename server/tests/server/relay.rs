@@ -59,7 +59,7 @@ async fn peers_on_this_machine_are_refused() {
 
 /// RFC 8656, section 11.5: the client is notified if its peer is unreachable.
 #[tokio::test]
-async fn what_does_not_arrive_is_told() {
+async fn icmp_errors_are_passed_to_the_client() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let mut client = Client::new(server.info.stun[0].primary, dir.path(), "alice").await;
     client.allocate().await;
@@ -76,7 +76,7 @@ async fn what_does_not_arrive_is_told() {
 
 /// From minted credentials to the list of what they are used for, and its end.
 #[tokio::test]
-async fn an_operator_mints_lists_and_ends() {
+async fn operator_mints_credentials_and_lists_and_ends_allocations() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let body = json!({ "user": "carol", "lifetime_s": 60 });
     let minted = call(Method::POST, CREDENTIALS).json(&body).admin(&server).await.json();
@@ -117,7 +117,7 @@ async fn an_operator_mints_lists_and_ends() {
 }
 
 #[tokio::test]
-async fn what_an_operator_cannot_have_is_said() {
+async fn invalid_relay_requests_get_a_problem() {
     let (server, _dir) = Running::fresh(&FLAGS).await;
     get(SESSIONS).send(server.info.http).await.assert_problem(401, "unauthorized");
     for body in [

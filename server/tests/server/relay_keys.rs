@@ -92,7 +92,7 @@ async fn a_new_secret_interrupts_nobody() {
 
 /// Nothing was minted with this secret, so it is not needed. The service's tests show, in virtual time, how long a used one is kept.
 #[tokio::test]
-async fn an_old_secret_goes_by_itself() {
+async fn unneeded_secret_is_dropped_automatically() {
     let (server, dir) = Running::fresh(&FLAGS).await;
     let mut client = Client::new(server.info.stun[0].primary, dir.path(), "own").await;
     client.allocate().await;
@@ -174,7 +174,7 @@ async fn a_static_user_comes_and_goes() {
 }
 
 #[tokio::test]
-async fn what_is_no_user_or_secret_is_said() {
+async fn invalid_users_and_secrets_get_a_problem() {
     let (server, _dir) = Running::fresh(&FLAGS).await;
     for name in ["1700000000:alice", "node:alice", "al%20ice", "%C3%A9", &"x".repeat(64)] {
         let (status, problem) = put(&server, name, &json!({})).await;

@@ -100,7 +100,7 @@ async fn all_but_the_public_operations_want_a_token() {
 }
 
 #[tokio::test]
-async fn one_token_is_not_both() {
+async fn admin_and_viewer_token_must_differ() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("token");
     std::fs::write(&file, "twice-the-same-token\n").unwrap();

@@ -96,7 +96,7 @@ fn is_a(word: &Value, value: &Value) -> bool {
 }
 
 #[test]
-fn the_checker_can_fail() {
+fn checker_rejects_values_that_do_not_fit() {
     use serde_json::json;
     let document = json!({ "a": { "type": "string", "maxLength": 2 } });
     let schema = json!({

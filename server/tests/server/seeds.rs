@@ -82,7 +82,7 @@ async fn until(server: &Running, bearer: &str, name: &str, status: &str) -> Valu
 }
 
 #[tokio::test]
-async fn a_public_seed_lifts_a_dynamic_cluster_while_nodes_are_there() {
+async fn public_seed_makes_a_dynamic_cluster_public_while_nodes_are_connected() {
     let (server, _dir) = Running::fresh(&[]).await;
     let token = server.join_token();
     let member = Node::new(1, "alice", &token).joins(server.info.http).await;
@@ -235,7 +235,7 @@ async fn whether_relayed_nodes_are_kept_is_remembered() {
 }
 
 #[tokio::test]
-async fn servers_ask_each_other() {
+async fn servers_verify_each_others_seed_keys() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let home = Running::start(asking(dirs[0].path(), &[])).await.unwrap();
     let admin = home.admin_token();
@@ -273,7 +273,7 @@ async fn servers_ask_each_other() {
 
 /// A proxy that speaks TLS for the server, and one that does nothing but pass bytes on.
 #[tokio::test]
-async fn nobody_borrows_a_servers_key() {
+async fn forwarding_proxy_cannot_use_a_servers_proof() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let home = Running::start(asking(dirs[0].path(), &[])).await.unwrap();
     let honest = Running::start(config(dirs[1].path(), &[])).await.unwrap();

@@ -78,7 +78,7 @@ fn checks(ready: &Reply) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_server_speaks_for_itself() {
+async fn each_server_reports_its_own_health_and_metrics() {
     let dir = tempfile::tempdir().unwrap();
     let (first, second) = (Member::new(dir.path(), "127.0.0.1"), Member::new(dir.path(), "127.0.0.2"));
     let seeds = format!("a@{},b@{}", first.http, second.http);

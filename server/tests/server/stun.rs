@@ -37,7 +37,7 @@ async fn every_listener_answers() {
 }
 
 #[tokio::test]
-async fn the_external_address_is_told() {
+async fn external_address_is_announced_to_nodes() {
     let flags = ["--external-ip", "20.0.0.1", "--seed", "a@20.0.0.1:80"];
     let (server, _dir) = Running::fresh(&flags).await;
     assert_eq!(server.info.stun[0].primary.ip().to_string(), "20.0.0.1");

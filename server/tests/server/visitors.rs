@@ -75,7 +75,7 @@ fn now_s() -> u64 {
 
 /// Covers the certificates that are refused, and the details of the refusals. A clock skew is reported with its size.
 #[tokio::test]
-async fn what_a_visitor_brings_is_checked() {
+async fn visitors_certificate_is_checked() {
     let key = SigningKey::from_bytes(&[42; 32]);
     let flag = format!("elsewhere={}", PublicKey::from(&key));
     let (away, _dir) = Running::fresh(&["--foreign-cluster", &flag]).await;
@@ -284,7 +284,7 @@ async fn a_removed_member_is_out_everywhere() {
 
 /// A foreign cluster of the flags may replace this server's own, which comes back when the foreign one is removed.
 #[tokio::test]
-async fn an_own_cluster_comes_back() {
+async fn own_cluster_returns_when_its_foreign_namesake_is_removed() {
     let key = PublicKey::from(&SigningKey::from_bytes(&[42; 32]));
     let flags = ["--admin-token", ADMIN, "--foreign-cluster", &format!("default={key}")];
     let (away, _dir) = Running::fresh(&flags).await;

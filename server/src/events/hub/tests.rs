@@ -50,7 +50,7 @@ fn from(hub: &Hub, after: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn an_event_is_told_in_both_forms() {
+async fn event_is_serialised_as_json_and_sse() {
     let hub = Hub::new();
     let mut reader = hub.subscribe(None, Filter::default());
     let event = Event::SeedStatus {
@@ -159,7 +159,7 @@ fn a_stream_begins_with_the_newest_events_that_are_asked_for() {
 }
 
 #[test]
-fn who_reads_slowly_is_told_of_a_gap_and_delays_nobody() {
+fn slow_reader_gets_a_gap_and_delays_nobody() {
     let hub = Hub::new();
     let mut slow = hub.subscribe(None, Filter::default());
     publish(&hub, 10);
@@ -195,7 +195,7 @@ fn the_ring_is_bounded_in_bytes_too() {
 }
 
 #[test]
-fn filters_choose() {
+fn filters_select_by_type_and_cluster() {
     let hub = Hub::new();
     let state = Event::ClusterState {
         kind: meetpoint_proto::ClusterNetwork::Dynamic,
@@ -220,7 +220,7 @@ fn filters_choose() {
 }
 
 #[tokio::test]
-async fn a_ping_never_runs_ahead_of_what_was_told() {
+async fn ping_carries_the_last_delivered_position() {
     let hub = Hub::new();
     publish(&hub, 5);
     let mut reader = hub.subscribe(Some("0".parse().unwrap()), Filter::default());
@@ -255,7 +255,7 @@ fn a_flood_of_statuses_does_not_push_out_the_rest() {
 }
 
 #[test]
-fn types_are_read_as_they_are_written() {
+fn event_types_round_trip() {
     for &kind in Kind::ALL {
         assert_eq!(kind.as_str().parse(), Ok(kind));
     }

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn accept_table() {
+    fn accept_header_selects_event_stream() {
         let check = |values: &[&'static str], expect: bool| {
             let values = values.iter().map(|value| (ACCEPT, HeaderValue::from_static(value)));
             assert_eq!(accepts_event_stream(&values.collect()), expect);

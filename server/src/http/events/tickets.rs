@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ticket_is_good_once_and_not_for_long() {
+    fn ticket_is_single_use_and_expires() {
         let (tickets, now) = (Tickets::default(), Instant::now());
         let issue = |at| tickets.issue(at).unwrap().unwrap();
         let ticket = issue(now);
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn so_many_wait_and_those_that_ended_make_room() {
+    fn tickets_are_limited_and_expired_ones_make_room() {
         let (tickets, now) = (Tickets::default(), Instant::now());
         for _ in 0..MAX_TICKETS {
             assert!(tickets.issue(now).unwrap().is_some());

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn text_becomes_markup_and_nothing_else_does() {
+    fn backticks_become_code_and_html_is_escaped() {
         assert_eq!(markup("a <b> & `c` d"), "a &lt;b&gt; &amp; <code>c</code> d");
         assert_eq!(markup("`a`"), "<code>a</code>");
     }

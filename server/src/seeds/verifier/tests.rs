@@ -83,7 +83,7 @@ fn code(checked: &Checked) -> Option<Code> {
 }
 
 #[tokio::test]
-async fn a_list_of_ports_is_asked_one_a_minute() {
+async fn one_host_is_probed_once_a_minute() {
     let scan = Scan::new();
     let mut reached = 0;
     for _ in 0..4 {
@@ -95,7 +95,7 @@ async fn a_list_of_ports_is_asked_one_a_minute() {
 }
 
 #[test]
-fn only_addresses_that_befit_the_cluster_are_asked() {
+fn only_addresses_that_fit_the_cluster_are_probed() {
     use ClusterNetwork::{Dynamic, Private};
     let special = Err(Code::SeedAddressRefused);
     let check = |network, ip: &str, expect: Result<(), Code>| {
@@ -113,7 +113,7 @@ fn only_addresses_that_befit_the_cluster_are_asked() {
 }
 
 #[test]
-fn who_named_himself_is_asked_where_he_is() {
+fn unapproved_seed_is_probed_only_at_its_source_address() {
     let check = |from: Option<&str>, approved, expect: Result<(), Code>| {
         let registered_from = from.map(|ip| ip.parse().unwrap());
         let scan = Scan { registered_from, approved, ..Scan::new() };

@@ -32,7 +32,7 @@ fn new_token(label: &str) -> NewToken {
 }
 
 #[tokio::test]
-async fn what_is_done_is_recorded_and_what_is_refused_is_not() {
+async fn actions_are_recorded_and_refusals_are_not() {
     let (service, dir) = service().await;
     let fingerprint = Fingerprint::from_bytes([3; 32]);
     let create = service.create_token(NOW, &ADMIN, DEFAULT_CLUSTER, new_token("laptops"), fingerprint);
@@ -92,7 +92,7 @@ async fn what_is_done_is_recorded_and_what_is_refused_is_not() {
 }
 
 #[tokio::test]
-async fn many_at_once_make_one_chain() {
+async fn concurrent_entries_form_one_chain() {
     let (service, dir) = service().await;
     let fingerprint = Fingerprint::from_bytes([3; 32]);
     let some = (0..300).map(async |n| {
@@ -107,7 +107,7 @@ async fn many_at_once_make_one_chain() {
 }
 
 #[tokio::test]
-async fn nothing_but_the_next_entry_is_taken() {
+async fn database_accepts_only_the_next_entry() {
     let (service, _dir) = service().await;
     note(&service.store, NOW, ADMIN, Action::ServerStart, "x".to_owned(), json!({})).await.unwrap();
     let run = async |sql: &'static str| {
@@ -143,7 +143,7 @@ async fn nothing_but_the_next_entry_is_taken() {
 
 /// Hostile names can't add lines or fields to the log, or change its text direction.
 #[tokio::test]
-async fn nobody_writes_between_the_lines() {
+async fn hostile_text_is_sanitised() {
     let (service, dir) = service().await;
     let hostile = "a\n2027-01-01 admin\u{1b}[2J\r\u{202e}txt.exe\u{2028}\u{85}\"},{<script>";
     let cleaned = "a\u{FFFD}2027-01-01 admin\u{FFFD}[2J\u{FFFD}\u{FFFD}txt.exe\u{FFFD}\u{FFFD}\"},{<script>";
@@ -161,7 +161,7 @@ async fn nobody_writes_between_the_lines() {
 }
 
 #[tokio::test]
-async fn a_page_has_what_was_asked_for() {
+async fn page_respects_cursor_filter_and_limit() {
     let (service, _dir) = service().await;
     for n in 0..6 {
         let action = if n % 2 == 0 { Action::NodeRemove } else { Action::TokenRevoke };

@@ -61,7 +61,7 @@ fn proven(byte: u8, ip: &str) -> Checked {
 }
 
 #[tokio::test]
-async fn a_dynamic_cluster_is_lifted_by_a_public_seed_until_the_last_one_is_deleted() {
+async fn dynamic_cluster_is_public_while_it_has_a_public_seed() {
     use EffectiveNetwork::{Private, Public};
     let (service, _dir) = fresh_service(ClusterNetwork::Dynamic).await;
     let mut watch = service.events().subscribe(None, Filter::default());
@@ -101,7 +101,7 @@ async fn a_dynamic_cluster_is_lifted_by_a_public_seed_until_the_last_one_is_dele
 }
 
 #[tokio::test]
-async fn whoever_watches_is_told() {
+async fn seed_changes_are_published_as_events() {
     let (service, _dir) = fresh_service(ClusterNetwork::Dynamic).await;
     let mut watch = service.events().subscribe(None, Filter::default());
     let mut told = || {
@@ -183,7 +183,7 @@ async fn a_public_cluster_keeps_its_last_seed() {
 }
 
 #[tokio::test]
-async fn what_was_found_out_is_noted() {
+async fn verification_results_are_stored() {
     let (service, _dir) = fresh_service(ClusterNetwork::Dynamic).await;
     put(&service, new_seed("b@10.0.0.2:80")).await.unwrap();
     let failed = |is_down| Checked::Failed { code: Code::SeedUnreachable, is_down };
@@ -217,7 +217,7 @@ async fn what_was_found_out_is_noted() {
 
 /// A name that did not resolve may later resolve to an address that fits the cluster's type, or to one that does not.
 #[tokio::test]
-async fn a_name_is_judged_by_what_it_comes_to_stand_for() {
+async fn host_name_is_checked_when_it_resolves() {
     use ClusterNetwork::{Dynamic, Private};
     use EffectiveNetwork as E;
     let cases = [
@@ -312,7 +312,7 @@ async fn register(service: &Service, signed: SignedRegistration) -> Result<(Seed
 }
 
 #[tokio::test]
-async fn a_seed_that_named_itself_counts_once_it_is_approved() {
+async fn self_registered_seed_counts_once_it_is_approved() {
     let (service, _dir) = fresh_service(ClusterNetwork::Dynamic).await;
     let token = token(&service, Some(1)).await;
     let (row, is_new) = register(&service, registration(1, "b@20.0.0.2:80", &token, 0)).await.unwrap();
@@ -336,7 +336,7 @@ async fn a_seed_that_named_itself_counts_once_it_is_approved() {
 }
 
 #[tokio::test]
-async fn registrations_are_signed_for_this_server_just_now() {
+async fn registration_needs_fresh_signatures_for_this_server() {
     let (service, _dir) = fresh_service(ClusterNetwork::Private).await;
     let token = token(&service, None).await;
     let stranger: JoinToken = "a-token-nobody-gave".parse().unwrap();
@@ -394,7 +394,7 @@ async fn a_seed_is_written_by_its_key_or_the_operator() {
 }
 
 #[tokio::test]
-async fn there_are_so_many_seeds() {
+async fn approved_and_pending_seeds_are_limited_separately() {
     let (service, _dir) = fresh_service(ClusterNetwork::Dynamic).await;
     let token = token(&service, None).await;
     for n in 0..MAX_PENDING {

@@ -92,7 +92,7 @@ async fn names_that_differ_only_in_case_are_one() {
 
 /// An earlier release has registered both.
 #[tokio::test]
-async fn two_nodes_with_names_of_one_spelling_each_come_back() {
+async fn legacy_nodes_whose_names_differ_only_in_case_both_rejoin() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let token = token(&service, None, None).await;
     for (key, name) in [(1, "web"), (2, "other")] {
@@ -119,7 +119,7 @@ async fn two_nodes_with_names_of_one_spelling_each_come_back() {
 
 /// A typing error is told as such, with the name that was probably meant.
 #[tokio::test]
-async fn a_mistyped_name_is_no_absent_node() {
+async fn mistyped_name_gets_a_suggestion() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let token = token(&service, None, None).await;
     for (key, name) in [(1, "home"), (2, "laptop")] {
@@ -140,7 +140,7 @@ async fn a_mistyped_name_is_no_absent_node() {
 
 /// Attack: a stolen resume token.
 #[tokio::test]
-async fn a_stolen_session_is_worth_nothing() {
+async fn stolen_resume_token_admits_no_other_key() {
     let (service, dir) = service(EffectiveNetwork::Private).await;
     let token = token(&service, None, Some(1)).await;
     let session = join(&service, NOW, request(1, "a", &token)).await.unwrap().session_token.unwrap();
@@ -190,7 +190,7 @@ async fn a_removed_node_stays_out_until_it_is_let_in() {
 }
 
 #[tokio::test]
-async fn a_full_cluster_takes_back_whom_it_knows() {
+async fn full_cluster_admits_registered_nodes() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let token = token(&service, None, None).await;
     code(&service, NOW, request(1, "a", &token)).await.unwrap();
@@ -231,7 +231,7 @@ async fn nodes_of_an_earlier_run_are_forgotten_if_ephemeral() {
 
 /// A row is damaged by an edit or a disk fault. Nodes that do not need the row are not affected.
 #[tokio::test]
-async fn a_damaged_row_fails_only_those_who_need_it() {
+async fn damaged_row_fails_only_the_joins_that_need_it() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let (good, bad) = (token(&service, None, None).await, token(&service, None, None).await);
     for (key, name) in [(1, "a"), (2, "b")] {

@@ -14,7 +14,7 @@ async fn a_token_ends_at_its_time() {
 }
 
 #[tokio::test]
-async fn only_the_bearer_learns_what_is_wrong_with_a_token() {
+async fn only_the_bearer_learns_a_tokens_state() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let token = token(&service, Some(NOW.0), None).await;
     let mut guess = request(1, "a", &token);
@@ -43,7 +43,7 @@ async fn uses_are_counted_once_for_each_new_node() {
 }
 
 #[tokio::test]
-async fn a_token_admits_what_it_is_for() {
+async fn token_admits_only_its_scope_and_names() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let make = async |new| {
         service
@@ -70,7 +70,7 @@ async fn a_token_admits_what_it_is_for() {
 }
 
 #[tokio::test]
-async fn all_who_came_by_a_token_are_removed_with_it() {
+async fn nodes_that_joined_by_a_token_are_removed_with_it() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let (lost, good) = (token(&service, Some(NOW.0 + 1000), None).await, token(&service, None, None).await);
     let late = UnixMs(NOW.0 + 1000);
@@ -144,7 +144,7 @@ async fn old_tokens_make_room_for_new_ones() {
 
 /// Attack: one token, a thousand nodes.
 #[tokio::test]
-async fn a_token_does_not_make_a_crowd() {
+async fn max_uses_limits_the_nodes_of_a_token() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     for (max_uses, expect) in [(None, 60), (Some(3), 3)] {
         let token = token(&service, None, max_uses).await;
@@ -159,7 +159,7 @@ async fn a_token_does_not_make_a_crowd() {
 }
 
 #[tokio::test]
-async fn cluster_secrets_are_a_keyring() {
+async fn any_cluster_secret_in_use_admits() {
     let (service, dir) = service(EffectiveNetwork::Private).await;
     let (old_row, old) = service.add_secret(NOW, &Actor::SERVER, CLUSTER, None).await.unwrap();
     let given = ClusterSecret::from_bytes([5; 32]);
@@ -194,7 +194,7 @@ async fn cluster_secrets_are_a_keyring() {
 }
 
 #[tokio::test]
-async fn concurrent_joins_share_no_use() {
+async fn concurrent_joins_do_not_exceed_max_uses() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let token = token(&service, None, Some(10)).await;
     let joins = (1..=40).map(|key| code(&service, NOW, request(key, &format!("n{key}"), &token)));
