@@ -1,7 +1,8 @@
 //! Checks the seeds of the flags at the start: the cluster's effective network type, and which seed is this server.
 //!
-//! While the server runs, [`verifier`] verifies the seeds ([`probe`]), at the rate that [`probe_cooldown`] allows; [`seed_identity`] proves this server to
-//! others; [`registrar`] registers it as a seed of another server's cluster; and [`revocation_push`] sends revocations to the seeds.
+//! While the server runs, [`verifier`] verifies the seeds ([`probe`]), at the rate that [`probe_cooldown`] allows; [`seed_identity`]
+//! proves this server to others; [`registrar`] registers it as a seed of another server's cluster; and [`revocation_push`] sends
+//! revocations to the seeds.
 
 mod http_client;
 mod probe;

@@ -85,6 +85,6 @@ pub(super) fn error_text(error: &axum::Error) -> String {
 
 /// Whether a message is longer than the connection takes.
 pub(super) fn is_too_long(error: &axum::Error) -> bool {
-    let error_text = error_text(error);
-    error_text.contains("too long") || error_text.contains("Space limit")
+    let text = error_text(error);
+    text.contains("too long") || text.contains("Space limit")
 }

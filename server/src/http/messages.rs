@@ -78,8 +78,8 @@ impl FromRequestParts<App> for WebSocketCaller {
     }
 }
 
-/// Opens a WebSocket by which nodes report, and are told of nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open it with
-/// `Authorization` as for a block.
+/// Opens a WebSocket on which nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open
+/// it with `Authorization` as for a block.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/messages", tag = "blocks", operation_id = "open_messages", security(("viewer" = []), ("admin" = [])),
     params(SubscriptionQuery),

@@ -102,9 +102,9 @@ pub(super) struct Presence {
     source: String,
     /// The node's observed addresses, newest first.
     observed: Vec<String>,
-    /// The node's NAT's mapping behavior (RFC 4787), as the node has measured it.
+    /// The mapping behavior (RFC 4787) of the node's NAT, as the node has measured it.
     mapping: Option<&'static str>,
-    /// The node's NAT's filtering behavior (RFC 4787), as the node has measured it.
+    /// The filtering behavior (RFC 4787) of the node's NAT, as the node has measured it.
     filtering: Option<&'static str>,
     /// The longest silence, in seconds, after which the node's NAT still had the mapping.
     nat_lifetime_s: Option<u32>,
@@ -158,7 +158,7 @@ pub(super) struct NodePage {
 }
 
 impl NodeView {
-    fn new(row: NodeRow, stay: NodeActivity, now: UnixMs) -> Self {
+    fn new(row: NodeRow, activity: NodeActivity, now: UnixMs) -> Self {
         Self {
             id: row.id.to_string(),
             name: row.name.to_string(),
@@ -176,9 +176,9 @@ impl NodeView {
             join_token: row.token.map(|token| token.to_string()),
             first_seen_unix_ms: row.first_seen_ms,
             last_seen_unix_ms: row.last_seen_ms,
-            presence: stay.connected.map(|session| Presence::new(&session, now)),
-            announced_unix_ms: stay.announced.map(|at| now.minus(at.elapsed()).0),
-            refused: stay.refused.map(|refused| Refusal::new(&refused, now)),
+            presence: activity.connected.map(|session| Presence::new(&session, now)),
+            announced_unix_ms: activity.announced.map(|at| now.minus(at.elapsed()).0),
+            refused: activity.refused.map(|refused| Refusal::new(&refused, now)),
         }
     }
 }
@@ -224,9 +224,9 @@ pub(super) async fn list(
     let look_up = move |broker: &Broker| -> Vec<NodeActivity> {
         ids.iter().map(|id| NodeActivity::of(broker, &name, id)).collect()
     };
-    let stays = app.broker.query(look_up).await?;
+    let activities = app.broker.query(look_up).await?;
     let now = UnixMs::now();
-    let items = rows.into_iter().zip(stays).map(|(row, stay)| NodeView::new(row, stay, now));
+    let items = rows.into_iter().zip(activities).map(|(row, activity)| NodeView::new(row, activity, now));
     Ok(Json(NodePage { items: items.collect(), next }))
 }
 
@@ -274,8 +274,8 @@ pub(super) async fn get(
     let name = app.service.cluster(&cluster)?.name.clone();
     let id = parse_id(&id)?;
     let row = app.service.node(&cluster, &id).await?;
-    let stay = app.broker.query(move |broker| NodeActivity::of(broker, &name, &id)).await?;
-    Ok(Json(NodeView::new(row, stay, UnixMs::now())))
+    let activity = app.broker.query(move |broker| NodeActivity::of(broker, &name, &id)).await?;
+    Ok(Json(NodeView::new(row, activity, UnixMs::now())))
 }
 
 /// Removes a node, disconnects it and tells all members. It can't join again until the revocation is lifted.

@@ -47,9 +47,9 @@ struct PairNode {
     /// The node's class.
     #[schema(example = "Private")]
     class: Option<&'static str>,
-    /// The node's NAT's mapping behavior, as the node has measured it.
+    /// The mapping behavior of the node's NAT, as the node has measured it.
     mapping: Option<&'static str>,
-    /// The node's NAT's filtering behavior, as the node has measured it.
+    /// The filtering behavior of the node's NAT, as the node has measured it.
     filtering: Option<&'static str>,
     /// The last refusal, if the node was refused and is not present.
     refused: Option<Refusal>,
@@ -76,9 +76,9 @@ struct PairSide {
     id: String,
     /// The node's class.
     class: Option<&'static str>,
-    /// The node's NAT's mapping behavior, as the node has measured it.
+    /// The mapping behavior of the node's NAT, as the node has measured it.
     mapping: Option<&'static str>,
-    /// The node's NAT's filtering behavior, as the node has measured it.
+    /// The filtering behavior of the node's NAT, as the node has measured it.
     filtering: Option<&'static str>,
     /// The types of the node's candidates: `host`, `srflx`, `mapped`, `relay`.
     offered: Vec<&'static str>,

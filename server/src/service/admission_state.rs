@@ -90,7 +90,8 @@ impl AdmissionState {
 
     /// Admits or refuses a node. A use of a token is counted for each new node only.
     ///
-    /// A right is needed only for the first join: a registered node comes back by its key, until the operator removes it or ends its session.
+    /// A right is needed only for the first join: a registered node comes back by its key, until the operator removes it or ends
+    /// its session.
     pub(super) fn judge(
         &mut self,
         number: usize,

@@ -65,8 +65,8 @@ async fn send_events(socket: &mut WebSocket, stream: &mut Stream) -> Result<(), 
 fn parse(message: Option<Result<Message, axum::Error>>) -> Result<Option<Kind>, End> {
     match message {
         Some(Ok(Message::Text(text))) => {
-            let word = serde_json::from_str::<ClientMessage>(&text).ok();
-            match word.and_then(|word| word.kind.parse().ok()) {
+            let message = serde_json::from_str::<ClientMessage>(&text).ok();
+            match message.and_then(|message| message.kind.parse().ok()) {
                 Some(kind @ (Kind::Ping | Kind::Pong)) => Ok(Some(kind)),
                 _ => Err(End::Close(close_code::POLICY, "a client says system:ping or system:pong")),
             }
