@@ -1,0 +1,274 @@
+//! Atomic file writes: after a crash or a power failure, a file has either its old or its new content.
+//!
+//! The content goes to a temporary file beside the target. A commit syncs that file, gives it the target's name, and syncs the folder.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+/// The permissions of a new file. Only Unix distinguishes them; elsewhere the folder's access list applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// 0600: only the owner has access.
+    Private,
+    /// 0666 less the umask, as with [`File::create`].
+    Default,
+}
+
+impl Mode {
+    /// Options that create a file with this mode for writing, and fail if it exists.
+    #[must_use]
+    pub fn create_new(self) -> OpenOptions {
+        let mut options = OpenOptions::new();
+        options.write(true).create_new(true);
+        #[cfg(unix)]
+        if self == Self::Private {
+            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        }
+        options
+    }
+}
+
+/// A temporary file that takes the name of its target when it is committed. Dropping it before that removes it.
+#[derive(Debug)]
+pub struct AtomicFile {
+    file: File,
+    temporary: TemporaryPath,
+    target: PathBuf,
+}
+
+impl AtomicFile {
+    /// Creates the empty file `TARGET.SUFFIX`, for a target that has one writer at a time.
+    ///
+    /// A file of that name is left over from a crash. It is removed and not reused, because it may have another mode or be a link.
+    ///
+    /// # Errors
+    /// The leftover can't be removed, or the file can't be created.
+    pub fn create(target: &Path, suffix: &str, mode: Mode) -> io::Result<Self> {
+        let path = target.with_added_extension(suffix);
+        remove_if_exists(&path)?;
+        Self::open(target, path, mode)
+    }
+
+    /// Creates the empty file `TARGET.RANDOM.SUFFIX`, for a target that may have several writers at once.
+    ///
+    /// # Errors
+    /// The file can't be created, or the system gives no randomness.
+    pub fn create_unique(target: &Path, suffix: &str, mode: Mode) -> io::Result<Self> {
+        let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
+        Self::open(target, target.with_added_extension(format!("{random:016x}.{suffix}")), mode)
+    }
+
+    fn open(target: &Path, path: PathBuf, mode: Mode) -> io::Result<Self> {
+        let file = mode.create_new().open(&path)?;
+        Ok(Self { file, temporary: TemporaryPath { path, exists: true }, target: target.to_owned() })
+    }
+
+    /// The path of the temporary file.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.temporary.path
+    }
+
+    /// The open temporary file, for example to lock it or to change its owner.
+    #[must_use]
+    pub fn as_file(&self) -> &File {
+        &self.file
+    }
+
+    /// Creates or replaces the target.
+    ///
+    /// # Errors
+    /// The target is unchanged, unless it was the final sync of the folder that failed. The temporary file is removed.
+    pub fn commit(self) -> io::Result<()> {
+        self.commit_by(|from, to| fs::rename(from, to))
+    }
+
+    /// Creates the target and never replaces it. Needs a file system with hard links.
+    ///
+    /// # Errors
+    /// [`ErrorKind::AlreadyExists`] if the target exists; else as for [`commit`](Self::commit).
+    pub fn commit_new(self) -> io::Result<()> {
+        self.commit_by(|from, to| fs::hard_link(from, to).and_then(|()| fs::remove_file(from)))
+    }
+
+    /// Creates the target by [`rename_if_absent`], which also works without hard links.
+    ///
+    /// # Errors
+    /// As for [`commit_new`](Self::commit_new).
+    pub fn commit_if_absent(self) -> io::Result<()> {
+        self.commit_by(rename_if_absent)
+    }
+
+    fn commit_by(mut self, rename: impl FnOnce(&Path, &Path) -> io::Result<()>) -> io::Result<()> {
+        self.file.sync_all()?;
+        rename(&self.temporary.path, &self.target)?;
+        self.temporary.exists = false;
+        sync_folder(folder_of(&self.target))
+    }
+}
+
+impl Write for AtomicFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}
+
+/// The path of a temporary file. Dropping this removes the file.
+#[derive(Debug)]
+struct TemporaryPath {
+    path: PathBuf,
+    /// `false` after the rename, when the name may belong to the next writer.
+    exists: bool,
+}
+
+impl Drop for TemporaryPath {
+    fn drop(&mut self) {
+        if self.exists {
+            // A leftover does no harm, and nobody can be told of it here.
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+/// Creates or replaces a file atomically, by way of `TARGET.SUFFIX`.
+///
+/// # Errors
+/// As for [`AtomicFile::create`] and [`AtomicFile::commit`].
+pub fn write(target: &Path, suffix: &str, mode: Mode, content: &[u8]) -> io::Result<()> {
+    let mut file = AtomicFile::create(target, suffix, mode)?;
+    file.write_all(content)?;
+    file.commit()
+}
+
+/// Renames a file unless the new name is taken.
+///
+/// Memory cards and some network drives have no hard links. There, a file that appears between the check and the rename is replaced.
+///
+/// # Errors
+/// [`ErrorKind::AlreadyExists`] if the name is taken, or the error of the file system.
+pub fn rename_if_absent(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::hard_link(from, to) {
+        Ok(()) => fs::remove_file(from),
+        Err(_) if fs::symlink_metadata(to).is_ok() => Err(ErrorKind::AlreadyExists.into()),
+        Err(_) => fs::rename(from, to),
+    }
+}
+
+/// Removes a file, if there is one.
+///
+/// # Errors
+/// The file exists and can't be removed.
+pub fn remove_if_exists(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        outcome => outcome,
+    }
+}
+
+/// The folder that contains a path; `.` for a bare file name.
+#[must_use]
+pub fn folder_of(path: &Path) -> &Path {
+    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Writes a folder's entries to the disk, so that new names survive a power failure.
+///
+/// Does nothing where that is impossible: outside Unix, on file systems that can't sync folders, and for a folder that may be
+/// written but not read.
+///
+/// # Errors
+/// Any other error of the file system.
+pub fn sync_folder(folder: &Path) -> io::Result<()> {
+    const IMPOSSIBLE: [ErrorKind; 3] =
+        [ErrorKind::InvalidInput, ErrorKind::Unsupported, ErrorKind::PermissionDenied];
+    if !cfg!(unix) {
+        return Ok(());
+    }
+    match File::open(folder).and_then(|folder| folder.sync_all()) {
+        Err(error) if IMPOSSIBLE.contains(&error.kind()) => Ok(()),
+        outcome => outcome,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type Commit = fn(AtomicFile) -> io::Result<()>;
+
+    fn names_in(folder: &Path) -> Vec<String> {
+        let entries = fs::read_dir(folder).unwrap();
+        entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+    }
+
+    #[test]
+    fn only_commit_replaces_an_existing_file() {
+        let cases: [(&str, Commit, bool); 3] = [
+            ("commit", AtomicFile::commit, true),
+            ("commit_new", AtomicFile::commit_new, false),
+            ("commit_if_absent", AtomicFile::commit_if_absent, false),
+        ];
+        for (name, commit, replaces) in cases {
+            let folder = tempfile::tempdir().unwrap();
+            let target = folder.path().join("a.txt");
+            let attempt = |content: &str| {
+                let mut file = AtomicFile::create_unique(&target, "new", Mode::Private).unwrap();
+                file.write_all(content.as_bytes()).unwrap();
+                (commit(file).map_err(|error| error.kind()), fs::read_to_string(&target).unwrap())
+            };
+            assert_eq!(attempt("first"), (Ok(()), "first".to_owned()), "{name}");
+            let (outcome, content) =
+                if replaces { (Ok(()), "second") } else { (Err(ErrorKind::AlreadyExists), "first") };
+            assert_eq!(attempt("second"), (outcome, content.to_owned()), "{name}");
+            assert_eq!(names_in(folder.path()), ["a.txt"], "{name}");
+        }
+    }
+
+    #[test]
+    fn uncommitted_file_is_removed_and_leaves_the_target_unchanged() {
+        let folder = tempfile::tempdir().unwrap();
+        let target = folder.path().join("a.txt");
+        fs::write(&target, "old").unwrap();
+        let mut file = AtomicFile::create(&target, "part", Mode::Default).unwrap();
+        file.write_all(b"new").unwrap();
+        assert_eq!(file.path(), folder.path().join("a.txt.part"));
+        drop(file);
+        assert_eq!(fs::read(&target).unwrap(), b"old");
+        assert_eq!(names_in(folder.path()), ["a.txt"]);
+    }
+
+    #[test]
+    fn failed_commit_removes_the_temporary_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let target = folder.path().join("folder");
+        fs::create_dir(&target).unwrap();
+        assert!(write(&target, "new", Mode::Default, b"text").is_err());
+        assert_eq!(names_in(folder.path()), ["folder"]);
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn leftover_of_a_crash_is_not_reused() {
+        use std::os::unix::fs::PermissionsExt;
+
+        let folder = tempfile::tempdir().unwrap();
+        let (target, leftover) = (folder.path().join("secret"), folder.path().join("secret.new"));
+        fs::write(&leftover, "a longer text").unwrap();
+        fs::set_permissions(&leftover, fs::Permissions::from_mode(0o644)).unwrap();
+        write(&target, "new", Mode::Private, b"text").unwrap();
+        assert_eq!(fs::read(&target).unwrap(), b"text");
+        assert_eq!(fs::metadata(&target).unwrap().permissions().mode() & 0o7777, 0o600);
+        assert_eq!(names_in(folder.path()), ["secret"]);
+    }
+
+    #[test]
+    fn bare_file_name_is_in_the_current_folder() {
+        assert_eq!(folder_of(Path::new("a")), Path::new("."));
+        assert_eq!(folder_of(Path::new("a/b")), Path::new("a"));
+    }
+}
