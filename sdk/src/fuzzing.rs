@@ -4,8 +4,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
+use meetpoint_io::http::{Method, read_response};
 
-use crate::network::http;
 #[cfg(feature = "portmap")]
 use crate::portmap::{self, PortMapping};
 use crate::quic::datagrams::mark::{self, APPLICATION};
@@ -33,7 +33,8 @@ pub fn seed_list(text: &str) -> Option<Vec<FoundSeed>> {
 /// An answer by HTTP: status and body.
 #[must_use]
 pub fn http_answer(answer: &[u8]) -> Option<(u16, String)> {
-    http::parse(answer).ok().map(|answer| (answer.status, answer.text()))
+    let response = read_response(answer, &Method::GET, answer.len()).ok()?;
+    Some((response.status.as_u16(), response.text().into_owned()))
 }
 
 /// Where an answer to UPnP's search says that the router's description is.

@@ -6,12 +6,13 @@
 //! whoever has the key can act as this node.
 
 use std::fmt;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use data_encoding::BASE64;
 use ed25519_dalek::{Signer, SigningKey};
+use meetpoint_io::file::{AtomicFile, Mode, folder_of, sync_folder};
 use meetpoint_proto::shown::secret_file;
 use meetpoint_proto::text;
 use meetpoint_proto::{NodeId, Signature};
@@ -101,7 +102,8 @@ impl NodeKey {
     pub fn load_or_create(path: &Path) -> Result<Self, KeyError> {
         match Self::load(path) {
             Err(KeyError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
-                Self::ephemeral()?.create(path)?;
+                let created = Self::ephemeral()?.create(path);
+                created.map_err(|source| KeyError::Io { action: "create", path: path.to_owned(), source })?;
                 Self::load(path)
             }
             outcome => outcome,
@@ -157,26 +159,15 @@ impl NodeKey {
         format!("-----BEGIN PRIVATE KEY-----\n{body}\n-----END PRIVATE KEY-----\n")
     }
 
-    /// Writes a temporary file beside `path` and links it there: a link, unlike a rename, fails
-    /// if the name is taken, so that a key is either complete or absent and is never replaced.
-    fn create(&self, path: &Path) -> Result<(), KeyError> {
-        let io = |source| KeyError::Io { action: "create", path: path.to_owned(), source };
-        let mut suffix = [0; 8];
-        getrandom::fill(&mut suffix).map_err(KeyError::Random)?;
-        let mut name = path.as_os_str().to_owned();
-        name.push(format!(".{:016x}.new", u64::from_be_bytes(suffix)));
-        let temporary = PathBuf::from(name);
-
-        let mut file = private_options().open(&temporary).map_err(io)?;
-        let written =
-            file.write_all(self.to_pem().as_bytes()).and_then(|()| file.sync_all()).and_then(|()| {
-                match fs::hard_link(&temporary, path) {
-                    Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-                    outcome => outcome,
-                }
-            });
-        let removed = fs::remove_file(&temporary);
-        written.and(removed).and_then(|()| sync_folder(path)).map_err(io)
+    /// Writes the key to `path`, unless another process has written one there meanwhile. A key file is never replaced.
+    fn create(&self, path: &Path) -> io::Result<()> {
+        let mut file = AtomicFile::create_unique(path, "new", Mode::Private)?;
+        file.write_all(self.to_pem().as_bytes())?;
+        match file.commit_new() {
+            // The other process may not have synced the folder yet, and a node that lost its key would lose its identity.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => sync_folder(folder_of(path)),
+            outcome => outcome,
+        }
     }
 }
 
@@ -184,30 +175,6 @@ impl fmt::Debug for NodeKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "NodeKey(of {})", self.id())
     }
-}
-
-/// Makes a new file that only its owner may read.
-pub(crate) fn private_options() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options
-}
-
-/// Makes the new name survive a loss of power: a node that lost its key would be somebody else.
-#[cfg(unix)]
-fn sync_folder(path: &Path) -> io::Result<()> {
-    match path.parent() {
-        Some(folder) if folder != Path::new("") => File::open(folder)?.sync_all(),
-        _ => File::open(".")?.sync_all(),
-    }
-}
-
-/// Elsewhere a folder is not a file.
-#[cfg(not(unix))]
-fn sync_folder(_path: &Path) -> io::Result<()> {
-    Ok(())
 }
 
 /// Asks the open file, not its name, which could point elsewhere by now.

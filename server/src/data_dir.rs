@@ -1,11 +1,12 @@
 //! The data directory: mode 0700, its secrets mode 0600, locked by one server at a time. All that is in it belongs to its owner,
 //! whoever has written it.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
-use std::io::{self, Write};
+use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
+use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use meetpoint_io::file::{self, Mode, folder_of, remove_if_exists};
 use meetpoint_proto::text::trim;
 use thiserror::Error;
 
@@ -55,10 +56,7 @@ impl DataDir {
         let at = |source| DataError::Io { path: path.to_path_buf(), source };
         if !path.exists() {
             DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(at)?;
-            let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-            let given =
-                File::open(path).and_then(|dir| give_to_owner_of(&dir, parent.unwrap_or(Path::new("."))));
-            given.map_err(at)?;
+            File::open(path).and_then(|dir| give_to_owner_of(&dir, folder_of(path))).map_err(at)?;
         }
         let lock_path = path.join(LOCK);
         let lock = OpenOptions::new().create(true).append(true).mode(0o600).open(&lock_path);
@@ -104,16 +102,14 @@ impl DataDir {
     /// content.
     pub(crate) fn write_secret(&self, name: &str, content: &str) -> Result<(), DataError> {
         let path = self.file(name);
-        write_atomically(&path, content).map_err(|source| DataError::Io { path, source })
+        file::write(&path, "new", Mode::Private, content.as_bytes())
+            .map_err(|source| DataError::Io { path, source })
     }
 
     /// Removes a file, if there is one.
     pub(crate) fn remove(&self, name: &str) -> Result<(), DataError> {
         let path = self.file(name);
-        match fs::remove_file(&path) {
-            Err(source) if source.kind() != io::ErrorKind::NotFound => Err(DataError::Io { path, source }),
-            _ => Ok(()),
-        }
+        remove_if_exists(&path).map_err(|source| DataError::Io { path, source })
     }
 
     /// Creates a subdirectory with mode 0700.
@@ -145,18 +141,4 @@ pub(crate) fn check_files(path: &Path) -> Result<(), DataError> {
     let written = REGISTRY_FILES.into_iter().chain([LOCK, RAFT_FOLDER, BLOCKS_FOLDER]);
     written.map(|name| path.join(name)).chain([log]).try_for_each(|file| owner::check(&file, true))?;
     ENCLOSED_FILES.into_iter().try_for_each(|name| owner::check(&path.join(name), false))
-}
-
-fn write_atomically(path: &Path, content: &str) -> io::Result<()> {
-    let draft = path.with_added_extension("new");
-    // A draft left over from a crash may have another mode, so it is not reused.
-    match fs::remove_file(&draft) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
-    file.write_all(content.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&draft, path)?;
-    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
 }

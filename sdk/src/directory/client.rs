@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use super::error::{DirectoryError, is_passing};
 use super::queue::Answer;
 pub(super) use crate::clock::unix_ms;
-use crate::network::http::{self, HttpError};
+use crate::network::http::{self, HttpError, Method, Request, Response};
 use crate::server::stream::{self, OpenOptions, ServerStream};
 use crate::server::url::ServerUrl;
 
@@ -147,17 +147,16 @@ impl Client {
     }
 
     /// Posts what this node signs.
-    async fn post(&self, path: &str, payload: String) -> Result<http::Answer, DirectoryError> {
+    async fn post(&self, path: &str, payload: String) -> Result<Response, DirectoryError> {
         let body = serde_json::to_string(&self.sign(payload)).map_err(|_| HttpError::BadAnswer)?;
-        let fields = format!("content-type: {JSON}\r\ncontent-length: {}", body.len());
-        self.ask(&format!("POST {path}"), &fields, body.as_bytes()).await
+        self.ask(|host| Request::new(Method::POST, host, path).header("Content-Type", JSON).body(body)).await
     }
 
     async fn report(&self, batch: &Batch) -> Result<Answer, DirectoryError> {
         let payload = Addressed { cluster: self.cluster.as_str(), batch };
         let payload = serde_json::to_string(&payload).map_err(|_| HttpError::BadAnswer)?;
         let answer = self.post(&self.path, payload).await?;
-        Ok(match answer.status {
+        Ok(match answer.status.as_u16() {
             200 => match serde_json::from_slice(&answer.body) {
                 Ok(accepted) => Answer::Accepted(accepted),
                 Err(error) => Answer::Failed(format!("the server's answer can't be read: {error}")),
@@ -178,8 +177,11 @@ impl Client {
 
     /// The directory's entry for a block; `None` if there is none.
     pub(super) async fn get(&self, id: &BlockId) -> Result<Option<Block>, DirectoryError> {
-        let line = format!("GET {}/{}", self.path, segment(id.as_str()));
-        match content(&self.ask(&line, &self.lookup_authorization()?, b"").await?) {
+        let target = format!("{}/{}", self.path, segment(id.as_str()));
+        let authorization = self.lookup_authorization()?;
+        match content(
+            &self.ask(|host| Request::get(host, target).header("Authorization", authorization)).await?,
+        ) {
             Ok(block) => Ok(Some(block)),
             Err(DirectoryError::Refused { code, .. }) if code == "unknown_block" => Ok(None),
             Err(error) => Err(error),
@@ -194,8 +196,8 @@ impl Client {
 
     /// Asks for something, with the node's signature of the request.
     async fn read<T: DeserializeOwned>(&self, target: String) -> Result<T, DirectoryError> {
-        let line = format!("GET {target}");
-        content(&self.ask(&line, &self.authorization(line.clone())?, b"").await?)
+        let authorization = self.authorization(format!("GET {target}"))?;
+        content(&self.ask(|host| Request::get(host, target).header("Authorization", authorization)).await?)
     }
 
     /// Asks what differs between what the node has and what the directory knows. The node's signature covers the body.
@@ -205,12 +207,16 @@ impl Client {
         content_type: &str,
         body: &[u8],
     ) -> Result<T, DirectoryError> {
-        let line = format!("POST /v1/clusters/{}/sync/{what}", self.cluster);
+        let target = format!("/v1/clusters/{}/sync/{what}", self.cluster);
         let authorization =
-            self.authorization(format!("{line} {}", HEXLOWER.encode(&Sha256::digest(body))))?;
-        let len = body.len();
-        let fields = format!("{authorization}\r\ncontent-type: {content_type}\r\ncontent-length: {len}");
-        content(&self.ask(&line, &fields, body).await?)
+            self.authorization(format!("POST {target} {}", HEXLOWER.encode(&Sha256::digest(body))))?;
+        let request = |host: &str| {
+            Request::new(Method::POST, host, target)
+                .header("Authorization", authorization)
+                .header("Content-Type", content_type)
+                .body(body.to_vec())
+        };
+        content(&self.ask(request).await?)
     }
 
     /// The header for all look-ups of a minute: a signature takes both sides longer than the rest.
@@ -230,18 +236,17 @@ impl Client {
     /// The header by which the server knows who asks.
     fn authorization(&self, request: String) -> Result<String, DirectoryError> {
         let signed = serde_json::to_vec(&self.sign(request)).map_err(|_| HttpError::BadAnswer)?;
-        Ok(format!("authorization: Node {}", BASE64URL_NOPAD.encode(&signed)))
+        Ok(format!("Node {}", BASE64URL_NOPAD.encode(&signed)))
     }
 
     fn sign(&self, payload: String) -> Signed {
         Signed::new(&self.key, unix_ms(), payload)
     }
 
-    async fn ask(&self, line: &str, fields: &str, body: &[u8]) -> Result<http::Answer, DirectoryError> {
+    /// Sends a request to the current server. `request` builds it for that server's host.
+    async fn ask(&self, request: impl FnOnce(&str) -> Request) -> Result<Response, DirectoryError> {
         let options = self.server.borrow().clone().ok_or(DirectoryError::NoServer)?;
-        let host = options.server.authority();
-        let head = format!("{line} HTTP/1.1\r\nhost: {host}\r\naccept: application/json\r\n{fields}\r\n\r\n");
-        let request = [head.as_bytes(), body].concat();
+        let request = request(&options.server.authority()).header("Accept", JSON);
         if let Some(mut stream) = self.take_idle(&options.server) {
             // The server may have closed it meanwhile. All requests can be repeated.
             match http::exchange_up_to(MAX_ANSWER_LEN, &mut stream, &request).await {
@@ -272,15 +277,16 @@ impl Client {
     }
 }
 
-fn content<T: DeserializeOwned>(answer: &http::Answer) -> Result<T, DirectoryError> {
-    match answer.status {
+fn content<T: DeserializeOwned>(answer: &Response) -> Result<T, DirectoryError> {
+    match answer.status.as_u16() {
         200 => serde_json::from_slice(&answer.body).map_err(|_| HttpError::BadAnswer.into()),
         _ => Err(refused(answer)),
     }
 }
 
-fn refused(answer: &http::Answer) -> DirectoryError {
+fn refused(answer: &Response) -> DirectoryError {
     let Problem { code, detail, hint } = serde_json::from_slice(&answer.body).unwrap_or_default();
-    let code = if code.is_empty() { format!("HTTP {}", answer.status) } else { code };
-    DirectoryError::Refused { status: answer.status, code, detail, hint }
+    let status = answer.status.as_u16();
+    let code = if code.is_empty() { format!("HTTP {status}") } else { code };
+    DirectoryError::Refused { status, code, detail, hint }
 }

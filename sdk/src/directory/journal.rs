@@ -3,12 +3,13 @@
 //! The file is written without waiting for the disk, so it outlives a crash of the program, and not always one of the
 //! machine. Only one program at a time has it.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use meetpoint_io::file::{AtomicFile, Mode};
+
 use super::queue::Note;
-use crate::key::private_options;
 
 /// The first line: a file that begins in another way was named by mistake.
 const HEADER: &str = "meetpoint directory 1\n";
@@ -32,7 +33,7 @@ impl Journal {
     pub(super) fn open(path: &Path) -> io::Result<(Self, Vec<Note>)> {
         let mut file = match File::options().read(true).append(true).open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                private_options().read(true).open(path)?
+                Mode::Private.create_new().read(true).open(path)?
             }
             outcome => outcome?,
         };
@@ -67,15 +68,12 @@ impl Journal {
 
     fn write_anew(&mut self, notes: impl Iterator<Item = Note>) -> io::Result<()> {
         let text: String = std::iter::once(HEADER.to_owned()).chain(notes.map(|note| line(&note))).collect();
-        let new = self.path.with_added_extension("new");
-        match fs::remove_file(&new) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let mut file = private_options().open(&new)?;
+        let mut new = AtomicFile::create(&self.path, "new", Mode::Private)?;
+        // The lock is taken before the rename, and lasts as long as this handle.
+        let file = new.as_file().try_clone()?;
         lock(&file)?;
-        file.write_all(text.as_bytes())?;
-        fs::rename(&new, &self.path)?;
+        new.write_all(text.as_bytes())?;
+        new.commit()?;
         (self.file, self.len) = (file, text.len());
         self.limit_len = MIN_LIMIT_LEN.max(4 * text.len());
         Ok(())
@@ -118,6 +116,8 @@ fn parse(text: &str) -> io::Result<Vec<Note>> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -5,11 +5,10 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
+use meetpoint_io::file::{AtomicFile, Mode};
 use meetpoint_proto::directory::Metadata;
 use sha2::{Digest, Sha256};
 use tokio::task::spawn_blocking;
-
-use crate::key::private_options;
 
 /// Read, sent and written at once.
 pub(super) const CHUNK_LEN: usize = 64 << 10;
@@ -59,20 +58,18 @@ pub(super) fn check_absent(target: &Path) -> io::Result<()> {
 /// An incomplete file. Dropping this removes it.
 #[derive(Debug)]
 pub(super) struct Part {
-    target: PathBuf,
-    path: PathBuf,
-    /// Away while another thread writes it.
+    file: AtomicFile,
+    /// A second handle of the file, and the hash of its content. `None` while a blocking thread has them.
     content: Option<(File, Sha256)>,
 }
 
 impl Part {
-    /// Makes an empty file beside the target, which must not be there.
+    /// Creates an empty file beside the target, which must not exist.
     pub(super) fn create(target: &Path) -> io::Result<Self> {
         check_absent(target)?;
-        let chance = getrandom::u64().map_err(io::Error::other)?;
-        let path = target.with_added_extension(format!("{chance:016x}.part"));
-        let file = private_options().open(&path)?;
-        Ok(Self { target: target.to_owned(), path, content: Some((file, Sha256::new())) })
+        let file = AtomicFile::create_unique(target, "part", Mode::Private)?;
+        let content = Some((file.as_file().try_clone()?, Sha256::new()));
+        Ok(Self { file, content })
     }
 
     pub(super) async fn write(&mut self, chunk: Vec<u8>) -> io::Result<()> {
@@ -92,24 +89,11 @@ impl Part {
     }
 
     /// Gives the file its name, once it is on the disk.
-    pub(super) async fn publish(mut self) -> io::Result<()> {
-        let (file, _) = self.content.take().ok_or(io::ErrorKind::BrokenPipe)?;
-        let (path, target) = (self.path.clone(), self.target.clone());
-        blocking(move || {
-            file.sync_all()?;
-            // Unlike a rename, a link replaces nothing. Some file systems have none.
-            match fs::hard_link(&path, &target) {
-                Err(_) if check_absent(&target).is_ok() => fs::rename(&path, &target),
-                outcome => outcome,
-            }
-        })
-        .await
-    }
-}
-
-impl Drop for Part {
-    fn drop(&mut self) {
-        // It is gone already if it was renamed.
-        let _ = fs::remove_file(&self.path);
+    pub(super) async fn publish(self) -> io::Result<()> {
+        let Self { file, content } = self;
+        let (handle, _) = content.ok_or(io::ErrorKind::BrokenPipe)?;
+        // The slow step runs apart from the commit, so that a fetch that is cancelled during it leaves no file.
+        blocking(move || handle.sync_all()).await?;
+        blocking(move || file.commit_if_absent()).await
     }
 }

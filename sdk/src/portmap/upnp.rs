@@ -16,7 +16,7 @@ use tokio::net::UdpSocket;
 use tokio::time::{Duration, Instant, timeout_at};
 
 use crate::network::egress::Egress;
-use crate::network::http::{self, HttpError};
+use crate::network::http::{self, HttpError, Method, Request};
 use crate::network::interfaces;
 use crate::server::url::ServerUrl;
 
@@ -172,28 +172,29 @@ impl Router {
              s:encodingStyle=\"http://schemas.xmlsoap.org/soap/encoding/\"><s:Body>\
              <u:{action} xmlns:u=\"{name}\">{arguments}</u:{action}></s:Body></s:Envelope>\r\n"
         );
-        let request = format!(
-            "POST {path} HTTP/1.0\r\nHost: {addr}\r\nSOAPAction: \"{name}#{action}\"\r\n\
-             Content-Type: text/xml; charset=\"utf-8\"\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
-            body.len()
-        );
+        let request = Request::new(Method::POST, addr, path)
+            .http_1_0()
+            .header("SOAPAction", format!("\"{name}#{action}\""))
+            .header("Content-Type", "text/xml; charset=\"utf-8\"")
+            .body(body)
+            .close();
         let mut stream = self.egress.connect(*addr).await?;
         let answer = http::exchange(&mut stream, &request).await?;
-        let body = answer.text();
+        let body = answer.text().into_owned();
         if answer.status == 200 {
             return Ok(body);
         }
         let code = xml::parse(&body).text("errorCode").and_then(|code| code.parse().ok());
-        Err(UpnpError::Refused(code.unwrap_or(answer.status)))
+        Err(UpnpError::Refused(code.unwrap_or(answer.status.as_u16())))
     }
 }
 
 async fn get(egress: &Egress, place: &Place) -> Result<String, UpnpError> {
     let Place { addr, path } = place;
-    let request = format!("GET {path} HTTP/1.0\r\nHost: {addr}\r\nConnection: close\r\n\r\n");
+    let request = Request::get(addr, path).http_1_0().close();
     let mut stream = egress.connect(*addr).await?;
     let answer = http::exchange(&mut stream, &request).await?;
-    if answer.status == 200 { Ok(answer.text()) } else { Err(UpnpError::BadAnswer) }
+    if answer.status == 200 { Ok(answer.text().into_owned()) } else { Err(UpnpError::BadAnswer) }
 }
 
 /// Where an answer to a search says that the description is.

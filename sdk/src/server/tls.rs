@@ -15,15 +15,14 @@
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use meetpoint_io::tls::ServerCertificate;
 use meetpoint_proto::id::Fingerprint;
 use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::ring;
+use rustls::pki_types::CertificateDer;
 use rustls::server::ParsedCertificate;
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
-};
+use rustls::{CertificateError, ClientConfig, Error, OtherError, RootCertStore};
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 
@@ -97,14 +96,8 @@ pub(crate) fn client_config(
     protocols: &[&[u8]],
     unverified: Option<Arc<Unverified>>,
 ) -> Result<ClientConfig, Error> {
-    let provider = Arc::new(ring::default_provider());
-    let public = OnceLock::new();
-    let verifier = ServerVerifier { pins, roots, unverified, public, provider: Arc::clone(&provider) };
-    let mut config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_no_client_auth();
+    let verifier = ServerVerifier { pins, roots, unverified, public: OnceLock::new() };
+    let mut config = meetpoint_io::tls::client_config(move |certificate| verifier.check(certificate))?;
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
     Ok(config)
 }
@@ -129,10 +122,37 @@ struct ServerVerifier {
     unverified: Option<Arc<Unverified>>,
     /// Verifies against the roots; `None` inside if there are none.
     public: OnceLock<Option<Arc<WebPkiServerVerifier>>>,
-    provider: Arc<CryptoProvider>,
 }
 
 impl ServerVerifier {
+    fn check(&self, certificate: ServerCertificate<'_>) -> Result<(), Error> {
+        let ServerCertificate { end_entity, intermediates, server_name, ocsp_response, now } = certificate;
+        let found = fingerprint(end_entity)?;
+        if self.pins.0.contains(&found) {
+            return Ok(());
+        }
+        let verdict = match self.public() {
+            Some(public) => public
+                .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+                .map(|_| ()),
+            None => Err(CertificateError::UnknownIssuer.into()),
+        };
+        if self.pins.is_empty() {
+            return match (verdict, &self.unverified) {
+                (Err(_), Some(unverified)) => {
+                    unverified.get_or_init(|| found);
+                    Ok(())
+                }
+                (verdict, _) => verdict,
+            };
+        }
+        // With pins, the mismatch is the helpful error, and not the reason why the roots refuse too.
+        verdict.map_err(|_| {
+            let mismatch = PinMismatch { expected: self.pins.clone(), found };
+            CertificateError::Other(OtherError(Arc::new(mismatch))).into()
+        })
+    }
+
     fn public(&self) -> Option<&WebPkiServerVerifier> {
         let verifier = self.public.get_or_init(|| {
             let roots = match &self.roots {
@@ -141,15 +161,11 @@ impl ServerVerifier {
                 Roots::Given(roots) => Arc::clone(roots),
             };
             // The builder refuses an empty store: then no public certificate is trusted.
-            WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&self.provider)).build().ok()
+            WebPkiServerVerifier::builder_with_provider(roots, Arc::new(ring::default_provider()))
+                .build()
+                .ok()
         });
         verifier.as_deref()
-    }
-}
-
-impl fmt::Debug for ServerVerifier {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ServerVerifier").field("pins", &self.pins).finish_non_exhaustive()
     }
 }
 
@@ -160,62 +176,4 @@ fn native_roots() -> RootCertStore {
     let (added, ignored) = roots.add_parsable_certificates(loaded.certs);
     tracing::debug!(added, ignored, errors = ?loaded.errors, "read the machine's root certificates");
     roots
-}
-
-impl ServerCertVerifier for ServerVerifier {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let found = fingerprint(end_entity)?;
-        if self.pins.0.contains(&found) {
-            return Ok(ServerCertVerified::assertion());
-        }
-        let verdict = match self.public() {
-            Some(public) => {
-                public.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
-            }
-            None => Err(CertificateError::UnknownIssuer.into()),
-        };
-        if self.pins.is_empty() {
-            return match (verdict, &self.unverified) {
-                (Err(_), Some(unverified)) => {
-                    unverified.get_or_init(|| found);
-                    Ok(ServerCertVerified::assertion())
-                }
-                (verdict, _) => verdict,
-            };
-        }
-        // If there are pins, the mismatch is the error that helps, and not why the roots refuse too.
-        verdict.map_err(|_| {
-            let mismatch = PinMismatch { expected: self.pins.clone(), found };
-            CertificateError::Other(OtherError(Arc::new(mismatch))).into()
-        })
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
-    }
 }

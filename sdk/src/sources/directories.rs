@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 use super::announcement::seed_name;
 use super::{FoundSeed, Search, SeedSource, Seeds, ServerError, SourceError};
-use crate::network::http::{self, HttpError};
+use crate::network::http::{self, HttpError, Method, Request};
 use crate::server::stream::{self, OpenError, OpenOptions};
 use crate::server::tls::{Pins, Roots};
 use crate::server::url::ServerUrl;
@@ -67,14 +67,17 @@ impl From<DirectoryError> for SourceError {
 struct Api {
     server: ServerUrl,
     insecure_http: bool,
-    /// A line of each request's head. Not shown.
-    header: Hidden,
+    auth: Option<AuthHeader>,
 }
 
-#[derive(Clone, Default)]
-struct Hidden(String);
+/// The header that authenticates each request. `Debug` does not show it.
+#[derive(Clone)]
+struct AuthHeader {
+    name: &'static str,
+    token: String,
+}
 
-impl std::fmt::Debug for Hidden {
+impl std::fmt::Debug for AuthHeader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("..")
     }
@@ -83,17 +86,17 @@ impl std::fmt::Debug for Hidden {
 impl Api {
     fn new(url: &str) -> Result<Self, ServerError> {
         let server = url.parse().map_err(|source| ServerError::Url { given: url.to_owned(), source })?;
-        Ok(Self { server, insecure_http: false, header: Hidden::default() })
+        Ok(Self { server, insecure_http: false, auth: None })
     }
 
     fn with_token(&self, token: &str) -> Self {
-        Self { header: Hidden(format!("Authorization: {token}\r\n")), ..self.clone() }
+        Self { auth: Some(AuthHeader { name: "Authorization", token: token.to_owned() }), ..self.clone() }
     }
 
     async fn ask(
         &self,
         seeds: &Seeds,
-        method: &str,
+        method: Method,
         path: &str,
         body: Option<Value>,
     ) -> Result<Value, DirectoryError> {
@@ -108,17 +111,19 @@ impl Api {
         };
         let (mut stream, _) = stream::stream(&options).await?;
         let body = body.map_or_else(String::new, |body| body.to_string());
-        let request = format!(
-            "{method} {path} HTTP/1.0\r\nHost: {}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n{}\
-             Connection: close\r\n\r\n{body}",
-            self.server.authority(),
-            body.len(),
-            self.header.0,
-        );
-        let answer = http::exchange(&mut stream, &request).await?;
+        let request = Request::new(method, self.server.authority(), path).http_1_0();
+        let mut request = request.header("Content-Type", "application/json").body(body);
+        if let Some(AuthHeader { name, token }) = &self.auth {
+            request = request.header(name, token);
+        }
+        let answer = http::exchange(&mut stream, &request.close()).await?;
         if answer.status != 200 {
-            let body = String::from_utf8_lossy(&answer.body).chars().take(200).collect();
-            return Err(DirectoryError::Status { path: path.to_owned(), status: answer.status, body });
+            let body = answer.text().chars().take(200).collect();
+            return Err(DirectoryError::Status {
+                path: path.to_owned(),
+                status: answer.status.as_u16(),
+                body,
+            });
         }
         // Some of Consul's answers are empty.
         Ok(serde_json::from_slice(&answer.body).unwrap_or_default())
@@ -154,7 +159,7 @@ impl Consul {
     #[must_use]
     pub fn token(mut self, token: &str) -> Self {
         let token: String = token.chars().filter(char::is_ascii_graphic).collect();
-        self.api.header = Hidden(format!("X-Consul-Token: {token}\r\n"));
+        self.api.auth = Some(AuthHeader { name: "X-Consul-Token", token: token.to_owned() });
         self
     }
 
@@ -177,7 +182,7 @@ impl Consul {
     async fn renew(&self, seeds: &Seeds, seed: &SeedAddr) -> Result<(), DirectoryError> {
         let pass = format!("/v1/agent/check/pass/service:{}", seed.name);
         // The entry may be that of an earlier run, at another address.
-        if self.has_entry(seeds, seed).await && self.api.ask(seeds, "PUT", &pass, None).await.is_ok() {
+        if self.has_entry(seeds, seed).await && self.api.ask(seeds, Method::PUT, &pass, None).await.is_ok() {
             return Ok(());
         }
         let entry = json!({
@@ -187,15 +192,15 @@ impl Consul {
             "Port": seed.port,
             "Check": { "TTL": format!("{LIFETIME_S}s"), "DeregisterCriticalServiceAfter": FORGET_AFTER },
         });
-        self.api.ask(seeds, "PUT", "/v1/agent/service/register", Some(entry)).await?;
-        self.api.ask(seeds, "PUT", &pass, None).await?;
+        self.api.ask(seeds, Method::PUT, "/v1/agent/service/register", Some(entry)).await?;
+        self.api.ask(seeds, Method::PUT, &pass, None).await?;
         Ok(())
     }
 
     /// True if the agent has exactly this entry.
     async fn has_entry(&self, seeds: &Seeds, seed: &SeedAddr) -> bool {
         let path = format!("/v1/agent/service/{}", seed.name);
-        self.api.ask(seeds, "GET", &path, None).await.is_ok_and(|entry| {
+        self.api.ask(seeds, Method::GET, &path, None).await.is_ok_and(|entry| {
             entry["Service"] == self.service.as_str()
                 && entry["Address"] == address(&seed.host).as_str()
                 && entry["Port"] == seed.port
@@ -204,7 +209,7 @@ impl Consul {
 
     async fn list(&self, seeds: &Seeds) -> Result<Vec<SeedAddr>, DirectoryError> {
         let path = format!("/v1/health/service/{}?passing=true", self.service);
-        let listed = self.api.ask(seeds, "GET", &path, None).await?;
+        let listed = self.api.ask(seeds, Method::GET, &path, None).await?;
         let listed = listed.as_array().ok_or(DirectoryError::Missing("the list of instances"))?;
         let seed = |entry: &Value| {
             let service = &entry["Service"];
@@ -327,20 +332,22 @@ impl Etcd {
     }
 
     async fn post(&self, seeds: &Seeds, path: &str, body: Value) -> Result<Value, DirectoryError> {
-        let Some(login) = &self.login else { return self.api.ask(seeds, "POST", path, Some(body)).await };
+        let Some(login) = &self.login else {
+            return self.api.ask(seeds, Method::POST, path, Some(body)).await;
+        };
         let known = login.token.lock().clone();
         if let Some(token) = known {
-            let answer = self.api.with_token(&token).ask(seeds, "POST", path, Some(body.clone())).await;
+            let answer = self.api.with_token(&token).ask(seeds, Method::POST, path, Some(body.clone())).await;
             // A token ends by time, by a restart, or when any user is changed, and each is told by another status.
             if !matches!(answer, Err(DirectoryError::Status { .. })) {
                 return answer;
             }
         }
         let user = json!({ "name": login.user, "password": login.password });
-        let answer = self.api.ask(seeds, "POST", "/v3/auth/authenticate", Some(user)).await?;
+        let answer = self.api.ask(seeds, Method::POST, "/v3/auth/authenticate", Some(user)).await?;
         let token = answer["token"].as_str().ok_or(DirectoryError::Missing("the token"))?;
         *login.token.lock() = Some(token.to_owned());
-        self.api.with_token(token).ask(seeds, "POST", path, Some(body)).await
+        self.api.with_token(token).ask(seeds, Method::POST, path, Some(body)).await
     }
 }
 

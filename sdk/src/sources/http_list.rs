@@ -8,7 +8,7 @@ use meetpoint_proto::shown::without_passwords;
 use thiserror::Error;
 
 use super::{Search, SeedSource, Seeds, SourceError, text};
-use crate::network::http::{self, HttpError};
+use crate::network::http::{self, HttpError, Request};
 use crate::server::stream::{self, OpenError, OpenOptions};
 use crate::server::tls::{Pins, Roots};
 use crate::server::url::{ServerUrl, UrlError};
@@ -105,16 +105,13 @@ impl HttpList {
             egress: Arc::clone(seeds.egress()),
         };
         let (mut stream, is_secure) = stream::stream(&options).await?;
-        let request = format!(
-            "GET {} HTTP/1.0\r\nHost: {}\r\nAccept: application/json\r\nConnection: close\r\n\r\n",
-            self.path,
-            self.server.authority()
-        );
+        let request = Request::get(self.server.authority(), &self.path).http_1_0();
+        let request = request.header("Accept", "application/json").close();
         let answer = http::exchange(&mut stream, &request).await?;
         if answer.status == 200 {
             Ok((answer.body, is_secure))
         } else {
-            Err(HttpListError::Status(answer.status))
+            Err(HttpListError::Status(answer.status.as_u16()))
         }
     }
 }

@@ -3,12 +3,13 @@
 //! It is one key. Its name is made of that key, so its certificate can be made again at any time, and no certificate is ever parsed.
 
 use std::fs::DirBuilder;
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use data_encoding::HEXLOWER;
+use meetpoint_io::file::Mode;
 use meetpoint_proto::text::pem;
 use meetpoint_server::read_text;
 use rcgen::{
@@ -20,7 +21,6 @@ use sha2::{Digest as _, Sha256};
 use crate::args::{CaArgs, CaCommand};
 use crate::exit::Failure;
 use crate::output;
-use crate::part::Part;
 
 const KEY: &str = "ca.key";
 /// What clients trust: the authority, and the one before it after a rotation.
@@ -135,12 +135,7 @@ fn read(file: &Path) -> Result<KeyPair, Failure> {
 
 /// Writes a file with mode 0600, completely or not at all.
 fn write(file: &Path, text: &str) -> Result<(), Failure> {
-    let write = || {
-        let mut part = Part::create(file)?;
-        part.write_all(text.as_bytes())?;
-        part.publish(file)
-    };
-    write().map_err(at(file))
+    meetpoint_io::file::write(file, "part", Mode::Private, text.as_bytes()).map_err(at(file))
 }
 
 fn at(path: &Path) -> impl FnOnce(io::Error) -> Failure {

@@ -4,6 +4,7 @@ use std::io::{self, BufRead, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use meetpoint_io::file::{AtomicFile, Mode};
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::token::{JoinToken, MAX_GIVEN_LEN, MINTED_TEXT_LEN, PREFIX};
@@ -16,7 +17,6 @@ use crate::home;
 use crate::invitation;
 use crate::join;
 use crate::output;
-use crate::part::Part;
 use crate::signals::Stop;
 
 /// Timeout for the server to admit the node that tries the login.
@@ -115,10 +115,10 @@ fn keep(file: &Path, login: &Login) -> io::Result<()> {
     if let Some(folder) = file.parent() {
         home::create(folder)?;
     }
-    let mut part = Part::create(file)?;
+    let mut part = AtomicFile::create(file, "part", Mode::Private)?;
     part.write_all(&serde_json::to_vec_pretty(login)?)?;
     home::give(part.path())?;
-    part.publish(file)
+    part.commit()
 }
 
 /// Remembers another name for this machine, if it is logged in.

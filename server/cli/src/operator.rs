@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use hyper::Method;
+use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
 use serde_json::{Value, json};
 

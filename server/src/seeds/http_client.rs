@@ -1,18 +1,13 @@
 //! One HTTP request to another server.
 //!
-//! It tries TLS first, then plain HTTP. Certificates are not checked: nothing secret is sent, and what matters is signed with a seed
-//! key. Sizes are limited here, the time by the caller.
+//! TLS is tried first, then plain HTTP. Certificates are not checked: nothing secret is sent, and relevant content is signed with a
+//! seed key. Sizes are limited here, the time by the caller.
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Bytes;
-use hyper::client::conn::http1;
-use hyper::header::{CONNECTION, CONTENT_TYPE, HOST};
-use hyper::{Method, StatusCode};
-use hyper_util::rt::TokioIo;
+use meetpoint_io::http::{self, Method, StatusCode};
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -20,19 +15,17 @@ use tokio::time::timeout;
 
 use crate::unverified_tls;
 
-/// Of an answer: a proof has 250 bytes, a state or a problem some more.
+/// Longest body of a response. A proof has 250 bytes, a status or a problem some more.
 const MAX_BODY_BYTES: usize = 64 * 1024;
-/// Of an answer's head: a proxy may add to it.
-const MAX_HEAD_BYTES: usize = 16 * 1024;
 
 /// Timeout for the TLS handshake. A server that speaks plain HTTP takes the ClientHello for an incomplete request and waits.
 const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A request, without the headers that all have.
+/// A request, without the headers that are the same for all.
 pub(super) struct Request {
     pub(super) method: Method,
     pub(super) path: String,
-    /// JSON, if there is any.
+    /// JSON, or empty.
     pub(super) body: Vec<u8>,
 }
 
@@ -42,8 +35,8 @@ impl Request {
     }
 }
 
-/// Asks; at most two connections are made, the second one if the first showed that TLS is not spoken.
-pub(super) async fn fetch(at: SocketAddr, request: Request) -> io::Result<(StatusCode, Bytes)> {
+/// Sends a request, and returns status and body. If the TLS handshake fails, a second connection carries it in plain HTTP.
+pub(super) async fn fetch(at: SocketAddr, request: Request) -> io::Result<(StatusCode, Vec<u8>)> {
     let stream = TcpStream::connect(at).await?;
     let opening = unverified_tls::unverified_connector()?.connect(ServerName::from(at.ip()), stream);
     match timeout(TLS_HANDSHAKE_TIMEOUT, opening).await {
@@ -52,34 +45,13 @@ pub(super) async fn fetch(at: SocketAddr, request: Request) -> io::Result<(Statu
     }
 }
 
-async fn exchange<S>(stream: S, at: SocketAddr, request: Request) -> io::Result<(StatusCode, Bytes)>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin,
-{
-    let request = hyper::Request::builder()
-        .method(request.method)
-        .uri(request.path)
-        .header(HOST, at.to_string())
-        .header(CONNECTION, "close")
-        .header(CONTENT_TYPE, "application/json")
-        .body(Full::new(Bytes::from(request.body)))
-        .map_err(io::Error::other)?;
-    let mut client = http1::Builder::new();
-    client.max_buf_size(MAX_HEAD_BYTES);
-    let (mut sender, connection) = client.handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    let answer = async {
-        let response = sender.send_request(request).await.map_err(io::Error::other)?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_BODY_BYTES).collect().await;
-        Ok((status, body.map_err(io::Error::other)?.to_bytes()))
-    };
-    // The connection ends before its last answer is read.
-    let connection = async {
-        let _ = connection.await;
-        std::future::pending::<()>().await;
-    };
-    tokio::select! {
-        answer = answer => answer,
-        () = connection => Err(io::ErrorKind::UnexpectedEof.into()),
-    }
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    at: SocketAddr,
+    Request { method, path, body }: Request,
+) -> io::Result<(StatusCode, Vec<u8>)> {
+    let request =
+        http::Request::new(method, at, path).header("Content-Type", "application/json").body(body).close();
+    let response = http::exchange(stream, &request, MAX_BODY_BYTES).await.map_err(io::Error::other)?;
+    Ok((response.status, response.body))
 }

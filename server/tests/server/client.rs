@@ -3,10 +3,7 @@
 use std::io::Read;
 use std::net::SocketAddr;
 
-use http_body_util::{BodyExt, Full};
-use hyper::body::Bytes;
-use hyper::{HeaderMap, Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
+use meetpoint_io::http::{HeaderMap, Method, Request, Response, StatusCode, exchange};
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -46,13 +43,11 @@ impl Reply {
 
 /// A request to be sent.
 pub(crate) struct Call {
-    request: hyper::http::request::Builder,
-    body: Vec<u8>,
+    request: Request,
 }
 
 pub(crate) fn call(method: Method, path: &str) -> Call {
-    let request = Request::builder().method(method).uri(path).header("host", "localhost");
-    Call { request, body: Vec::new() }
+    Call { request: Request::new(method, "localhost", path) }
 }
 
 pub(crate) fn get(path: &str) -> Call {
@@ -70,7 +65,8 @@ impl Call {
     }
 
     pub(crate) fn body(mut self, body: impl Into<Vec<u8>>) -> Self {
-        self.body = body.into();
+        let body: Vec<u8> = body.into();
+        self.request = self.request.body(body);
         self
     }
 
@@ -94,29 +90,15 @@ impl Call {
         self.bearer(&server.viewer_token()).send(server.info.http).await
     }
 
-    pub(crate) async fn send_over(
-        self,
-        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    ) -> Reply {
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.unwrap();
-        let connection = tokio::spawn(connection);
-        let request = self.request.body(Full::new(Bytes::from(self.body))).unwrap();
-        let response = sender.send_request(request).await.unwrap();
-        let (parts, body) = response.into_parts();
-        let body = body.collect().await.unwrap().to_bytes();
-        connection.abort();
+    pub(crate) async fn send_over(self, stream: impl AsyncRead + AsyncWrite + Unpin) -> Reply {
+        let Response { status, headers, body } = exchange(stream, &self.request, usize::MAX).await.unwrap();
         let mut text = Vec::new();
-        match parts.headers.get("content-encoding") {
+        match headers.get("content-encoding") {
             Some(coding) if coding == "gzip" => {
                 flate2::read::GzDecoder::new(&body[..]).read_to_end(&mut text).unwrap();
             }
             _ => text.extend_from_slice(&body),
         }
-        Reply {
-            status: parts.status,
-            headers: parts.headers,
-            text: String::from_utf8_lossy(&text).into_owned(),
-        }
+        Reply { status, headers, text: String::from_utf8_lossy(&text).into_owned() }
     }
 }

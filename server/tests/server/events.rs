@@ -5,10 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
-use http_body_util::{BodyExt, Empty};
-use hyper::body::{Bytes, Incoming};
-use hyper::{Method, Request, Response};
-use hyper_util::rt::TokioIo;
+use meetpoint_io::http::{self, Method, Request, StreamedResponse};
 use meetpoint_proto::wire::{ClientMessage, ServerMessage, TicketOutcome};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
@@ -29,7 +26,7 @@ pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A client of the events, over either transport.
 enum Watch {
-    Sse { body: Incoming, text: String },
+    Sse { body: Box<StreamedResponse<TcpStream>>, text: String },
     Socket(Box<WebSocketStream<TcpStream>>),
 }
 
@@ -50,10 +47,10 @@ impl Watch {
         match transport {
             Transport::Sse => {
                 let response = stream(server.info.http, &path, &headers).await;
-                assert_eq!(response.status().as_u16(), 200);
-                assert_eq!(response.headers()["content-type"], "text/event-stream");
-                assert_eq!(response.headers()["cache-control"], "no-store");
-                Self::Sse { body: response.into_body(), text: String::new() }
+                assert_eq!(response.status, 200);
+                assert_eq!(response.headers["content-type"], "text/event-stream");
+                assert_eq!(response.headers["cache-control"], "no-store");
+                Self::Sse { body: Box::new(response), text: String::new() }
             }
             Transport::Socket => {
                 let socket = socket(server.info.http, &path, &headers).await;
@@ -72,8 +69,8 @@ impl Watch {
                         *text = rest.to_owned();
                         return Some(envelope);
                     }
-                    let frame = body.frame().await?.expect("the stream ends cleanly");
-                    text.push_str(std::str::from_utf8(&frame.into_data().expect("data")).unwrap());
+                    let chunk = body.chunk().await.expect("the stream ends cleanly")?;
+                    text.push_str(std::str::from_utf8(&chunk).unwrap());
                 },
                 Self::Socket(socket) => match socket.next().await?.expect("a frame") {
                     Message::Text(text) => Some(serde_json::from_str(&text).unwrap()),
@@ -135,16 +132,12 @@ fn parsed(event: &str) -> Value {
     envelope
 }
 
-async fn stream(server: SocketAddr, path: &str, headers: &[(&str, String)]) -> Response<Incoming> {
-    let stream = TcpStream::connect(server).await.unwrap();
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.unwrap();
-    // Ends with the body.
-    tokio::spawn(connection);
-    let mut request = Request::get(path).header("host", "localhost").header("accept", "text/event-stream");
+async fn stream(server: SocketAddr, path: &str, headers: &[(&str, String)]) -> StreamedResponse<TcpStream> {
+    let mut request = Request::get("localhost", path).header("accept", "text/event-stream");
     for (name, value) in headers {
-        request = request.header(*name, value);
+        request = request.header(name, value);
     }
-    sender.send_request(request.body(Empty::<Bytes>::new()).unwrap()).await.unwrap()
+    http::send(TcpStream::connect(server).await.unwrap(), &request).await.unwrap()
 }
 
 pub(crate) async fn socket(
@@ -393,7 +386,7 @@ async fn number_of_streams_is_limited() {
         let headers = [("authorization", format!("Bearer {}", server.viewer_token()))];
         loop {
             let is_open = match transport {
-                Transport::Sse => stream(server.info.http, EVENTS, &headers).await.status().is_success(),
+                Transport::Sse => stream(server.info.http, EVENTS, &headers).await.status.is_success(),
                 Transport::Socket => socket(server.info.http, EVENTS, &headers).await.is_ok(),
             };
             if is_open {

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use meetpoint::Node;
 use meetpoint_cluster::{Cluster, Config, Event, Quorum, Reason, State, Watch};
+use meetpoint_io::http::{Request, Response, exchange};
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Mutex, Notify};
 use tokio::time::timeout;
@@ -85,13 +85,9 @@ async fn members_see_who_comes_and_goes_also_without_the_server() {
 }
 
 #[allow(clippy::disallowed_methods, reason = "a test asks the member as a load balancer would")]
-async fn get(addr: SocketAddr, path: &str) -> String {
-    let mut stream = TcpStream::connect(addr).await.expect("a connection");
-    let request = format!("GET {path} HTTP/1.1\r\nHost: member\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.expect("a request");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.expect("an answer");
-    answer
+async fn get(addr: SocketAddr, path: &str) -> Response {
+    let stream = TcpStream::connect(addr).await.expect("a connection");
+    exchange(stream, &Request::get("member", path), usize::MAX).await.expect("a response")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,8 +97,8 @@ async fn a_member_without_quorum_gets_no_requests_and_does_no_work() {
     let config = Config { quorum: Quorum::Members(2), ..Config::default() };
     let ada = start_with(&server, "ada", config.clone()).await;
     let addr = ada.serve_health("127.0.0.1:0").await.expect("a port");
-    assert!(get(addr, "/health").await.starts_with("HTTP/1.1 503"), "it is alone");
-    let metrics = get(addr, "/metrics").await;
+    assert_eq!(get(addr, "/health").await.status, 503, "it is alone");
+    let metrics = get(addr, "/metrics").await.text().into_owned();
     assert!(
         metrics.contains("meetpoint_cluster_average_latency_ms 0\n") && !metrics.contains(" -0"),
         "{metrics}"
@@ -123,10 +119,10 @@ async fn a_member_without_quorum_gets_no_requests_and_does_no_work() {
     };
     let bea = start_with(&server, "bea", config).await;
     timeout(STEP_TIMEOUT, began.notified()).await.expect("the work begins");
-    assert!(get(addr, "/health").await.starts_with("HTTP/1.1 200"));
-    let metrics = get(addr, "/metrics").await;
+    assert_eq!(get(addr, "/health").await.status, 200);
+    let metrics = get(addr, "/metrics").await.text().into_owned();
     assert!(metrics.contains("meetpoint_cluster_members{state=\"alive\"} 2"), "{metrics}");
-    assert!(get(addr, "/members").await.starts_with("HTTP/1.1 404"), "names are for the operator");
+    assert_eq!(get(addr, "/members").await.status, 404, "names are for the operator");
 
     bea.describe(|details| (details.rack, details.processes) = (Some("b7".to_owned()), Some(3)))
         .await
@@ -142,7 +138,7 @@ async fn a_member_without_quorum_gets_no_requests_and_does_no_work() {
     assert_eq!(bea.status().state, State::Left);
     let free = timeout(STEP_TIMEOUT, place.lock()).await;
     assert!(free.is_ok(), "the work has stopped");
-    assert!(get(addr, "/health").await.starts_with("HTTP/1.1 503"));
+    assert_eq!(get(addr, "/health").await.status, 503);
     ada.stop().await;
     assert_eq!(timeout(STEP_TIMEOUT, work).await.expect("in time").expect("no panic"), None);
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hyper::Method;
+use meetpoint_io::http::Method;
 use serde_json::{Value, json};
 
 use super::socket::Socket;

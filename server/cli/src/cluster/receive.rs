@@ -8,7 +8,7 @@ use std::io::{self, Read as _};
 use std::os::fd::OwnedFd;
 use std::process::{ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 
-use hyper::Method;
+use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

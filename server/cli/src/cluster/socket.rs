@@ -2,16 +2,13 @@
 
 use std::path::PathBuf;
 
-use http_body_util::Full;
-use hyper::body::Bytes;
-use hyper::header::HOST;
-use hyper::{Method, Request};
+use meetpoint_io::http::{self, Bytes, Method, Request, StreamedResponse};
 use serde_json::Value;
 use tokio::net::UnixStream;
 
 use crate::args::SocketArgs;
+use crate::delimited::Records;
 use crate::exit::Failure;
-use crate::http::{self, Answer, Parts};
 
 /// The longest line: a message of 16 MiB, with each byte escaped.
 const MAX_LINE_LEN: usize = 100 << 20;
@@ -44,19 +41,17 @@ impl Socket {
         method: Method,
         path: &str,
         body: impl Into<Bytes>,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<StreamedResponse<UnixStream>, Failure> {
         let stream = UnixStream::connect(&self.0).await.map_err(|error| {
             Failure::no_server(format!("no member answers at {}: {error}", self.0.display()))
         })?;
-        let request = Request::builder().method(method).uri(path).header(HOST, "member");
-        let request = request.body(Full::new(body.into())).map_err(Failure::failed)?;
-        let ended = |error| Failure::no_server(format!("the member has ended: {error}"));
-        let answer = http::send(stream, request).await.map_err(ended)?;
-        if answer.status().is_success() {
-            return Ok(answer);
+        let request = Request::new(method, "member", path).body(body);
+        let response = http::send(stream, &request).await.map_err(|error| failure(&error))?;
+        if response.status.is_success() {
+            return Ok(response);
         }
-        let why = answer.whole(MAX_LINE_LEN).await.unwrap_or_default();
-        Err(Failure::failed(String::from_utf8_lossy(&why).trim_end()))
+        let reason = response.collect(MAX_LINE_LEN).await.map(|response| response.body).unwrap_or_default();
+        Err(Failure::failed(String::from_utf8_lossy(&reason).trim_end()))
     }
 
     /// Sends a request, and gives the whole answer.
@@ -65,9 +60,9 @@ impl Socket {
         method: Method,
         path: &str,
         body: impl Into<Bytes>,
-    ) -> Result<Bytes, Failure> {
-        let answer = self.ask(method, path, body).await?.whole(MAX_LINE_LEN).await;
-        answer.map_err(|error| Failure::no_server(format!("the member has ended: {error}")))
+    ) -> Result<Vec<u8>, Failure> {
+        let response = self.ask(method, path, body).await?.collect(MAX_LINE_LEN).await;
+        Ok(response.map_err(|error| failure(&error))?.body)
     }
 
     /// Reads a JSON value from the member.
@@ -79,17 +74,24 @@ impl Socket {
 
     /// Reads JSON values from the member as they come.
     pub(super) async fn lines(&self, path: &str) -> Result<Lines, Failure> {
-        Ok(Lines(self.ask(Method::GET, path, "").await?.parts(b"\n", MAX_LINE_LEN)))
+        Ok(Lines(Records::new(self.ask(Method::GET, path, "").await?, b"\n", MAX_LINE_LEN)))
     }
 
     /// Has the member do something, and reads the JSON values that it answers as they come.
     pub(super) async fn post_lines(&self, path: &str, wanted: &Value) -> Result<Lines, Failure> {
-        Ok(Lines(self.ask(Method::POST, path, wanted.to_string()).await?.parts(b"\n", MAX_LINE_LEN)))
+        Ok(Lines(Records::new(self.ask(Method::POST, path, wanted.to_string()).await?, b"\n", MAX_LINE_LEN)))
     }
 }
 
-/// See [`Socket::lines`].
-pub(super) struct Lines(Parts);
+fn failure(error: &http::Error) -> Failure {
+    match error {
+        http::Error::InvalidRequest => Failure::failed(error),
+        _ => Failure::no_server(format!("the member has ended: {error}")),
+    }
+}
+
+/// A response that consists of JSON values, one per line.
+pub(super) struct Lines(Records<UnixStream>);
 
 impl Lines {
     /// `None` if the member has ended.

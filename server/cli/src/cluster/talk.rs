@@ -5,9 +5,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use data_encoding::BASE64;
-use hyper::Method;
-use hyper::body::Bytes;
 use meetpoint_cluster::MAX_PAYLOAD_LEN;
+use meetpoint_io::http::{Bytes, Method};
 use meetpoint_proto::url::segment;
 use serde_json::Value;
 

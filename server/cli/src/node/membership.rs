@@ -1,11 +1,12 @@
 //! The file that holds a node's current membership certificate.
 
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint::Node;
+use meetpoint_io::file::Mode;
 use meetpoint_server::read_text;
 
 use crate::exit::Failure;
@@ -25,7 +26,9 @@ pub(super) fn read(file: &Path) -> Result<Option<String>, Failure> {
 /// Writes the node's current certificate to the file.
 pub(super) fn save(node: &Node, file: &Path) -> Result<(), Failure> {
     let Some(newest) = node.membership() else { return Ok(()) };
-    write(file, &newest).map_err(|error| failed(file, &error))
+    let line = format!("{newest}\n");
+    meetpoint_io::file::write(file, "next", Mode::Default, line.as_bytes())
+        .map_err(|error| failed(file, &error))
 }
 
 /// Writes each renewed certificate of the node to the file.
@@ -39,17 +42,6 @@ pub(super) async fn keep(node: Arc<Node>, file: PathBuf) -> Result<(), Failure> 
             saved = newest;
         }
     }
-}
-
-/// Writes to a temporary file and renames it, so that the file is never incomplete.
-fn write(file: &Path, text: &str) -> std::io::Result<()> {
-    let mut next = file.as_os_str().to_owned();
-    next.push(".next");
-    let next = PathBuf::from(next);
-    let mut out = std::fs::File::create(&next)?;
-    writeln!(out, "{text}")?;
-    out.sync_all()?;
-    std::fs::rename(next, file)
 }
 
 fn failed(file: &Path, error: &std::io::Error) -> Failure {

@@ -1,10 +1,9 @@
 //! `meetpoint tokens rotate-admin`, `rotate-viewer` and `drop-replaced`: replaces the tokens of the REST interface.
 
-use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use meetpoint_io::file::{AtomicFile, Mode, folder_of};
 use meetpoint_server::{give_to_owner_of, read_secret};
 use serde_json::{Value, json};
 
@@ -69,15 +68,8 @@ fn put(file: &Path, token: &str) -> io::Result<()> {
     if read_secret(file).is_ok_and(|text| text == token) {
         return Ok(());
     }
-    let draft = file.with_added_extension("new");
-    match fs::remove_file(&draft) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut made: File = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
-    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    give_to_owner_of(&made, if file.exists() { file } else { folder })?;
-    made.write_all(format!("{token}\n").as_bytes())?;
-    made.sync_all()?;
-    fs::rename(&draft, file)
+    let mut new = AtomicFile::create(file, "new", Mode::Private)?;
+    give_to_owner_of(new.as_file(), if file.exists() { file } else { folder_of(file) })?;
+    new.write_all(format!("{token}\n").as_bytes())?;
+    new.commit()
 }

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use data_encoding::BASE64;
-use hyper::Method;
+use meetpoint_io::file::{AtomicFile, Mode};
+use meetpoint_io::http::Method;
 use meetpoint_server::{BackupError, BackupInfo, is_of_server, restore, verify_backup};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -16,7 +17,6 @@ use super::{print, show};
 use crate::args::{BackupArgs, RestoreArgs};
 use crate::date;
 use crate::exit::Failure;
-use crate::part::Part;
 use crate::progress::Progress;
 use crate::signals::Stop;
 
@@ -76,9 +76,10 @@ fn target(file: &Path, force: bool) -> Result<PathBuf, Failure> {
     Err(Failure::usage(format!("{} {why}", file.display())))
 }
 
-/// A file for what comes or goes through a pipe, since a backup is verified as a whole. It goes with the [`Part`].
-fn piped_part() -> io::Result<Part> {
-    Part::create(&std::env::temp_dir().join(format!("meetpoint-{}.backup", std::process::id())))
+/// A file for what comes or goes through a pipe, since a backup is verified as a whole. It is never committed.
+fn piped_part() -> io::Result<AtomicFile> {
+    let target = std::env::temp_dir().join(format!("meetpoint-{}.backup", std::process::id()));
+    AtomicFile::create(&target, "part", Mode::Private)
 }
 
 /// Downloads and verifies the backup, and then gives the file its name, or writes it to standard output.
@@ -87,13 +88,14 @@ async fn fetch(client: &Client, file: &Path) -> Result<(BackupInfo, u64), Failur
     progress.tell("waiting for the server", 0, 0);
     let at = |error: io::Error| Failure::failed(format!("{}: {error}; nothing was written", file.display()));
     let is_piped = file == Path::new(PIPE);
-    let mut part = if is_piped { piped_part() } else { Part::create(file) }.map_err(at)?;
+    let mut part =
+        if is_piped { piped_part() } else { AtomicFile::create(file, "part", Mode::Private) }.map_err(at)?;
     let mut answer = client.open(Method::POST, "/v1/backup", &[], HEAD_TIMEOUT).await?;
     let total = answer.header("content-length").and_then(|text| text.parse().ok()).unwrap_or(0);
     let digest = answer.header("repr-digest").map(str::to_owned);
     let (mut hasher, mut done) = (Sha256::new(), 0);
     loop {
-        let piece = tokio::time::timeout(PIECE_TIMEOUT, answer.next()).await;
+        let piece = tokio::time::timeout(PIECE_TIMEOUT, answer.chunk()).await;
         let piece = piece.map_err(|_| Failure::failed("the server stopped sending; nothing was written"))?;
         let broken =
             |error| Failure::failed(format!("the download was interrupted: {error}; nothing was written"));
@@ -116,7 +118,7 @@ async fn fetch(client: &Client, file: &Path) -> Result<(BackupInfo, u64), Failur
             .and_then(|_| io::stdout().flush())
             .map_err(|error| Failure::failed(format!("standard output: {error}")))?;
     } else {
-        part.publish(file).map_err(at)?;
+        part.commit().map_err(at)?;
     }
     Ok((info, done))
 }
@@ -139,7 +141,7 @@ pub(crate) async fn restore_file(mut args: RestoreArgs) -> Result<(), Failure> {
     outcome
 }
 
-async fn read_pipe() -> io::Result<Part> {
+async fn read_pipe() -> io::Result<AtomicFile> {
     let (mut part, mut input, mut chunk) = (piped_part()?, tokio::io::stdin(), vec![0; CHUNK_BYTES]);
     loop {
         match input.read(&mut chunk).await? {

@@ -11,7 +11,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use hyper::Method;
+use meetpoint_io::file::{AtomicFile, Mode};
+use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
 use serde_json::{Value, json};
 
@@ -21,7 +22,6 @@ use super::{PAGE, audit, events, show};
 use crate::args::{BundleArgs, ServerArgs};
 use crate::config;
 use crate::exit::Failure;
-use crate::part::Part;
 use crate::progress::Progress;
 use crate::signals::Stop;
 
@@ -133,7 +133,7 @@ async fn metrics(server: &ServerArgs) -> Result<String, Failure> {
     let client = Client::new(server, Access::Read)?;
     let mut answer = client.open(Method::GET, "/metrics", &[], ANSWER_TIMEOUT).await?;
     let mut text = Vec::new();
-    while let Some(piece) = answer.next().await.map_err(Failure::failed)? {
+    while let Some(piece) = answer.chunk().await.map_err(Failure::failed)? {
         text.extend_from_slice(&piece);
         if text.len() > MAX_METRICS_BYTES {
             return Err(Failure::failed("the metrics are too long"));
@@ -152,7 +152,7 @@ fn tail(log: &Path) -> io::Result<String> {
 }
 
 fn write(file: &Path, parts: &Parts, redactor: &Redactor) -> io::Result<()> {
-    let mut part = Part::create(file)?;
+    let mut part = AtomicFile::create(file, "part", Mode::Private)?;
     let mut archive = tar::Builder::new(GzEncoder::new(&mut part, Compression::default()));
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     for (name, content) in parts {
@@ -168,5 +168,5 @@ fn write(file: &Path, parts: &Parts, redactor: &Redactor) -> io::Result<()> {
         archive.append_data(&mut header, name, text.as_bytes())?;
     }
     archive.into_inner()?.finish()?.flush()?;
-    part.publish(file)
+    part.commit()
 }

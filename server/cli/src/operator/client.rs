@@ -5,11 +5,8 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use http_body_util::Full;
-use hyper::body::Bytes;
-use hyper::header::{self, HeaderName};
-use hyper::{Method, Request, StatusCode};
-use meetpoint::ServerUrl;
+use meetpoint::{ServerStream, ServerUrl};
+use meetpoint_io::http::{self, Method, Request, Response, StatusCode, StreamedResponse};
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::shown::{secret_file, without_passwords};
 use meetpoint_proto::url::segment;
@@ -18,7 +15,6 @@ use serde_json::Value;
 
 use crate::args::ServerArgs;
 use crate::exit::Failure;
-use crate::http::{self, Answer};
 
 /// Timeout of a call. The server's own limit is shorter.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -108,7 +104,7 @@ impl Client {
     ) -> Result<Value, Failure> {
         let exchange = self.exchange(method, path, body);
         let answer = tokio::time::timeout(TIMEOUT, exchange).await;
-        let (status, bytes) =
+        let Response { status, body: bytes, .. } =
             answer.map_err(|_| Failure::no_server(format!("{} did not answer in time", self.server)))??;
         let value: Value = if bytes.is_empty() {
             Value::Null
@@ -121,66 +117,48 @@ impl Client {
         if status.is_success() { Ok(value) } else { Err(self.refused(status, &value)) }
     }
 
-    /// A call whose response body is read piece by piece. `patience` is the timeout for its head. An error status is
-    /// an error.
+    /// A call whose response body is read piece by piece. An error status is an error.
     pub(crate) async fn open(
         &self,
         method: Method,
         path: &str,
-        headers: &[(HeaderName, &str)],
-        patience: Duration,
-    ) -> Result<Answer, Failure> {
-        let ask = self.ask(method, path, headers, Bytes::new());
-        let answer = tokio::time::timeout(patience, ask)
+        headers: &[(&str, &str)],
+        head_timeout: Duration,
+    ) -> Result<StreamedResponse<ServerStream>, Failure> {
+        let request = Request::new(method, self.server.authority(), path);
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(name, value));
+        let response = tokio::time::timeout(head_timeout, self.send(request))
             .await
             .map_err(|_| Failure::no_server(format!("{} did not answer in time", self.server)))??;
-        if answer.status().is_success() {
-            return Ok(answer);
+        let status = response.status;
+        if status.is_success() {
+            return Ok(response);
         }
-        let status = answer.status();
-        let body = answer.whole(MAX_ANSWER_BYTES).await.unwrap_or_default();
+        let body = response.collect(MAX_ANSWER_BYTES).await.map(|response| response.body).unwrap_or_default();
         Err(self.refused(status, &serde_json::from_slice(&body).unwrap_or(Value::Null)))
     }
 
-    async fn exchange(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<(StatusCode, Bytes), Failure> {
-        let body = Bytes::from(body.map(Value::to_string).unwrap_or_default());
-        let json = (header::CONTENT_TYPE, "application/json");
-        let answer = self.ask(method, path, &[json], body).await?;
-        let status = answer.status();
-        let body = answer.whole(MAX_ANSWER_BYTES).await;
-        Ok((status, body.map_err(|error| Failure::failed(format!("the response was interrupted: {error}")))?))
+    async fn exchange(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Response, Failure> {
+        let request = Request::new(method, self.server.authority(), path)
+            .header("Content-Type", "application/json")
+            .body(body.map(Value::to_string).unwrap_or_default());
+        let response = self.send(request).await?.collect(MAX_ANSWER_BYTES).await;
+        response.map_err(|error| Failure::failed(format!("the response was interrupted: {error}")))
     }
 
-    /// Sends a request.
-    async fn ask(
-        &self,
-        method: Method,
-        path: &str,
-        headers: &[(HeaderName, &str)],
-        body: Bytes,
-    ) -> Result<Answer, Failure> {
+    /// Sends a request with the token, on a connection of its own.
+    async fn send(&self, mut request: Request) -> Result<StreamedResponse<ServerStream>, Failure> {
         let stream = meetpoint::open_stream(&self.server, self.fingerprint, self.insecure_http).await;
         let stream = stream.map_err(|error| {
             Failure::no_server(format!("{error} (use --server or MEETPOINT_SERVER for another server)"))
         })?;
-        let broken = |error: hyper::Error| {
-            Failure::failed(format!("the connection to {} was lost: {error}", self.server)).temporary()
-        };
-        let mut request =
-            Request::builder().method(method).uri(path).header(header::HOST, self.server.authority());
-        for (name, value) in headers {
-            request = request.header(name, *value);
-        }
         if let Some(Token { text, .. }) = &self.token {
-            request = request.header(header::AUTHORIZATION, format!("Bearer {text}"));
+            request = request.header("Authorization", format!("Bearer {text}"));
         }
-        let request = request.body(Full::new(body)).map_err(Failure::failed)?;
-        http::send(stream, request).await.map_err(broken)
+        http::send(stream, &request).await.map_err(|error| match error {
+            http::Error::InvalidRequest => Failure::failed(error),
+            _ => Failure::failed(format!("the connection to {} was lost: {error}", self.server)).temporary(),
+        })
     }
 
     /// An error status. With a second server on the machine it is often the other one that has the token.

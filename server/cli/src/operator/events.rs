@@ -3,15 +3,15 @@
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
-use hyper::Method;
-use hyper::header::{ACCEPT, HeaderName};
+use meetpoint::ServerStream;
+use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
 use serde_json::Value;
 
 use super::client::{Access, Client};
 use crate::args::EventsArgs;
+use crate::delimited::Records;
 use crate::exit::Failure;
-use crate::http::Parts;
 use crate::output;
 use crate::signals::Stop;
 
@@ -19,7 +19,7 @@ mod sentence;
 
 use sentence::Names;
 
-const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
+const LAST_EVENT_ID: &str = "Last-Event-ID";
 /// Timeout for the head of the response.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time without a message after which the connection counts as lost. The server pings every 15 s.
@@ -130,14 +130,14 @@ fn query(args: &EventsArgs) -> String {
 
 async fn open(query: &str, client: &Client, place: Option<&str>) -> Result<Stream, Failure> {
     let path = format!("/v1/events?{query}");
-    let mut headers = vec![(ACCEPT, "text/event-stream")];
+    let mut headers = vec![("Accept", "text/event-stream")];
     headers.extend(place.map(|place| (LAST_EVENT_ID, place)));
     let answer = client.open(Method::GET, &path, &headers, HEAD_TIMEOUT).await?;
-    Ok(Stream(answer.parts(b"\n\n", MAX_EVENT_BYTES)))
+    Ok(Stream(Records::new(answer, b"\n\n", MAX_EVENT_BYTES)))
 }
 
 /// An event stream (WHATWG HTML, section 9.2). The server sends one line of data per event.
-struct Stream(Parts);
+struct Stream(Records<ServerStream>);
 
 impl Stream {
     /// Waits for the next event, and skips comments. Cancel safe: no event is lost if the future is dropped.

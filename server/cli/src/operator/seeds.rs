@@ -1,6 +1,6 @@
 //! `meetpoint seeds`: the rendezvous servers of a cluster.
 
-use hyper::Method;
+use meetpoint_io::http::Method;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::url::segment;
 use serde_json::{Value, json};

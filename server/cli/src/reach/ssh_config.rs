@@ -9,6 +9,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use meetpoint_io::file::{AtomicFile, Mode};
 use meetpoint_proto::name::is_same_name;
 use nix::unistd::{Uid, User};
 
@@ -18,7 +19,6 @@ use crate::args::SshConfigArgs;
 use crate::exit::Failure;
 use crate::home;
 use crate::output;
-use crate::part::Part;
 
 /// The offer that is an SSH server.
 const OFFER: &str = "ssh";
@@ -104,13 +104,13 @@ fn write(file: &Path, text: &str) -> io::Result<()> {
         fs::DirBuilder::new().mode(0o700).create(folder)?;
         home::give(folder)?;
     }
-    let mut part = Part::create(file)?;
+    let mut part = AtomicFile::create(file, "part", Mode::Private)?;
     part.write_all(text.as_bytes())?;
     if let Ok(former) = fs::metadata(file) {
         fs::set_permissions(part.path(), fs::Permissions::from_mode(former.permissions().mode()))?;
     }
     home::give(part.path())?;
-    part.publish(file)
+    part.commit()
 }
 
 #[cfg(test)]

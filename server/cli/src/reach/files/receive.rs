@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use meetpoint_io::file::rename_if_absent;
 #[cfg(target_os = "linux")]
 use rustix::{
     fs::{CWD, RenameFlags},
@@ -288,13 +289,7 @@ impl Inbox {
             Err(Errno::INVAL | Errno::NOSYS) => {}
             renamed => return Ok(renamed?),
         }
-        // Unlike a plain rename this replaces nothing.
-        match fs::hard_link(part, place) {
-            Ok(()) => fs::remove_file(part),
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(error),
-            // Memory cards and some network drives have no links either. There was no such file a moment ago.
-            Err(_) => fs::rename(part, place),
-        }
+        rename_if_absent(part, place)
     }
 }
 

@@ -1,12 +1,12 @@
 //! A server as a separate process.
 
 use std::collections::BTreeMap;
-use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
+use meetpoint_io::http::{Request, exchange_blocking};
 use meetpoint_lab::Process;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -121,34 +121,13 @@ impl Caller {
             Some(stream) => stream,
             None => TcpStream::connect(self.http).ok()?,
         };
-        let request = format!(
-            "{method} {path} HTTP/1.1\r\nhost: a\r\nauthorization: Bearer {}\r\ncontent-type: application/json\r\n\
-             content-length: {}\r\n\r\n{body}",
-            self.token,
-            body.len()
-        );
-        stream.write_all(request.as_bytes()).ok()?;
-        let answer = read_answer(&mut stream)?;
+        let request = Request::new(method.parse().expect("a method"), "a", path)
+            .header("Authorization", format!("Bearer {}", self.token))
+            .header("Content-Type", "application/json")
+            .body(body.to_owned());
+        let response = exchange_blocking(&mut stream, &request, usize::MAX).ok()?;
         self.stream = Some(stream);
-        Some(answer)
-    }
-}
-
-fn read_answer(stream: &mut TcpStream) -> Option<(u16, Value)> {
-    let (mut text, mut chunk) = (Vec::new(), [0; 4096]);
-    loop {
-        let len = stream.read(&mut chunk).ok().filter(|len| *len > 0)?;
-        text.extend_from_slice(&chunk[..len]);
-        let Some(end) = text.windows(4).position(|window| window == b"\r\n\r\n") else { continue };
-        let head = String::from_utf8_lossy(&text[..end]).to_ascii_lowercase();
-        let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).unwrap_or("0");
-        let length: usize = length.parse().ok()?;
-        while text.len() < end + 4 + length {
-            let len = stream.read(&mut chunk).ok().filter(|len| *len > 0)?;
-            text.extend_from_slice(&chunk[..len]);
-        }
-        let status = head.split(' ').nth(1)?.parse().ok()?;
-        return Some((status, serde_json::from_slice(&text[end + 4..]).unwrap_or_default()));
+        Some((response.status.as_u16(), serde_json::from_slice(&response.body).unwrap_or_default()))
     }
 }
 
