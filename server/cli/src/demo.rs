@@ -43,13 +43,16 @@ pub(crate) async fn run(args: &DemoArgs) -> Result<(), Failure> {
     };
     let running = running.map_err(|error| Failure::failed(format!("the demo failed: {error}")))??;
     if !once && !stopping.load(Ordering::Relaxed) {
-        let ui = forward::open(running.server_host.clone(), running.http).await?;
+        let (ui, forwarding) = forward::open(running.server_host.clone(), running.http).await?;
         let token = running.scratch.path().join("data/admin-token");
         output::print(format!(
             "\nThe server's API is at http://{ui}/docs (Ctrl-C ends the demo).\nIts admin token is in {}",
             token.display()
         ))?;
-        stop.wait().await;
+        tokio::select! {
+            _ = stop.wait() => {}
+            never = forwarding => match never {},
+        }
     }
     tokio::task::spawn_blocking(move || drop(running)).await.map_err(Failure::failed)
 }

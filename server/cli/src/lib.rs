@@ -58,8 +58,8 @@ pub fn main() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return Failure::failed(format!("no async runtime: {error}")).report(cli.log_format),
     };
-    runtime.spawn(log.clone().summarize_each_minute());
-    let outcome = runtime.block_on(async {
+    let summaries = runtime.spawn(log.clone().summarize_each_minute());
+    let command = async {
         match cli.command {
             Command::Serve(args) => {
                 let source = source(invocation, layered.settings, log.change());
@@ -100,6 +100,12 @@ pub fn main() -> ExitCode {
             Command::Config(args) => config::config(args, &layered),
             Command::Completions(args) => config::completions(&args),
             Command::Man(args) => config::man(&args),
+        }
+    };
+    let outcome = runtime.block_on(async {
+        tokio::select! {
+            outcome = command => outcome,
+            Err(error) = summaries => Err(Failure::failed(format!("the task that summarizes the log failed: {error}"))),
         }
     });
     // Leftover tasks, such as a name lookup in a blocking thread, must not delay the exit.

@@ -2,6 +2,7 @@
 
 mod repeats;
 
+use std::convert::Infallible;
 use std::io::IsTerminal;
 
 use tracing::warn;
@@ -72,7 +73,7 @@ impl Log {
     }
 
     /// Logs each minute how many lines were repeated or lost.
-    pub(crate) async fn summarize_each_minute(self) {
+    pub(crate) async fn summarize_each_minute(self) -> Infallible {
         loop {
             tokio::time::sleep(repeats::INTERVAL).await;
             self.summarize();

@@ -11,6 +11,7 @@ use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::ProfileError;
 use serde_json::json;
 use tokio::task::JoinSet;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::args::{Discover, NodeArgs, SeedOrUrl};
 use crate::exit::Failure;
@@ -302,9 +303,10 @@ async fn meet(
             Err(error) => return Err(Failure::failed(format!("no path to {peer}: {error}"))),
         };
         has_met = true;
-        let path = tokio::spawn(watch_path(connection.clone(), peer.clone(), Arc::clone(&voice)));
+        let path = watch_path(connection.clone(), peer.clone(), Arc::clone(&voice));
+        let path = AbortOnDropHandle::new(tokio::spawn(path));
         let outcome = converse(&connection, &peer, &voice, interval).await;
-        path.abort();
+        drop(path);
         if let Err(error) = outcome {
             tracing::warn!(%peer, %error, "the connection ended; waiting for the peer");
         }

@@ -4,6 +4,7 @@ use meetpoint_server::{
     ConfigSource, Drain, RaftServer, RaftSettings, ReloadHandle, RunError, ServeConfig, Server, StartError,
 };
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::args::{LogFormat, ServeCommand};
 use crate::exit::Failure;
@@ -34,8 +35,7 @@ pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat
     let (reload, drain) = (server.reload(), server.drain());
     let drain = (!drain_timeout.is_zero()).then_some(drain);
     let shutdown = CancellationToken::new();
-    let ended = tokio::spawn(server.run(shutdown.clone()));
-    tokio::pin!(ended);
+    let mut ended = AbortOnDropHandle::new(tokio::spawn(server.run(shutdown.clone())));
     let outcome = tokio::select! {
         outcome = &mut ended => outcome,
         () = told_to_stop(&mut stop, &mut hangups, (&reload, drain.as_ref())) => {

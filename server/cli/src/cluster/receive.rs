@@ -13,7 +13,9 @@ use meetpoint_proto::url::segment;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::unix::pipe;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::socket::Socket;
 use super::talk::{brought, listen, say};
@@ -28,6 +30,7 @@ const CHUNK_LEN: usize = 64 << 10;
 pub(super) async fn receive(args: ReceiveArgs) -> Result<(), Failure> {
     let answers = !args.command.is_empty();
     let path = format!("/receive?name={}&answers={answers}&confirms=true", segment(&args.name));
+    let mut drains = JoinSet::new();
     let handle = async |socket: &Socket, message: Value| match args.command.as_slice() {
         [] => {
             say(&args.listen, &message)?;
@@ -36,7 +39,7 @@ pub(super) async fn receive(args: ReceiveArgs) -> Result<(), Failure> {
         [program, words @ ..] => {
             let mut program = Command::new(program);
             program.args(words);
-            answer(socket, &message, program).await
+            answer(socket, &message, program, &mut drains).await
         }
     };
     listen(&args.listen, &path, handle).await
@@ -51,8 +54,16 @@ async fn confirm(socket: &Socket, message: &Value) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Has a program handle a message: it reads the payload, and what it prints answers a request. If it fails, so does the request.
-async fn answer(socket: &Socket, message: &Value, mut program: Command) -> Result<(), Failure> {
+/// Runs a program for a message: the payload is its input, and its output answers a request. If it fails, so does the request.
+///
+/// Children of the program may keep its output open and go on printing. That is no part of the answer, but a task in `drains` reads it,
+/// because they would fail on a closed pipe.
+async fn answer(
+    socket: &Socket,
+    message: &Value,
+    mut program: Command,
+    drains: &mut JoinSet<io::Result<u64>>,
+) -> Result<(), Failure> {
     let is_request = message["request"].is_u64();
     program.env("MEETPOINT_FROM", message["from"].as_str().unwrap_or_default());
     program.stdin(Stdio::piped()).stdout(if is_request { Stdio::piped() } else { Stdio::inherit() });
@@ -61,7 +72,7 @@ async fn answer(socket: &Socket, message: &Value, mut program: Command) -> Resul
     let mut child = program.spawn().map_err(failed)?;
     let (input, printed) = (child.stdin.take(), child.stdout.take());
     let ended = CancellationToken::new();
-    let printed = tokio::spawn(read_until(ended.clone(), printed));
+    let printed = AbortOnDropHandle::new(tokio::spawn(read_until(ended.clone(), printed)));
     let mut waiting = tokio::task::spawn_blocking(move || child.wait());
     // It may end without having read all, and leave the pipe to a program that it has started.
     let early = tokio::select! {
@@ -75,7 +86,11 @@ async fn answer(socket: &Socket, message: &Value, mut program: Command) -> Resul
     };
     let status: ExitStatus = status.map_err(Failure::failed)?.map_err(failed)?;
     ended.cancel();
-    let printed = printed.await.map_err(Failure::failed)?.map_err(failed)?;
+    let (printed, open_pipe) = printed.await.map_err(Failure::failed)?.map_err(failed)?;
+    if let Some(mut pipe) = open_pipe {
+        while drains.try_join_next().is_some() {}
+        drains.spawn(async move { tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await });
+    }
     if !status.success() {
         output::complain(format_args!("{name}: {status}"));
     }
@@ -95,10 +110,12 @@ async fn write(input: Option<ChildStdin>, payload: Vec<u8>) -> io::Result<()> {
     input.write_all(&payload).await
 }
 
-/// What a program has printed when it ends. What it has started may hold the pipe open and go on to print: that is no part of the answer,
-/// and is read for as long as this command runs, because it would fail else.
-async fn read_until(ended: CancellationToken, printed: Option<ChildStdout>) -> io::Result<Vec<u8>> {
-    let Some(printed) = printed else { return Ok(Vec::new()) };
+/// Reads a program's output until it has ended. Also returns the pipe if one of its children keeps that open.
+async fn read_until(
+    ended: CancellationToken,
+    printed: Option<ChildStdout>,
+) -> io::Result<(Vec<u8>, Option<pipe::Receiver>)> {
+    let Some(printed) = printed else { return Ok((Vec::new(), None)) };
     let (mut pipe, mut text) = (pipe::Receiver::from_owned_fd(printed.into())?, Vec::new());
     let all = async {
         text.reserve(CHUNK_LEN);
@@ -109,16 +126,14 @@ async fn read_until(ended: CancellationToken, printed: Option<ChildStdout>) -> i
     };
     if let Some(all) = ended.run_until_cancelled(all).await {
         all?;
-        return Ok(text);
+        return Ok((text, None));
     }
     let rest = File::from(pipe.into_nonblocking_fd()?);
     match (&rest).read_to_end(&mut text) {
-        Ok(_) => return Ok(text),
+        Ok(_) => return Ok((text, None)),
         // There is no more now.
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
         Err(error) => return Err(error),
     }
-    let mut rest = pipe::Receiver::from_owned_fd(OwnedFd::from(rest))?;
-    tokio::spawn(async move { tokio::io::copy(&mut rest, &mut tokio::io::sink()).await });
-    Ok(text)
+    Ok((text, Some(pipe::Receiver::from_owned_fd(OwnedFd::from(rest))?)))
 }

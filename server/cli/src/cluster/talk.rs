@@ -63,7 +63,7 @@ pub(super) async fn subscribe(args: SubscribeArgs) -> Result<(), Failure> {
 pub(super) async fn listen(
     args: &ListenArgs,
     path: &str,
-    handle: impl AsyncFn(&Socket, Value) -> Result<(), Failure>,
+    mut handle: impl AsyncFnMut(&Socket, Value) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut stop = Stop::new()?;
     let socket = Socket::new(&args.at.member)?;

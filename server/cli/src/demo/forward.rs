@@ -1,36 +1,46 @@
 //! Forwards a port on this machine's loopback to the server in its network namespace.
 
+use std::convert::Infallible;
+use std::future::pending;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::future::Either;
 use meetpoint_lab::Host;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
 
 use crate::exit::Failure;
 
 /// Pause after a failed accept, because the next one may fail at once for the same reason.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The address at which a browser on this machine reaches the server. Without a namespace, it is the server's own.
-pub(super) async fn open(host: Option<Host>, http: SocketAddr) -> Result<SocketAddr, Failure> {
-    let Some(host) = host else { return Ok(http) };
+/// Returns the address at which a browser on this machine reaches the server, and the future that forwards its connections. Without a
+/// namespace, the address is the server's own.
+pub(super) async fn open(
+    host: Option<Host>,
+    http: SocketAddr,
+) -> Result<(SocketAddr, impl Future<Output = Infallible>), Failure> {
+    let Some(host) = host else { return Ok((http, Either::Left(pending()))) };
     let listener = TcpListener::bind("127.0.0.1:0").await.map_err(Failure::failed)?;
     let ui = listener.local_addr().map_err(Failure::failed)?;
-    // The task ends with the runtime, at the end of the demo.
-    tokio::spawn(async move {
-        loop {
-            match listener.accept().await {
-                Ok((browser, _)) => {
-                    tokio::spawn(carry(browser, host.clone(), http));
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "accepting a connection of the browser failed");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
+    Ok((ui, Either::Right(accept(listener, host, http))))
+}
+
+async fn accept(listener: TcpListener, host: Host, http: SocketAddr) -> Infallible {
+    let mut connections = JoinSet::new();
+    loop {
+        match listener.accept().await {
+            Ok((browser, _)) => {
+                connections.spawn(carry(browser, host.clone(), http));
+            }
+            Err(error) => {
+                tracing::warn!(%error, "accepting a connection of the browser failed");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
-    });
-    Ok(ui)
+        while connections.try_join_next().is_some() {}
+    }
 }
 
 async fn carry(mut browser: TcpStream, host: Host, http: SocketAddr) {

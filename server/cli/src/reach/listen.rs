@@ -185,6 +185,10 @@ pub(super) async fn listen(
     let outcome = tokio::select! {
         failure = join::ended(node.events(), |event| connections.heard(event)) => Err(failure),
         never = outage::report(node.events(), &login) => match never {},
+        Some(ended) = serving.join_next() => Err(Failure::failed(match ended {
+            Ok(()) => "a listener has ended".to_owned(),
+            Err(error) => format!("the task of a listener failed: {error}"),
+        })),
         _ = stop.wait() => Ok(()),
     };
     node.leave().await;
