@@ -1,9 +1,8 @@
 //! A node's identity: one Ed25519 key, from a file or made for this run only.
 //!
-//! The file is PEM of PKCS#8 version 1 (RFC 5958, RFC 8410), what `openssl genpkey -algorithm
-//! ed25519` writes, so an operator can make, inspect and keep it with the usual tools.
-//! A file is created when it is absent, never overwritten, and refused when anyone but its owner may read it, because
-//! whoever has the key can act as this node.
+//! The file is PEM of PKCS#8 version 1 (RFC 5958, RFC 8410), as `openssl genpkey -algorithm ed25519` writes it, so an operator can create,
+//! inspect and store it with the usual tools. A file is created when it is absent, never overwritten, and refused when anyone but its owner
+//! may read it, because anyone with the key can act as this node.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -32,7 +31,7 @@ const MAX_KEY_FILE_LEN: u64 = 4096;
 #[cfg(unix)]
 const NON_OWNER_BITS: u32 = 0o077;
 
-/// Why a node key could not be had. No error leaves a half-written file behind.
+/// Why a node key could not be loaded or created. No error leaves a half-written file behind.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum KeyError {
@@ -42,11 +41,11 @@ pub enum KeyError {
     /// The file could not be read or made.
     #[error("cannot {action} the key file {}: {source}", secret_file(path))]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The error of the operating system.
         r#source: io::Error,
     },
     /// Others may read the file.
@@ -57,10 +56,10 @@ pub enum KeyError {
     Exposed {
         /// The file.
         path: PathBuf,
-        /// Its permission bits.
+        /// The file's permission bits.
         mode: u32,
     },
-    /// The file is something else.
+    /// The file does not contain such a key.
     #[error(
         "{} is not an Ed25519 private key in PEM (PKCS#8); name a file that does not exist yet to have \
          one made",
@@ -72,7 +71,7 @@ pub enum KeyError {
     },
 }
 
-/// The secret half of a node's identity. It neither prints nor serialises.
+/// The secret half of a node's identity. The secret can't be printed or serialised.
 #[derive(Clone)]
 pub struct NodeKey(SigningKey);
 
@@ -93,7 +92,7 @@ impl NodeKey {
         Self(SigningKey::from_bytes(secret))
     }
 
-    /// The key in `path`; a new one is written there, with mode 0600, if nothing is.
+    /// Loads the key in `path`. If there is no such file, a new key is written there, with mode 0600.
     ///
     /// Several processes may do so at once: all of them get the key of the one that was first.
     ///
@@ -127,7 +126,7 @@ impl NodeKey {
         &self.0
     }
 
-    /// The key as PKCS#8 DER, as TLS wants it.
+    /// The key as PKCS#8 DER, for TLS.
     pub(crate) fn pkcs8(&self) -> PrivatePkcs8KeyDer<'static> {
         let mut der = PKCS8_PREFIX.to_vec();
         der.extend_from_slice(self.0.as_bytes());
@@ -136,7 +135,7 @@ impl NodeKey {
 
     fn load(path: &Path) -> Result<Self, KeyError> {
         let io = |source| KeyError::Io { action: "read", path: path.to_owned(), source };
-        // A pipe or a device would block or never end, so the kind is looked at before the open.
+        // A pipe or a device would block or never end, so the file type is checked before opening.
         if !fs::metadata(path).map_err(io)?.is_file() {
             return Err(KeyError::Malformed { path: path.to_owned() });
         }
@@ -177,7 +176,7 @@ impl fmt::Debug for NodeKey {
     }
 }
 
-/// Asks the open file, not its name, which could point elsewhere by now.
+/// Checks the mode of the open file, because its name could point elsewhere by now.
 #[cfg(unix)]
 fn check_private(path: &Path, file: &File) -> Result<(), KeyError> {
     use std::os::unix::fs::MetadataExt;
@@ -191,7 +190,7 @@ fn check_private(path: &Path, file: &File) -> Result<(), KeyError> {
     Ok(())
 }
 
-/// Elsewhere access lists decide, and the default of a user's own folder is private.
+/// Outside Unix, access lists decide, and a user's own folder is private by default.
 #[cfg(not(unix))]
 fn check_private(_path: &Path, _file: &File) -> Result<(), KeyError> {
     Ok(())
@@ -261,7 +260,7 @@ mod tests {
     #[test]
     fn existing_files() {
         let rsa = "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VuBCIEIA==\n-----END PRIVATE KEY-----\n";
-        // As editors of other systems save it.
+        // The file as editors of other systems save it.
         let changed = format!("\u{FEFF}\r\n {}\r\n", RFC_8410.replace('\n', "\r\n"));
         let cases: [(&str, u32, &str); 10] = [
             (RFC_8410, 0o600, ""),

@@ -1,5 +1,5 @@
-//! The data directory: mode 0700, its secrets mode 0600, locked by one server at a time. All that is in it belongs to its owner,
-//! whoever has written it.
+//! The data directory: mode 0700, its secrets mode 0600, locked by one server at a time. All files in it belong to its owner, even those
+//! that root has written.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
@@ -74,7 +74,7 @@ impl DataDir {
         }
     }
 
-    /// If root is here in another user's directory: has everything belong to that user.
+    /// If this process is root and the directory is another user's, gives the server's files to that user.
     pub(crate) fn give_to_owner(&self) {
         let ours = restored_files();
         let is_ours = |name: &str| {

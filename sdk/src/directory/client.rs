@@ -1,4 +1,4 @@
-//! Requests to the directory of the server that the node is connected to, with the checks of the control channel.
+//! The HTTP client for the block directory of the node's current server. It trusts the server as the control channel does.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,17 +23,17 @@ use crate::network::http::{self, HttpError, Method, Request, Response};
 use crate::server::stream::{self, OpenOptions, ServerStream};
 use crate::server::url::ServerUrl;
 
-/// A type of content.
+/// The content type of JSON.
 pub(super) const JSON: &str = "application/json";
 /// Longest answer, in bytes: the ids of as many blocks as a sketch has room for. Most answers are short.
 const MAX_ANSWER_LEN: usize = 8 << 20;
-/// Connections that wait for the next request: one of the batches, and some of look-ups.
+/// Most idle connections that are kept: one for the batches, and some for look-ups.
 const MAX_IDLE: usize = 4;
-/// A connection that has waited for longer may have been forgotten by a NAT.
+/// A connection that has been idle for longer may have been forgotten by a NAT.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The server takes a signature for five minutes, by its own clock.
+/// Age at which the signature for look-ups is renewed. The server accepts one for five minutes, by its own clock.
 const RENEW_AFTER_MS: u64 = 60 * 1_000;
-/// Rare blocks of a page: as many as the server gives.
+/// Page size for rare blocks: the server's maximum.
 const RARE_PAGE: usize = 500;
 
 /// The directory's entry for a block.
@@ -41,13 +41,13 @@ const RARE_PAGE: usize = 500;
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Block {
-    /// Its id.
+    /// The block's id.
     pub block_id: BlockId,
-    /// How much it is used: uses, of which older ones count less.
+    /// A measure of the block's use: the number of uses, of which older ones count less.
     pub temperature: f64,
     /// The metadata that was announced with the block.
     pub metadata: Option<Metadata>,
-    /// The nodes that have it and are present, the nearest first.
+    /// The present nodes that have the block, the nearest first.
     pub holders: Vec<Holder>,
 }
 
@@ -56,24 +56,24 @@ pub struct Block {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Holder {
-    /// Its id.
+    /// The node's id.
     pub node_id: NodeId,
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Since when it has the block, in milliseconds since 1970.
+    /// The time since which the node has the block, in milliseconds since 1970.
     pub since: u64,
-    /// Whether the node has a control connection. If not, it does not use the SDK, and can't be connected to by it.
+    /// Whether the node has a control connection. If not, it does not use the SDK, and the SDK can't connect to it.
     #[serde(default = "yes")]
     pub connected: bool,
-    /// Where it says that it is reached in another way: `host:port`.
+    /// The addresses at which the node claims to be reachable by other means: `host:port`.
     #[serde(default)]
     pub addresses: Vec<String>,
-    /// Where it says that it is.
+    /// The region that the node has announced.
     #[serde(default)]
     pub region: Option<String>,
 }
 
-/// Servers that do not say it know only such nodes.
+/// Servers that omit `connected` know only connected nodes.
 const fn yes() -> bool {
     true
 }
@@ -86,7 +86,7 @@ pub(super) struct RarePage {
     pub(super) next: Option<BlockId>,
 }
 
-/// See RFC 9457.
+/// Problem details (RFC 9457).
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Problem {
@@ -95,7 +95,7 @@ struct Problem {
     hint: String,
 }
 
-/// A batch as it is signed: nobody can send it to another cluster.
+/// A batch with its cluster, as it is signed, so that it can't be replayed to another cluster.
 #[derive(Serialize)]
 struct Addressed<'a> {
     cluster: &'a str,
@@ -108,10 +108,10 @@ pub(super) struct Client {
     server: watch::Receiver<Option<OpenOptions>>,
     key: SigningKey,
     pub(super) cluster: ClusterName,
-    /// Where the cluster's blocks are.
+    /// The URL path of the cluster's blocks.
     path: String,
     idle: Mutex<Vec<Idle>>,
-    /// The header for look-ups, and when it was signed, by the clock that the signature names.
+    /// The authorization for look-ups, with the time in its signature.
     lookups: Mutex<Option<(u64, String)>>,
 }
 
@@ -146,7 +146,7 @@ impl Client {
         }
     }
 
-    /// Posts what this node signs.
+    /// Posts a payload with this node's signature.
     async fn post(&self, path: &str, payload: String) -> Result<Response, DirectoryError> {
         let body = serde_json::to_string(&self.sign(payload)).map_err(|_| HttpError::BadAnswer)?;
         self.ask(|host| Request::new(Method::POST, host, path).header("Content-Type", JSON).body(body)).await
@@ -167,7 +167,7 @@ impl Client {
         })
     }
 
-    /// Says what this node is.
+    /// Announces this node to the directory.
     pub(super) async fn announce(&self, said: &Announcement) -> Result<(), DirectoryError> {
         let payload =
             json!({"type": "node:announce", "data": said, "cluster": self.cluster.as_str()}).to_string();
@@ -194,13 +194,13 @@ impl Client {
         self.read(format!("{}?limit={RARE_PAGE}{after}", self.path)).await
     }
 
-    /// Asks for something, with the node's signature of the request.
+    /// Sends a `GET` request that the node has signed.
     async fn read<T: DeserializeOwned>(&self, target: String) -> Result<T, DirectoryError> {
         let authorization = self.authorization(format!("GET {target}"))?;
         content(&self.ask(|host| Request::get(host, target).header("Authorization", authorization)).await?)
     }
 
-    /// Asks what differs between what the node has and what the directory knows. The node's signature covers the body.
+    /// Asks for the differences between the node's blocks and the directory's. The node's signature covers the body.
     pub(super) async fn compare<T: DeserializeOwned>(
         &self,
         what: &str,
@@ -219,7 +219,7 @@ impl Client {
         content(&self.ask(request).await?)
     }
 
-    /// The header for all look-ups of a minute: a signature takes both sides longer than the rest.
+    /// The authorization that all look-ups of a minute share: signing and verifying take longer than the look-up itself.
     fn lookup_authorization(&self) -> Result<String, DirectoryError> {
         let mut lookups = self.lookups.lock();
         let now_ms = unix_ms();
@@ -233,7 +233,7 @@ impl Client {
         Ok(header)
     }
 
-    /// The header by which the server knows who asks.
+    /// The value of the `Authorization` header, which identifies the node.
     fn authorization(&self, request: String) -> Result<String, DirectoryError> {
         let signed = serde_json::to_vec(&self.sign(request)).map_err(|_| HttpError::BadAnswer)?;
         Ok(format!("Node {}", BASE64URL_NOPAD.encode(&signed)))
@@ -248,7 +248,7 @@ impl Client {
         let options = self.server.borrow().clone().ok_or(DirectoryError::NoServer)?;
         let request = request(&options.server.authority()).header("Accept", JSON);
         if let Some(mut stream) = self.take_idle(&options.server) {
-            // The server may have closed it meanwhile. All requests can be repeated.
+            // The server may have closed the connection meanwhile. All requests can be repeated.
             match http::exchange_up_to(MAX_ANSWER_LEN, &mut stream, &request).await {
                 Ok(answer) if answer.status != 408 => {
                     self.keep(options.server, stream);

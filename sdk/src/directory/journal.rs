@@ -1,7 +1,7 @@
-//! The file in which a queue outlives its program: the queue's notes, one a line.
+//! The journal of a queue of updates, which survives a restart: one note per line.
 //!
-//! The file is written without waiting for the disk, so it outlives a crash of the program, and not always one of the
-//! machine. Only one program at a time has it.
+//! Notes are appended without waiting for the disk, so they survive a crash of the program, but not always one of the machine. A rewrite of
+//! the file is atomic and synced. The file is locked by one program at a time.
 
 use std::fs::{File, TryLockError};
 use std::io::{self, Read, Write};
@@ -11,9 +11,9 @@ use meetpoint_io::file::{AtomicFile, Mode};
 
 use super::queue::Note;
 
-/// The first line: a file that begins in another way was named by mistake.
+/// The first line. A file that begins differently was named by mistake.
 const HEADER: &str = "meetpoint directory 1\n";
-/// A shorter file is not written anew for being shorter.
+/// A shorter file is not compacted.
 const MIN_LIMIT_LEN: usize = 1 << 20;
 
 /// The open file of a queue.
@@ -22,14 +22,14 @@ pub(super) struct Journal {
     path: PathBuf,
     file: File,
     len: usize,
-    /// A longer file is written anew, without what is done.
+    /// The length above which the file is rewritten without the completed notes.
     limit_len: usize,
     /// Whether the file has all notes so far.
     is_whole: bool,
 }
 
 impl Journal {
-    /// Opens or makes the file. Gives the notes that are in it.
+    /// Opens or creates the file, and returns the notes in it.
     pub(super) fn open(path: &Path) -> io::Result<(Self, Vec<Note>)> {
         let mut file = match File::options().read(true).append(true).open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -41,14 +41,14 @@ impl Journal {
         let mut text = String::new();
         file.read_to_string(&mut text)?;
         let notes = parse(&text)?;
-        // The last line may have been cut off by a crash, so the file is written anew before it grows.
+        // The last line may have been cut off by a crash, so the file is rewritten before it grows.
         let journal = Self { path: path.to_owned(), file, len: text.len(), limit_len: 0, is_whole: false };
         Ok((journal, notes))
     }
 
     /// Adds a note.
     pub(super) fn add(&mut self, note: &Note) {
-        // A gap would change the meaning of what follows it.
+        // A gap would change the meaning of the following notes.
         if self.is_whole {
             let line = line(note);
             let outcome = self.file.write_all(line.as_bytes());
@@ -57,7 +57,7 @@ impl Journal {
         }
     }
 
-    /// Writes the file anew if it is not whole, or much longer than the notes that still count.
+    /// Rewrites the file if it lacks notes, or is much longer than the notes that still count.
     pub(super) fn tidy(&mut self, notes: impl Iterator<Item = Note>) {
         if self.is_whole && self.len <= self.limit_len {
             return;
@@ -99,7 +99,7 @@ fn lock(file: &File) -> io::Result<()> {
 }
 
 fn line(note: &Note) -> String {
-    // Texts, numbers and lists: they always serialise.
+    // Notes consist of texts, numbers and lists, which always serialise.
     serde_json::to_string(note).unwrap_or_default() + "\n"
 }
 

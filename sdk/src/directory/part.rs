@@ -1,4 +1,4 @@
-//! The file that a block is fetched into. It gets its name when it is whole.
+//! The temporary file that a block is fetched into, and checksums of files. The file gets its name when it is complete.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -10,9 +10,9 @@ use meetpoint_proto::directory::Metadata;
 use sha2::{Digest, Sha256};
 use tokio::task::spawn_blocking;
 
-/// Read, sent and written at once.
+/// Bytes that are read, sent and written at once.
 pub(super) const CHUNK_LEN: usize = 64 << 10;
-/// Before the digits of a checksum.
+/// The prefix of a checksum.
 const SHA256: &str = "sha256:";
 
 /// The digest in a checksum.
@@ -21,7 +21,7 @@ pub(super) fn digest(checksum: &str) -> Option<[u8; 32]> {
     HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok()?.try_into().ok()
 }
 
-/// Runs what may wait for a disk.
+/// Runs file I/O on a blocking thread.
 pub(super) async fn blocking<T: Send + 'static>(
     act: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
@@ -47,7 +47,7 @@ pub(super) async fn describe(path: PathBuf) -> io::Result<Metadata> {
     .await
 }
 
-/// An error if there is something of this name.
+/// Fails if the path exists, also as a broken link.
 pub(super) fn check_absent(target: &Path) -> io::Result<()> {
     match fs::symlink_metadata(target) {
         Ok(_) => Err(io::ErrorKind::AlreadyExists.into()),

@@ -1,11 +1,10 @@
 //! Port mapping by UPnP: a router of the Internet Gateway Device family (IGD 1 and 2).
 //!
-//! The router is searched for on the LAN by SSDP, says in an XML description where it is controlled, and is then asked by
-//! SOAP. All of that is five short messages, made here: `igd-next` was measured at 15 crates more than this, an HTTP client
-//! with HTTP/2 among them, and has sockets of its own, which would go around the gate ([`crate::network::egress`]).
+//! The router is discovered on the LAN by SSDP, names its control URL in an XML description, and is then called by SOAP. These five short
+//! messages are implemented here: `igd-next` was measured at 15 more crates, an HTTP client with HTTP/2 among them, and has sockets of its
+//! own, which would bypass the egress filter ([`crate::network::egress`]).
 //!
-//! A description may name several services that map ports, of which only one is connected to the internet. That one is
-//! taken.
+//! A description may name several services that map ports, of which only one is connected to the internet. That one is used.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -25,7 +24,7 @@ mod xml;
 
 pub(super) use lease::Lease;
 
-/// Where devices are searched for (UPnP Device Architecture, section 1.3.2).
+/// The multicast address of SSDP (UPnP Device Architecture, section 1.3.2).
 const SSDP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(239, 255, 255, 250)), 1900);
 /// The devices that are searched for: routers of both versions.
 const TARGETS: [&str; 2] = [
@@ -35,14 +34,14 @@ const TARGETS: [&str; 2] = [
 /// The services that map ports, whatever their version.
 const SERVICES: [&str; 2] =
     ["urn:schemas-upnp-org:service:WANIPConnection:", "urn:schemas-upnp-org:service:WANPPPConnection:"];
-/// Services of one description that are asked whether they are connected. Routers have one or two.
+/// Most services of one description that are asked whether they are connected. Routers have one or two.
 const MAX_SERVICES: usize = 8;
-/// The search is repeated after this: multicast gets lost.
+/// Interval at which the search is repeated, because multicast datagrams get lost.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest answer to a search, in bytes.
 const MAX_ANSWER_LEN: usize = 2_048;
 
-/// Why there is no mapping.
+/// Why UPnP gave no mapping.
 #[derive(Debug, Error)]
 pub(super) enum UpnpError {
     /// No socket, no connection, or no answer.
@@ -54,10 +53,10 @@ pub(super) enum UpnpError {
     /// The node has no address towards the router.
     #[error("nothing to map")]
     Nothing,
-    /// The router refuses, by this number.
+    /// The router refuses with this UPnP error code or HTTP status.
     #[error("it refuses: error {0}")]
     Refused(u16),
-    /// The router says something else.
+    /// The router's response is not the expected one.
     #[error("its answer can't be understood")]
     BadAnswer,
     /// The router has no address on the internet.
@@ -71,7 +70,7 @@ impl From<std::io::Error> for UpnpError {
     }
 }
 
-/// A router that has answered, by the service that is connected.
+/// A router that has answered, with its connected service.
 #[derive(Debug)]
 pub(super) struct Router {
     service: Service,
@@ -80,7 +79,7 @@ pub(super) struct Router {
     egress: Arc<Egress>,
 }
 
-/// Where a document of the router's is.
+/// The address and path of a URL on the router.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Place {
     addr: SocketAddr,
@@ -90,14 +89,14 @@ struct Place {
 /// A service that maps ports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Service {
-    /// Its type, with the version.
+    /// The service type, with its version.
     name: String,
     control: Place,
 }
 
 impl Router {
-    /// Searches for the machine's router until it has answered. If the router's address is known, no other device is
-    /// talked to. A description is only taken from the device that names it.
+    /// Searches for the machine's router until it has answered. If the router's address is known, no other device is contacted. A
+    /// description is only fetched from the device that names it.
     pub(super) async fn find(egress: &Arc<Egress>, expected: Option<IpAddr>) -> Result<Self, UpnpError> {
         let local =
             expected.and_then(|gateway| interfaces::source_towards(SocketAddr::new(gateway, SSDP.port())));
@@ -123,12 +122,12 @@ impl Router {
         }
     }
 
-    /// The router of this description.
+    /// Reads the description at a URL, and selects the router's service.
     async fn at(egress: &Arc<Egress>, place: &Place) -> Result<Self, UpnpError> {
         let local = interfaces::source_towards(place.addr).ok_or(UpnpError::Nothing)?;
         let services = services(&get(egress, place).await?, place);
         let is_choice = services.len() > 1;
-        // The first one with an address, unless another one says that it is connected.
+        // The first service with an external address, unless another one reports that it is connected.
         let mut found = Err(UpnpError::NoService);
         for service in services {
             let external = Ipv4Addr::UNSPECIFIED.into();
@@ -144,7 +143,7 @@ impl Router {
         found
     }
 
-    /// Its address towards the world.
+    /// The router's external address.
     pub(super) fn external(&self) -> IpAddr {
         self.external
     }
@@ -162,7 +161,7 @@ impl Router {
         if self.external.is_unspecified() { Err(UpnpError::NotConnected) } else { Ok(()) }
     }
 
-    /// Asks for something; the answer's body.
+    /// Calls a SOAP action, and returns the body of the response.
     async fn call(&self, action: &str, arguments: &[(&str, &str)]) -> Result<String, UpnpError> {
         let Service { name, control: Place { addr, path } } = &self.service;
         let arguments: String =
@@ -197,7 +196,7 @@ async fn get(egress: &Egress, place: &Place) -> Result<String, UpnpError> {
     if answer.status == 200 { Ok(answer.text().into_owned()) } else { Err(UpnpError::BadAnswer) }
 }
 
-/// Where an answer to a search says that the description is.
+/// The description's URL in an answer to a search.
 fn location(answer: &str) -> Option<Place> {
     let header = |line: &str| {
         let (name, value) = line.split_once(':')?;
@@ -206,7 +205,7 @@ fn location(answer: &str) -> Option<Place> {
     answer.lines().find_map(header).as_deref().and_then(place)
 }
 
-/// A URL by its address; names are not looked up for a router.
+/// Parses a URL whose host is an IP address; names are not looked up for a router.
 fn place(url: &str) -> Option<Place> {
     let rest = url.strip_prefix("http://")?;
     let path_at = rest.find('/').unwrap_or(rest.len());
@@ -217,7 +216,7 @@ fn place(url: &str) -> Option<Place> {
     is_path(path).then(|| Place { addr, path: path.to_owned() })
 }
 
-/// Nothing in it ends a request's line.
+/// Whether the text is an absolute path that is safe in a request line.
 fn is_path(path: &str) -> bool {
     path.starts_with('/') && path.bytes().all(|byte| byte.is_ascii_graphic())
 }
@@ -245,7 +244,7 @@ fn services(description: &str, from: &Place) -> Vec<Service> {
     description.all("service").into_iter().filter_map(service).take(MAX_SERVICES).collect()
 }
 
-/// The router's address towards the world, as it says.
+/// The external address in a response to `GetExternalIPAddress`.
 fn external(answer: &str) -> Option<IpAddr> {
     xml::parse(answer).text("NewExternalIPAddress")?.parse().ok()
 }

@@ -101,7 +101,8 @@ impl fmt::Debug for RawKeyVerifier {
     }
 }
 
-/// What rustls asks in the same words of the verifier of either side.
+/// The methods that rustls's verifiers of both sides have in common. They differ from those of `meetpoint_io::tls`: only TLS 1.3 and
+/// Ed25519, and a raw key instead of a certificate.
 macro_rules! signatures {
     () => {
         /// Neither side offers TLS 1.2, so this is never called.

@@ -1,4 +1,4 @@
-//! TLS of the control channel: how a node knows its server.
+//! TLS of the control channel: how a node authenticates its server.
 //!
 //! Two things make a server's certificate acceptable, either is enough:
 //!
@@ -9,8 +9,8 @@
 //!   server. That also holds for a node with a fingerprint, so that an operator may move the
 //!   server behind a public certificate without a new token for every node.
 //!
-//! A node with a cluster secret and without a fingerprint accepts any other certificate too, and then has the server prove the
-//! secret before it says anything of itself ([`crate::server::secret_trust`]).
+//! A node with a cluster secret and without a fingerprint accepts any other certificate too, and then makes the server prove the secret
+//! before it reveals anything about itself ([`crate::server::secret_trust`]).
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -30,19 +30,19 @@ use thiserror::Error;
 /// TURN (RFC 7443), for servers whose TURN port is opened by the same function; HTTP servers ignore it.
 pub(crate) const CONTROL_ALPN: &[&[u8]] = &[b"http/1.1", b"stun.turn"];
 
-/// Where trust in public certificates comes from.
+/// The root certificates against which public certificates are verified.
 #[derive(Debug, Clone, Default)]
 pub(crate) enum Roots {
-    /// The machine's own, read when a certificate first needs them: that takes milliseconds and
-    /// a file or two, which a node with the right fingerprint never spends.
+    /// The machine's own, read when a certificate first needs them. That takes milliseconds, which a node with the right fingerprint never
+    /// spends.
     #[default]
     Native,
-    /// A test's own.
+    /// The roots of a test.
     #[cfg(test)]
     Given(Arc<RootCertStore>),
 }
 
-/// A certificate that TLS has accepted without anybody's word for it.
+/// Receives the fingerprint of a certificate that was accepted without a pin or a root.
 pub(crate) type Unverified = OnceLock<Fingerprint>;
 
 /// Fingerprints of keys. A server is trusted if it holds one of them.
@@ -50,13 +50,13 @@ pub(crate) type Unverified = OnceLock<Fingerprint>;
 pub struct Pins(Arc<[Fingerprint]>);
 
 impl Pins {
-    /// Nothing is pinned.
+    /// Whether no key is pinned.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// These, and one more.
+    /// These pins with one more.
     #[must_use]
     pub(crate) fn with(&self, fingerprint: Fingerprint) -> Self {
         self.0.iter().copied().chain([fingerprint]).collect()
@@ -78,18 +78,18 @@ impl fmt::Display for Pins {
     }
 }
 
-/// The server holds another key than the token says, and no public certificate either.
+/// The server has neither a pinned key nor a public certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("expected key {expected}, found {found}")]
 pub(crate) struct PinMismatch {
     /// The token's fingerprint, and others that were given.
     pub(crate) expected: Pins,
-    /// The server's.
+    /// The fingerprint of the server's key.
     pub(crate) found: Fingerprint,
 }
 
-/// TLS that accepts a server by one of `pins`, or by `roots` and its host name. If there is no pin but an `unverified`, it accepts
-/// every server, and notes the fingerprint there if nothing vouches for it.
+/// A TLS configuration that accepts a server by one of `pins`, or by `roots` and its host name. Without pins but with `unverified`, it
+/// accepts every server, and stores the fingerprint there if no root vouches for it.
 pub(crate) fn client_config(
     pins: Pins,
     roots: Roots,

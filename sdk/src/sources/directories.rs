@@ -1,7 +1,7 @@
-//! Servers that Consul or etcd know of, by their HTTP interfaces. A seed can also enter itself.
+//! Discovery of servers through the HTTP interfaces of Consul and etcd. A seed can also register itself.
 //!
-//! An entry ends by itself within a minute after its seed, and is made again if the directory has lost it. Both are asked for
-//! the whole list every 15 seconds, so servers that have left are not tried again.
+//! An entry expires within a minute after its seed has ended, and is recreated if the directory has lost it. The whole list is read every
+//! 15 seconds, so servers that have left are not tried again.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -24,34 +24,34 @@ use crate::server::url::ServerUrl;
 
 /// How often the list is read, and an entry renewed.
 const POLL_INTERVAL: Duration = Duration::from_secs(15);
-/// An entry that is not renewed for so long counts no more: three renewals may fail.
+/// An entry expires if it is not renewed for this time: three renewals may fail.
 const LIFETIME_S: u32 = 60;
-/// Consul then also forgets it.
+/// Time after which Consul deletes an expired entry.
 const FORGET_AFTER: &str = "10m";
 /// Weight among servers of one priority.
 const ENTRY_WEIGHT: u16 = 0;
 
-/// Why a directory was of no use this time. It is asked again.
+/// Why a request to Consul or etcd failed. It is repeated later.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DirectoryError {
-    /// No connection. Plain HTTP to another machine is refused, as it is to a server.
+    /// The connection failed. Plain HTTP to another machine is refused, as it is to a server.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// No answer that can be read.
+    /// No usable response arrived.
     #[error(transparent)]
     Http(#[from] HttpError),
-    /// The answer is an error.
+    /// The response has an error status.
     #[error("{path} answers HTTP {status}: {body}")]
     Status {
-        /// What was asked.
+        /// The path of the request.
         path: String,
-        /// The status.
+        /// The status code.
         status: u16,
-        /// What it says.
+        /// The beginning of the response's body.
         body: String,
     },
-    /// The answer is not what its documentation says.
+    /// The response lacks a documented part.
     #[error("{0} is missing in the answer")]
     Missing(&'static str),
 }
@@ -140,7 +140,7 @@ pub struct Consul {
 }
 
 impl Consul {
-    /// By the agent's URL, such as `http://127.0.0.1:8500`.
+    /// A source for the agent at this URL, such as `http://127.0.0.1:8500`.
     ///
     /// # Errors
     /// [`ServerError::Url`]
@@ -148,14 +148,14 @@ impl Consul {
         Ok(Self { api: Api::new(agent)?, service: "meetpoint".to_owned(), entry: None })
     }
 
-    /// Another service than `meetpoint`: letters, digits and hyphens.
+    /// Uses another service than `meetpoint`: letters, digits and hyphens.
     #[must_use]
     pub fn service(mut self, service: impl Into<String>) -> Self {
         self.service = service.into();
         self
     }
 
-    /// The ACL token to show.
+    /// Sends this ACL token with each request.
     #[must_use]
     pub fn token(mut self, token: &str) -> Self {
         let token: String = token.chars().filter(char::is_ascii_graphic).collect();
@@ -170,7 +170,7 @@ impl Consul {
         self
     }
 
-    /// Also enters this seed, for as long as the node runs.
+    /// Also registers this seed, for as long as the node runs.
     ///
     /// # Errors
     /// [`ServerError::Seed`]
@@ -254,7 +254,7 @@ pub struct Etcd {
     login: Option<Login>,
 }
 
-/// A user of etcd, and the token of the last authentication. It ends when it is not used for a while.
+/// A user of etcd, and the token of the last authentication. The token expires when it is not used for a while.
 #[derive(Clone)]
 struct Login {
     user: String,
@@ -269,7 +269,7 @@ impl std::fmt::Debug for Login {
 }
 
 impl Etcd {
-    /// By a client URL, such as `http://127.0.0.1:2379`.
+    /// A source for the etcd at this client URL, such as `http://127.0.0.1:2379`.
     ///
     /// # Errors
     /// [`ServerError::Url`]
@@ -284,7 +284,7 @@ impl Etcd {
         self
     }
 
-    /// Another prefix than `meetpoint/seeds/`. A slash is put behind it if there is none.
+    /// Uses another prefix than `meetpoint/seeds/`. A missing final slash is added.
     #[must_use]
     pub fn prefix(mut self, prefix: &str) -> Self {
         self.prefix = format!("{}/", prefix.trim_end_matches('/'));
@@ -298,7 +298,7 @@ impl Etcd {
         self
     }
 
-    /// Also enters this seed, for as long as the node runs.
+    /// Also registers this seed, for as long as the node runs.
     ///
     /// # Errors
     /// [`ServerError::Seed`]
@@ -307,7 +307,7 @@ impl Etcd {
         Ok(self)
     }
 
-    /// Each time with a lease of its own: the one before ends by itself.
+    /// Writes the entry with a new lease; the previous lease expires by itself.
     async fn renew(&self, seeds: &Seeds, seed: &SeedAddr) -> Result<(), DirectoryError> {
         let lease = self.post(seeds, "/v3/lease/grant", json!({ "TTL": LIFETIME_S })).await?;
         let lease = lease["ID"].as_str().ok_or(DirectoryError::Missing("the lease's ID"))?;
@@ -318,13 +318,13 @@ impl Etcd {
     }
 
     async fn list(&self, seeds: &Seeds) -> Result<Vec<SeedAddr>, DirectoryError> {
-        // All keys that begin so end before the prefix with a higher last byte.
+        // The range of keys with a prefix ends at the prefix with its last byte increased.
         let end = format!("{}0", self.prefix.trim_end_matches('/'));
         let range = json!({ "key": encode(&self.prefix), "range_end": encode(&end) });
         let listed = self.post(seeds, "/v3/kv/range", range).await?;
         let value = |entry: &Value| {
             let value = BASE64.decode(entry["value"].as_str()?.as_bytes()).ok()?;
-            // Everybody who may write to a directory may enter anything, so what is no seed is left out.
+            // Anybody with write access may store anything, so values that are no seeds are skipped.
             std::str::from_utf8(&value).ok()?.parse().ok()
         };
         // Without an entry there is no `kvs`.
@@ -338,7 +338,7 @@ impl Etcd {
         let known = login.token.lock().clone();
         if let Some(token) = known {
             let answer = self.api.with_token(&token).ask(seeds, Method::POST, path, Some(body.clone())).await;
-            // A token ends by time, by a restart, or when any user is changed, and each is told by another status.
+            // A token becomes invalid by time, by a restart, or when any user is changed, each with a different status.
             if !matches!(answer, Err(DirectoryError::Status { .. })) {
                 return answer;
             }
@@ -393,8 +393,8 @@ fn read_address(text: &str) -> Option<Host> {
     text.parse().map_or_else(|_| text.parse().ok(), |ip: IpAddr| Some(Host::Ip(ip)))
 }
 
-/// An empty list withdraws nothing: Consul has one for a token that may not read, and while it has lost its data. A node would be
-/// left without any server.
+/// Reports the seeds to the node. An empty list withdraws nothing: Consul returns one for a token that may not read, and while it has lost
+/// its data. A node would be left without any server.
 async fn tell(seeds: &Seeds, found: Vec<SeedAddr>) {
     if found.is_empty() {
         return;

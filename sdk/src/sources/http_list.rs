@@ -1,4 +1,4 @@
-//! A list of servers on the web.
+//! Discovery of servers from a list that is fetched by HTTP.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,21 +20,21 @@ const FETCH_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum HttpListError {
-    /// Not a URL.
+    /// The text is not a valid URL.
     #[error("list of servers {}: {source}", without_passwords(given))]
     Url {
-        /// What was given.
+        /// The text that was given.
         given: String,
-        /// What is wrong with it.
+        /// The fault in it.
         r#source: UrlError,
     },
-    /// No connection. Plain HTTP to another machine is refused, as it is to a server.
+    /// The connection failed. Plain HTTP to another machine is refused, as it is to a server.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// No answer that can be read.
+    /// No usable response arrived.
     #[error(transparent)]
     Http(#[from] HttpError),
-    /// The answer is an error.
+    /// The response has this error status.
     #[error("it answers HTTP {0}")]
     Status(u16),
 }
@@ -55,7 +55,7 @@ pub struct HttpList {
 }
 
 impl HttpList {
-    /// From its URL: `https://HOST[:PORT]/PATH`.
+    /// A source for the list at this URL: `https://HOST[:PORT]/PATH`.
     ///
     /// # Errors
     /// [`HttpListError::Url`]
@@ -73,7 +73,7 @@ impl HttpList {
         Ok(Self { server, path, pins: Pins::default(), insecure_http: false, interval: FETCH_INTERVAL })
     }
 
-    /// The fingerprint of its certificate, if no public authority vouches for it. May be given several times.
+    /// Pins the web server's certificate, if no public authority vouches for it. May be called several times.
     #[must_use]
     pub fn fingerprint(mut self, fingerprint: Fingerprint) -> Self {
         self.pins = self.pins.with(fingerprint);
@@ -87,7 +87,7 @@ impl HttpList {
         self
     }
 
-    /// How often it is asked again.
+    /// Sets how often the list is fetched.
     #[must_use]
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = interval;

@@ -80,29 +80,29 @@ pub(crate) enum LogFormat {
 pub(crate) enum Command {
     /// Run the rendezvous server.
     Serve(Box<ServeCommand>),
-    /// Invite another machine: prints the line to type there, so that nobody has to copy a join token.
+    /// Invite another machine: prints a command to run there, so that no join token has to be copied.
     Invite(InviteArgs),
     /// Remember a cluster, so that `up`, `pipe`, `forward`, `offers` and `ping` need no flags to join it.
     Login(LoginArgs),
-    /// Offer what runs on this machine to the other nodes of a cluster, such as its SSH server.
+    /// Offer local services, such as an SSH server, to the other nodes of a cluster.
     Up(Box<UpArgs>),
-    /// Offer something else on this machine while `up` runs, or take an offer back. Connections that are open go on.
+    /// Add or withdraw an offer while `up` runs on this machine. Open connections continue.
     Offer(OfferArgs),
-    /// Connect standard input and output with what a node offers, as for ssh -o ProxyCommand='meetpoint pipe %h:ssh'.
+    /// Connect standard input and output to a node's offer, as for ssh -o ProxyCommand='meetpoint pipe %h:ssh'.
     Pipe(PipeArgs),
-    /// Listen on this machine for what a node offers.
+    /// Forward local ports to the offers of other nodes.
     Forward(ForwardArgs),
-    /// Lead programs to NODE.meet:PORT, and browsers to NODE.meet.internal:PORT, as a SOCKS5 and HTTP proxy.
+    /// Run a SOCKS5 and HTTP proxy. Programs reach nodes at NODE.meet:PORT, browsers at NODE.meet.internal:PORT.
     Proxy(ProxyArgs),
-    /// Send files and folders to the inbox of a node. After an interruption, the same command goes on where it was.
+    /// Send files and folders to the inbox of a node. After an interruption, the same command resumes the transfer.
     Send(SendFilesArgs),
-    /// List the machines that can be reached and what they offer, or what one of them offers, and who uses it.
+    /// List the reachable machines with their offers, or the offers of one machine and their users.
     Offers(OffersArgs),
-    /// Let plain `ssh NODE` reach the machines that offer `ssh`: writes their lines into the configuration of OpenSSH.
+    /// Let plain `ssh NODE` reach the machines that offer `ssh`: adds entries to the configuration of OpenSSH.
     SshConfig(SshConfigArgs),
     /// Join a cluster as a node; connect to peers, or echo their streams.
     Node(Box<NodeArgs>),
-    /// Start a member of a cluster, and look at the members that one knows.
+    /// Start a member of a cluster, or inspect and control a running one.
     Cluster(MemberArgs),
     /// Demonstrate a direct path on this machine: starts a server and two nodes behind NATs.
     Demo(DemoArgs),
@@ -112,8 +112,7 @@ pub(crate) enum Command {
     Secrets(ClusterSecretsArgs),
     /// List, add, approve and delete the seeds of a cluster.
     Seeds(SeedsArgs),
-    /// List the servers that have one registry: which one leads, and how far the others are behind. Remove one, or go on
-    /// with the last one.
+    /// Manage replicated servers: list them with leader and lag, restart them, remove one, or recover from the last one left.
     Servers(ServersArgs),
     /// List the nodes of a cluster.
     Nodes(NodesArgs),
@@ -131,7 +130,7 @@ pub(crate) enum Command {
     Backup(BackupArgs),
     /// Restore a server's data directory from a backup.
     Restore(RestoreArgs),
-    /// Make certificates for servers by a certificate authority of your own.
+    /// Issue certificates for servers with a private certificate authority.
     Ca(CaArgs),
     /// Collect diagnostics in an archive for a bug report, without secrets.
     Bundle(BundleArgs),

@@ -1,6 +1,7 @@
 //! `meetpoint ca`: a certificate authority for sites that no public one serves.
 //!
-//! It is one key. Its name is made of that key, so its certificate can be made again at any time, and no certificate is ever parsed.
+//! The authority's only state is its key. Its name is derived from the key, so its certificate can be recreated at any time, and no
+//! certificate is ever parsed.
 
 use std::fs::DirBuilder;
 use std::io;
@@ -23,14 +24,14 @@ use crate::exit::Failure;
 use crate::output;
 
 const KEY: &str = "ca.key";
-/// What clients trust: the authority, and the one before it after a rotation.
+/// The certificates that clients trust: the authority's, and after a rotation also that of the previous one.
 const CERT: &str = "ca.pem";
 const OLD_KEY: &str = "ca.old.key";
 
 const AUTHORITY_DAYS: u16 = 3_650;
 /// Some clients refuse server certificates that are valid for longer.
 const SERVER_DAYS: u16 = 825;
-/// Clocks without a time server differ.
+/// Certificates are valid from this long ago, because clocks without a time server differ.
 const BACKDATED: Duration = Duration::from_secs(24 * 3600);
 
 /// `meetpoint ca`.
@@ -77,9 +78,9 @@ fn rotate(dir: &Path, force: bool) -> Result<(), Failure> {
     let [key_file, cert_file, old_file] = [KEY, CERT, OLD_KEY].map(|name| dir.join(name));
     let (old, new) = (read(&key_file)?, generate()?);
     keep(&old_file, force)?;
-    // The old one is trusted as long as a certificate that it has signed can be valid.
+    // The old authority is trusted as long as a certificate that it has signed can be valid.
     let both = authority_pem(&new, AUTHORITY_DAYS)? + &authority_pem(&old, SERVER_DAYS)?;
-    // After a crash between two of these, the command can be repeated.
+    // After a crash between two of these writes, the command can be repeated.
     write(&cert_file, &both)?;
     write(&old_file, &old.serialize_pem())?;
     write(&key_file, &new.serialize_pem())?;

@@ -1,4 +1,4 @@
-//! `meetpoint cluster`: runs a member, and asks a running one by its socket file.
+//! `meetpoint cluster`: runs a member, or sends requests to a running one through its socket file.
 
 mod look;
 mod receive;
@@ -72,12 +72,12 @@ async fn start(args: StartArgs) -> Result<(), Failure> {
         },
     };
     cluster.stop().await;
-    // Its task removes the file a moment later, and this process may be gone by then.
+    // The member's task removes the file a moment later, but this process may have exited by then.
     let _ = std::fs::remove_file(&socket);
     outcome
 }
 
-/// The member's settings: the flags, and what the environment has besides.
+/// The member's settings, from the flags and the environment.
 fn builder(name: &str, args: &StartArgs) -> Result<Builder, Failure> {
     let mut builder = Cluster::builder(name).seeds(&args.seeds).node(|node| describe(node, args));
     if let Some(port) = args.port {
@@ -108,7 +108,7 @@ fn builder(name: &str, args: &StartArgs) -> Result<Builder, Failure> {
     builder.or_env().map_err(Failure::usage)
 }
 
-/// Adds what the server is told of the member. Its registry takes names only, the members any text.
+/// Adds the member's metadata for the server. The registry accepts only names, while members accept any text.
 fn describe(mut node: meetpoint::Builder, args: &StartArgs) -> meetpoint::Builder {
     let is_name = |text: &&String| text.parse::<NodeName>().is_ok();
     if let Some(datacenter) = args.datacenter.as_ref().filter(is_name) {

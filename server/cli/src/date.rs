@@ -1,4 +1,4 @@
-//! Times for people. JSON has milliseconds since 1970.
+//! Formats dates and durations for people. JSON output has milliseconds since 1970 instead.
 
 const DAY_S: i64 = 24 * 3600;
 /// Days from 0000-03-01 to 1970-01-01 in the Gregorian calendar, and in its cycle of 400 years.

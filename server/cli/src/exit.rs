@@ -51,7 +51,7 @@ impl Failure {
         Self { code: NO_SERVER, message: message.to_string(), is_temporary: false }
     }
 
-    /// Exit code 75 (`EX_TEMPFAIL`): the process has ended in order, and its supervisor is to start it again.
+    /// Exit code 75 (`EX_TEMPFAIL`): the process has shut down gracefully, and its supervisor should start it again.
     pub(crate) fn restart(message: impl Display) -> Self {
         Self { code: 75, message: message.to_string(), is_temporary: true }
     }
@@ -91,7 +91,7 @@ impl Failure {
         &self.message
     }
 
-    /// Prints the message to stderr. If the log is JSON, whoever reads it expects an object in each line, so the message is one too.
+    /// Prints the message to stderr. If the log is JSON, the message is a JSON object too, because its reader expects one per line.
     pub(crate) fn report(self, log: LogFormat) -> ExitCode {
         let message = match self.code {
             // One line, so that the last line of a log has all of it.

@@ -1,4 +1,4 @@
-//! Typing a secret at a terminal without showing it.
+//! Turns off the terminal's echo while a secret is typed.
 
 use std::io::{self, IsTerminal as _};
 
@@ -25,7 +25,7 @@ impl Hidden {
 
 impl Drop for Hidden {
     fn drop(&mut self) {
-        // If the terminal is gone, nobody types there.
+        // This fails only if the terminal is gone.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.former);
     }
 }

@@ -1,7 +1,7 @@
-//! The folder in which the program keeps things for its user, and whose the files in it are.
+//! The user's configuration folder, and the ownership of the files in it.
 //!
-//! Root may use another user's folder: `sudo` leaves HOME as it was on many systems. What it makes there belongs to whom the folder
-//! belongs, who could not use it otherwise.
+//! Root may use another user's folder, because `sudo` leaves HOME unchanged on many systems. Files that root creates there are given to the
+//! folder's owner, who could not use them otherwise.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -14,12 +14,12 @@ use rustix::fs::{Access, access};
 
 use crate::exit::Failure;
 
-/// The user's home: HOME, or else what the system knows. Services and cron have no HOME.
+/// The user's home: HOME, or else the entry in the user database. Services and cron have no HOME.
 pub(crate) fn home() -> Option<PathBuf> {
     set("HOME").or_else(|| Some(User::from_uid(Uid::effective()).ok()??.dir))
 }
 
-/// The folder of what the program keeps for its user; `None` if the user has no home.
+/// The user's configuration folder; `None` if the user has no home.
 pub(crate) fn folder() -> Option<PathBuf> {
     let config = set("XDG_CONFIG_HOME").or_else(|| Some(home()?.join(".config")));
     config.map(|config| config.join("meetpoint"))
@@ -35,8 +35,8 @@ pub(crate) fn missing() -> Failure {
     Failure::usage("this user has no home directory: set HOME or XDG_CONFIG_HOME to a folder that lasts")
 }
 
-/// Creates a folder and those above it, which nobody else can read (XDG Base Directory Specification). Each belongs to the owner of the one
-/// that it is in.
+/// Creates a folder and its missing parents, readable only by their owner (XDG Base Directory Specification). Each is given to the owner of
+/// its parent.
 pub(crate) fn create(folder: &Path) -> io::Result<()> {
     if folder.is_dir() {
         return Ok(());
@@ -69,7 +69,7 @@ pub(crate) fn give(file: &Path) -> io::Result<()> {
     }
 }
 
-/// The same for a socket, which can't be opened as a file.
+/// [`give`] for a socket, which can't be opened as a file.
 pub(crate) fn give_socket(socket: &Path) -> io::Result<()> {
     match folder_of(socket).map(fs::metadata) {
         Some(folder) if Uid::effective().is_root() => {
@@ -80,7 +80,7 @@ pub(crate) fn give_socket(socket: &Path) -> io::Result<()> {
     }
 }
 
-/// Why a file of the user's can't be used, and what to do.
+/// The message for a file of the user that can't be used, with a remedy.
 pub(crate) fn unusable(file: &Path, error: &io::Error) -> String {
     let found = file.ancestors().find_map(|path| Some((path, fs::symlink_metadata(path).ok()?.uid())));
     let Some((path, owner)) = found.filter(|_| error.kind() == io::ErrorKind::PermissionDenied) else {

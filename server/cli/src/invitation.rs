@@ -1,8 +1,8 @@
 //! The exchange between `meetpoint invite` and `meetpoint login URL INVITATION`.
 //!
-//! An invitation is a join token for one machine. The operator's node has a name that follows from it, and gives the invited machine a
-//! lasting token over their encrypted connection. Other members see that name too. So each side proves with the invitation's key that it
-//! has the invitation: nobody else gets a token, or can give a false one.
+//! An invitation is a join token for one machine. The operator's node has a name that is derived from it, and gives the invited machine a
+//! lasting token over their encrypted connection. Other members see that name too, so each side proves with the invitation's key that it
+//! has the invitation: no other node can obtain a token or hand out a false one.
 
 use std::io;
 use std::str::FromStr;
@@ -60,7 +60,7 @@ impl Typed {
         };
         let url = args.rendezvous.first().map(String::as_str).unwrap_or_default();
         let server: ServerUrl = url.parse().map_err(Failure::usage)?;
-        // No server has this one: either it is refused, with the right one, or the machine itself trusts the server.
+        // No server has this fingerprint: either the error reveals the right one, or this machine's roots trust the server.
         let unknown = Fingerprint::from_bytes([0; Fingerprint::LEN]);
         let found = match open_stream(&server, Some(unknown), args.right.insecure_http).await {
             Ok(_) => return Ok(short.complete(unknown)),
@@ -91,7 +91,7 @@ struct Answer {
     proof: Signature,
 }
 
-/// Whose proof it is.
+/// The side that a proof belongs to.
 #[derive(Debug, Clone, Copy)]
 enum Side {
     Guest,
@@ -133,7 +133,7 @@ pub(crate) fn host_name(invitation: &JoinToken) -> String {
 pub(crate) struct Guest {
     pub(crate) machine: NodeName,
     pair: Pair,
-    /// Closes when it is dropped.
+    /// Keeps the connection open.
     _connection: Connection,
     send: SendStream,
     recv: RecvStream,
@@ -164,7 +164,7 @@ async fn greet(connection: Connection, pair: Pair, invitation: &JoinToken) -> io
 }
 
 impl Guest {
-    /// Gives it its token, and waits until it says that it has that, by the end of its stream.
+    /// Sends the machine its token, and waits for the confirmation: the end of its stream.
     pub(crate) async fn give(mut self, invitation: &JoinToken, join_token: &str) -> io::Result<()> {
         let proof = self.pair.prove(Side::Host, &invitation.signing_key());
         wire::write(&mut self.send, &Answer { join_token: join_token.to_owned(), proof }).await?;
@@ -173,7 +173,8 @@ impl Guest {
     }
 }
 
-/// The invitation that was typed where a join token is asked for. `None`: it is none of this server, so it may be an operator's own token.
+/// Recognises an invitation that was typed instead of a join token. `None` if the text is no invitation of this server; it may then be a
+/// token that the operator has chosen.
 pub(crate) async fn of_server(args: &JoinArgs, text: &str) -> Option<Typed> {
     let typed = Typed::Short(text.parse().ok()?);
     typed.token(args).await.is_ok().then_some(typed)
@@ -216,7 +217,7 @@ async fn ask(node: &Node, invitation: &JoinToken, name: &str) -> Result<String, 
         wire::write(&mut send, &Ask { machine: name.to_owned(), proof }).await?;
         let answer: Answer = wire::read(&mut recv).await?;
         wire::finish(&mut send).await;
-        // The other side ends once it knows; in whatever way, the token is here.
+        // The other side closes after the confirmation. How it closes does not matter, because the token has arrived.
         let _ = recv.read_to_end(0).await;
         Ok::<_, io::Error>(answer)
     };

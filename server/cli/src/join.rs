@@ -1,4 +1,4 @@
-//! Temporary nodes, which commands join the cluster with.
+//! Temporary nodes, with which commands join the cluster.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -19,10 +19,10 @@ const NAME_LEN: usize = 8;
 /// The server on this machine.
 const LOCAL: &str = "http://127.0.0.1:8080";
 const LOCAL_ADDR: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 8080);
-/// Timeout of a connection to it.
+/// Timeout of a connection to the server on this machine.
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A node with a name of its own that begins with the command's.
+/// The builder of a node whose name is the command's with a random suffix.
 pub(crate) fn temporary(args: &JoinArgs, command: &str, start_timeout: Duration) -> Result<Builder, Failure> {
     let mut random = [0; NAME_LEN];
     getrandom::fill(&mut random).map_err(|error| Failure::failed(format!("no randomness: {error}")))?;
@@ -30,14 +30,14 @@ pub(crate) fn temporary(args: &JoinArgs, command: &str, start_timeout: Duration)
     Ok(builder(args)?.name(format!("{command}-{suffix}")).start_timeout(start_timeout))
 }
 
-/// Whether this is the name of a command's temporary node, behind which nobody offers anything.
+/// Whether this is the name of a command's temporary node. Such nodes have no offers.
 pub(crate) fn is_temporary(name: &str) -> bool {
     const COMMANDS: [&str; 8] = ["invite", "login", "pipe", "forward", "proxy", "send", "offers", "ping"];
     let parts = name.split_once('-');
     parts.is_some_and(|(command, suffix)| COMMANDS.contains(&command) && suffix.len() >= NAME_LEN)
 }
 
-/// A node without a name yet.
+/// The builder of a node, without a name yet.
 pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
     let Login { rendezvous, cluster, join_token, fingerprints, insecure_http, .. } = known(args)?;
     let mut builder = Builder::default().insecure_http(insecure_http);
@@ -53,7 +53,7 @@ pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
     Ok(token.into_iter().fold(builder, Builder::join_token))
 }
 
-/// The server to join at, as [`resolve`] finds it, and the right to join.
+/// The server to join at, as [`resolve`] finds it, with the credentials.
 ///
 /// # Errors
 /// At once, if no server is known and none listens on this machine.
@@ -68,7 +68,7 @@ pub(crate) fn known(args: &JoinArgs) -> Result<Login, Failure> {
     resolve(args)
 }
 
-/// How to join. What no flag says is as `meetpoint login` has remembered it.
+/// The settings for joining: from the flags, or else as `meetpoint login` has stored them.
 pub(crate) fn resolve(args: &JoinArgs) -> Result<Login, Failure> {
     let known = if args.rendezvous.is_empty() { login::remembered()? } else { None };
     let mut login = known.unwrap_or_else(|| Login {
@@ -83,7 +83,7 @@ pub(crate) fn resolve(args: &JoinArgs) -> Result<Login, Failure> {
     Ok(login)
 }
 
-/// Without a file, the cluster may admit any node.
+/// Reads a token file. A missing file is no error, because the cluster may admit any node.
 pub(crate) fn token_of(file: &Path) -> Result<Option<String>, Failure> {
     match read_secret(file) {
         Ok(token) => Ok(Some(token)),
@@ -101,7 +101,7 @@ pub(crate) fn refused(error: StartError) -> Failure {
     }
 }
 
-/// Why there is no path to a peer. If the networks of both are the reason, in the words of `meetpoint explain`.
+/// The message for a peer that can't be reached. If the two networks are the cause, it has the words of `meetpoint explain`.
 pub(crate) fn no_path(node: &Node, peer: &str, error: &ConnectError) -> String {
     match error {
         ConnectError::Refused(refusal) if refusal.code == Code::NoPath => {
@@ -111,7 +111,7 @@ pub(crate) fn no_path(node: &Node, peer: &str, error: &ConnectError) -> String {
     }
 }
 
-/// Why there is still no path to a peer after this time.
+/// The message for a peer that still can't be reached after this time.
 pub(crate) fn late(node: &Node, peer: &str, after: Duration) -> String {
     let is_there = node
         .peers()
@@ -121,7 +121,7 @@ pub(crate) fn late(node: &Node, peer: &str, after: Duration) -> String {
     format!("no path to {peer} in {after:?}: {why}")
 }
 
-/// Waits for the end of a node that was not asked to leave, and tells why that was. `heard` gets each event before.
+/// Waits for the end of a node that was not asked to leave, and returns the cause. `heard` gets each event until then.
 pub(crate) async fn ended(mut events: Events, heard: impl Fn(&Event)) -> Failure {
     while let Some(event) = events.next().await {
         heard(&event);

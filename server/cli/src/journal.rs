@@ -1,5 +1,5 @@
-//! Differences if systemd's journal reads the log: lines have priorities, so that `journalctl -p warning` finds warnings and errors,
-//! and no times, because the journal has its own.
+//! Adapts the log to systemd's journal: lines have priorities, so that `journalctl -p warning` finds warnings and errors, and no
+//! timestamps, because the journal adds its own.
 
 use std::borrow::Cow;
 use std::fs::File;

@@ -3,7 +3,7 @@
 //! Exit codes: 0 done, 1 failed, 2 bad usage or configuration, 3 rejected by the cluster,
 //! 4 no server answered.
 
-// They panic if stdout or stderr is closed: see `output`.
+// These macros panic if stdout or stderr is closed: see `output`.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod args;
@@ -46,7 +46,7 @@ use args::{Cli, Command};
 use exit::Failure;
 use log::Log;
 
-/// The command.
+/// Runs the command that the process's arguments name.
 pub fn main() -> ExitCode {
     let invocation = Invocation::new(Cli::command(), std::env::args_os());
     let (cli, layered) = match parse(&invocation) {
@@ -123,7 +123,7 @@ fn parse(invocation: &Invocation) -> Result<(Cli, Layered), LayerError> {
     Ok((Cli::from_arg_matches(&layered.matches)?, layered))
 }
 
-/// How the running server reads its configuration again.
+/// The source from which the running server reloads its configuration.
 fn source(invocation: Invocation, first: Vec<Setting>, set_log_level: log::Change) -> ConfigSource {
     let read = move || {
         let (cli, layered) = parse(&invocation).map_err(|error| config::in_one_line(&error))?;

@@ -1,4 +1,4 @@
-//! The log. It goes to stderr, because stdout is for the output of commands.
+//! The log, written to stderr because stdout is for the output of commands.
 
 mod repeats;
 
@@ -29,8 +29,8 @@ pub(crate) fn level(text: &str) -> Result<String, String> {
     }
 }
 
-/// A level alone applies to Meetpoint's own modules; libraries log warnings and errors only. The warnings of the consensus are about numbers
-/// of servers; the server says the same with their names.
+/// A level alone applies to Meetpoint's own modules; libraries log warnings and errors only. openraft's warnings are dropped: they name
+/// servers by number, and the server logs the same with their names.
 fn directives(text: &str) -> String {
     match text.parse::<LevelFilter>() {
         Ok(level) if level >= LevelFilter::WARN => format!("warn,openraft=error,meetpoint={text}"),
@@ -63,7 +63,7 @@ impl Log {
         Self { filter: handle, repeats }
     }
 
-    /// How the level is changed later.
+    /// A function that changes the level later.
     pub(crate) fn change(&self) -> Change {
         let filter = self.filter.clone();
         Box::new(move |level| {

@@ -22,7 +22,7 @@ use crate::signals::Stop;
 /// Timeout for the server to admit the node that tries the login.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How to join, as it is kept.
+/// The stored settings for joining a cluster.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Login {
     pub(crate) rendezvous: Vec<String>,
@@ -36,7 +36,7 @@ pub(crate) struct Login {
 }
 
 impl Login {
-    /// Fingerprints by which its servers are known.
+    /// The fingerprints of the cluster's servers.
     pub(crate) fn pins(&self) -> Vec<Fingerprint> {
         let token = self.join_token.as_deref().and_then(|token| token.parse::<JoinToken>().ok());
         let of_token = token.and_then(|token| token.fingerprint());
@@ -65,7 +65,7 @@ pub(crate) fn remembered() -> Result<Option<Login>, Failure> {
     }
 }
 
-/// Joins once, and remembers how if that has worked.
+/// Joins once, and stores the settings if that succeeds.
 pub(crate) async fn login(args: LoginArgs) -> Result<(), Failure> {
     let mut stop = Stop::new()?;
     tokio::select! {
@@ -131,7 +131,7 @@ pub(crate) fn rename(name: &str) -> Result<(), Failure> {
     keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))
 }
 
-/// The host's name without its domain, if a node can be called so.
+/// The host's name without its domain, if that is a valid node name.
 pub(crate) fn machine_name() -> String {
     let name = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
     let name = name.split('.').next().unwrap_or_default();
@@ -140,7 +140,7 @@ pub(crate) fn machine_name() -> String {
 
 /// Reads the token from standard input, so that it is on no command line.
 async fn ask_for_token() -> Result<String, Failure> {
-    // Also without a terminal, where a pipe that never ends would let the command wait without a word.
+    // The prompt is also printed without a terminal: an open pipe would otherwise make the command wait silently.
     output::complain("Join token:");
     let hidden = Hidden::new();
     let is_hidden = hidden.is_some();
@@ -155,7 +155,7 @@ async fn ask_for_token() -> Result<String, Failure> {
     read.map_err(|error| Failure::failed(format!("standard input: {error}")))
 }
 
-/// A token of one line, or of several if it was copied with line breaks. `goes_on` is called when the next line is waited for.
+/// Reads a token from one line, or from several if it was copied with line breaks. `goes_on` is called before waiting for a further line.
 fn read_token(mut from: impl BufRead, goes_on: impl Fn()) -> io::Result<String> {
     let mut token = String::new();
     loop {
@@ -184,7 +184,7 @@ mod tests {
             (format!("{token}\nls\n"), &*token, "ls\n"),
             (format!("{head}\n{tail}\nls\n"), &token, "ls\n"),
             (format!("{}\n{}\n{tail}", &head[..40], &head[40..]), &token, ""),
-            // An empty line ends it.
+            // An empty line ends the token.
             (format!("{head}\n\nls\n"), head, "ls\n"),
             ("an-operators-own-token\nls\n".to_owned(), "an-operators-own-token", "ls\n"),
             ("\nls\n".to_owned(), "", "ls\n"),

@@ -1,5 +1,5 @@
-//! The `meetpoint` command. It is all in the library, because the compiler starts on a library while it still generates
-//! code for the crates below, and on a program only afterwards.
+//! The `meetpoint` binary. All code is in the library, because the compiler can start on a library while it still generates code for the
+//! dependencies, and on a binary only afterwards.
 
 use std::process::ExitCode;
 

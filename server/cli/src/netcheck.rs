@@ -1,7 +1,6 @@
 //! `meetpoint netcheck`: examines this machine's network as a node would, without joining a cluster.
 //!
-//! It sends packets only to the given servers and to this machine's router, which it asks whether it supports port
-//! mapping; no port is mapped.
+//! Packets go only to the given servers and to this machine's router, which is asked whether it supports port mapping; no port is mapped.
 
 mod report;
 mod stun;
@@ -79,7 +78,7 @@ fn login(args: &NetcheckArgs) -> Result<Login, Failure> {
         cluster: None,
     };
     let mut login = join::known(&JoinArgs { rendezvous: args.rendezvous.clone(), right })?;
-    // A fingerprint that is given counts more than that of a token.
+    // An explicit fingerprint takes precedence over that of a token.
     if let Some(fingerprint) = args.fingerprint {
         (login.join_token, login.fingerprints) = (None, vec![fingerprint]);
     }

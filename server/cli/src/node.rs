@@ -134,7 +134,7 @@ fn discover(builder: meetpoint::Builder, args: &NodeArgs) -> meetpoint::Builder 
     })
 }
 
-/// Adds what the node registers about itself.
+/// Adds the node's metadata for the registry.
 fn describe(mut builder: meetpoint::Builder, args: &NodeArgs) -> meetpoint::Builder {
     builder = args.capabilities.iter().fold(builder, meetpoint::Builder::capability);
     if let Some(datacenter) = &args.datacenter {

@@ -100,7 +100,7 @@ fn token_id(tokens: &[Value], word: &str) -> Result<String, Failure> {
         tokens.iter().filter(|token| token["label"] == word).map(|token| text(token, "id")).collect();
     match &labelled[..] {
         [id] => Ok(id.clone()),
-        // The server says what an id looks like.
+        // The server's error describes the format of an id.
         [] => Ok(word.to_owned()),
         several => Err(Failure::usage(format!(
             "{} tokens have the label {word}: give the id of one: {}",
@@ -210,7 +210,7 @@ fn node_text(list: &[Value]) -> String {
     lines.join("\n")
 }
 
-/// Without the ids, so that it fits a terminal: commands take names.
+/// The table of nodes. Ids are left out so that it fits a terminal; commands accept names.
 fn node_table(list: &[Value]) -> String {
     let mut table = Table::new(&["NAME", "STATE", "CLASS", "ADDRESS"]);
     for node in list {
@@ -233,7 +233,7 @@ fn state(node: &Value) -> &'static str {
     }
 }
 
-/// All that is to say about one node, a line each.
+/// The details of one node, one per line.
 fn details(node: &Value) -> String {
     let when = |field: &str| node[field].as_i64().map_or_else(|| "-".to_owned(), date::utc);
     let presence = &node["presence"];

@@ -1,6 +1,7 @@
-//! Messages about the server of a command that runs for long: a line when it is lost, and one when it is back.
+//! Logs outages of the server for long-running commands: a line when it is lost, and one when it is back.
 //!
-//! Connections to other nodes go on meanwhile. Only new ones need the server.
+//! Connections to other nodes continue meanwhile; only new ones need the server. The cause is probed here because `Node::server_error` is
+//! only a text, and a changed server key needs advice of its own.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -11,23 +12,23 @@ use tokio::time::sleep_until;
 
 use crate::login::Login;
 
-/// A server that restarts is back sooner, and nobody has to know of it.
+/// Shorter outages, such as a restart of the server, are not logged.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
-/// Time between two looks for another cause. Each takes a connection to the server.
+/// Time between two probes for a new cause. Each opens a connection to the server.
 const LOOK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Why there is no server.
+/// The cause of an outage.
 #[derive(Debug, PartialEq, Eq)]
 enum Cause {
     /// The server can't be reached.
     Away(String),
     /// The server has another key than this machine knows.
     OtherKey,
-    /// The server does not take this node, for now.
+    /// The server refuses this node for now.
     Refuses(String),
 }
 
-/// Tells in the log when the node loses its server, and when it has one again.
+/// Logs when the node loses its server, and when it has one again.
 pub(crate) async fn report(mut events: Events, login: &Login) -> Infallible {
     while let Some(event) = events.next().await {
         let Event::Disconnected { refusal, .. } = event else { continue };
@@ -41,7 +42,7 @@ pub(crate) async fn report(mut events: Events, login: &Login) -> Infallible {
     pending().await
 }
 
-/// Waits for the end of an outage. Gives the server that has admitted the node, and whether the outage was told.
+/// Waits for the end of an outage. Returns the server that has admitted the node, and whether the outage was logged.
 async fn outage(events: &mut Events, login: &Login, mut refusal: Option<Refusal>) -> Option<(String, bool)> {
     let mut told: Option<Cause> = None;
     let mut look = Instant::now() + REPORT_AFTER;
@@ -64,7 +65,7 @@ async fn outage(events: &mut Events, login: &Login, mut refusal: Option<Refusal>
     }
 }
 
-/// That it is away again is none.
+/// Whether a cause is worth logging. After the first report, an unreachable server is not.
 fn is_news(told: Option<&Cause>, cause: &Cause) -> bool {
     told.is_none() || (!matches!(cause, Cause::Away(_)) && told != Some(cause))
 }
@@ -85,7 +86,7 @@ fn tell(server: &str, cause: &Cause) {
     }
 }
 
-/// Connects to the servers to see what is wrong. `None` if nothing is, and the node is about to join.
+/// Connects to the servers to find the cause. `None` if there is none, and the node is about to join.
 async fn cause(login: &Login, refusal: Option<&Refusal>) -> Option<Cause> {
     let pins = login.pins();
     let mut away = None;

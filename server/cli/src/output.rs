@@ -16,13 +16,12 @@ use tracing_subscriber::fmt::MakeWriter;
 use crate::exit::Failure;
 use crate::journal;
 
-/// How long a line of the log waits for a reader that does not read, in milliseconds. After that, lines are lost without waiting until
-/// the reader goes on.
+/// How long a line of the log waits for a blocked reader. After that, lines are dropped without waiting until the reader resumes.
 const READER_TIMEOUT_MS: u16 = 1000;
 
 /// Lines of the log that could not be written since [`lost_lines`] was last called.
 static LOST: AtomicU64 = AtomicU64::new(0);
-/// The reader of the log does not read.
+/// Whether the reader of the log is blocked.
 static IS_STUCK: AtomicBool = AtomicBool::new(false);
 
 /// Prints lines to stdout.
@@ -42,7 +41,7 @@ fn unwritten(error: &io::Error) -> Failure {
     }
 }
 
-/// Prints a message of somebody else, on a line of its own. Control characters could manipulate a terminal.
+/// Prints a payload from another member on a line of its own. Control characters could manipulate a terminal.
 pub(crate) fn print_payload(payload: &[u8]) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     let clean = |c: char| if c.is_control() && c != '\n' && c != '\t' { '\u{FFFD}' } else { c };
@@ -56,18 +55,18 @@ pub(crate) fn print_payload(payload: &[u8]) -> Result<(), Failure> {
     written.and_then(|()| out.write_all(end)).and_then(|()| out.flush()).map_err(|error| unwritten(&error))
 }
 
-/// Whether terminals of this kind know escape codes, for colours and to write a line anew. That of Emacs, for example, does not.
+/// Whether the terminal supports escape codes, for colours and for redrawing a line. That of Emacs, for example, does not.
 pub(crate) fn has_escape_codes() -> bool {
     std::env::var_os("TERM").is_some_and(|kind| !kind.is_empty() && kind != "dumb")
 }
 
-/// Rows and columns of the terminal that stdout is; `None` if it is none, or does not tell.
+/// Rows and columns of the terminal at stdout; `None` if there is none, or it reports no size.
 pub(crate) fn terminal_size() -> Option<(usize, usize)> {
     let size = rustix::termios::tcgetwinsize(io::stdout()).ok()?;
     Some((size.ws_row.into(), size.ws_col.into())).filter(|(rows, columns)| *rows > 0 && *columns > 0)
 }
 
-/// Prints a message to stderr. If that is closed, nobody can be told.
+/// Prints a message to stderr. Errors are ignored.
 pub(crate) fn complain(message: impl Display) {
     complain_at(Level::WARN, message);
 }

@@ -34,9 +34,9 @@ async fn ping(args: &PingArgs) -> Result<(), Failure> {
 
 /// The results of the pings.
 struct Met {
-    /// The kind of the path in the end.
+    /// The final kind of the path.
     path: PathKind,
-    /// Why it is not direct, in the words of `meetpoint explain`.
+    /// The reason why the path is not direct, in the words of `meetpoint explain`.
     why: Option<String>,
     /// The round trip of each ping.
     times: Vec<Option<Duration>>,

@@ -15,7 +15,7 @@ const RESET: &str = "\x1b[0m";
 
 /// Lines of characters. `None` if the text is too long for a code.
 pub(crate) fn draw(text: &str) -> Option<String> {
-    // A screen has no scratches, and fewer modules are larger ones.
+    // A screen needs little error correction, and fewer modules can be drawn larger.
     let code = QrCode::with_error_correction_level(text, EcLevel::L).ok()?;
     let width = code.width();
     let inside = QUIET_ZONE_MODULES..QUIET_ZONE_MODULES + width;

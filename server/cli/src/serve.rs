@@ -52,10 +52,10 @@ pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat
         .map_err(Failure::failed)
 }
 
-/// Runs one of several servers until a signal.
+/// Runs a replicated server until a signal.
 async fn one_of_several(config: ServeConfig, settings: RaftSettings, mut stop: Stop) -> Result<(), Failure> {
     let server = RaftServer::start(config, settings).await.map_err(refused)?;
-    // The server serves on if nobody reads its output.
+    // The server continues if its output has no reader.
     let _ = output::print(format_args!("listening http {}\nlistening raft {}", server.http(), server.addr()));
     let shutdown = CancellationToken::new();
     let restart = server.restart_requested();
@@ -80,7 +80,7 @@ async fn one_of_several(config: ServeConfig, settings: RaftSettings, mut stop: S
 
 fn ended(error: RunError) -> Failure {
     match error {
-        // The same again would not help.
+        // A restart would not help, and exit code 2 tells the supervisor so.
         RunError::Removed | RunError::SecondService => Failure::usage(error),
         _ => Failure::failed(error),
     }

@@ -31,7 +31,7 @@ impl Stop {
         Ok(Self { interrupt, terminate, hangups: None })
     }
 
-    /// Also waits for the end of the terminal, if there is one. A node should say goodbye then: others hold connections to it open.
+    /// Also waits for the terminal to close, if there is one. A node should leave then, or its peers keep their connections to it open.
     pub(crate) fn with_terminal() -> Result<Self, Failure> {
         Ok(Self { hangups: Some(Hangups::new()?), ..Self::new()? })
     }

@@ -5,7 +5,7 @@ pub(crate) const REGISTRY: &str = "meetpoint.db";
 /// The registry, and the files beside it while SQLite has it open or after a crash.
 pub(crate) const REGISTRY_FILES: [&str; 4] =
     [REGISTRY, "meetpoint.db-wal", "meetpoint.db-shm", "meetpoint.db-journal"];
-/// The folder of the log and the snapshots of one of several servers.
+/// The folder of a replicated server's Raft log and snapshots.
 pub(crate) const RAFT_FOLDER: &str = "raft";
 /// The log in [`RAFT_FOLDER`].
 pub(crate) const RAFT_LOG: &str = "log.db";
@@ -20,11 +20,11 @@ pub(crate) const CREDENTIAL_SECRET: &str = "credential-secret";
 pub(crate) const SEED_KEY: &str = "seed-key";
 /// The admin token that the server has made.
 pub(crate) const ADMIN_TOKEN: &str = "admin-token";
-/// The digest of the admin token before, and until when that is valid.
+/// The digest of the previous admin token, and the time until which it is valid.
 pub(crate) const ADMIN_TOKEN_BEFORE: &str = "admin-token.before";
 /// The viewer token that the server has made.
 pub(crate) const VIEWER_TOKEN: &str = "viewer-token";
-/// The digest of the viewer token before, and until when that is valid.
+/// The digest of the previous viewer token, and the time until which it is valid.
 pub(crate) const VIEWER_TOKEN_BEFORE: &str = "viewer-token.before";
 /// The folder of the self-signed certificate.
 pub(crate) const TLS_FOLDER: &str = "tls";
@@ -46,7 +46,7 @@ pub(crate) const ENCLOSED_FILES: [&str; 9] = [
     TLS_KEY,
 ];
 
-/// What a restoration replaces. The log of several servers is about the old registry.
+/// The files that a restoration replaces. The Raft log is among them, because it refers to the old registry.
 pub(crate) fn restored_files() -> Vec<&'static str> {
     REGISTRY_FILES.into_iter().chain([RAFT_FOLDER]).chain(ENCLOSED_FILES).collect()
 }

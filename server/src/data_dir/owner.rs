@@ -1,7 +1,7 @@
-//! Who can use the files of a data directory.
+//! Ownership and permissions of the files in a data directory.
 //!
-//! The service has a user of its own, and root restores its backups, or starts the server once to try it. What root writes has to
-//! belong to the directory's owner, or the service can't open it.
+//! The service has a user of its own, but root restores its backups, or starts the server once to try it. Files that root writes have to
+//! belong to the directory's owner, or the service can't open them.
 
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -17,7 +17,7 @@ use super::DataError;
 /// Gives a file that root has made to the owner of `like`: the file that it replaces, or its folder.
 ///
 /// # Errors
-/// The system's, if root may not do so.
+/// The system refuses the change of owner.
 pub fn give_to_owner_of(file: &File, like: &Path) -> io::Result<()> {
     if !Uid::effective().is_root() {
         return Ok(());
@@ -26,7 +26,7 @@ pub fn give_to_owner_of(file: &File, like: &Path) -> io::Result<()> {
     fchown(file, Some(like.uid()), Some(like.gid()))
 }
 
-/// Gives everything of root's among `names` in a directory to the directory's owner, if this process is root.
+/// If this process is root, gives root's files for which `is_ours` holds to the directory's owner.
 pub(super) fn give_all(dir: &Path, is_ours: impl Fn(&str) -> bool) {
     if !Uid::effective().is_root() {
         return;
@@ -73,7 +73,7 @@ fn give_inner(dir: &File, owner: &Metadata, is_ours: &dyn Fn(&str) -> bool) -> i
     Ok(())
 }
 
-/// Checks that this process can read a file, and write it if it has to. A file that is not there is well.
+/// Checks that this process can read a file, and write it if necessary. A missing file passes.
 pub(super) fn check(path: &Path, is_written: bool) -> Result<(), DataError> {
     let mut access = Access::READ_OK;
     access.set(Access::WRITE_OK, is_written);
@@ -86,7 +86,7 @@ pub(super) fn check(path: &Path, is_written: bool) -> Result<(), DataError> {
     }
 }
 
-/// What the system's error leaves out: whose a file is that this process may not use, or which link leads nowhere. Else empty.
+/// Details that the system's error lacks: the owner of a file that this process may not use, or the link that is broken. Else empty.
 pub(crate) fn details_of(path: &Path, error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::NotFound
         && let Some((link, target)) = broken_link(path)
@@ -104,7 +104,7 @@ pub(crate) fn details_of(path: &Path, error: &io::Error) -> String {
     )
 }
 
-/// What to do about a file that this process can't use; empty if the error says it all.
+/// The remedy for a file that this process can't use; empty if the error needs none.
 pub(super) fn remedy(path: &Path, error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::ReadOnlyFilesystem {
         return "; mount the file system for writing, or name another directory".to_owned();
@@ -126,7 +126,7 @@ fn broken_link(path: &Path) -> Option<(&Path, PathBuf)> {
     path.ancestors().filter(is_broken).find_map(|link| Some((link, fs::read_link(link).ok()?)))
 }
 
-/// What keeps this process from a path: the file, or the folder above it that it may not search.
+/// The cause of a denied access: the file itself, or the folder above it that this process may not search.
 fn obstacle<'a>(path: &'a Path, error: &io::Error) -> Option<(&'a Path, Metadata)> {
     let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
     path.ancestors().filter(|_| is_denied).find_map(|path| Some((path, fs::metadata(path).ok()?)))
@@ -199,7 +199,7 @@ mod tests {
         }
         assert!(remedy(&file, &io::ErrorKind::ReadOnlyFilesystem.into()).contains("for writing"));
         assert_eq!(remedy(&file, &io::ErrorKind::IsADirectory.into()), "");
-        // A container sees a folder of links and not what they lead to.
+        // A container sees a folder of links, but not their targets.
         let link = dir.path().join("live");
         std::os::unix::fs::symlink("../archive", &link).unwrap();
         let told = details_of(&link.join("cert.pem"), &io::ErrorKind::NotFound.into());

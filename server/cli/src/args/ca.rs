@@ -9,7 +9,7 @@ use meetpoint_proto::seed::Host;
 /// `meetpoint ca`.
 #[derive(Debug, Args)]
 pub(crate) struct CaArgs {
-    /// Folder of the certificate authority, with mode 0700. Whoever reads `ca.key` in it can be any server.
+    /// Folder of the certificate authority, with mode 0700. Anyone who can read `ca.key` in it can impersonate any server.
     #[arg(long, env = "MEETPOINT_CA", value_name = "DIR", default_value = "./meetpoint-ca", global = true)]
     pub(crate) dir: PathBuf,
     #[command(subcommand)]
@@ -18,13 +18,13 @@ pub(crate) struct CaArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CaCommand {
-    /// Make an authority: its key `ca.key`, and `ca.pem`, which clients have to trust.
+    /// Create an authority: its key `ca.key`, and `ca.pem`, which clients have to trust.
     Init {
-        /// Replace the authority that is there. Its certificates are then worth nothing.
+        /// Replace an existing authority. The certificates that it has issued become invalid.
         #[arg(long)]
         force: bool,
     },
-    /// Make a server's certificate and key, for --tls-cert and --tls-key: NAME.pem and NAME.key by its first name.
+    /// Issue a server's certificate and key, for --tls-cert and --tls-key: NAME.pem and NAME.key, after its first name.
     Issue {
         /// Renew a certificate. It keeps its key, so join tokens stay valid.
         #[arg(long)]
@@ -36,16 +36,15 @@ pub(crate) enum CaCommand {
         #[arg(value_name = "NAME", required = true, value_parser = server_name)]
         names: Vec<String>,
     },
-    /// Replace the authority. `ca.pem` then has the old one as well: give it to all clients, then renew the servers'
-    /// certificates.
+    /// Replace the authority. `ca.pem` then contains the old one as well: give it to all clients, then renew the servers' certificates.
     Rotate {
-        /// Forget the authority before the present one.
+        /// Remove the previous authority.
         #[arg(long)]
         force: bool,
     },
 }
 
-/// A DNS name, also with `*.` before it, or an IP address.
+/// Parses a DNS name, optionally with `*.` before it, or an IP address.
 fn server_name(text: &str) -> Result<String, String> {
     let is_ip = text.parse::<IpAddr>().is_ok();
     let host = text.strip_prefix("*.").unwrap_or(text);

@@ -18,39 +18,39 @@ pub(crate) struct MemberArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {
-    /// Start a member. Without --seed it founds the cluster and is its seed; all others join by a seed.
+    /// Start a member. Without --seed it founds the cluster and is its seed; all others join through a seed.
     Start(Box<StartArgs>),
     /// List the members that a running member knows.
     Members(AtMemberArgs),
-    /// Show how a running member is, and how many it sees. Exit code 1 if it should get no requests.
+    /// Show a member's state and how many members it reaches. Exit code 1 if it is not ready for requests.
     Status(AtMemberArgs),
-    /// Print who comes and goes, until Ctrl-C.
+    /// Print the members that join and leave, until Ctrl-C.
     Watch(AtMemberArgs),
-    /// Say what is wrong with a running member and its cluster. Exit code 1 if there is something.
+    /// List the problems of a running member and its cluster. Exit code 1 if there are any.
     Check(AtMemberArgs),
-    /// Explain how a running member is connected to another one, and what a detour saves.
+    /// Explain how a running member is connected to another one, and how much time a detour saves.
     Explain {
         /// Name or id of the other member.
         name: String,
         #[command(flatten)]
         member: SocketArgs,
     },
-    /// Restart all members, one after the other. Each ends in order, and its supervisor has to start it again.
+    /// Restart all members, one after the other. Each shuts down gracefully, and its supervisor has to start it again.
     Restart(RestartArgs),
-    /// Have another member hand over its work, say goodbye and end for good.
+    /// Make another member hand over its work, leave the cluster and exit permanently.
     Remove {
         /// Name or id of the member.
         name: String,
         #[command(flatten)]
         member: SocketArgs,
     },
-    /// Have a running member finish what it has begun, say goodbye and end.
+    /// Make a running member finish its current work, leave the cluster and exit.
     Leave(AtMemberArgs),
-    /// Send a message to a member, and wait until its program has taken it.
+    /// Send a message to a member, and wait until its program has received it.
     Send(SendArgs),
     /// Send a request to a member, and print the answer.
     Request(RequestArgs),
-    /// Take messages and requests of one name, and print them or have a program handle them.
+    /// Receive messages and requests of one name, and print them or pass them to a program.
     Receive(ReceiveArgs),
     /// Publish a message on a topic.
     Publish(PublishArgs),
@@ -63,13 +63,13 @@ pub(crate) enum MemberCommand {
 /// `meetpoint cluster restart`.
 #[derive(Debug, Args)]
 pub(crate) struct RestartArgs {
-    /// How many members may be away at the same time.
+    /// Number of members that may be down at the same time.
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) max_unavailable: usize,
-    /// Pause after each member that is back.
+    /// Pause after each restarted member.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) delay: Option<Duration>,
-    /// Only members that tell this of themselves, as in role=worker, or role for any value.
+    /// Restart only members with this metadata, as in role=worker, or role for any value.
     #[arg(long, value_name = "TAG")]
     pub(crate) only: Option<String>,
     /// Stop if a member is not back after this time.
@@ -85,12 +85,12 @@ pub(crate) struct SendArgs {
     /// Name or id of the member.
     #[arg(value_name = "MEMBER")]
     pub(crate) to: String,
-    /// Name by which its program takes the message.
+    /// Message name under which the member's program receives it.
     pub(crate) name: String,
-    /// What to send, without white space around it; - reads standard input as it is.
+    /// Payload, trimmed of white space; - reads standard input unchanged.
     #[arg(allow_hyphen_values = true)]
     pub(crate) payload: String,
-    /// Which messages go first.
+    /// Priority of the message.
     #[arg(long, default_value = "normal")]
     pub(crate) priority: MemberPriority,
     #[command(flatten)]
@@ -111,15 +111,15 @@ pub(crate) enum MemberPriority {
 pub(crate) struct RequestArgs {
     #[command(flatten)]
     pub(crate) message: SendArgs,
-    /// How long to wait for the answer.
+    /// Timeout for the answer.
     #[arg(long, default_value = "10s", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) within: Duration,
 }
 
-/// What commands have in common that go on until Ctrl-C.
+/// Flags of the commands that run until Ctrl-C.
 #[derive(Debug, Args)]
 pub(crate) struct ListenArgs {
-    /// End after so many messages.
+    /// Exit after this number of messages.
     #[arg(long, value_name = "N")]
     pub(crate) count: Option<u64>,
     #[command(flatten)]
@@ -131,9 +131,8 @@ pub(crate) struct ListenArgs {
 pub(crate) struct ReceiveArgs {
     /// Name of the messages.
     pub(crate) name: String,
-    /// Program that handles each message, one after the other. It reads the payload from its standard input, and
-    /// MEETPOINT_FROM is the sender's name. What it prints answers a request; if it fails, the request fails. Without a
-    /// program requests fail.
+    /// Program that handles each message, one after the other. It reads the payload from its standard input, and MEETPOINT_FROM is the
+    /// sender's name. Its output answers a request; if it fails, the request fails. Without a program requests fail.
     #[arg(last = true)]
     pub(crate) command: Vec<String>,
     #[command(flatten)]
@@ -145,7 +144,7 @@ pub(crate) struct ReceiveArgs {
 pub(crate) struct PublishArgs {
     /// Topic.
     pub(crate) topic: String,
-    /// What to publish, without white space around it; - reads standard input as it is.
+    /// Payload, trimmed of white space; - reads standard input unchanged.
     #[arg(allow_hyphen_values = true)]
     pub(crate) payload: String,
     #[command(flatten)]
@@ -186,7 +185,7 @@ pub(crate) enum StateCommand {
     Set {
         /// Key.
         key: String,
-        /// Value, without white space around it; - reads standard input as it is.
+        /// Value, trimmed of white space; - reads standard input unchanged.
         #[arg(allow_hyphen_values = true)]
         value: String,
         #[command(flatten)]
@@ -203,7 +202,7 @@ pub(crate) enum StateCommand {
     Watch(ListenArgs),
 }
 
-/// What a member does when the founder has lost its data folder.
+/// A member's reaction to a founder that has lost its data folder.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum OnNewFounder {
     Join,
@@ -213,51 +212,49 @@ pub(crate) enum OnNewFounder {
 /// `meetpoint cluster start`.
 #[derive(Debug, Args)]
 pub(crate) struct StartArgs {
-    /// Name of the member, which no other living member has. Required, here or in the variable NODE_NAME.
+    /// Name of the member, unique among the living members. Required, here or in the variable NODE_NAME.
     #[arg(long, env = "MEETPOINT_NAME", value_parser = super::node::name)]
     pub(crate) name: Option<String>,
-    /// Port of a seed, for TCP and UDP: 4369 by default. Of other members, the port of their UDP socket: any free one by
-    /// default.
+    /// For a seed, its TCP and UDP port: 4369 by default. For other members, the port of their UDP socket: any free one by default.
     #[arg(long, env = "MEETPOINT_CLUSTER_PORT")]
     pub(crate) port: Option<u16>,
     /// Address of the interface to use. Default: all.
     #[arg(long, env = "MEETPOINT_BIND_IP", value_name = "IP")]
     pub(crate) host: Option<IpAddr>,
-    /// Seed of the cluster. May be repeated: the member joins by any that answers.
+    /// Seed of the cluster. May be repeated: the member joins through any that answers.
     #[arg(long = "seed", env = "MEETPOINT_SEEDS", value_name = "NAME@HOST:PORT", value_delimiter = ',')]
     pub(crate) seeds: Vec<SeedAddr>,
-    /// File with the secret that all members share. While one replaces the other it has two, one per line, the newer
-    /// first.
+    /// File with the secret that all members share. During a rotation it has two, one per line, the newer first.
     #[arg(long, env = "MEETPOINT_CLUSTER_SECRET_FILE", value_name = "FILE")]
     pub(crate) cluster_secret_file: Option<PathBuf>,
     /// Folder of a seed's registry and keys. Default: meetpoint-NAME in the current folder.
     #[arg(long, env = "MEETPOINT_DATA", value_name = "FOLDER")]
     pub(crate) data: Option<PathBuf>,
-    /// File with this member's private key, from which its id follows. Created with mode 0600 if it does not exist. The name is
-    /// then kept for this member. Without the file both are new at each start.
+    /// File with this member's private key, from which its id follows. Created with mode 0600 if it does not exist. The name is then
+    /// reserved for this member. Without the file, key and id are new at each start.
     #[arg(long, env = "MEETPOINT_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// Interval of the heartbeats. A crashed member is declared dead after about so many intervals as --heartbeat-misses says.
-    /// All members should have the same. Default: 1s.
+    /// Interval of the heartbeats. A crashed member is declared dead after about --heartbeat-misses intervals. All members should use the
+    /// same interval. Default: 1s.
     #[arg(long, env = "MEETPOINT_HEARTBEAT_INTERVAL", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) heartbeat_interval: Option<Duration>,
-    /// Heartbeats that a dead member has missed. Default: 7.
+    /// Number of missed heartbeats after which a member is declared dead. Default: 7.
     #[arg(long, env = "MEETPOINT_HEARTBEAT_MISSES", value_name = "N")]
     pub(crate) heartbeat_misses: Option<u32>,
-    /// What to do when the founder has come back without its data folder, and founds the cluster anew: join it, or leave and exit
-    /// with code 3. Default: join.
+    /// Reaction to a founder that has come back without its data folder and founded the cluster anew: join it, or leave and exit with code
+    /// 3. Default: join.
     #[arg(long, env = "MEETPOINT_NEW_FOUNDER", value_name = "ACTION")]
     pub(crate) new_founder: Option<OnNewFounder>,
-    /// Data center, told to all members.
+    /// Data center, announced to all members.
     #[arg(long, env = "MEETPOINT_DATACENTER", value_name = "NAME")]
     pub(crate) datacenter: Option<String>,
-    /// Rack, told to all members.
+    /// Rack, announced to all members.
     #[arg(long, env = "MEETPOINT_RACK", value_name = "NAME")]
     pub(crate) rack: Option<String>,
-    /// What else it tells of itself, for example role=worker. May be repeated.
+    /// Other metadata of this member, for example role=worker. May be repeated.
     #[arg(long = "tag", env = "MEETPOINT_TAGS", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = tag)]
     pub(crate) tags: Vec<(String, String)>,
-    /// Address for load balancers and Prometheus: /health is 200 while the member should get requests, else 503; /metrics.
+    /// Address for load balancers and Prometheus: /health is 200 while the member is ready for requests, else 503; /metrics.
     #[arg(long, env = "MEETPOINT_HEALTH", value_name = "IP:PORT")]
     pub(crate) health: Option<SocketAddr>,
     /// Socket file by which the other commands reach this member. Default: meetpoint-NAME.sock in the current folder.
@@ -273,7 +270,7 @@ fn tag(text: &str) -> Result<(String, String), String> {
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
-/// Which running member a command is about.
+/// The flag that selects a running member.
 #[derive(Debug, Args)]
 pub(crate) struct SocketArgs {
     /// Socket file of the member. Default: the one meetpoint-NAME.sock in the current folder.
@@ -281,7 +278,7 @@ pub(crate) struct SocketArgs {
     pub(crate) socket: Option<PathBuf>,
 }
 
-/// The same for a command that prints something.
+/// Flags of a command that prints information about a running member.
 #[derive(Debug, Args)]
 pub(crate) struct AtMemberArgs {
     #[command(flatten)]

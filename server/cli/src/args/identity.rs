@@ -22,7 +22,7 @@ pub(crate) enum TokensCommand {
         /// Description, shown in the list of tokens.
         #[arg(long)]
         label: Option<String>,
-        /// What can join with the token: node or seed.
+        /// Role that can join with the token: node or seed.
         #[arg(long, value_name = "SCOPE", default_value = "node")]
         scope: meetpoint_proto::TokenScope,
         /// Node names that can join with the token; `*` matches any characters. Default: all names.
@@ -138,8 +138,8 @@ pub(crate) enum RevocationsCommand {
         #[command(flatten)]
         at: ClusterArgs,
     },
-    /// Lock out a lost machine by its name: it is disconnected, its peers close their connections to it, and neither its key nor its join
-    /// token admits anybody any more. By its id, only that node is removed.
+    /// Lock out a lost machine by its name: it is disconnected, its peers close their connections to it, and both its key and its join
+    /// token are revoked. With an id, only that node is removed.
     Add {
         #[command(flatten)]
         at: ClusterArgs,

@@ -12,14 +12,14 @@ use crate::duration;
 pub(crate) struct InviteArgs {
     #[command(flatten)]
     pub(crate) at: ClusterArgs,
-    /// URL at which the other machine reaches the server. Default: that of a seed which is this server, of --server, or of an address of
+    /// URL at which the other machine reaches the server. Default: the URL of a seed that is this server, else --server, else an address of
     /// this machine.
     #[arg(long, value_name = "URL", value_parser = super::node::url)]
     pub(crate) url: Option<String>,
-    /// How long the invitation is valid.
+    /// Lifetime of the invitation.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
     pub(crate) expires_in: Duration,
-    /// Print the QR code also if standard output is no terminal.
+    /// Print the QR code even if standard output is not a terminal.
     #[arg(long)]
     pub(crate) qr: bool,
 }

@@ -50,11 +50,11 @@ pub(crate) struct ClusterArgs {
 pub(crate) struct NodesArgs {
     #[command(flatten)]
     pub(crate) at: ClusterArgs,
-    /// Forget the nodes that are away for so many days or longer, instead of listing them. They are not locked out, but need a
-    /// join token or a cluster secret again.
+    /// Forget the nodes that have been absent for at least this number of days, instead of listing them. They are not locked out, but need
+    /// a join token or a cluster secret again.
     #[arg(long, value_name = "DAYS", conflicts_with = "name")]
     pub(crate) forget_away: Option<NonZeroU16>,
-    /// Tell all about this node: its name or its id. Default: a table of all nodes.
+    /// Show the details of this node: its name or its id. Default: a table of all nodes.
     #[arg(value_name = "NODE")]
     pub(crate) name: Option<String>,
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::home::home;
 use crate::invitation::Typed;
 
-/// How a command joins the cluster.
+/// The server that a command joins at, with the credentials.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct JoinArgs {
     /// Rendezvous server of the cluster: http://HOST:PORT or https://HOST:PORT. May be repeated. Default: that of
@@ -29,7 +29,7 @@ pub(crate) struct JoinArgs {
     pub(crate) right: RightArgs,
 }
 
-/// By which right, and what.
+/// The cluster to join, and the credentials for it.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RightArgs {
     /// Join token of the cluster. Default: that of `meetpoint login`, or the one in --join-token-file, if that file
@@ -71,7 +71,7 @@ pub(crate) struct LoginArgs {
     /// The invitation that `meetpoint invite` has printed, instead of a join token.
     #[arg(value_name = "INVITATION")]
     pub(crate) invitation: Option<Typed>,
-    /// The same as a flag.
+    /// The invitation, given as a flag.
     #[arg(
         long = "invitation",
         id = "flag",
@@ -85,23 +85,23 @@ pub(crate) struct LoginArgs {
     pub(crate) name: Option<String>,
 }
 
-/// The URL of a server, as people type it: also without the scheme, as HOST:PORT.
+/// Parses the URL of a server. The scheme is optional: HOST:PORT.
 fn typed_url(text: &str) -> Result<String, String> {
     let text = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
     super::node::url(&text)
 }
 
-/// How `pipe` and `forward` join.
+/// Flags with which commands such as `pipe` and `forward` join.
 #[derive(Debug, Args)]
 pub(crate) struct GuestArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
-    /// Name to join under, for offers that are for certain nodes only. Default: that of `meetpoint up`, if it runs on this machine, or
+    /// Name to join under, for offers that are restricted to certain nodes. Default: that of `meetpoint up`, if it runs on this machine, or
     /// else a new one each time.
     #[arg(long = "as", value_name = "NAME", value_parser = super::node::name)]
     pub(crate) name: Option<String>,
-    /// File with the private key to join with, from which the id follows. Created with mode 0600 if it does not exist. One command at
-    /// a time can use it. Default: that of `meetpoint up`, if it runs on this machine, or else a new one each time.
+    /// File with the private key to join with, from which the id follows. Created with mode 0600 if it does not exist. One command at a
+    /// time can use it. Default: that of `meetpoint up`, if it runs on this machine, or else a new one each time.
     #[arg(long, value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
 }
@@ -114,25 +114,25 @@ pub(crate) struct UpArgs {
     /// Name of this machine, unique in the cluster. Default: that of `meetpoint login`, or else its host name.
     #[arg(long, env = "MEETPOINT_NAME", value_parser = super::node::name)]
     pub(crate) name: Option<String>,
-    /// File with this node's private key, from which its id follows. Created with mode 0600 if it does not exist. Default: NAME.key
-    /// beside what `meetpoint login` remembers.
+    /// File with this node's private key, from which its id follows. Created with mode 0600 if it does not exist. Default: NAME.key in the
+    /// folder in which `meetpoint login` stores its settings.
     #[arg(long, env = "MEETPOINT_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// What other nodes can use here, under a name: a TCP port of this machine, HOST:PORT, unix:PATH, or udp:PORT. May be repeated.
+    /// Service to offer to other nodes under a name: a TCP port of this machine, HOST:PORT, unix:PATH, or udp:PORT. May be repeated.
     #[arg(long = "offer", env = "MEETPOINT_OFFERS", value_name = "NAME=ADDRESS", value_delimiter = ',')]
     pub(crate) offers: Vec<Offer>,
-    /// Tag of this machine, for --allow of others. May be repeated.
+    /// Tag of this machine, for --allow on other machines. May be repeated.
     #[arg(long = "tag", env = "MEETPOINT_CAPABILITIES", value_name = "TAG", value_delimiter = ',', value_parser = super::node::name)]
     pub(crate) tags: Vec<String>,
-    /// Node that may use an offer, by its name or id, or tag:TAG for all that have the tag. May be repeated. An offer without any may be used by all nodes of the
-    /// cluster.
+    /// Node that may use an offer, by its name or id, or tag:TAG for all that have the tag. May be repeated. An offer without --allow is
+    /// open to all nodes of the cluster.
     #[arg(long = "allow", env = "MEETPOINT_ALLOW", value_name = "OFFER=NODE", value_delimiter = ',')]
     pub(crate) allowed: Vec<Allowed>,
-    /// Folder for files that other nodes send. Without it none are taken. In a terminal, you are asked about those of nodes that
+    /// Folder for files that other nodes send. Without it, files are refused. In a terminal, you are asked about files from nodes that
     /// --accept-from does not name.
     #[arg(long, env = "MEETPOINT_INBOX", value_name = "DIR")]
     pub(crate) inbox: Option<PathBuf>,
-    /// Node whose files are taken, by its name or id, or tag:TAG. May be repeated.
+    /// Node whose files are accepted, by its name or id, or tag:TAG. May be repeated.
     #[arg(
         long = "accept-from",
         id = "accepted",
@@ -143,21 +143,20 @@ pub(crate) struct UpArgs {
         requires = "inbox"
     )]
     pub(crate) accepted: Vec<String>,
-    /// Let files that are sent replace those of the same name in the inbox. Without it they are refused.
+    /// Let received files replace files of the same name in the inbox. Without this flag they are refused.
     #[arg(long, env = "MEETPOINT_FORCE", requires = "inbox")]
     pub(crate) force: bool,
-    /// If the cluster refuses this machine, do not end, but try again: after a minute, then ever less often, at last once an hour. The service
-    /// of --install does so.
+    /// If the cluster refuses this machine, retry instead of exiting: after a minute, then at growing intervals of up to an hour. The
+    /// service of --install uses this flag.
     #[arg(long, env = "MEETPOINT_KEEP_TRYING")]
     pub(crate) keep_trying: bool,
-    /// Let systemd run this command from now on, also after a restart of the machine: for root as a service of the system, for others as
-    /// one of the user.
+    /// Run this command as a systemd service from now on, also after a reboot: a system service for root, else a user service.
     #[arg(long)]
     pub(crate) install: bool,
 }
 
 impl UpArgs {
-    /// The machine's name. `meetpoint up` fills it in first if no flag says it.
+    /// The machine's name. `meetpoint up` fills it in first if no flag gives it.
     pub(crate) fn name(&self) -> &str {
         self.name.as_deref().unwrap_or_default()
     }
@@ -178,7 +177,7 @@ pub(crate) struct PipeArgs {
 pub(crate) struct ForwardArgs {
     #[command(flatten)]
     pub(crate) guest: GuestArgs,
-    /// The offer of a node, and where to listen for it: a port of this machine, or IP:PORT; for a UDP port with udp: before it. May be
+    /// The offer of a node, and the local address for it: a port of this machine, or IP:PORT; with udp: before it for a UDP port. May be
     /// repeated.
     #[arg(value_names = ["NODE:OFFER", "LISTEN"], num_args = 2.., required = true)]
     pub(crate) routes: Vec<String>,
@@ -189,7 +188,7 @@ pub(crate) struct ForwardArgs {
 pub(crate) struct ProxyArgs {
     #[command(flatten)]
     pub(crate) guest: GuestArgs,
-    /// Where to listen.
+    /// Address to listen on.
     #[arg(long, env = "MEETPOINT_PROXY_LISTEN", value_name = "IP:PORT", default_value = "127.0.0.1:1080")]
     pub(crate) listen: SocketAddr,
 }
@@ -202,12 +201,12 @@ pub(crate) struct SendFilesArgs {
     /// Files and folders.
     #[arg(value_name = "PATH", required = true, num_args = 1..)]
     pub(crate) paths: Vec<PathBuf>,
-    /// Node that takes them: its name or its id.
+    /// Receiving node: its name or its id.
     #[arg(value_name = "NODE", required = true, value_parser = recipient)]
     pub(crate) node: String,
 }
 
-/// A node, as people write it who are used to `scp`: also `home:`.
+/// Parses a node's name, also in the style of `scp`: `home:`.
 fn recipient(text: &str) -> Result<String, String> {
     match text.split_once(':') {
         Some((node, "")) => Ok(node.to_owned()),
@@ -223,13 +222,13 @@ fn recipient(text: &str) -> Result<String, String> {
 pub(crate) struct OfferArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
-    /// What to offer from now on, as for `meetpoint up --offer`. One of the same name is replaced.
+    /// Offer to add, as for `meetpoint up --offer`. It replaces an offer of the same name.
     #[arg(value_name = "NAME=ADDRESS", required_unless_present = "remove")]
     pub(crate) offers: Vec<Offer>,
     /// Node that may use an offer, as for `meetpoint up --allow`. May be repeated.
     #[arg(long = "allow", value_name = "OFFER=NODE")]
     pub(crate) allowed: Vec<Allowed>,
-    /// Offer to take back. Connections to it that are open go on. May be repeated.
+    /// Offer to withdraw. Open connections to it continue. May be repeated.
     #[arg(long, value_name = "NAME")]
     pub(crate) remove: Vec<String>,
 }
@@ -239,10 +238,10 @@ pub(crate) struct OfferArgs {
 pub(crate) struct SshConfigArgs {
     #[command(flatten)]
     pub(crate) guest: GuestArgs,
-    /// Machines to write lines for. Default: all that are there and offer `ssh`.
+    /// Machines to write entries for. Default: all that are present and offer `ssh`.
     #[arg(value_name = "NODE")]
     pub(crate) nodes: Vec<String>,
-    /// Take out the lines of these machines, or all that this command has written.
+    /// Remove the entries of these machines, or all that this command has written.
     #[arg(long)]
     pub(crate) remove: bool,
     /// Configuration file of OpenSSH. Default: ~/.ssh/config.
@@ -255,7 +254,7 @@ pub(crate) struct SshConfigArgs {
 pub(crate) struct OffersArgs {
     #[command(flatten)]
     pub(crate) guest: GuestArgs,
-    /// Machine that offers something: its name or its id. Default: all that are there.
+    /// Machine whose offers are listed: its name or its id. Default: all that are present.
     #[arg(value_name = "NODE")]
     pub(crate) node: Option<String>,
     /// Print the result as JSON.
@@ -263,19 +262,19 @@ pub(crate) struct OffersArgs {
     pub(crate) json: bool,
 }
 
-/// Something that a machine offers.
+/// A service that a machine offers under a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Offer {
     pub(crate) name: String,
     pub(crate) address: Address,
 }
 
-/// Where it is, as this machine reaches it.
+/// The address at which this machine reaches an offered service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Address {
-    /// HOST:PORT.
+    /// A TCP port, as HOST:PORT.
     Tcp(String),
-    /// HOST:PORT.
+    /// A UDP port, as HOST:PORT.
     Udp(String),
     Unix(PathBuf),
 }
@@ -297,7 +296,7 @@ impl FromStr for Offer {
     }
 }
 
-/// HOST:PORT, or a port of this machine. People also copy the address of a page: `http://localhost:8080/`.
+/// Parses HOST:PORT, or a port of this machine. A URL copied from a browser is accepted too: `http://localhost:8080/`.
 fn host_and_port(text: &str) -> Option<String> {
     let page = ["http://", "https://"].into_iter().find_map(|scheme| text.strip_prefix(scheme));
     let text = page.map_or(text, |page| page.strip_suffix('/').unwrap_or(page));
@@ -307,7 +306,7 @@ fn host_and_port(text: &str) -> Option<String> {
     (is_port && is_host).then(|| format!("{host}:{port}"))
 }
 
-/// A path that does not depend on the folder of the process, which is another one for a service. The shell leaves a `~` as it is here.
+/// Makes a path absolute, because a service has another working directory. Expands `~`, which the shell leaves unchanged here.
 fn whole_path(path: &str) -> Option<PathBuf> {
     match path.strip_prefix("~/") {
         Some(path) => Some(home()?.join(path)),
@@ -325,14 +324,14 @@ impl fmt::Display for Offer {
     }
 }
 
-/// Who may use an offer.
+/// A rule that allows a node to use an offer.
 #[derive(Debug, Clone)]
 pub(crate) struct Allowed {
     pub(crate) offer: String,
     pub(crate) node: String,
 }
 
-/// Stands before a tag, where a node could be named too.
+/// The prefix that distinguishes a tag from a node's name.
 pub(crate) const TAG: &str = "tag:";
 
 /// A name, an id or a tag.
@@ -356,7 +355,7 @@ impl FromStr for Allowed {
     }
 }
 
-/// An offer, as those see it who use it.
+/// An offer of another node, as its users name it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Target {
     pub(crate) node: String,
@@ -382,7 +381,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// An offer, and where this machine listens for it.
+/// An offer, and the local address that is forwarded to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Route {
     pub(crate) target: Target,

@@ -10,7 +10,7 @@ use crate::duration;
 
 /// `meetpoint servers`.
 #[derive(Debug, Args)]
-// The flags of the server may stand before and after what is to be done.
+// The flags of the server may stand before and after the subcommand.
 #[command(mut_args(|arg| arg.global(true)))]
 pub(crate) struct ServersArgs {
     #[command(flatten)]
@@ -21,27 +21,26 @@ pub(crate) struct ServersArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ServersCommand {
-    /// Remove a server for good, for example one that is broken.
+    /// Remove a server permanently, for example a broken one.
     Remove {
         /// Name or raft address of the server.
         name: String,
     },
-    /// Restart all servers, one after the other and the leading one last. Each ends in order, and its supervisor has to start it
-    /// again.
+    /// Restart all servers, one after the other and the leader last. Each shuts down gracefully, and its supervisor has to start it again.
     Restart {
-        /// Pause after each server that is back.
+        /// Pause after each restarted server.
         #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
         delay: Option<Duration>,
         /// Stop if a server is not back after this time.
         #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
         patience: Duration,
     },
-    /// Have one server go on without the others, after a majority of them was lost for good. It must not be running.
+    /// Make one server continue alone, after a majority of the servers was lost permanently. It must not be running.
     Recover {
-        /// Data directory of the server that goes on.
+        /// Data directory of the remaining server.
         #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR", default_value = "./meetpoint-data")]
         data: PathBuf,
-        /// Go on without asking.
+        /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
     },

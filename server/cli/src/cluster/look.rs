@@ -1,4 +1,5 @@
-//! The members that a running member sees.
+//! The subcommands of `meetpoint cluster` that inspect and manage members: `members`, `status`, `watch`, `check`, `explain`, `restart`,
+//! `remove` and `leave`.
 
 use std::time::Duration;
 
@@ -89,13 +90,13 @@ pub(super) async fn remove(name: &str, member: &SocketArgs) -> Result<(), Failur
 /// `meetpoint cluster leave`.
 pub(super) async fn leave(at: &AtMemberArgs) -> Result<(), Failure> {
     let socket = Socket::new(&at.member)?;
-    // Its process may end before it has answered.
+    // The member's process may exit before it answers the request to leave.
     socket.get("/status").await?;
     let _ = socket.call(Method::POST, "/leave", "").await;
     show(at, &json!({ "state": "left" }), |_| "the member has left".to_owned())
 }
 
-/// Prints the members and then all events, until the member ends. Gives the last one.
+/// Prints the members and then all events, until the member ends. Returns the last event.
 async fn follow(socket: &Socket, as_json: bool) -> Result<Value, Failure> {
     let (mut events, mut last) = (socket.lines("/watch").await?, Value::Null);
     while let Some(event) = events.next().await {
@@ -109,7 +110,7 @@ async fn follow(socket: &Socket, as_json: bool) -> Result<Value, Failure> {
     Ok(last)
 }
 
-/// The same for the member of this process, which fails if the cluster does not want it.
+/// [`follow`] for the member of this process. Fails if the cluster rejects the member.
 pub(super) async fn follow_own(socket: &Socket, as_json: bool) -> Result<(), Failure> {
     let last = follow(socket, as_json).await?;
     match last["event"].as_str().unwrap_or_default() {

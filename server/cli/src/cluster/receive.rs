@@ -1,7 +1,7 @@
 //! `meetpoint cluster receive`: messages and requests for a shell or a program.
 //!
-//! The sender hears that a message was taken when it is printed here, or when the program that handles it has read it. Until then the member
-//! keeps it, for whoever takes the next one.
+//! The sender gets its acknowledgement when the message is printed here, or when the handling program has read it. Until then the member
+//! keeps the message for the next receiver.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -45,9 +45,9 @@ pub(super) async fn receive(args: ReceiveArgs) -> Result<(), Failure> {
     listen(&args.listen, &path, handle).await
 }
 
-/// Lets the sender know that the message was taken.
+/// Acknowledges a message to its sender.
 async fn confirm(socket: &Socket, message: &Value) -> Result<(), Failure> {
-    // A member of an earlier release has told it so already.
+    // A member of an earlier release has acknowledged it already.
     if message["message"].is_u64() {
         socket.call(Method::POST, &format!("/taken?message={}", message["message"]), "").await?;
     }
@@ -74,7 +74,7 @@ async fn answer(
     let ended = CancellationToken::new();
     let printed = AbortOnDropHandle::new(tokio::spawn(read_until(ended.clone(), printed)));
     let mut waiting = tokio::task::spawn_blocking(move || child.wait());
-    // It may end without having read all, and leave the pipe to a program that it has started.
+    // The program may exit without reading all input, and leave the pipe to one of its children.
     let early = tokio::select! {
         _ = write(input, brought(message)) => None,
         status = &mut waiting => Some(status),
@@ -131,7 +131,7 @@ async fn read_until(
     let rest = File::from(pipe.into_nonblocking_fd()?);
     match (&rest).read_to_end(&mut text) {
         Ok(_) => return Ok((text, None)),
-        // There is no more now.
+        // The pipe is empty but still open.
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
         Err(error) => return Err(error),
     }

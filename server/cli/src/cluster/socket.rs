@@ -1,4 +1,4 @@
-//! A running member, reached by its socket file.
+//! An HTTP client for the socket file of a running member.
 
 use std::path::PathBuf;
 
@@ -17,7 +17,7 @@ const MAX_LINE_LEN: usize = 100 << 20;
 pub(super) struct Socket(PathBuf);
 
 impl Socket {
-    /// The given one, or the only one here.
+    /// The socket file that the flag names, or else the only one in the current folder.
     pub(super) fn new(member: &SocketArgs) -> Result<Self, Failure> {
         if let Some(file) = &member.socket {
             return Ok(Self(file.clone()));
@@ -35,7 +35,7 @@ impl Socket {
         }
     }
 
-    /// Asks the member for something. If it can't, it says why.
+    /// Sends a request to the member. An error status becomes a failure with the member's reason.
     pub(super) async fn ask(
         &self,
         method: Method,
@@ -54,7 +54,7 @@ impl Socket {
         Err(Failure::failed(String::from_utf8_lossy(&reason).trim_end()))
     }
 
-    /// Sends a request, and gives the whole answer.
+    /// Sends a request, and returns the body of the response.
     pub(super) async fn call(
         &self,
         method: Method,
@@ -77,7 +77,7 @@ impl Socket {
         Ok(Lines(Records::new(self.ask(Method::GET, path, "").await?, b"\n", MAX_LINE_LEN)))
     }
 
-    /// Has the member do something, and reads the JSON values that it answers as they come.
+    /// Posts a request, and reads the JSON values of the response as they arrive.
     pub(super) async fn post_lines(&self, path: &str, wanted: &Value) -> Result<Lines, Failure> {
         Ok(Lines(Records::new(self.ask(Method::POST, path, wanted.to_string()).await?, b"\n", MAX_LINE_LEN)))
     }

@@ -1,4 +1,4 @@
-//! Messages by a running member, for shells and scripts.
+//! The subcommands of `meetpoint cluster` for messages, topics and shared state, for shells and scripts.
 
 use std::io::{self, Read as _};
 use std::pin::pin;
@@ -58,8 +58,8 @@ pub(super) async fn subscribe(args: SubscribeArgs) -> Result<(), Failure> {
     listen(&args.listen, &path, async |_, message| say(&args.listen, &message)).await
 }
 
-/// Handles what comes, one after the other, until the member ends, the command is stopped, or there were as many as wanted. What has begun is
-/// finished before a signal ends the command, unless there is a second one.
+/// Handles incoming messages one after the other, until the member ends, the command is stopped, or `--count` is reached. After a signal
+/// the current message is still handled, unless a second signal arrives.
 pub(super) async fn listen(
     args: &ListenArgs,
     path: &str,
@@ -152,7 +152,7 @@ fn state_text(change: &Value) -> String {
     text.chars().map(|c| if c.is_control() { '\u{FFFD}' } else { c }).collect()
 }
 
-/// A payload of the command line; `-` stands for what comes on standard input.
+/// A payload from the command line; `-` reads standard input.
 fn payload(text: &str) -> Result<Bytes, Failure> {
     if text != "-" {
         return Ok(text.to_owned().into());

@@ -43,7 +43,7 @@ pub(super) struct Findings {
     pub(super) has_ipv6: bool,
     /// The port mapping protocols of the router; `None` if they could not be tested.
     pub(super) ports: Option<PortMapping>,
-    /// The cluster whose rules tell the class.
+    /// The cluster whose rules determine the class.
     pub(super) cluster: String,
 }
 
@@ -57,7 +57,7 @@ const PEERS: [(Mapping, Filtering); 5] = [
 ];
 
 impl Findings {
-    /// True if a server that says at which port it answers does not do so over UDP. `None` if that is not known.
+    /// Whether a server that names its UDP port fails to answer there. `None` if that is not known.
     fn udp_blocked(&self) -> Option<bool> {
         let mut asked = self.servers.iter().flat_map(|server| server.udp.iter().flatten());
         if asked.any(Result::is_ok) {

@@ -48,7 +48,7 @@ pub(super) async fn verify_served(
     let progress = Progress::new();
     let client = Client::new(server, Access::Read)?;
     let mut page = client.get(&format!("/v1/audit?limit={PAGE}")).await?;
-    // A server that can't drop entries does not say that it has.
+    // A server that can't drop entries omits the field.
     let dropped = page["dropped"].as_str().map_or(Ok(AuditHead::EMPTY), str::parse);
     let dropped = dropped.map_err(|error| Failure::failed(format!("what was dropped: {error}")))?;
     let mut chain = AuditChain::new(dropped, noted);

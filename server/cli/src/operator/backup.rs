@@ -60,7 +60,8 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
     })
 }
 
-/// Where the backup goes: a link may lead to another disk. Only a regular file is replaced, and none of a server's own.
+/// The path to write the backup to, with a link resolved, since it may lead to another disk. Only a regular file is replaced, and never one
+/// of a server's own.
 fn target(file: &Path, force: bool) -> Result<PathBuf, Failure> {
     let target = if file.is_symlink() { file.canonicalize() } else { Ok(file.to_owned()) };
     let why = match (&target, std::fs::metadata(file)) {
@@ -76,7 +77,7 @@ fn target(file: &Path, force: bool) -> Result<PathBuf, Failure> {
     Err(Failure::usage(format!("{} {why}", file.display())))
 }
 
-/// A file for what comes or goes through a pipe, since a backup is verified as a whole. It is never committed.
+/// A temporary file for a backup that passes through a pipe, since a backup is verified as a whole. It is never committed.
 fn piped_part() -> io::Result<AtomicFile> {
     let target = std::env::temp_dir().join(format!("meetpoint-{}.backup", std::process::id()));
     AtomicFile::create(&target, "part", Mode::Private)
@@ -222,7 +223,7 @@ fn text(info: &BackupInfo) -> String {
     )
 }
 
-/// Bytes for people.
+/// Formats a number of bytes for people.
 fn size(bytes: u64) -> String {
     match bytes {
         ..1_000_000 => format!("{} kB", bytes.div_ceil(1_000)),

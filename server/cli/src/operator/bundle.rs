@@ -1,6 +1,6 @@
 //! `meetpoint bundle`: collects diagnostics in an archive, without secrets.
 //!
-//! It also works if the server is down: each part that can't be collected is replaced by a file with the error.
+//! The command also works if the server is down: each part that can't be collected is replaced by a file with the error.
 
 mod redact;
 

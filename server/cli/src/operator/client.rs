@@ -161,7 +161,7 @@ impl Client {
         })
     }
 
-    /// An error status. With a second server on the machine it is often the other one that has the token.
+    /// The failure for an error status. A 401 often means that the token belongs to a second server on this machine.
     fn refused(&self, status: StatusCode, value: &Value) -> Failure {
         match &self.token {
             Some(Token { file, .. }) if status == StatusCode::UNAUTHORIZED => Failure::failed(format!(

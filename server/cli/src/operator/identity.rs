@@ -60,7 +60,7 @@ pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
         RevocationsCommand::Lift { at: ClusterArgs { server, cluster }, id } => {
             let client = Client::new(&server, Access::Change)?;
             let list = client.list(&path(&cluster, "revocations"), PAGE).await?;
-            // The server says what is wrong with an id that is none.
+            // The server's error explains a malformed id.
             let found = named(&list, &id).map_or_else(|_| id.clone(), |entry| text(entry, "id"));
             client.delete(&format!("{}/{}", path(&cluster, "revocations"), segment(&found))).await?;
             show(&server, &json!({ "id": found, "lifted": true }), || format!("{id} can join again"))?;
@@ -69,8 +69,8 @@ pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Locks a machine out: the node, the token that it came by, and the temporary nodes of commands that came by that token. These have
-/// names of their own, and only the token tells whose they are.
+/// Locks a machine out: its node, the token that it joined with, and the temporary nodes of commands that joined with that token. These
+/// have names of their own, and only the token shows which machine they belong to.
 struct LockOut {
     client: Client,
     cluster: String,
@@ -85,7 +85,7 @@ struct LockedOut {
     nodes: Vec<String>,
     /// Ids of the tokens.
     tokens: Vec<String>,
-    /// Names of other machines that had come by the same tokens. They stay.
+    /// Names of other machines that joined with the same tokens. They remain members.
     others: Vec<String>,
 }
 
@@ -108,7 +108,7 @@ impl LockOut {
         };
         let mut locked = LockedOut::default();
         for token in self.tokens.iter().filter(is_its).map(|token| text(token, "id")) {
-            // First, so that nobody comes by it meanwhile.
+            // The token is revoked first, so that no node joins with it meanwhile.
             self.delete("join-tokens", &token).await?;
             locked.tokens.push(token);
         }
@@ -117,7 +117,7 @@ impl LockOut {
             by_tokens.filter(|other| Some(*other) != node).partition(|other| other["ephemeral"] == true);
         locked.others = others.into_iter().map(|other| text(other, "name")).collect();
         if locked.tokens.is_empty() {
-            // Nothing is called so, unless a node is.
+            // No token has this name, so it is an error unless a node has it.
             named(&self.nodes, word)?;
         }
         for node in node.into_iter().chain(temporary).map(|node| text(node, "id")) {

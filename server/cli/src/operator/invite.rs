@@ -1,7 +1,7 @@
-//! `meetpoint invite`: one line to type on another machine, which logs that in.
+//! `meetpoint invite`: prints a command that logs another machine in.
 //!
-//! The line has a join token for one machine and a few minutes. This command joins the cluster with that token first, so that one use is
-//! left, and waits for the machine. See `invitation` for what the two say.
+//! The command contains a join token that is valid for one machine and a few minutes. `meetpoint invite` joins the cluster with that token
+//! first, so that one use is left, and waits for the machine. The module `invitation` has the exchange between the two.
 
 use std::time::Duration;
 
@@ -24,9 +24,9 @@ mod address;
 
 /// Timeout for the server to admit this command.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for the same by an address that this machine may not reach.
+/// Timeout for joining by an outside address, which this machine may not be able to reach.
 const OUTSIDE_JOIN_TIMEOUT: Duration = Duration::from_secs(4);
-/// This command, and the machine that it invites.
+/// Uses of the invitation's token: this command, and the invited machine.
 const USES: u32 = 2;
 const DEFAULT_CLUSTER: &str = "default";
 
@@ -66,16 +66,16 @@ pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
     outcome
 }
 
-/// Makes the invitation, and admits who uses it.
+/// Creates the invitation, and admits the machine that uses it.
 struct Inviter {
     client: Client,
     args: InviteArgs,
-    /// Of the server, for the other machine.
+    /// The server's URL for the other machine.
     url: String,
 }
 
 impl Inviter {
-    /// Makes a token; gives its id too.
+    /// Creates a token, and returns it with its id.
     async fn make_token(&self, mut body: Value) -> Result<(String, JoinToken), Failure> {
         body["scope"] = json!(TokenScope::Node.as_str());
         let made = self.client.post(&tokens_path(&self.args.at.cluster), &body).await?;
@@ -102,7 +102,7 @@ impl Inviter {
                 return Err(Failure::stopped(signal, "interrupted: the invitation is withdrawn"));
             }
         };
-        // It takes seconds at most, and is not broken off: the machine would not know whether it can join.
+        // Admitting takes seconds at most, and is not interrupted: the machine would not know whether it can join.
         let admitted = self.admit(guest, invitation).await;
         node.leave().await;
         admitted
@@ -122,7 +122,7 @@ impl Inviter {
     }
 
     /// Joins by the URL that the other machine uses, so that peers see a public address of this node. Behind some routers that does not
-    /// work; then as near as possible.
+    /// work; then a local address is used.
     async fn join(&self, invitation: &JoinToken) -> Result<Node, Failure> {
         let by = |url: &str, patience| {
             let builder = Builder::default().server(url).insecure_http(self.args.at.server.insecure_http);
@@ -142,7 +142,7 @@ impl Inviter {
         joined.map_err(join::refused)
     }
 
-    /// The line to type comes last, because it has to be on the screen while this command waits.
+    /// Prints the invitation. The line to type comes last, because it has to be on the screen while this command waits.
     fn print(&self, invitation: &JoinToken) -> Result<(), Failure> {
         let cluster = match self.args.at.cluster.as_str() {
             DEFAULT_CLUSTER => String::new(),
@@ -151,14 +151,14 @@ impl Inviter {
         let command = format!("meetpoint login {}{cluster}", self.url);
         let server = &self.args.at.server;
         if server.json {
-            // Programs may give it to a machine with an earlier release.
+            // Programs may pass the whole token to a machine with an earlier release.
             let line = format!("{command} --invitation {}", invitation.reveal());
             return output::print(json!({ "command": line }));
         }
         let short = invitation.short().map_or_else(|| invitation.reveal().to_owned(), |short| short.reveal());
         let line = format!("{command} {short}");
         let shown = match output::terminal_size() {
-            // A terminal would break the invitation, which a copy then has in two parts. The shell takes these lines for one.
+            // A terminal would wrap the invitation, and a copy would then have it in two parts. The shell joins these lines.
             Some((_, columns)) if line.len() > columns => format!("{command} \\\n  {short}"),
             _ => line.clone(),
         };

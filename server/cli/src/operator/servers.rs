@@ -1,4 +1,4 @@
-//! `meetpoint servers`: several servers that have one registry.
+//! `meetpoint servers`: manages servers that replicate one registry.
 
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
@@ -16,9 +16,9 @@ use crate::args::{ServerArgs, ServersArgs, ServersCommand};
 use crate::exit::Failure;
 use crate::output;
 
-/// Time between two looks whether a server is back.
+/// Time between two checks whether a server is back.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// A server with fewer changes to catch up with is as good as the others.
+/// A server that lags by fewer changes counts as caught up.
 const NEARLY: u64 = 100;
 
 /// `meetpoint servers`.
@@ -41,7 +41,7 @@ pub(crate) async fn servers(args: ServersArgs) -> Result<(), Failure> {
     }
 }
 
-/// Restarts the servers in turn, the leading one last.
+/// Restarts the servers in turn, the leader last.
 async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Result<(), Failure> {
     let client = Client::new(server, Access::Change)?;
     let list = client.get("/v1/servers").await?;
@@ -58,7 +58,7 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
         let name = text(&before, "name");
         let begun = Instant::now();
         match client.post(&format!("/v1/servers/{}/restart", segment(&name)), &Value::Null).await {
-            // A server by way of which this has come may have ended before it passed the answer on.
+            // A server that forwarded the request may have exited before it passed the response on.
             Err(error) if !error.is_temporary() => return Err(error),
             _ => {}
         }
@@ -79,7 +79,7 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
     Ok(())
 }
 
-/// The server was started anew and has all changes. While another one is elected there is no answer.
+/// Whether the server has restarted and caught up. During an election there is no answer.
 async fn is_back(client: &Client, before: &Value) -> bool {
     let Ok(list) = client.get("/v1/servers").await else { return false };
     let mut now = list["items"].as_array().into_iter().flatten();

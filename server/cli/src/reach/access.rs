@@ -1,4 +1,4 @@
-//! How a command comes to other nodes.
+//! The node through which a command reaches other nodes: that of `meetpoint up`, or a temporary one.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -24,15 +24,15 @@ use crate::output;
 /// Timeout for a server to admit the temporary node.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The server has told of all nodes once it has named no further one for this time.
+/// The list of peers counts as complete when the server has named no further one for this time.
 const PEERS_PAUSE: Duration = Duration::from_millis(300);
-/// Nodes that come and go are not waited for longer.
+/// Longest wait for the list of peers, in case nodes keep joining and leaving.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Time between two looks whether the machine's name is free.
+/// Time between two checks whether the machine's name is free.
 const TURN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The node by which a command comes to others.
+/// The node through which a command reaches others.
 pub(super) enum Access {
     /// The node of `meetpoint up` on this machine.
     Shared(Client),
@@ -48,7 +48,7 @@ impl Access {
         Self::own(guest(args, command).await?, None)
     }
 
-    /// The access under the name of this machine, for what others take only from that.
+    /// Access under this machine's own name, for peers that accept only that name.
     pub(super) async fn as_machine(args: &GuestArgs, command: &str, node: &str) -> Result<Self, Failure> {
         if let Some(client) = Client::find(args, &[node]).await? {
             return Ok(Self::Shared(client));
@@ -64,7 +64,8 @@ impl Access {
         Ok(Self::Own(node, Box::new(connections), lock))
     }
 
-    /// A stream to the node, which offers something, and what tells in the end whether it broke off. To be held as long as the stream.
+    /// Opens a stream to a node with offers. The `Verdict` reports in the end whether the stream broke off, and must be held as long as the
+    /// stream.
     pub(super) async fn stream(&self, node: &str) -> Result<(Stream, Option<Verdict>), Failure> {
         let opened = match self {
             Self::Shared(client) => {
@@ -75,13 +76,13 @@ impl Access {
         opened.map_err(|error: io::Error| Failure::failed(error))
     }
 
-    /// The machines that are there, and what this one offers.
+    /// The machines that are present, and the offers of this one.
     pub(super) async fn machines(&self) -> Result<Machines, Failure> {
         let node = match self {
             Self::Shared(client) => return client.ask(Question::Machines).await.map_err(Failure::failed),
             Self::Own(node, ..) => node,
         };
-        // The server tells of them behind its welcome.
+        // The server lists the peers after its welcome.
         let mut events = node.events();
         let arrived =
             async { while timeout(PEERS_PAUSE, events.next()).await.is_ok_and(|event| event.is_some()) {} };
@@ -93,13 +94,13 @@ impl Access {
     pub(super) async fn leave(self) {
         if let Self::Own(node, _, lock) = self {
             node.leave().await;
-            // Not sooner: the next command joins by the same key.
+            // The lock is released only now, because the next command joins with the same key.
             drop(lock);
         }
     }
 }
 
-/// Joins the cluster to use what others offer.
+/// Joins the cluster to use the offers of others.
 pub(super) async fn guest(args: &GuestArgs, command: &str) -> Result<Arc<Node>, Failure> {
     let mut builder = join::temporary(&args.join, command, JOIN_TIMEOUT)?.path_loss_timeout(SESSION_TIMEOUT);
     if let Some(name) = &args.name {
@@ -111,8 +112,8 @@ pub(super) async fn guest(args: &GuestArgs, command: &str) -> Result<Arc<Node>, 
     builder.start().await.map(Arc::new).map_err(join::refused)
 }
 
-/// Joins under the name that `meetpoint login` has remembered. `None` if there is none, or the cluster does not let this machine have it
-/// now: another command of this machine may be there under it.
+/// Joins under the name that `meetpoint login` has stored. `None` if there is none, or the cluster refuses it now: another command of this
+/// machine may be using it.
 async fn machine(args: &GuestArgs) -> Result<Option<(Arc<Node>, Option<File>)>, Failure> {
     let login = join::resolve(&args.join)?;
     let is_given = args.name.is_some() || args.key.is_some();
@@ -124,7 +125,7 @@ async fn machine(args: &GuestArgs) -> Result<Option<(Arc<Node>, Option<File>)>, 
     let builder = join::builder(&args.join)?.name(name).key_file(&key).give_up_after(JOIN_TIMEOUT);
     match builder.start().await {
         Ok(node) => {
-            // The node works without it. Only its owner needs it for the next time.
+            // The node works even if this fails; the folder's owner needs the key only next time.
             let _ = home::give(&key);
             Ok(Some((Arc::new(node), lock)))
         }
@@ -133,7 +134,7 @@ async fn machine(args: &GuestArgs) -> Result<Option<(Arc<Node>, Option<File>)>, 
     }
 }
 
-/// Waits until no other command of this user has the machine's name. `None`: the folder of its key takes no files.
+/// Waits until no other command of this user has the machine's name. `None` if no lock file can be created beside the key.
 async fn turn(key: &Path) -> Option<File> {
     let path = key.with_added_extension("lock");
     let file = File::create(&path).ok()?;

@@ -1,4 +1,4 @@
-//! What `meetpoint up` does for the nodes that ask it.
+//! The request handlers of `meetpoint up`: they serve the streams that other nodes open.
 
 use std::io;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::stream::{Form, Stream};
 use super::wire::{self, Answer, Ask};
 use crate::args::Address;
 
-/// Timeout for a question behind its stream, and for what is offered to answer.
+/// Timeout for the request on a new stream, and for connecting to the offered service.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves all streams of a connection.
@@ -53,7 +53,7 @@ async fn answer(table: &Arc<OfferTable>, guest: &Guest, mut stream: Stream) -> i
     Ok(())
 }
 
-/// Takes files, if they are from the right node or the user agrees.
+/// Receives files, if their sender is accepted or the user agrees.
 async fn take_files(table: &OfferTable, guest: &Guest, mut stream: Stream, manner: Manner) -> io::Result<()> {
     let (inbox, sender) = match table.inbox_for(guest) {
         Ok(found) => found,
@@ -86,14 +86,14 @@ pub(super) async fn open(
     Ok((in_use, local))
 }
 
-/// Says why not.
+/// Sends a refusal with its reason, and finishes the stream.
 pub(super) async fn refuse(send: &mut (impl AsyncWrite + Unpin), reason: String) -> io::Result<()> {
     wire::write(send, &Answer::Refused(reason)).await?;
     wire::finish(send).await;
     Ok(())
 }
 
-/// A connection to what is offered.
+/// A connection to an offered service.
 pub(super) type Local = Either<TcpStream, UnixStream>;
 
 async fn connect(address: &Address) -> io::Result<Local> {
@@ -120,12 +120,12 @@ async fn splice_local(local: Local, stream: Stream) -> io::Result<()> {
     }
 }
 
-/// The same for a TCP connection, which is reset if the other side breaks off.
+/// [`splice`] for a TCP connection, which is reset if the other side breaks off.
 pub(super) async fn splice_tcp(mut tcp: TcpStream, stream: Stream) -> io::Result<()> {
     let (read, write) = tcp.split();
     let ended = splice(read, write, stream, Side::Socket).await;
     if ended.is_err() {
-        // An error means that it is gone already.
+        // An error means that the connection is closed already.
         let _ = tcp.set_zero_linger();
     }
     ended.map(drop)

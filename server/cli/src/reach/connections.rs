@@ -1,4 +1,4 @@
-//! Connections to nodes that offer something: one to each, which all that goes there shares.
+//! A pool of connections to nodes with offers. All streams to a node share its connections.
 
 use std::collections::HashMap;
 use std::io;
@@ -19,22 +19,22 @@ use super::{CONNECT_TIMEOUT, udp};
 use crate::args::Target;
 use crate::join;
 
-/// Said of a node on which `meetpoint up` does not run.
+/// The error text for a node on which `meetpoint up` does not run.
 pub(super) const OFFERS_NOTHING: &str = "offers nothing";
 
-/// Which nodes a connection waits for.
+/// The absent nodes that a connection attempt waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WaitFor {
-    /// For none.
+    /// None.
     Nobody,
-    /// For those that the cluster knows. Another name is a typing error.
+    /// Nodes that the cluster knows. Any other name is a typing error.
     Known,
-    /// Also for one that has never joined.
+    /// Any node, even one that has never joined.
     Anybody,
 }
 
 impl WaitFor {
-    /// The node may come, and is worth waiting for.
+    /// Whether the node is worth waiting for after this error.
     fn outlasts(self, error: &ConnectError) -> bool {
         match error {
             _ if self == Self::Nobody => false,
@@ -56,7 +56,7 @@ pub(super) struct Connections {
     pub(super) first_streams: Protocol,
     /// The protocol for UDP ports.
     pub(super) datagrams: Protocol,
-    /// Knows why there is no direct path, or none at all.
+    /// Explains why there is no direct path, or no path at all.
     node: Arc<Node>,
     nodes: parking_lot::Mutex<HashMap<String, ToNode>>,
     /// The offers of this machine, if the node is that of `meetpoint up`.
@@ -76,7 +76,7 @@ impl Connections {
         Self { own: Some(own), ..self }
     }
 
-    /// Asks for an offer, and waits a while if its node is away. The answer may be still to come.
+    /// Requests an offer, and waits a while if its node is absent. The node's answer may still be outstanding.
     pub(super) async fn open(&self, target: &Target, wait_for: WaitFor) -> io::Result<Stream> {
         if let Some(own) = self.own.as_ref().filter(|own| own.is(&target.node)) {
             return own.open(&target.offer).await;
@@ -87,7 +87,7 @@ impl Connections {
         Ok(stream)
     }
 
-    /// A stream to a node that is there, for any question.
+    /// Opens a stream to a node that is present, for any request.
     pub(super) async fn stream(&self, node: &str) -> io::Result<Stream> {
         self.stream_to(node, WaitFor::Nobody).await
     }
@@ -146,14 +146,14 @@ impl Connections {
         }
     }
 
-    /// A machine that has lost its power can't close its connections, but the server tells that it has left.
+    /// Handles an event of the node. A machine that has lost power can't close its connections, but the server reports that it has left.
     pub(super) fn heard(&self, event: &Event) {
         if let Event::PeerLeft(peer) = event {
             self.forget(*peer);
         }
     }
 
-    /// The next stream takes a new connection. Those that are open go on: perhaps only the server has lost the peer.
+    /// Makes the next stream use a new connection. Open streams continue, because perhaps only the server has lost the peer.
     fn forget(&self, peer: NodeId) {
         let is_to = |to_node: &ToNode| {
             let to_node = to_node.try_lock();
@@ -175,7 +175,7 @@ impl Connections {
     }
 }
 
-/// No node has this name: the server adds that as a detail.
+/// Whether no node has this name. The server adds that as a detail to its refusal.
 fn is_unknown(refusal: &Refusal) -> bool {
     refusal.code == Code::PeerOffline && refusal.detail.is_some()
 }

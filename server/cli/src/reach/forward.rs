@@ -1,4 +1,4 @@
-//! `meetpoint forward`: listens on this machine for what another one offers.
+//! `meetpoint forward`: forwards local ports to the offers of other nodes.
 
 use std::io;
 
@@ -22,7 +22,7 @@ pub(crate) async fn forward(args: ForwardArgs) -> Result<(), Failure> {
     listen(&args.guest, "forward", &told.join("\n"), leads).await
 }
 
-/// Joins a connection with an offer.
+/// Connects a local connection to an offer.
 pub(super) async fn lead(
     connections: &Connections,
     tcp: TcpStream,
@@ -39,7 +39,7 @@ pub(super) async fn lead(
     match opened {
         Ok(stream) => splice_tcp(tcp, stream).await,
         Err(error) => {
-            // So that the program sees an error, and no empty answer.
+            // A reset makes the program see an error instead of an empty answer.
             let _ = tcp.set_zero_linger();
             Err(error)
         }

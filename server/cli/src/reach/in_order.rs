@@ -1,8 +1,8 @@
-//! Connections that keep their order: what a program has done first, the other side sees first.
+//! Serves connections in order: the other side sees a program's actions on several connections in the order in which they happened.
 //!
-//! Some programs rely on that, because it is so without a node in between. `iperf3`, for example, opens several connections whose order it
-//! knows, and refuses a client that comes before the end of the last one. Tasks of their own would overtake each other. So all connections
-//! of a listener, or of a guest, belong to one task, which goes on with each in the order in which there is something to do for it.
+//! Some programs rely on that, because it holds without a node in between. `iperf3`, for example, opens several connections whose order it
+//! knows, and refuses a client that comes before the end of the previous one. Separate tasks would overtake each other. So all connections
+//! of a listener, or of a guest, belong to one task, which polls them in the order in which they become ready.
 
 use std::pin::pin;
 
@@ -17,12 +17,12 @@ impl<F: Future<Output = ()>> InOrder<F> {
         Self(FuturesUnordered::new())
     }
 
-    /// Serves one more, once those before it have done what they can.
+    /// Adds a connection. It is first polled after the earlier ones have done what they can.
     pub(super) fn add(&mut self, connection: F) {
         self.0.push(connection);
     }
 
-    /// Serves them until something else happens.
+    /// Serves the connections until `event` completes.
     pub(super) async fn until<T>(&mut self, event: impl Future<Output = T>) -> T {
         let mut event = pin!(event);
         loop {

@@ -1,6 +1,6 @@
-//! `meetpoint up --install`: a systemd service that runs the same command from now on, also after a restart of the machine.
+//! `meetpoint up --install`: a systemd service that runs the same command from now on, also after a reboot.
 //!
-//! For root it is one of the system, for others one of the user.
+//! Root gets a system service, other users a user service.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf, absolute};
@@ -20,7 +20,7 @@ use crate::output;
 const SERVICE: &str = "meetpoint-up";
 /// Timeout for the service to join the cluster.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time between two looks whether it has.
+/// Time between two checks whether the service has joined.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The unit file, and the folder with the user's settings.
@@ -38,7 +38,7 @@ fn systemctl(words: &[&str]) -> Result<(), Failure> {
     run(&[if is_root { &["systemctl"][..] } else { &["systemctl", "--user"] }, words].concat())
 }
 
-/// Where the user's service manager listens. `su` and `sudo -u` leave the variable out, or that of another user in it.
+/// The runtime directory of the user's service manager. `su` and `sudo -u` leave the variable unset, or set to that of another user.
 fn runtime_dir() -> Option<PathBuf> {
     let own = Uid::effective();
     let is_own = |folder: &PathBuf| folder.metadata().is_ok_and(|folder| folder.uid() == own.as_raw());
@@ -53,7 +53,7 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
             "--install: a unit file is no place for a join token: remember it by `meetpoint login URL`, and leave it out here",
         ));
     }
-    // A service that knows no server would be started again for ever.
+    // A service that knows no server would be restarted forever.
     let login = join::known(&args.join)?;
     let name = args.name();
     if Client::id_of(&login, name).await.is_some() && systemctl(&["is-active", SERVICE]).is_err() {
@@ -93,7 +93,7 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
     ))
 }
 
-/// This program, as the user's shell finds it: what a link leads to may be gone after an upgrade.
+/// The path of this program as the user's shell finds it. Links are not resolved, because their target may be gone after an upgrade.
 pub(super) fn program() -> Result<PathBuf, Failure> {
     let own = std::env::current_exe().map_err(Failure::failed)?;
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -102,7 +102,7 @@ pub(super) fn program() -> Result<PathBuf, Failure> {
     Ok(named.find(|file| file.canonicalize().is_ok_and(|file| file == own)).unwrap_or(own))
 }
 
-/// Has the service run with these flags from its next start on. False if what runs with the former ones is not the service.
+/// Makes the service use these flags from its next start on. `false` if the process with the former flags is not the service.
 pub(super) fn update(former: &UpArgs, args: &UpArgs) -> Result<bool, Failure> {
     let (file, _) = places()?;
     let Ok(unit) = std::fs::read_to_string(&file) else { return Ok(false) };
@@ -135,7 +135,7 @@ fn run(words: &[&str]) -> Result<(), Failure> {
     }
 }
 
-/// The command's flags again, whether they came from the command line or from the environment.
+/// Reconstructs the command's flags, whether they came from the command line or from the environment.
 fn words(args: &UpArgs) -> Result<Vec<String>, Failure> {
     let path = |path: &Path| absolute(path).map(|path| path.display().to_string()).map_err(Failure::failed);
     let right = &args.join.right;
@@ -145,7 +145,7 @@ fn words(args: &UpArgs) -> Result<Vec<String>, Failure> {
     };
     add("rendezvous", &mut args.join.rendezvous.iter().cloned());
     add("cluster", &mut right.cluster.iter().cloned());
-    // The service has another working directory, in which the default file is not.
+    // The service has another working directory, which lacks the default file.
     let token_file = Some(&*right.join_token_file).filter(|file| file.is_absolute() || file.exists());
     add("join-token-file", &mut token_file.map(path).transpose()?.into_iter());
     add("fingerprint", &mut right.fingerprints.iter().map(ToString::to_string));

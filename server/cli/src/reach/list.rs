@@ -1,4 +1,4 @@
-//! `meetpoint offers`: the machines that can be reached, what they offer, and who uses it.
+//! `meetpoint offers`: lists the reachable machines, their offers, and the users of these.
 
 use std::time::Duration;
 
@@ -18,18 +18,18 @@ use crate::join;
 use crate::operator::table::Table;
 use crate::output;
 
-/// Machines that are asked at a time.
+/// Most machines that are queried concurrently.
 const ASKED_AT_ONCE: usize = 16;
-/// Timeout for a path to a machine and its answer, if all are asked.
+/// Timeout for a path to a machine and its answer, if all machines are queried.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A machine, and what it offers to this one; `None`: it has not answered.
+/// A machine with its offers to this one; these are `None` if it has not answered.
 pub(super) struct Machine {
     pub(super) name: String,
     pub(super) offers: Option<Vec<Offer>>,
 }
 
-/// Asks and prints.
+/// Queries the machines, and prints their offers.
 pub(crate) async fn offers(args: OffersArgs) -> Result<(), Failure> {
     match &args.node {
         Some(node) => of_one(&args, node).await,
@@ -78,7 +78,7 @@ pub(super) async fn machines(guest: &GuestArgs, command: &str) -> Result<Vec<Mac
         async move {
             let offers = match timeout(ANSWER_TIMEOUT, ask(access, &name)).await {
                 Ok(Ok(offers)) => Some(offers),
-                // It is a program with the SDK.
+                // The node is some other program that uses the SDK.
                 Ok(Err(failure)) if failure.message().contains(OFFERS_NOTHING) => return None,
                 Ok(Err(_)) | Err(_) => None,
             };
@@ -112,7 +112,7 @@ fn view(offers: &[Offer]) -> Value {
     offers.iter().map(|offer| json!({ "name": offer.name, "used_by": offer.used_by })).collect()
 }
 
-/// `ssh, web (used by laptop)`.
+/// Formats offers: `ssh, web (used by laptop)`.
 fn told(offers: &[Offer]) -> String {
     let one = |offer: &Offer| match &offer.used_by[..] {
         [] => offer.name.clone(),

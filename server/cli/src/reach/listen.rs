@@ -1,4 +1,4 @@
-//! Listeners on this machine that lead to other nodes: `meetpoint forward` and `meetpoint proxy`.
+//! Local listeners whose connections are forwarded to other nodes, for `meetpoint forward` and `meetpoint proxy`.
 
 use std::fmt::Display;
 use std::io;
@@ -40,7 +40,7 @@ impl Listener {
         }
     }
 
-    /// Its address, as the user gives it.
+    /// The listener's address, as the user writes it.
     pub(super) fn label(&self) -> io::Result<String> {
         Ok(match self {
             Self::Tcp(listener) => listener.local_addr()?.to_string(),
@@ -48,7 +48,7 @@ impl Listener {
         })
     }
 
-    /// The same socket, from another process.
+    /// A listener from a socket that another process has passed.
     pub(super) fn from_socket(socket: OwnedFd) -> io::Result<Self> {
         if getsockopt(&socket, sockopt::SockType)? == SockType::Datagram {
             let socket = std::net::UdpSocket::from(socket);
@@ -70,7 +70,7 @@ impl AsFd for Listener {
     }
 }
 
-/// Why a port of this machine can't be had, and what to do.
+/// The failure for a port that can't be bound, with a remedy.
 pub(super) fn unavailable(port: impl Display, error: &io::Error) -> Failure {
     let remedy = match error.kind() {
         io::ErrorKind::AddrInUse => ": another program uses this port, so choose another one",
@@ -81,18 +81,18 @@ pub(super) fn unavailable(port: impl Display, error: &io::Error) -> Failure {
     Failure::usage(format!("{port}: {error}{remedy}"))
 }
 
-/// Where it leads to.
+/// The destination of a listener's connections.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Lead {
-    /// To an offer.
+    /// One offer.
     Offer(Target),
-    /// Wherever each connection asks for.
+    /// The offer that each connection requests.
     Proxy,
 }
 
 impl Lead {
-    /// Serves a port until this is dropped. `warn` gets what the user should know.
+    /// Serves a port until the future is dropped. `warn` gets warnings for the user.
     pub(super) async fn serve(
         self,
         listener: Listener,
@@ -108,7 +108,7 @@ impl Lead {
         }
     }
 
-    /// Serves each connection for itself.
+    /// Accepts and serves TCP connections.
     async fn serve_each(&self, listener: TcpListener, connections: &Connections, warn: impl Fn(String)) {
         let serve = async |tcp| {
             if let Err(error) = self.connect(tcp, connections, &warn).await {
@@ -119,7 +119,7 @@ impl Lead {
         loop {
             match uses.until(listener.accept()).await {
                 Ok((tcp, _)) => {
-                    // On a busy machine the runtime may not have heard yet of ends that came before.
+                    // On a busy machine the runtime may not have noticed yet that earlier connections were closed.
                     uses.until(yield_now()).await;
                     uses.add(serve(tcp));
                 }
@@ -142,7 +142,7 @@ impl Lead {
     }
 }
 
-/// The node whose UDP port it leads to.
+/// The node that a UDP listener forwards to.
 fn datagrams_to((lead, listener): &(Lead, Listener)) -> Option<&str> {
     match (lead, listener) {
         (Lead::Offer(target), Listener::Udp(_)) => Some(&target.node),
@@ -158,7 +158,7 @@ pub(super) async fn listen(
     leads: Vec<(Lead, Listener)>,
 ) -> Result<(), Failure> {
     let mut stop = Stop::with_terminal()?;
-    // The node of this machine leads to its own offers too, but not to UDP ports.
+    // The node of this machine also forwards to its own offers, but not to UDP ports.
     let nodes: Vec<&str> = leads.iter().filter_map(|lead| datagrams_to(lead)).collect();
     let client = Client::find(args, &nodes).await?;
     if let Some(client) = &client {

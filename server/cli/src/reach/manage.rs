@@ -1,4 +1,4 @@
-//! What commands of this machine ask `meetpoint up` itself: which machines are there, and to change its offers.
+//! Requests of local commands to `meetpoint up` itself: list the machines, or change the offers.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -22,11 +22,11 @@ use crate::output;
 pub(super) enum Question {
     /// Answered by [`Machines`].
     Machines,
-    /// Answered by [`Changed`], or why not.
+    /// Answered by [`Changed`], or by the reason for a refusal.
     Change(Change),
 }
 
-/// The machines that are there.
+/// The machines that are present.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Machines {
     pub(super) own: String,
@@ -34,7 +34,7 @@ pub(super) struct Machines {
     pub(super) others: Vec<String>,
 }
 
-/// Offers to take back and to add, as the flags of `meetpoint up` say them.
+/// Offers to withdraw and to add, in the syntax of the flags of `meetpoint up`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Change {
     removed: Vec<String>,
@@ -45,11 +45,11 @@ pub(super) struct Change {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Changed {
     summary: String,
-    /// Whether it is so after a restart too.
+    /// Whether the change survives a restart.
     is_kept: bool,
 }
 
-/// Changes what the `meetpoint up` of this machine offers.
+/// Changes the offers of this machine's `meetpoint up`.
 pub(crate) async fn offer(args: OfferArgs) -> Result<(), Failure> {
     let OfferArgs { join, offers, allowed, remove } = args;
     let Some(client) = Client::running(&join::resolve(&join)?).await else {
@@ -69,7 +69,7 @@ pub(crate) async fn offer(args: OfferArgs) -> Result<(), Failure> {
     output::print(format_args!("{summary}{}", if is_kept { "" } else { ", until `meetpoint up` ends" }))
 }
 
-/// The side of `meetpoint up`.
+/// Answers these requests inside `meetpoint up`.
 pub(super) struct Manager {
     pub(super) args: UpArgs,
     pub(super) table: Arc<OfferTable>,
@@ -111,7 +111,7 @@ impl Manager {
         Ok(Changed { summary: self.table.summary(), is_kept })
     }
 
-    /// The flags that stand for this command as it is now.
+    /// The flags that reproduce the current state of `meetpoint up`.
     fn flags(&self) -> UpArgs {
         let (offers, allowed) = self.table.flags();
         UpArgs { offers, allowed, ..self.args.clone() }

@@ -1,12 +1,13 @@
-//! Reaching what runs on other machines, without writing a program: `meetpoint up` offers TCP ports and Unix sockets under names; `pipe`
+//! Access to services on other machines, without writing a program: `meetpoint up` offers TCP ports and Unix sockets under names; `pipe`
 //! and `forward` use them, over the nodes' own paths.
 //!
-//! * `wire`: what the nodes say to each other, `stream`: how. `splice`: joins a stream with something local. `in_order`: many side by side.
-//! * `up`: the side that offers; `offer_table`: what, to whom; `answer`: what it does for them, `own`: for its own machine. `install`: the service.
-//! * `manage`: what commands of the same machine ask and change. `ssh_config`: the lines for OpenSSH.
-//! * `pipe`, `forward`, `proxy`, `list`: the sides that use and ask. `socks`, `requests`: what the proxy understands.
-//! * `files`: files for an inbox. `udp`: UDP ports.
-//! * `access`, `connections`: how these come to other nodes, by a node of their own or by that of `up` (`local`). `listen`: for local programs.
+//! * `wire`: the messages between nodes. `stream`: the framing of data. `splice`: copies between a stream and a local socket.
+//! * `in_order`: serves many connections in one task.
+//! * `up`: the offering side. `offer_table`: offers and access rules. `answer`: serves other nodes, `own`: serves its own machine.
+//! * `install`: the systemd service. `manage`: requests of local commands to `up`. `ssh_config`: entries for OpenSSH.
+//! * `pipe`, `forward`, `proxy`, `list`: the commands that use offers. `socks`, `requests`: the protocols of the proxy.
+//! * `files`: file transfer to an inbox. `udp`: UDP ports. `listen`: ports for local programs.
+//! * `access`, `connections`: how commands reach other nodes, through a temporary node or that of `up` (`local`).
 
 mod access;
 mod answer;

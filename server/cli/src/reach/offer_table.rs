@@ -1,4 +1,4 @@
-//! The offers of a machine, who may use them, and who does.
+//! The offers of a machine, with their access rules and current users.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use super::files::{Inbox, Sender, prompt};
 use crate::args::{self, Address, Allowed, TAG, UpArgs};
 use crate::exit::Failure;
 
-/// Streams that are served at a time, of all nodes together.
+/// Most streams that are served concurrently, for all nodes together.
 const MAX_USES: usize = 1_024;
 
 #[derive(Debug, Clone)]
 struct Offered {
     address: Address,
-    /// Names and ids; all nodes if there is none.
+    /// The names and ids of the allowed nodes; empty if all are allowed.
     allowed: BTreeSet<String>,
 }
 
@@ -41,10 +41,10 @@ impl Offered {
 pub(super) struct OfferTable {
     name: String,
     inbox: Option<Inbox>,
-    /// Whose files are taken. Those of others only if the user agrees.
+    /// The nodes whose files are accepted. Files of others need the user's consent.
     accepted: BTreeSet<String>,
     offers: Mutex<Offers>,
-    /// Offers and nodes, once for each stream.
+    /// The offer and the node of each open stream.
     uses: Mutex<Vec<(String, String)>>,
     /// Notified when the offers or the uses have changed.
     changed: Notify,
@@ -55,7 +55,7 @@ fn remove(offers: &mut Offers, name: &str) -> Option<Offered> {
     offers.remove(&known?)
 }
 
-/// Adds offers, or gives them another address. Who may use one that is there already stays as it is, unless it is said anew.
+/// Adds offers, or changes their addresses. An existing offer keeps its allowed nodes, unless new ones are given.
 fn add(offers: &mut Offers, added: &[args::Offer], allowed: &[Allowed]) -> Result<(), String> {
     for offer in added {
         let is_told = allowed.iter().any(|new| is_same_name(&new.offer, &offer.name));
@@ -92,7 +92,7 @@ impl Guest {
         self.id.parse().is_ok_and(|id| means_node(word, &id, &self.name))
     }
 
-    /// Whether the list has its name, its id, or one of its tags.
+    /// Whether the list has the node's name, its id, or one of its tags.
     fn is_in(&self, list: &BTreeSet<String>) -> bool {
         let is_tag = |word: &str| {
             word.strip_prefix(TAG).is_some_and(|tag| self.tags.iter().any(|own| is_same_name(own, tag)))
@@ -101,7 +101,7 @@ impl Guest {
     }
 }
 
-/// One stream of a node to an offer, for as long as it is held.
+/// The record of one stream from a node to an offer. Dropping this removes it.
 pub(super) struct Use {
     table: Arc<OfferTable>,
     of: (String, String),
@@ -160,7 +160,7 @@ impl OfferTable {
         self.uses.lock()
     }
 
-    /// Takes offers back, and adds others: all of that or nothing. Connections that are open go on.
+    /// Withdraws offers and adds others, atomically. Open connections continue.
     pub(super) fn change(
         &self,
         removed: &[String],
@@ -177,7 +177,7 @@ impl OfferTable {
         Ok(())
     }
 
-    /// The flags of `meetpoint up` that stand for the offers as they are now.
+    /// The flags of `meetpoint up` that reproduce the current offers.
     pub(super) fn flags(&self) -> (Vec<args::Offer>, Vec<Allowed>) {
         let (mut offers, mut allowed) = (Vec::new(), Vec::new());
         for (name, offered) in &*self.offers.lock() {
@@ -188,17 +188,17 @@ impl OfferTable {
         (offers, allowed)
     }
 
-    /// Returns when the offers or the uses have changed since it did last.
+    /// Returns when the offers or the uses have changed since the previous call.
     pub(super) async fn changed(&self) {
         self.changed.notified().await;
     }
 
-    /// All offers, and who uses them.
+    /// All offers, with their current users.
     pub(super) fn offers(&self) -> Vec<Offer> {
         self.view(|_| true)
     }
 
-    /// Those that a node may use.
+    /// The offers that a node may use.
     pub(super) fn offers_for(&self, guest: &Guest) -> Vec<Offer> {
         self.view(|offered| offered.is_for(guest))
     }
@@ -213,7 +213,7 @@ impl OfferTable {
         shown.map(|(name, _)| Offer { name: name.clone(), used_by: users(name) }).collect()
     }
 
-    /// Where the files of a node go, if they are taken or the user can be asked.
+    /// The inbox for a node's files, if they are accepted or the user can be asked.
     pub(super) fn inbox_for(&self, guest: &Guest) -> Result<(Inbox, Sender), String> {
         let (name, sender) = (&self.name, &guest.name);
         let is_accepted = guest.is_in(&self.accepted);

@@ -1,4 +1,4 @@
-//! What this machine itself offers, for its own programs: a node can't connect to itself, so they come to the offer directly.
+//! Access of local programs to this machine's own offers. A node can't connect to itself, so they are connected directly.
 
 use std::io;
 use std::pin::Pin;
@@ -46,7 +46,7 @@ struct Connection {
 impl Drop for Connection {
     fn drop(&mut self) {
         if let (Local::Left(tcp), false) = (&self.local, self.is_finished) {
-            // An error means that it is gone already.
+            // An error means that the connection is closed already.
             let _ = tcp.set_zero_linger();
         }
     }

@@ -1,4 +1,4 @@
-//! `meetpoint pipe`: joins standard input and output with an offer, as `ssh -o ProxyCommand` wants it.
+//! `meetpoint pipe`: connects standard input and output to an offer, for `ssh -o ProxyCommand`.
 
 use std::fs::File;
 use std::io::{self, IsTerminal as _};
@@ -15,10 +15,10 @@ use crate::args::{PipeArgs, Target};
 use crate::exit::Failure;
 use crate::signals::Stop;
 
-/// Runs until both directions have ended. In a terminal, input ends when the offer has nothing more to say.
+/// Runs until both directions have ended. In a terminal, input ends when the offer's output does.
 pub(crate) async fn pipe(args: PipeArgs) -> Result<(), Failure> {
-    // `ssh` sends SIGHUP when it ends, and closes the pipes. It does no more here than that: so what ssh says last still arrives, and the other
-    // machine learns of the end.
+    // `ssh` sends SIGHUP when it exits, and closes the pipes. The signal itself is ignored, so that the last bytes of ssh still arrive, and
+    // the other machine learns of the end.
     let mut stop = Stop::with_terminal()?;
     let stopped = |signal| Failure::stopped(signal, "interrupted");
     let access = tokio::select! {
@@ -48,7 +48,7 @@ async fn join(access: &Access, target: &Target) -> Result<(), Failure> {
     };
     match ended.await {
         Ok(Ended::Regularly | Ended::Unread { has_sent_all: true }) => Ok(()),
-        // Like other programs whose reader has gone, it ends without a word.
+        // Like other programs whose reader has gone, the command exits silently.
         Ok(Ended::Unread { has_sent_all: false }) => Err(Failure::failed("")),
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Err(Failure::failed(error)),
         Err(error) => Err(Failure::failed(format!("the connection to {target} broke off: {error}"))),
@@ -71,7 +71,7 @@ impl AsyncWrite for StandardOutput {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(Pin::new(&mut self.0).poll_flush(cx))?;
-        // Another file in its place, so that nothing else gets its number.
+        // The descriptor is replaced and not closed, so that no other file gets its number.
         Poll::Ready(dup2_stdout(File::options().write(true).open("/dev/null")?).map_err(io::Error::from))
     }
 }

@@ -1,7 +1,7 @@
 //! `meetpoint proxy`: a SOCKS5 and HTTP proxy for `NODE.meet:PORT`, so that browsers and other programs need one setting.
 //!
-//! The port is that of an offer. SOCKS5 is in `socks`. Of HTTP, the method CONNECT (RFC 9110, section 9.3.6) is here, other requests are in
-//! `requests`. The proxy leads nowhere else, so it is no danger to whom it is open.
+//! The port is that of an offer. SOCKS5 is in `socks`. The HTTP method CONNECT (RFC 9110, section 9.3.6) is here, other HTTP requests are
+//! in `requests`. The proxy connects only to offers, so its clients can't use it to reach other hosts.
 
 use std::io;
 use std::time::Duration;
@@ -18,19 +18,19 @@ use super::{requests, socks};
 use crate::args::{ProxyArgs, Target};
 use crate::exit::Failure;
 
-/// The ending of the names that lead to nodes.
+/// The suffix of host names that stand for nodes.
 const ENDING: &str = ".meet";
-/// The ending for browsers. They open pages below `.meet`, which is a domain of the Internet too, only by HTTPS, while `.internal` is kept
+/// The suffix for browsers. `.meet` is also a domain of the Internet, whose pages they open only by HTTPS, while `.internal` is reserved
 /// for private names.
 const BROWSER_ENDING: &str = ".meet.internal";
-/// Timeout for a program to say where it wants to.
+/// Timeout for a client to name its destination.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a program to read an answer and to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest head of a request. Some programs send the ticket of a login, which has up to 48 KiB, to any proxy.
 const MAX_HEAD_LEN: usize = 64 << 10;
 const CONNECT: &[u8] = b"CONNECT ";
-/// The longest name of a method. None is as long.
+/// Longest accepted name of a method. No real one is as long.
 const MAX_METHOD_LEN: usize = 32;
 
 /// Serves until it is stopped.
@@ -44,7 +44,7 @@ pub(crate) async fn proxy(args: ProxyArgs) -> Result<(), Failure> {
     listen(&args.guest, "proxy", &told, vec![(Lead::Proxy, Listener::Tcp(listener))]).await
 }
 
-/// Joins a connection with the offer that it asks for.
+/// Connects a client to the offer that it requests.
 pub(super) async fn serve(connections: &Connections, mut tcp: TcpStream) -> io::Result<()> {
     let mut first = [0];
     let Ok(Ok(1)) = timeout(REQUEST_TIMEOUT, tcp.peek(&mut first)).await else {
@@ -61,7 +61,7 @@ pub(super) async fn serve(connections: &Connections, mut tcp: TcpStream) -> io::
     }
 }
 
-/// The method CONNECT.
+/// Serves a CONNECT request.
 async fn connect(connections: &Connections, mut tcp: TcpStream) -> io::Result<()> {
     let opened = async { open(connections, &http_target(&mut tcp).await?).await };
     match opened.await {
@@ -86,18 +86,18 @@ pub(super) async fn open(connections: &Connections, asked: &str) -> io::Result<S
     Ok(stream)
 }
 
-/// Closes a connection behind an answer. What the program still sends is read: otherwise the system would reset the connection, and the
-/// program could lose the answer (RFC 9112, section 9.6).
+/// Closes a connection after a response. Further input is read and dropped: otherwise the system would reset the connection, and the client
+/// could lose the response (RFC 9112, section 9.6).
 pub(super) async fn close(mut tcp: TcpStream) {
     let ended = async {
         tcp.shutdown().await?;
         tokio::io::copy(&mut tcp, &mut tokio::io::sink()).await
     };
-    // Whoever goes on for longer is broken off.
+    // A client that keeps sending for longer is cut off.
     let _ = timeout(CLOSE_TIMEOUT, ended).await;
 }
 
-/// NODE.meet:PORT, or NODE.meet.internal:PORT. Names of hosts know no capitals, and may end with a dot (RFC 4343, RFC 1034 section 3.1).
+/// Parses NODE.meet:PORT, or NODE.meet.internal:PORT. Host names ignore case, and may end with a dot (RFC 4343, RFC 1034 section 3.1).
 fn target(asked: &str) -> io::Result<Target> {
     let parts = asked.rsplit_once(':').and_then(|(host, port)| {
         let host = host.strip_suffix('.').unwrap_or(host);
@@ -114,10 +114,10 @@ fn target(asked: &str) -> io::Result<Target> {
     Ok(Target { node: node.to_owned(), offer: port.to_owned() })
 }
 
-/// The first word of HTTP, with the character behind it.
+/// Reads the method of an HTTP request, with the character after it.
 async fn http_method(tcp: &mut TcpStream) -> io::Result<Vec<u8>> {
     let read = async {
-        // What follows may be for another reader.
+        // Nothing further is read, because another parser may continue.
         let mut method = Vec::new();
         while !method.last().is_some_and(u8::is_ascii_whitespace) && method.len() < MAX_METHOD_LEN {
             method.push(tcp.read_u8().await?);
@@ -127,10 +127,10 @@ async fn http_method(tcp: &mut TcpStream) -> io::Result<Vec<u8>> {
     timeout(REQUEST_TIMEOUT, read).await?
 }
 
-/// What follows the method CONNECT.
+/// Reads the rest of a CONNECT request's head, and returns its target.
 async fn http_target(tcp: &mut TcpStream) -> io::Result<String> {
     let read = async {
-        // Byte by byte: what follows the head is for the other side.
+        // Byte by byte, because the bytes after the head are for the offer.
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
             if head.len() >= MAX_HEAD_LEN {

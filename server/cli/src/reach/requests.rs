@@ -1,6 +1,6 @@
 //! Plain HTTP through `meetpoint proxy`: requests such as `GET http://home.meet:8080/path HTTP/1.1` (RFC 9112, section 3.2.2).
 //!
-//! A client may send several over one connection, also to different nodes. Each goes on over a stream of its own.
+//! A client may send several requests over one connection, also to different nodes. Each is forwarded over a stream of its own.
 
 use std::convert::Infallible;
 use std::io;
@@ -31,7 +31,7 @@ const MAX_HEADERS: usize = 1_000;
 const PSEUDONYM: &str = "meetpoint";
 /// A client may take this long for the head of its next request.
 const IDLE: Duration = Duration::from_secs(60);
-/// Headers for the next hop only (RFC 9110, section 7.6.1), beside those that `Connection` names. How the body is framed is said anew.
+/// Hop-by-hop headers (RFC 9110, section 7.6.1), beside those that `Connection` names. The framing of the body is set anew.
 const OF_ONE_HOP: [HeaderName; 8] = [
     header::CONNECTION,
     HeaderName::from_static("keep-alive"),
@@ -45,14 +45,14 @@ const OF_ONE_HOP: [HeaderName; 8] = [
 
 type Body = BoxBody<Bytes, hyper::Error>;
 
-/// Serves a connection, of which `read` has come already.
+/// Serves a connection whose first bytes, `read`, have been read already.
 pub(super) async fn serve(connections: &Connections, read: Vec<u8>, mut tcp: TcpStream) -> io::Result<()> {
     let (from, to) = tcp.split();
     let io = TokioIo::new(join(read.chain(from), to));
     let service = service_fn(|request| async { Ok::<_, Infallible>(answer(connections, request).await) });
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(IDLE);
-    // Old devices know `Host`, and no `host`.
+    // Old devices understand `Host`, but not `host`.
     http.preserve_header_case(true).title_case_headers(true).max_headers(MAX_HEADERS);
     let served = http.serve_connection(io, service).await;
     match served {
@@ -82,7 +82,7 @@ async fn pass(connections: &Connections, mut request: Request<Incoming>) -> io::
     let io = TokioIo::new(join(stream.recv, Upload(Some(stream.send))));
     let mut http = hyper::client::conn::http1::Builder::new();
     http.preserve_header_case(true).title_case_headers(true).max_headers(MAX_HEADERS);
-    // Printers, cameras and others say things that browsers take and hyper does not.
+    // Printers, cameras and other devices send responses that browsers accept and hyper by default does not.
     http.allow_obsolete_multiline_headers_in_responses(true)
         .allow_spaces_after_header_name_in_responses(true)
         .ignore_invalid_headers_in_responses(true);
@@ -109,14 +109,14 @@ async fn pass(connections: &Connections, mut request: Request<Incoming>) -> io::
     }))
 }
 
-/// The way of a request to its program. A program may answer before it has read all, and takes nothing more then. The rest is dropped, because
-/// hyper would give up the answer if it could not be written.
+/// The writer of a request to the offered service. A service may respond before it has read the whole request, and stop reading. The rest
+/// is then dropped, because hyper would discard the response after a failed write.
 struct Upload(Option<Sending>);
 
 impl Drop for Upload {
     fn drop(&mut self) {
         if let Some(send) = &mut self.0 {
-            // HTTP itself tells whether a request is whole, so this end is always a regular one.
+            // HTTP's own framing shows whether a request is complete, so this end is always a regular one.
             let _ = send.shutdown().now_or_never();
         }
     }
@@ -162,12 +162,12 @@ fn asked(uri: &Uri) -> io::Result<String> {
     }
 }
 
-/// As the node's own program expects it. It is the only request on its connection.
+/// Rewrites a request to the form that the offered service expects. It is the only request on its connection.
 fn in_origin_form<T>(mut request: Request<T>) -> io::Result<Request<T>> {
     keep_end_to_end(request.headers_mut());
     let uri = request.uri().clone();
     let host = uri.authority().map_or("", |authority| authority.as_str());
-    // The URL counts, whatever the client says here (RFC 9112, section 3.2.2).
+    // The URL takes precedence over the client's `Host` header (RFC 9112, section 3.2.2).
     let host = HeaderValue::from_str(host).map_err(io::Error::other)?;
     request.headers_mut().insert(header::HOST, host);
     request.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
@@ -177,7 +177,7 @@ fn in_origin_form<T>(mut request: Request<T>) -> io::Result<Request<T>> {
     Ok(request)
 }
 
-/// Says that a message, which came in this version of HTTP, has passed a proxy.
+/// Adds a `Via` header to a message that arrived in this version of HTTP.
 fn add_via(headers: &mut HeaderMap, version: Version) {
     let version = if version == Version::HTTP_10 { "1.0" } else { "1.1" };
     let via = HeaderValue::from_str(&format!("{version} {PSEUDONYM}"));

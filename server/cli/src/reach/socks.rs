@@ -11,7 +11,7 @@ use super::connections::Connections;
 use super::proxy::{REQUEST_TIMEOUT, close, open};
 
 pub(super) const VERSION: u8 = 5;
-/// Has no names of its own, and no words for errors.
+/// SOCKS4, which has neither host names nor specific error codes.
 pub(super) const FORMER_VERSION: u8 = 4;
 const NO_AUTHENTICATION: u8 = 0;
 const NO_ACCEPTABLE_METHOD: u8 = 0xff;
@@ -43,13 +43,13 @@ impl Reply {
         }
     }
 
-    /// With the address 0.0.0.0:0, since the one of the connection is of no use here.
+    /// The reply's bytes, with the address 0.0.0.0:0, since the connection's own is of no use here.
     fn bytes(self) -> [u8; 10] {
         [VERSION, self as u8, 0, IPV4, 0, 0, 0, 0, 0, 0]
     }
 }
 
-/// Joins a connection with the offer that it asks for.
+/// Connects a client to the offer that it requests.
 pub(super) async fn serve(connections: &Connections, mut tcp: TcpStream) -> io::Result<()> {
     let asked = timeout(REQUEST_TIMEOUT, read_request(&mut tcp)).await??;
     let opened = match asked {
@@ -69,7 +69,7 @@ pub(super) async fn serve(connections: &Connections, mut tcp: TcpStream) -> io::
     }
 }
 
-/// The greeting, and the request (RFC 1928, sections 3 and 4): HOST:PORT, or why it can't be served.
+/// Reads the greeting and the request (RFC 1928, sections 3 and 4). Returns HOST:PORT, or the reason why it can't be served.
 async fn read_request(tcp: &mut TcpStream) -> io::Result<Result<String, (Reply, io::Error)>> {
     let [_, methods] = tcp.read_u16().await?.to_be_bytes();
     let mut offered = vec![0; methods.into()];

@@ -1,7 +1,7 @@
-//! Joins a stream to another node with something local: a socket, or standard input and output.
+//! Copies between a stream to another node and a local socket, or standard input and output.
 //!
-//! Each direction ends by itself, as with TCP. What breaks off on one side breaks off on the other one too, and is not taken for a regular end
-//! there. What a program has said before it broke off is passed on first: a web server refuses an upload so, while it is still sent.
+//! Each direction ends independently, as with TCP. An abort on one side is an abort on the other one too, and never looks like a regular
+//! end. Data that a program sent before it aborted is delivered first: that is how a web server refuses an upload that is still running.
 
 use std::io;
 use std::pin::pin;
@@ -19,17 +19,17 @@ use super::wire;
 /// The local end of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Side {
-    /// A program that may still say something when it takes nothing more.
+    /// A program that may still send after it has stopped reading.
     Socket,
-    /// Standard input and output, or a command's. Without a reader nothing goes on. All input has to arrive.
+    /// Standard input and output, or those of a command. Copying stops when the output has no reader. All input has to arrive.
     Pipe,
-    /// Standard input and output with a terminal. The input ends with the answer: nobody should have to type the end.
+    /// Standard input and output on a terminal. The input ends with the answer, so that the user need not type Ctrl-D.
     Terminal,
 }
 
 /// The end that local programs read from.
 pub(super) trait Output: AsyncWrite + Unpin {
-    /// False if the program has gone without what was written last.
+    /// `false` if the program has exited without reading the last bytes.
     fn has_taken_all(&self) -> bool {
         true
     }
@@ -44,7 +44,7 @@ impl Output for tcp::WriteHalf<'_> {
 impl Output for unix::WriteHalf<'_> {}
 impl Output for unix::OwnedWriteHalf {}
 
-/// Which end of a direction has broken off.
+/// The end of a direction that has broken off.
 #[derive(Debug)]
 enum Broken {
     Source(io::Error),
@@ -55,7 +55,7 @@ enum Broken {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ended {
     Regularly,
-    /// Nobody reads the output any more: `head` has seen enough.
+    /// The output has no reader any more, as after `| head`.
     Unread {
         has_sent_all: bool,
     },
@@ -64,7 +64,7 @@ pub(super) enum Ended {
 /// Copies in both directions.
 ///
 /// # Errors
-/// If either side breaks off. `ConnectionRefused`: the other node does not take the stream.
+/// Either side breaks off. `ConnectionRefused` if the other node refuses the stream.
 pub(super) async fn splice(
     read: impl AsyncRead + Unpin,
     mut write: impl Output,
@@ -72,7 +72,7 @@ pub(super) async fn splice(
     side: Side,
 ) -> io::Result<Ended> {
     let Stream { send, recv, is_asked, receipt, reset_delay } = stream;
-    // The system tells only once that a program has gone. After that its input ends as if that were regular.
+    // The system reports only once that a program has gone. After that, its input appears to end regularly.
     let (answered, has_gone) = (Notify::new(), AtomicBool::new(false));
     let mut out = pin!(send_all(read, send, &answered, &has_gone, reset_delay));
     let mut back = pin!(take_all(recv, is_asked, &mut write, &has_gone));
@@ -96,7 +96,7 @@ pub(super) async fn splice(
         sent = &mut out => match back.await {
             Ok(()) => (sent, Ended::Regularly),
             Err(Broken::Target(error)) if is_unread(&error) => (sent, Ended::Unread { has_sent_all: true }),
-            // The other node says why, if it has refused.
+            // If the other node has refused, the error has its reason.
             Err(Broken::Source(error) | Broken::Target(error)) => return Err(error),
         },
     };
@@ -107,8 +107,8 @@ pub(super) async fn splice(
     Ok(ended)
 }
 
-/// Sends until the local program has nothing more to say, or until the answer has ended. After an error the sending half is dropped, so that the
-/// other side learns of it: at once, or after this delay if the local program has broken off.
+/// Sends until the local program's output ends, or until the answer has ended. After an error the sending half is dropped, so that the
+/// other side learns of it: at once, or after the given delay if the local program has broken off.
 async fn send_all(
     read: impl AsyncRead + Unpin,
     mut send: Sending,
@@ -136,7 +136,7 @@ async fn send_all(
     Err(error)
 }
 
-/// Passes on what the other node sends, after its answer.
+/// Passes on the data that the other node sends after its answer.
 async fn take_all(
     mut recv: Box<dyn Receiving>,
     is_asked: bool,

@@ -1,6 +1,6 @@
-//! `meetpoint ssh-config`: lines for OpenSSH, so that plain `ssh home` reaches a machine.
+//! `meetpoint ssh-config`: writes entries for OpenSSH, so that plain `ssh home` reaches a machine.
 //!
-//! They stand at the top of the configuration, because the first value counts (ssh_config(5)), and leave the rest of the file as it is.
+//! The entries stand at the top of the configuration, because the first value counts (ssh_config(5)). The rest of the file is unchanged.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -23,13 +23,13 @@ use crate::output;
 /// The offer that is an SSH server.
 const OFFER: &str = "ssh";
 const FIRST: &str = "# The next lines are those of `meetpoint ssh-config`, which replaces them, or takes them out with --remove.\n";
-/// What follows is for all hosts again, as at the top of the file.
+/// The end of the entries. `Host *` makes the following lines apply to all hosts again, as at the top of the file.
 const LAST: &str = "Host *\n# The lines of `meetpoint ssh-config` end here.\n";
 
-/// Writes the lines, or takes them out.
+/// Writes or removes the entries.
 pub(crate) async fn ssh_config(args: SshConfigArgs) -> Result<(), Failure> {
     let file = args.file.clone().or_else(default_file).ok_or_else(home::missing)?;
-    // A link leads to where the user keeps the file.
+    // A link is followed, so that it is not replaced by a file.
     let file = file.canonicalize().unwrap_or(file);
     let unusable = |error| Failure::failed(home::unusable(&file, &error));
     let text = match fs::read_to_string(&file) {
@@ -57,7 +57,7 @@ pub(crate) async fn ssh_config(args: SshConfigArgs) -> Result<(), Failure> {
     })
 }
 
-/// Where OpenSSH looks, whatever HOME says.
+/// The file that OpenSSH reads, regardless of HOME.
 fn default_file() -> Option<PathBuf> {
     let user = User::from_uid(Uid::effective()).ok().flatten();
     Some(user.map(|user| user.dir).or_else(home::home)?.join(".ssh/config"))
@@ -98,7 +98,7 @@ fn block(program: &Path, hosts: &BTreeSet<String>) -> String {
     lines + LAST
 }
 
-/// The file keeps its mode. A new one is for its user alone.
+/// Replaces the file, and keeps its mode. A new file gets mode 0600.
 fn write(file: &Path, text: &str) -> io::Result<()> {
     if let Some(folder) = file.parent().filter(|folder| !folder.as_os_str().is_empty() && !folder.exists()) {
         fs::DirBuilder::new().mode(0o700).create(folder)?;

@@ -1,10 +1,11 @@
-//! A stream to another node, or to something on this machine.
+//! A byte stream to another node, or to a local socket.
 //!
-//! By the protocol `offers/2` each direction travels in chunks: a length in two bytes, then as many bytes. A chunk of length 0 is the regular
-//! end; without it the other program has broken off. So all that was said before still arrives, while QUIC drops what has not been read when a
-//! stream is reset. Whoever has passed on a whole direction stops it by the code [`TAKEN`], and the sender knows that nothing got lost.
+//! In the protocol `offers/2` each direction travels in chunks: a length in two bytes, then that many bytes. A chunk of length 0 is the
+//! regular end; without it the other program has broken off. So all data before an abort still arrives, whereas QUIC drops unread data when
+//! a stream is reset. A receiver that has passed on a whole direction stops it with the code [`TAKEN`], so the sender knows that nothing
+//! was lost.
 //!
-//! The programs of the first releases speak `offers/1`: the bytes as they are, and a reset if the other program has broken off.
+//! The first releases speak `offers/1`: unframed bytes, and a reset if the other program has broken off.
 
 use std::future::ready;
 use std::io;
@@ -22,14 +23,14 @@ use super::wire;
 
 pub(super) const BUFFER_LEN: usize = 64 << 10;
 const MAX_CHUNK_LEN: usize = BUFFER_LEN / 2;
-/// By `offers/1`: the other node's program gets no regular end.
+/// The reset code of `offers/1`: the other node's program gets no regular end.
 const BROKEN: u32 = 1;
-/// By `offers/1` a reset overtakes what was said before it, so it comes this much later: the other node has read that by then.
+/// In `offers/1` a reset overtakes earlier data, so it is delayed until the other node has read that.
 const RESET_DELAY: Duration = Duration::from_millis(500);
-/// All of a direction was passed on. QUIC itself stops what is not read by the code 0.
+/// The stop code for a direction that was passed on completely. QUIC itself stops an unread stream with the code 0.
 const TAKEN: u32 = 2;
 
-/// How nodes put the bytes of a stream.
+/// The framing of a stream's bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     /// `offers/1`.
@@ -38,7 +39,7 @@ pub(super) enum Form {
     Chunks,
 }
 
-/// The sending half. It has broken off if it is dropped before `shutdown`, also with a task that is cancelled.
+/// The sending half. Dropping it before `shutdown`, also by cancelling its task, aborts the stream.
 pub(super) type Sending = Box<dyn AsyncWrite + Send + Unpin>;
 
 /// The receiving half.
@@ -47,20 +48,20 @@ pub(super) trait Receiving: AsyncBufRead + Send + Unpin {
     fn confirm(&mut self) {}
 }
 
-/// Both directions.
+/// Both directions of a stream.
 pub(super) struct Stream {
     pub(super) send: Sending,
     pub(super) recv: Box<dyn Receiving>,
-    /// The other node has not answered yet whether it takes the stream.
+    /// Whether the other node's acceptance of the stream is outstanding.
     pub(super) is_asked: bool,
-    /// Ends when the other node has passed on all that was sent, with an error if it could not. The sending half is to be held until then.
+    /// Completes when the other node has passed on all data, with an error if it could not. The sending half must be held until then.
     pub(super) receipt: BoxFuture<'static, io::Result<()>>,
-    /// If the local program breaks off, the sending half is to be held for so long.
+    /// How long the sending half must be held if the local program breaks off.
     pub(super) reset_delay: Duration,
 }
 
 impl Stream {
-    /// To another node.
+    /// A stream to another node.
     pub(super) fn new(form: Form, (send, recv): (SendStream, RecvStream)) -> Self {
         let receipt = send.stopped().map(move |stopped| match (stopped?, form) {
             (None, Form::Plain) => Ok(()),
@@ -79,7 +80,7 @@ impl Stream {
         Self { send, recv, is_asked: false, receipt: receipt.boxed(), reset_delay }
     }
 
-    /// To something on this machine.
+    /// A stream to a local socket.
     pub(super) fn local(
         send: impl AsyncWrite + Send + Unpin + 'static,
         recv: impl AsyncRead + Send + Unpin + 'static,
@@ -94,7 +95,7 @@ impl Stream {
         }
     }
 
-    /// Waits until the other node takes it.
+    /// Waits until the other node accepts the stream.
     ///
     /// # Errors
     /// `ConnectionRefused`, with the reason, if it does not.
@@ -105,7 +106,7 @@ impl Stream {
 
 impl<R: AsyncRead + Send + Unpin> Receiving for BufReader<R> {}
 
-/// `offers/1`.
+/// The sending half in `offers/1`.
 struct PlainSending {
     send: SendStream,
     is_finished: bool,
@@ -114,7 +115,7 @@ struct PlainSending {
 impl Drop for PlainSending {
     fn drop(&mut self) {
         if !self.is_finished {
-            // It may have been stopped already.
+            // The stream may have been stopped already.
             let _ = self.send.reset(BROKEN.into());
         }
     }
@@ -135,10 +136,10 @@ impl AsyncWrite for PlainSending {
     }
 }
 
-/// `offers/2`. QUIC itself finishes the stream when this is dropped, which is no regular end here.
+/// The sending half in `offers/2`. QUIC finishes the stream when this is dropped, which is no regular end in this protocol.
 struct ChunkSending {
     send: SendStream,
-    /// What is left to send of the last chunk.
+    /// The unsent rest of the last chunk.
     rest: Bytes,
     is_ended: bool,
 }
@@ -165,7 +166,7 @@ impl AsyncWrite for ChunkSending {
         if len > 0 {
             self.put(&bytes[..len]);
         }
-        // What finds no room now is sent by the next call.
+        // Bytes that do not fit now are sent by the next call.
         match self.poll_rest(cx) {
             Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
             Poll::Ready(Ok(())) | Poll::Pending => Poll::Ready(Ok(len)),
@@ -185,7 +186,7 @@ impl AsyncWrite for ChunkSending {
     }
 }
 
-/// `offers/2`.
+/// The receiving half in `offers/2`.
 struct ChunkReceiving {
     recv: BufReader<RecvStream>,
     /// The first byte of a chunk's length.
@@ -253,7 +254,7 @@ impl AsyncRead for ChunkReceiving {
 
 impl Receiving for ChunkReceiving {
     fn confirm(&mut self) {
-        // It may have ended meanwhile.
+        // The stream may have ended meanwhile.
         let _ = self.recv.get_mut().stop(TAKEN.into());
     }
 }

@@ -1,4 +1,4 @@
-//! `meetpoint up`: a node that offers what runs on its machine.
+//! `meetpoint up`: a node that offers the services of its machine.
 
 use std::convert::Infallible;
 use std::ffi::OsStr;
@@ -29,12 +29,12 @@ use crate::output;
 use crate::serve::allow_many_connections;
 use crate::signals::Stop;
 
-/// With `--keep-trying`: from a refusal to the next attempt. Each further one takes twice as long.
+/// With `--keep-trying`: the delay after the first refusal. It doubles after each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(60);
-/// Longest wait. After a stay that was longer the waits begin anew.
+/// The longest delay. After the node has been a member for longer than this, the delays start over.
 const LONGEST_RETRY: Duration = Duration::from_secs(60 * 60);
 
-/// Offers what the flags say, and lets the user's other commands use its node, until it is stopped.
+/// Serves the offers that the flags name, and shares the node with the user's other commands, until it is stopped.
 pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
     if args.name.is_none() {
         let remembered = login::remembered()?.and_then(|login| login.name);
@@ -117,7 +117,7 @@ async fn stay(args: &UpArgs, table: &Arc<OfferTable>, stop: &mut Stop) -> Result
     outcome
 }
 
-/// Two nodes with one key would throw each other out.
+/// Fails if `meetpoint up` runs under this name already: two nodes with one key would keep replacing each other.
 async fn check_alone(login: &Login, name: &str) -> Result<(), Failure> {
     match Client::id_of(login, name).await {
         Some(_) => Err(Failure::rejected(format!(
@@ -137,14 +137,14 @@ fn remember(name: &str, key: Option<&Path>) {
     }
 }
 
-/// Where a machine keeps its key if no flag says so: its id stays, and nobody else can take its name. `None`: the user has no home, or none
-/// that can be written, as in many containers.
+/// The default path of the machine's key, which keeps its id stable and its name reserved. `None` if the user has no writable home, as in
+/// many containers.
 pub(super) fn own_key(name: &str) -> Option<PathBuf> {
     let folder = home::folder()?;
-    // If that fails, the folder takes no files.
+    // A failure shows in the check whether the folder is writable.
     let _ = home::create(&folder);
     let own = folder.join(format!("{name}.key"));
-    // Neither does the name change if it is written in other letters, nor the key.
+    // Names ignore case, so the key must not depend on it.
     let is_same = |path: &PathBuf| {
         path.extension() == Some("key".as_ref())
             && path.file_stem().and_then(OsStr::to_str).is_some_and(|known| is_same_name(known, name))
@@ -154,7 +154,7 @@ pub(super) fn own_key(name: &str) -> Option<PathBuf> {
     known.or_else(|| home::takes_files(&folder).then_some(own))
 }
 
-/// A machine that has got another name has another key, so the cluster does not know it. The message names the key that it knows.
+/// The failure for a refused node. A renamed machine has a new key that the cluster does not know; the message names the former key.
 fn refused(args: &UpArgs, error: StartError) -> Failure {
     let is_unknown = matches!(
         &error,
@@ -196,7 +196,7 @@ async fn serve_commands(
     }
 }
 
-/// Keeps the server informed of what is offered and who uses it, for the operator.
+/// Keeps the server informed of the offers and their users, for the operator.
 async fn tell(node: &Node, table: &OfferTable) -> Infallible {
     loop {
         node.set_offers(table.offers()).await;

@@ -1,8 +1,7 @@
 //! Messages between nodes about offers.
 //!
-//! Each stream begins with a question, and the answer to it: JSON behind its length in two bytes. After [`Answer::Opened`] both
-//! directions belong to the two programs. Whoever asks may send their first bytes behind the question at once. `stream` says how the bytes
-//! travel.
+//! Each stream begins with a request and its answer: JSON, preceded by its length in two bytes. After [`Answer::Opened`] both directions
+//! belong to the two programs. The requester may send the first bytes right after the request. The module `stream` describes their framing.
 
 use std::io;
 
@@ -13,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 /// The protocol (ALPN) of connections for offers.
 pub(super) const PROTOCOL: &str = "offers/2";
-/// That of the first releases, which lack [`Ask::EachFile`].
+/// The protocol of the first releases, which lack [`Ask::EachFile`].
 pub(super) const FIRST_PROTOCOL: &str = "offers/1";
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,11 +20,11 @@ pub(super) const FIRST_PROTOCOL: &str = "offers/1";
 pub(super) enum Ask {
     /// Connect this stream with an offer.
     Open(String),
-    /// Which offers are there for the one who asks?
+    /// List the offers that the requester may use.
     List,
-    /// Take files from this stream, all or none: see `files`.
+    /// Receive files from this stream, all or none: see `files`.
     Files,
-    /// Take files from this stream. One that fails does not stop the others.
+    /// Receive files from this stream. A file that fails does not stop the others.
     EachFile,
 }
 
@@ -64,7 +63,7 @@ pub(crate) async fn opened(recv: &mut (impl AsyncRead + Unpin)) -> io::Result<()
     }
 }
 
-/// Finishes a stream. An error means that nobody listens any more.
+/// Finishes a stream. Errors are ignored: they mean that the peer has stopped reading.
 pub(crate) async fn finish(send: &mut (impl AsyncWrite + Unpin)) {
     let _ = send.shutdown().await;
 }

@@ -1,8 +1,8 @@
 //! The lines that `meetpoint serve` prints to stdout.
 //!
-//! The lines that begin with `listening` and `fingerprint` are for programs, and always the same. A person gets more: tokens on any
-//! terminal, and last the address of the dashboard and the next step, unless the log is JSON, since its reader wants nothing else in
-//! between. In journald and in the logs of a container the line `serving` of the log has the dashboard's address and the fingerprint.
+//! The lines that begin with `listening` and `fingerprint` are for programs, and never change. On a terminal the tokens follow, and last
+//! the dashboard's address and the next step, unless the log is JSON, whose reader expects nothing else in between. In journald and in the
+//! logs of a container, the log's line `serving` has the dashboard's address and the fingerprint.
 
 use std::io::IsTerminal;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -13,7 +13,7 @@ use meetpoint_server::{Info, ServeConfig};
 use crate::args::LogFormat;
 use crate::output;
 
-/// Where the operator's commands look for a server and for its admin token, if they are told nothing else.
+/// The defaults with which the operator's commands find a server and its admin token.
 const DEFAULT_SERVER: &str = "http://127.0.0.1:8080";
 const DEFAULT_DATA: &str = "meetpoint-data";
 /// Pairs of digits of the fingerprint in a line, so that it fits into a narrow terminal.
@@ -35,7 +35,7 @@ impl TokenFiles {
     }
 }
 
-/// Prints the listening addresses, one per line, and on a terminal what a person needs next.
+/// Prints the listening addresses, one per line, and on a terminal the next steps.
 pub(super) fn print(info: &Info, files: &TokenFiles, log: LogFormat) {
     let mut lines = listening(info);
     if std::io::stdout().is_terminal() {
@@ -44,7 +44,7 @@ pub(super) fn print(info: &Info, files: &TokenFiles, log: LogFormat) {
             lines.extend(next_steps(info, files));
         }
     }
-    // The server serves on if nobody reads its output.
+    // The server continues if its output has no reader.
     let _ = output::print(lines.join("\n"));
 }
 

@@ -1,5 +1,5 @@
-//! Each flag of `serve` and `node`, with an invalid value: one line names the flag, the value and what is allowed.
-//! The flags are those that `config explain` lists; one without a row fails.
+//! Each flag of `serve` and `node`, with an invalid value: one line names the flag, the value and the allowed values. The flags are those
+//! that `config explain` lists; one without a row fails.
 
 use std::collections::BTreeMap;
 use std::process::{Command, Output};
@@ -189,7 +189,7 @@ fn check(command: &str, rows: &[Row]) {
     let mut complaints = Vec::new();
     for &row in rows {
         let (flag, value, allowed) = row;
-        // A server's file may be there later.
+        // A file that the server needs may appear later, so a restart may help.
         let code = if command == "serve" && allowed == "No such file" { 1 } else { 2 };
         let mut args = base(command, flag);
         let by_variable = args.clone();
@@ -265,7 +265,7 @@ fn each_value_is_told_with_its_origin() {
             "{flag}"
         );
     }
-    // It refuses the same as the command.
+    // `config explain` refuses the same values as the command itself.
     let args = ["config", "explain", "serve", "--join-token", "x"].map(str::to_owned);
     let output = meetpoint(&args, &[]);
     assert_eq!(output.status.code(), Some(2));

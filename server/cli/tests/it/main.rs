@@ -1,4 +1,4 @@
-//! The command as its user meets it.
+//! Tests of the `meetpoint` binary, run as a separate process.
 
 mod config;
 mod help;

@@ -1,4 +1,4 @@
-//! When stdout or stderr can't be written, commands end quietly and the server serves on.
+//! When stdout or stderr can't be written, commands end quietly and the server keeps serving.
 #![cfg(target_os = "linux")]
 
 use std::fs::{File, read_to_string};
@@ -68,7 +68,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It has ended already if the test passed.
+        // The process has ended already if the test passed.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -103,7 +103,7 @@ fn a_closed_pipe_ends_each_command_quietly() {
     ] {
         check(args, 0);
     }
-    // What was checked decides, whether it is read or not.
+    // The result of a check determines the exit code, whether or not the output is read.
     let missing = ["healthcheck", "--server", "http://127.0.0.1:1", "--json"];
     let output = meetpoint().args(missing).stdout(closed()).output().expect("it runs");
     assert_eq!(output.status.code(), Some(1));
@@ -175,7 +175,7 @@ fn a_repeated_complaint_is_logged_once_and_counted() {
         lines
     });
     failed.recv_timeout(ANSWER_TIMEOUT).expect("a complaint");
-    // It tries ten times a second.
+    // The server retries ten times a second.
     std::thread::sleep(Duration::from_secs(1));
     drop(connections);
     server.serves();
@@ -233,7 +233,7 @@ fn certificate_sha256(data: &std::path::Path) -> String {
     hash.iter().map(|byte| format!("{byte:02X}")).collect::<Vec<_>>().join(":")
 }
 
-/// A person finds the dashboard's address at the end of what is printed, and with it what the browser's warning is compared with.
+/// The output ends with the dashboard's address, and with the fingerprint to compare with the browser's warning.
 #[test]
 fn the_dashboards_address_comes_last_on_a_terminal() {
     let dir = Scratch::new();

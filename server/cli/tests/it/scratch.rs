@@ -1,5 +1,4 @@
-//! A temporary directory that is removed at the end. (The crate `tempfile` would have the binary under test built
-//! with features that it does not ship with.)
+//! A temporary directory that is removed when it is dropped.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};

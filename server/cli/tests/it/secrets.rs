@@ -106,7 +106,7 @@ fn no_message_has_a_secret() {
     }
 }
 
-/// A running server tells whoever asks, and its log.
+/// Neither the responses of a running server nor its log contain a secret.
 #[test]
 fn no_answer_has_a_secret() {
     let scratch = Scratch::new();

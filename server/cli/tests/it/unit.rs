@@ -8,7 +8,7 @@ use crate::scratch::Scratch;
 
 const UNIT: &str = include_str!("../../../../docker/meetpoint.service");
 
-/// Also with its addition for several servers.
+/// The check includes the drop-in for replicated servers.
 #[test]
 fn systemd_accepts_the_unit() {
     let dir = Scratch::new();

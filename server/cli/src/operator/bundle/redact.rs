@@ -21,7 +21,7 @@ const MIN_TOKEN_LEN: usize = 20;
 /// Secrets beside the admin token in a data directory.
 const FILES: [&str; 6] =
     ["admin-token", "viewer-token", "join-token", "credential-secret", "seed-key", "tls/key.pem"];
-/// A value after a word that ends so is a secret.
+/// A value after a word with one of these endings is a secret.
 const LABELS: [&str; 4] = ["token", "secret", "password", "authorization"];
 
 /// Removes the readable secrets of this machine, and everything that looks like a secret.

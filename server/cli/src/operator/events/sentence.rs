@@ -9,16 +9,16 @@ use super::super::client::Client;
 use super::super::text;
 use crate::date;
 
-/// Nodes whose names are kept. Beyond it all are looked up anew.
+/// Most names in the cache. Beyond that, it is cleared.
 const MAX_NAMES: usize = 10_000;
 const DEFAULT_CLUSTER: &str = "default";
 
-/// The names of nodes, by their ids: events have only these.
+/// A cache of the nodes' names by their ids, because events have only ids.
 #[derive(Default)]
 pub(super) struct Names(HashMap<String, String>);
 
 impl Names {
-    /// Learns the names of the nodes that an event is about: from itself, or else from the server.
+    /// Looks up the names of the nodes that an event is about: in the event, or else at the server.
     pub(super) async fn learn(&mut self, client: &Client, event: &Value) {
         if self.0.len() >= MAX_NAMES {
             self.0.clear();
@@ -44,7 +44,7 @@ impl Names {
     }
 }
 
-/// An event in a line: when, and what.
+/// An event as one line, with its time.
 pub(super) fn line(event: &Value, names: &Names) -> String {
     let at = event["timestamp"].as_i64().map(|at| format!("{}  ", date::utc(at))).unwrap_or_default();
     let cluster = match event["cluster"].as_str() {

@@ -15,8 +15,7 @@ use crate::output;
 /// Files that Docker and Podman put into each container.
 const CONTAINER_MARKS: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 
-/// The best one that is known: that of a seed, of --server, or of an address of this machine. The server itself says which of them are
-/// its own.
+/// The best known URL: that of a seed, of --server, or of an address of this machine. The server confirms which of them are its own.
 pub(super) async fn best(client: &Client, cluster: &str) -> Result<String, Failure> {
     let seeds = client.get(&format!("/v1/clusters/{}/seeds", segment(cluster))).await?;
     let mut seeds: Vec<&Value> = seeds["items"].as_array().into_iter().flatten().collect();
@@ -46,7 +45,7 @@ pub(super) async fn best(client: &Client, cluster: &str) -> Result<String, Failu
 }
 
 /// The URL by which nodes on this machine can reach the server: --server, or instead of a loopback address another one of this machine.
-/// Public clusters take no nodes that come by a loopback address.
+/// Public clusters admit no nodes that connect from a loopback address.
 pub(super) async fn near(client: &Client) -> Option<String> {
     let authority = client.server.authority();
     if !is_here(&client.server) {

@@ -1,8 +1,9 @@
-//! Files and folders, from one machine into the inbox of another.
+//! Transfer of files and folders from one machine into the inbox of another.
 //!
-//! The sender lists them, and the receiver says how much of each it has already, from an interrupted attempt or as a whole. Then all that is
-//! missing follows in one stream, and behind each file its SHA-256. So many small files take no longer than one large one. A file that can't
-//! be read or taken does not keep the others; the first releases send and take all or none. Both sides block, and run on threads of their own.
+//! The sender lists the files, and the receiver answers how much of each it has already, from an interrupted attempt or as a whole. All
+//! missing bytes follow in one stream, each file followed by its SHA-256, so many small files take no longer than one large one. A file
+//! that can't be read or stored does not stop the others; the first releases transfer all or none. Both sides block, and run on threads of
+//! their own.
 
 mod names;
 pub(super) mod prompt;
@@ -19,31 +20,31 @@ use sha2::{Digest, Sha256};
 pub(super) use receive::{Inbox, Sender};
 pub(crate) use send::send;
 
-/// Bytes of a list.
+/// Longest list of files, in bytes.
 const MAX_LIST_LEN: u32 = 16 << 20;
 const BUFFER_LEN: usize = 256 << 10;
 type Hash = [u8; 32];
 
-/// How files are taken.
+/// Whether a failed file stops the transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Manner {
-    /// All or none, as by the first releases.
+    /// All files or none, as in the first releases.
     Together,
-    /// Each by itself.
+    /// Each file succeeds or fails independently.
     Each,
 }
 
 /// One file, as the sender has it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
-    /// The folders that it is in, and its name. Bytes that are no UTF-8 are spelled out.
+    /// The file's folders and its name. Bytes that are not UTF-8 are percent-encoded.
     path: Vec<String>,
-    /// The path byte by byte, if it has such bytes.
+    /// The raw bytes of the path, if it is not UTF-8.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     raw_path: Vec<Vec<u8>>,
     len: u64,
     executable: bool,
-    /// When it was changed last, since 1970.
+    /// The modification time, in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     modified_s: Option<u64>,
     /// The permissions of the folders and of the file, unless everybody may read them.
@@ -77,7 +78,7 @@ struct Known {
     len: u64,
     /// The SHA-256 of these bytes.
     sha256: Hash,
-    /// Why it does not want it.
+    /// The reason why the receiver refuses the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     refused: Option<String>,
 }
@@ -88,7 +89,7 @@ struct Known {
 enum Reply {
     Known(Vec<Known>),
     Received,
-    /// All but these, by their places in the list, and why.
+    /// All files arrived except these: their indices in the list, with the reasons.
     ReceivedBut(Vec<(usize, String)>),
     Refused(String),
 }
@@ -114,7 +115,7 @@ fn read_json<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
     Ok(serde_json::from_slice(&text)?)
 }
 
-/// Copies exactly so many bytes, and hashes them too.
+/// Copies an exact number of bytes, and hashes them.
 fn copy(
     from: &mut impl Read,
     to: &mut impl Write,
@@ -140,7 +141,7 @@ fn copy(
     Ok(())
 }
 
-/// The hasher after so many bytes of a file.
+/// The hasher after the first `len` bytes of a file.
 fn hash_start(file: &mut impl Read, len: u64) -> io::Result<Sha256> {
     let mut hasher = Sha256::new();
     copy(file, &mut io::sink(), len, &mut hasher, |_| ())?;
@@ -151,7 +152,7 @@ fn hash_start(file: &mut impl Read, len: u64) -> io::Result<Sha256> {
 mod tests {
     use super::*;
 
-    /// What a sender of one file says, with the hash of another text.
+    /// The bytes that the sender of one file writes, with the hash of `hashed`.
     fn sent(text: &[u8], hashed: &[u8]) -> Vec<u8> {
         let mut said = Vec::new();
         let entry = Entry { path: vec!["a.txt".to_owned()], len: text.len() as u64, ..Entry::default() };

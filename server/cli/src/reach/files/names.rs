@@ -1,4 +1,4 @@
-//! Where a received file goes. A sender chooses names within the inbox, and nothing else.
+//! The paths of received files. A sender can choose only names within the inbox.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 
-/// Folders in each other.
+/// Deepest nesting of folders.
 const MAX_DEPTH: usize = 64;
-/// Longer names stay out of the temporary one, which has a few bytes more: most file systems take 255, and some 143.
+/// Longest name that is repeated in the temporary name, which has a few bytes more: most file systems allow 255, and some 143.
 const MAX_KEPT_LEN: usize = 128;
 
-/// The place of a file below the inbox; `None`: it has none.
+/// The path of a file below the inbox; `None` if the sender's path is not acceptable.
 pub(super) fn place(inbox: &Path, path: &[&[u8]]) -> Option<PathBuf> {
     if path.is_empty() || path.len() > MAX_DEPTH {
         return None;
@@ -24,7 +24,8 @@ pub(super) fn place(inbox: &Path, path: &[&[u8]]) -> Option<PathBuf> {
     Some(place)
 }
 
-/// A name that leads nowhere else. At the top of the inbox no name is hidden: the inbox may be a home directory, where such files are settings.
+/// Makes a name that can't leave its folder. At the top of the inbox no name is hidden: the inbox may be a home directory, where such files
+/// are settings.
 fn clean(name: &[u8], is_top: bool) -> Option<OsString> {
     if matches!(name, b"" | b"." | b"..") || name.contains(&0) {
         return None;
@@ -36,7 +37,7 @@ fn clean(name: &[u8], is_top: bool) -> Option<OsString> {
     Some(OsString::from_vec(name))
 }
 
-/// A name as text, in which bytes that are no UTF-8 are written as `%FC`.
+/// A name as text, with bytes that are not UTF-8 written as `%FC`.
 pub(super) fn spell(name: &OsStr) -> String {
     let mut text = String::new();
     for chunk in name.as_bytes().utf8_chunks() {
@@ -46,12 +47,12 @@ pub(super) fn spell(name: &OsStr) -> String {
     text
 }
 
-/// A name without what would disturb a terminal.
+/// A name without characters that would disturb a terminal.
 pub(super) fn printable(name: &str) -> String {
     name.chars().map(|c| if c.is_control() { '_' } else { c }).collect()
 }
 
-/// Where a file is until it is complete.
+/// The path of a file until it is complete.
 pub(super) fn partial(place: &Path) -> PathBuf {
     let name = place.file_name().unwrap_or_default();
     let kept = if name.len() > MAX_KEPT_LEN {

@@ -1,4 +1,4 @@
-//! Asks the user of the terminal whether to take files.
+//! Asks the user at the terminal whether to accept files.
 
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
@@ -13,26 +13,26 @@ use super::names::printable;
 
 /// Timeout for the answer of the user. The sender waits as long.
 const ANSWER_TIMEOUT_MS: u16 = 60_000;
-/// Names that are shown.
+/// Most file names in the prompt.
 const MAX_NAMES: usize = 5;
 
-/// One question at a time.
+/// Allows one prompt at a time.
 static TERMINAL: Mutex<()> = Mutex::new(());
 
-/// Somebody can answer. A process in the background would be stopped if it read from its terminal.
+/// Whether a user can answer. A process in the background would be stopped if it read from its terminal.
 pub(in crate::reach) fn is_possible() -> bool {
     let stdin = io::stdin();
     stdin.is_terminal() && tcgetpgrp(&stdin).is_ok_and(|group| group == getpgrp())
 }
 
-/// The answer is yes.
+/// Prompts the user, and returns whether the answer is yes.
 pub(super) fn ask(sender: &str, entries: &[Entry]) -> io::Result<bool> {
     let _alone = TERMINAL.lock();
     if !is_possible() {
         return Ok(false);
     }
     let stdin = io::stdin();
-    // What was typed before is no answer.
+    // Input that was typed before the prompt is no answer.
     tcflush(&stdin, FlushArg::TCIFLUSH)?;
     writeln!(io::stderr().lock(), "{}: take them? [y/N]", describe(sender, entries))?;
     let mut ready = [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)];

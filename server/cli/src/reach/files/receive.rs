@@ -1,4 +1,4 @@
-//! The side of the inbox.
+//! The receiving side of a file transfer: the inbox.
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
@@ -20,38 +20,38 @@ use super::names::{partial, place};
 use super::segments::Segments;
 use super::{BUFFER_LEN, Entry, Hash, Known, Manner, Reply, copy, hash_start, prompt, read_json, write_json};
 
-/// Time for an interrupted sender to be noticed.
+/// Longest wait for an interrupted transfer to release its file.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A file that is about to come.
+/// A file that is about to be received.
 struct Target {
     entry: Entry,
     place: PathBuf,
-    /// The file is there already, as far as its length tells.
+    /// Whether the file exists already, judging by its length.
     is_there: bool,
     known: Known,
-    /// The permissions that it may have.
+    /// The widest permissions that the file may get.
     allowed: u32,
 }
 
-/// Where files go.
+/// The folder for received files.
 #[derive(Debug, Clone)]
 pub(in crate::reach) struct Inbox {
     pub(in crate::reach) folder: PathBuf,
-    /// A file replaces another one of the same name.
+    /// Whether a file replaces another one of the same name.
     pub(in crate::reach) replaces: bool,
 }
 
 /// The node that sends.
 pub(in crate::reach) enum Sender {
-    /// A node whose files are taken.
+    /// A node whose files are accepted.
     Accepted,
-    /// This node, if the user agrees.
+    /// A node of this name, whose files are accepted if the user agrees.
     Asking(String),
 }
 
-/// The files that have come: names at the top of the inbox, and the places in the list of the files that failed.
+/// The result of a transfer: the names at the top of the inbox, and the indices of the files that failed.
 #[derive(Default)]
 struct Received {
     names: BTreeSet<String>,
@@ -61,13 +61,13 @@ struct Received {
 /// The outcome of one file.
 enum Taken {
     Whole,
-    /// The sender could not read it to its end, and tells its user.
+    /// The sender could not read the file to its end, and reports that to its user.
     GivenUp,
     Failed(io::Error),
 }
 
-/// Waits until nobody else receives this unfinished file: a sender that was interrupted is noticed a moment later. False if somebody goes on
-/// with it, or has completed it meanwhile.
+/// Waits until no other transfer holds this partial file: an interrupted sender is noticed a moment later. `false` if another transfer
+/// continues the file, or has completed it meanwhile.
 fn is_free(file: &File, part: &Path) -> io::Result<bool> {
     let until = Instant::now() + RELEASE_TIMEOUT;
     let mut is_shared = false;
@@ -84,7 +84,7 @@ fn is_free(file: &File, part: &Path) -> io::Result<bool> {
 }
 
 impl Inbox {
-    /// Takes what another node sends, and tells it how that ended. Gives the names at the top of the inbox.
+    /// Receives the files of another node, and sends it the result. Returns the names at the top of the inbox.
     pub(in crate::reach) fn receive(
         &self,
         sender: &Sender,
@@ -112,7 +112,7 @@ impl Inbox {
         received.map(|received| received.names)
     }
 
-    /// Finds out what is there of each file, and refuses what would replace something.
+    /// Determines how much of each file exists, and refuses files that would replace another.
     fn prepare(&self, entries: Vec<Entry>, manner: Manner) -> io::Result<Vec<io::Result<Target>>> {
         let mut places = BTreeSet::new();
         let targets = entries.into_iter().map(|entry| self.find(entry, &mut places));
@@ -138,7 +138,7 @@ impl Inbox {
         };
         let copy = if is_there { place.clone() } else { partial(&place) };
         let known = known(&copy, entry.len).map_err(|error| named(&name, error))?;
-        // Nobody gets to read more than the original, and the file that is replaced.
+        // The new file gets no more readers than the original, or the file that it replaces.
         let replaced = found.map_or(0o777, |found| with_execution(found.permissions().mode()));
         let allowed = entry.allowed(entry.path.len().saturating_sub(1)) & replaced;
         Ok(Target { entry, place, is_there, known, allowed })
@@ -164,7 +164,7 @@ impl Inbox {
                     received.names.extend(name.map(|name| name.display().to_string()));
                 }
                 Taken::GivenUp => {}
-                // A smaller one may find room behind one that does not. After two of them the disk is full.
+                // A smaller file may fit after one that did not. After two failures the disk counts as full.
                 Taken::Failed(error) if is_full(&error) && was_full => return Err(error),
                 Taken::Failed(error) => {
                     was_full = is_full(&error);
@@ -177,12 +177,12 @@ impl Inbox {
         Ok(received)
     }
 
-    /// Receives a file that may fail without those behind it.
+    /// Receives a file whose failure does not stop the following ones.
     fn take_one(&self, target: &Target, from: &mut impl Read) -> io::Result<Taken> {
         let mut file = Segments::new(from);
         let taken = self.take(target, &mut file);
         if !file.finish()? {
-            // If there is nothing of it, all the better.
+            // The partial file may not exist.
             let _ = fs::remove_file(partial(&target.place));
             return Ok(Taken::GivenUp);
         }
@@ -219,7 +219,7 @@ impl Inbox {
         file.seek(SeekFrom::Start(start))?;
         copy(from, &mut file, entry.len - start, &mut hasher, |_| ()).map_err(|error| {
             if is_full(&error) {
-                // The files behind it need the room.
+                // The following files need the space.
                 let _ = fs::remove_file(&part);
             }
             named(error)
@@ -245,7 +245,7 @@ impl Inbox {
         })
     }
 
-    /// Opens the file until it is complete, which from its first byte on has no more readers than it may have.
+    /// Opens the partial file. From its first byte on, it has no wider permissions than the complete file.
     fn open(&self, target: &Target, part: &Path) -> io::Result<File> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false).mode(0o666 & target.allowed);
@@ -256,7 +256,7 @@ impl Inbox {
             }
             opened => opened?,
         };
-        // It may be there from another attempt.
+        // The file may be left from an earlier attempt.
         let mode = file.metadata()?.permissions().mode();
         if mode & !target.allowed & 0o777 != 0 {
             set_mode(&file, mode & target.allowed);
@@ -264,7 +264,7 @@ impl Inbox {
         Ok(file)
     }
 
-    /// Creates the folders of a file that are missing, also with no more readers than they had.
+    /// Creates the missing folders of a file, with no wider permissions than they had at the sender.
     fn create_folders(&self, target: &Target) -> io::Result<()> {
         fs::create_dir_all(&self.folder)?;
         let inside = target.place.parent().and_then(|folder| folder.strip_prefix(&self.folder).ok());
@@ -285,7 +285,7 @@ impl Inbox {
         }
         #[cfg(target_os = "linux")]
         match rustix::fs::renameat_with(CWD, part, CWD, place, RenameFlags::NOREPLACE) {
-            // Some file systems do not have it.
+            // Some file systems lack `RENAME_NOREPLACE`.
             Err(Errno::INVAL | Errno::NOSYS) => {}
             renamed => return Ok(renamed?),
         }
@@ -302,7 +302,7 @@ fn agreed(sender: &Sender, entries: &[Entry]) -> io::Result<()> {
     }
 }
 
-/// On memory cards and some network drives all files have the permissions that the drive was given. There it fails.
+/// Sets a file's permissions. That fails on memory cards and some network drives, where all files have those of the mount.
 fn set_mode(file: &File, mode: u32) {
     let _ = file.set_permissions(Permissions::from_mode(mode));
 }
@@ -311,12 +311,12 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// Whoever may read it may execute it too.
+/// Adds the permission to execute for everybody who may read.
 fn with_execution(mode: u32) -> u32 {
     mode | (mode & 0o444) >> 2
 }
 
-/// The system's errors do not say which file they are about.
+/// Adds the file's name to an error of the system, which has none.
 fn named(name: &str, error: io::Error) -> io::Error {
     if error.raw_os_error().is_some() {
         io::Error::new(error.kind(), format!("{name:?}: {error}"))

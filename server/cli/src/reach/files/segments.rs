@@ -1,20 +1,20 @@
-//! How the bytes of files follow each other.
+//! The framing of file contents in a transfer.
 //!
-//! In segments: each has a length in four bytes, then as many bytes. One of length 0 ends a file, [`GIVEN_UP`] ends one that can't be read to
-//! its end. So a file that fails on either side does not keep those behind it. The first releases send the bytes of all files without that.
+//! Each segment has a length in four bytes, then that many bytes. Length 0 ends a file, [`GIVEN_UP`] ends one that can't be read to its
+//! end. So a file that fails on either side does not stop the following ones. The first releases send the contents without framing.
 
 use std::io::{self, Read, Write};
 
 use super::Manner;
 
-/// Instead of a length.
+/// The marker, in place of a length, for a file that the sender could not read.
 const GIVEN_UP: u32 = u32::MAX;
 
-/// The way of one file to the receiver.
+/// The writer of one file's content to the receiver.
 pub(super) struct Outlet<'a, W> {
     to: &'a mut W,
     manner: Manner,
-    /// The way has failed, and not the file.
+    /// Whether the connection has failed, as opposed to the file.
     pub(super) is_broken: bool,
 }
 
@@ -23,7 +23,7 @@ impl<'a, W: Write> Outlet<'a, W> {
         Self { to, manner, is_broken: false }
     }
 
-    /// Ends the file, of which not all may have been sent.
+    /// Ends the file, which may be incomplete.
     pub(super) fn end(self, is_whole: bool) -> io::Result<()> {
         match self.manner {
             Manner::Together => Ok(()),
@@ -52,7 +52,7 @@ impl<W: Write> Write for Outlet<'_, W> {
     }
 }
 
-/// The bytes of one file that comes in segments.
+/// The reader of one file's content from segments.
 pub(super) struct Segments<'a, R> {
     from: &'a mut R,
     /// Bytes of the segment that are still to come.
@@ -66,7 +66,7 @@ impl<'a, R: Read> Segments<'a, R> {
         Self { from, left: 0, is_whole: None }
     }
 
-    /// Drops what has not been read. True if the file was sent to its end.
+    /// Skips the unread rest. Returns whether the file was sent to its end.
     pub(super) fn finish(mut self) -> io::Result<bool> {
         loop {
             self.next_segment()?;

@@ -1,4 +1,4 @@
-//! `meetpoint send`: the side that has the files.
+//! `meetpoint send`: the sending side of a file transfer.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
@@ -27,7 +27,7 @@ use crate::output;
 use crate::progress::Progress;
 use crate::signals::Stop;
 
-/// Files of one list, so that the answer to it is no longer than a list may be: it has a SHA-256 for each, in decimal numbers.
+/// Most files in one list, so that the answer stays within the limit of a list: it has a SHA-256 for each, in decimal numbers.
 const MAX_FILES: usize = 90_000;
 /// A receiver of the first releases gives a file a temporary name with six bytes more.
 const MAX_FORMER_NAME_LEN: usize = 249;
@@ -50,7 +50,7 @@ pub(crate) async fn send(args: SendFilesArgs) -> Result<(), Failure> {
         outcome = deliver_all(&access, &args.node, files) => outcome,
         signal = stop.wait() => Err(stopped(signal)),
     };
-    // Also after an interruption: the other side has to let go of the file before it can go on.
+    // Also after an interruption: the receiver has to release the file before the transfer can be resumed.
     access.leave().await;
     let sent = outcome?;
     left_out += sent.left_out;
@@ -69,7 +69,7 @@ pub(crate) async fn send(args: SendFilesArgs) -> Result<(), Failure> {
     }
 }
 
-/// Files with their places on this machine, and how many were left out.
+/// Files with their paths on this machine, and the number of skipped ones.
 #[derive(Default)]
 struct List {
     files: Vec<(PathBuf, Entry)>,
@@ -83,7 +83,7 @@ struct Sent {
     left_out: usize,
 }
 
-/// Why a transfer has ended too early.
+/// The reason why a transfer ended early.
 enum Stopped {
     /// This file could not be read to its end, and nothing can follow it.
     At(usize, io::Error),
@@ -101,7 +101,7 @@ fn leave_out(count: &mut usize, name: impl Display, why: impl Display) {
     output::complain(format_args!("{name} is not sent: {why}"));
 }
 
-/// Sends as many lists as it takes.
+/// Sends the files in as many lists as necessary.
 async fn deliver_all(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) -> Result<Sent, Failure> {
     let mut all = Sent::default();
     while !files.is_empty() {
@@ -123,7 +123,7 @@ fn fitting(files: &[(PathBuf, Entry)]) -> usize {
     files.iter().take(MAX_FILES).take_while(fits).count().max(1)
 }
 
-/// Sends files; to a node of the first releases again without those that fail.
+/// Sends one list. For a node of the first releases, it is repeated without the files that fail.
 async fn deliver(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) -> Result<Sent, Failure> {
     let mut left_out = 0;
     loop {
@@ -160,7 +160,7 @@ async fn deliver(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) 
     }
 }
 
-/// A stream for files, and how the other node takes them.
+/// Opens a stream for files, and finds out which mode of transfer the other node supports.
 async fn ask(access: &Access, node: &str) -> Result<(Stream, Option<Verdict>, Manner), Failure> {
     let open = async |ask: Ask| {
         let (mut stream, verdict) = access.stream(node).await?;
@@ -172,7 +172,7 @@ async fn ask(access: &Access, node: &str) -> Result<(Stream, Option<Verdict>, Ma
     };
     let (opened, stream, verdict) = open(Ask::EachFile).await?;
     match opened {
-        // The first releases do not know the question, and end the stream.
+        // The first releases do not know this request, and end the stream.
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => {}
         opened => return opened.map(|()| (stream, verdict, Manner::Each)).map_err(Failure::failed),
     }
@@ -198,7 +198,7 @@ fn list(paths: &[PathBuf]) -> List {
 }
 
 impl List {
-    /// Adds a file, or what is in a folder. `folders` has the names and permissions of those that it is in.
+    /// Adds a file, or the content of a folder. `folders` has the names and permissions of its parents.
     fn add(&mut self, path: &Path, folders: &[(OsString, u32)], name: OsString) {
         if let Err(error) = self.try_add(path, folders, name) {
             leave_out(&mut self.left_out, path.display(), error);
@@ -226,7 +226,7 @@ impl List {
     }
 }
 
-/// A file that is called so, of which the last name is its own.
+/// The entry of a file. `names` has its folders, and last its own name.
 fn entry(names: &[(OsString, u32)], len: u64) -> Entry {
     let is_text = names.iter().all(|(name, _)| name.to_str().is_some());
     let modes: Vec<u32> = names.iter().map(|(_, mode)| *mode).collect();
@@ -258,7 +258,7 @@ fn transfer(
     };
     let mut sent = Sent::default();
     match send_all(files, known, manner, &mut to, &mut sent) {
-        // The other side may have said why it takes nothing more.
+        // The receiver may have sent the reason why it stopped reading.
         Err(Stopped::Failed(error)) => return Err(read_json(&mut from).map_or(error, refusal).into()),
         sending => sending?,
     }
@@ -303,7 +303,7 @@ fn send_all(
         };
         let is_whole = written.is_ok();
         if let Err(error) = written {
-            // Clears its line.
+            // Dropping the old progress bar clears its line.
             progress = Progress::new();
             match manner {
                 _ if outlet.is_broken => return Err(error.into()),
@@ -318,7 +318,7 @@ fn send_all(
     Ok(to.flush()?)
 }
 
-/// Sends what the other side does not have. `told` gets what is skipped, and each part that is sent.
+/// Sends the part of a file that the receiver lacks. `told` gets the number of bytes skipped, and of each piece sent.
 fn send_file(
     path: &Path,
     entry: &Entry,
@@ -340,7 +340,7 @@ fn send_file(
     to.write_all(&Hash::from(hasher.finalize()))
 }
 
-/// A file ends before the length that it had.
+/// Explains the error of a file that has become shorter since it was listed.
 fn shorter(error: io::Error) -> io::Error {
     match error.kind() {
         ErrorKind::UnexpectedEof => io::Error::other("it has become shorter meanwhile"),

@@ -1,4 +1,4 @@
-//! The side of the commands.
+//! The client of the control socket, which commands use.
 
 use std::io;
 use std::os::fd::AsFd as _;
@@ -22,15 +22,15 @@ use crate::exit::Failure;
 use crate::join;
 use crate::login::Login;
 
-/// The node of `meetpoint up`.
+/// A client of the node of `meetpoint up`.
 pub(in crate::reach) struct Client {
     socket: PathBuf,
 }
 
-/// How a stream ends. The stream ends with it.
+/// Reports how a stream has ended. Dropping this ends the stream.
 pub(in crate::reach) struct Verdict(OwnedReadHalf);
 
-/// The input of a command. At its regular end the node gets a byte beside it, which is missing if the command has been killed.
+/// The input of a command. At its regular end the node gets a byte on the control connection, which is missing if the command was killed.
 struct Input {
     send: OwnedWriteHalf,
     end: OwnedWriteHalf,
@@ -52,8 +52,8 @@ impl AsyncWrite for Input {
 }
 
 impl Client {
-    /// `None`: there is no such node in the cluster that the command means, it can't reach these nodes because it is one of them, or the
-    /// command wants a name or a key of its own.
+    /// Finds the node to share. `None` if none runs in the command's cluster, if it is itself one of `nodes` and so can't reach them, or if
+    /// the command wants a name or a key of its own.
     pub(in crate::reach) async fn find(args: &GuestArgs, nodes: &[&str]) -> Result<Option<Self>, Failure> {
         if args.name.is_some() || args.key.is_some() {
             return Ok(None);
@@ -67,7 +67,7 @@ impl Client {
         Ok(found.is_ok_and(|found| is_other(&found)).then_some(Self { socket }))
     }
 
-    /// The node that runs on this machine, whoever needs it.
+    /// The node that runs on this machine, regardless of what a command needs.
     pub(in crate::reach) async fn running(login: &Login) -> Option<Self> {
         let socket = socket(login)?;
         connect(&socket).await.is_ok().then_some(Self { socket })
@@ -79,7 +79,7 @@ impl Client {
         is_same_name(&greeting.name, name).then_some(greeting.id)
     }
 
-    /// Asks `meetpoint up` itself.
+    /// Sends a request to `meetpoint up` itself.
     pub(in crate::reach) async fn ask<T: DeserializeOwned>(&self, question: Question) -> io::Result<T> {
         let (mut ours, theirs) = UnixStream::pair()?;
         let (asked, _) = connect(&self.socket).await?;
@@ -103,7 +103,7 @@ impl Client {
         Ok((Stream::local(Input { send, end }, recv), Verdict(verdict)))
     }
 
-    /// Has a listener served. Returns when the node has ended.
+    /// Hands a listener to the node, which serves it. Returns when the node has ended.
     pub(in crate::reach) async fn listen(&self, lead: &Lead, listener: &Listener) -> io::Result<()> {
         let (mut asked, _) = connect(&self.socket).await?;
         descriptor::send(&asked, &Request::Listen(lead.clone()), listener.as_fd()).await?;

@@ -1,4 +1,4 @@
-//! The side of `meetpoint up`.
+//! The server of the control socket, which `meetpoint up` runs.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -27,7 +27,7 @@ use super::{Greeting, Reply, Request, descriptor, socket};
 use crate::home;
 use crate::login::Login;
 
-/// Warnings that wait for a command. Beyond it they are lost.
+/// Most warnings that are queued for a command. Further ones are dropped.
 const MAX_WARNINGS: usize = 16;
 
 /// The socket at which commands find the node.
@@ -38,13 +38,13 @@ pub(in crate::reach) struct ControlSocket {
 
 impl Drop for ControlSocket {
     fn drop(&mut self) {
-        // If it stays, the next node replaces it.
+        // If the file stays, the next node replaces it.
         let _ = fs::remove_file(&self.path);
     }
 }
 
 impl ControlSocket {
-    /// `None`: the user has no home, or another node of the cluster serves the commands already.
+    /// Binds the socket. `None` if the user has no home, or another node of the cluster serves the commands already.
     pub(in crate::reach) async fn open(login: &Login) -> io::Result<Option<Self>> {
         let Some(path) = socket(login) else { return Ok(None) };
         if let Some(folder) = path.parent() {
@@ -156,12 +156,12 @@ async fn listen(
     tokio::select! {
         () = serving => Ok(()),
         told = telling => told,
-        // It says nothing more, so this is its end.
+        // The command sends nothing more, so the read returns at its end.
         _ = command.read_u8() => Ok(()),
     }
 }
 
-/// What a command sends. It is an error if it ends without the byte that tells of a regular end: the command has been killed.
+/// The data that a command sends. An end without the byte that marks a regular end is an error: the command was killed.
 struct Input {
     read: OwnedReadHalf,
     end: OwnedReadHalf,

@@ -13,7 +13,7 @@ use tokio::net::UnixStream;
 
 use super::Request;
 
-/// The names of a node and of an offer, several times over. So short a message arrives whole.
+/// Longest request: several times the names of a node and an offer. A message this short arrives in one piece.
 const MAX_LEN: usize = 4 << 10;
 
 pub(super) async fn send(stream: &UnixStream, request: &Request, socket: BorrowedFd<'_>) -> io::Result<()> {

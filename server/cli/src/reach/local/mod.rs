@@ -1,8 +1,8 @@
-//! One node for all commands of a user: those that reach other machines use the node that `meetpoint up` runs, if it does, and so the
-//! paths that it has.
+//! One node for all commands of a user: commands that reach other machines use the node of `meetpoint up`, if it runs, and its existing
+//! paths.
 //!
-//! `up` listens at a socket of its user's own (`control_socket`). A command (`client`) hands over what is to be joined with another node: one end of
-//! a pair of sockets, or a listener. The bytes of a connection to that listener never pass through the command.
+//! `up` listens on a socket that is private to its user (`control_socket`). A command (`client`) passes it the descriptor to connect to
+//! another node: one end of a socket pair, or a listener. The bytes of a connection to that listener never pass through the command.
 
 mod client;
 mod control_socket;
@@ -23,22 +23,22 @@ use crate::login::Login;
 pub(super) use client::{Client, Verdict};
 pub(super) use control_socket::ControlSocket;
 
-/// The node's first words to each command.
+/// The node's first message to each command.
 #[derive(Debug, Serialize, Deserialize)]
 struct Greeting {
     name: String,
     id: String,
 }
 
-/// Comes with the descriptor of a socket.
+/// A command's request. The descriptor of a socket comes with it.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Request {
-    /// Join it with a stream to this node.
+    /// Connect the socket to a stream to this node.
     Stream(String),
-    /// Serve its connections, until the command has gone.
+    /// Serve the listener's connections until the command has exited.
     Listen(Lead),
-    /// Write the answer to it.
+    /// Write the answer to this question to the socket.
     Ask(Question),
 }
 
@@ -47,14 +47,14 @@ enum Request {
 enum Reply {
     /// The stream is open, or the listener is served.
     Begun,
-    /// For the user, while a listener is served.
+    /// A warning for the user, while a listener is served.
     Warning(String),
-    /// The stream has ended as it should.
+    /// The stream has ended regularly.
     Ended,
     Failed(String),
 }
 
-/// Where the node listens that has joined so; `None`: the user has no home. Each cluster has a socket of its own.
+/// The path of the control socket for this login; `None` if the user has no home. Each cluster has a socket of its own.
 fn socket(login: &Login) -> Option<PathBuf> {
     let mut hasher = Sha256::new();
     let cluster = login.cluster.as_deref().map(folded_name);

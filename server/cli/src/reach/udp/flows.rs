@@ -1,14 +1,14 @@
-//! The flows of a connection, and their end: after a time of silence, or when there are too many.
+//! The table of a connection's flows. A flow expires when it is idle, or is evicted when there are too many.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// A flow ends after so long without a datagram in either direction: what RFC 4787 recommends to NATs (REQ-5).
+/// A flow ends after this time without a datagram in either direction, as RFC 4787 recommends to NATs (REQ-5).
 pub(super) const SILENCE: Duration = Duration::from_secs(300);
-/// Flows of one connection. Each is a socket where the offer is.
+/// Most flows of one connection. Each takes a socket on the offering machine.
 pub(super) const MAX_FLOWS: usize = 512;
 
-/// By number, and since when each is silent.
+/// The flows by number, each with the time of its last datagram.
 pub(super) struct Flows<T>(HashMap<u32, (T, Instant)>);
 
 impl<T> Default for Flows<T> {
@@ -18,14 +18,14 @@ impl<T> Default for Flows<T> {
 }
 
 impl<T> Flows<T> {
-    /// A datagram of a flow has come; gives what belongs to the flow, if it has not ended.
+    /// Records a datagram of a flow, and returns the flow's value unless it has ended.
     pub(super) fn heard(&mut self, now: Instant, number: u32) -> Option<&T> {
         let (flow, heard) = self.0.get_mut(&number)?;
         *heard = now;
         Some(flow)
     }
 
-    /// A flow begins. If there are too many, the one that has been silent for longest ends: it is given back.
+    /// Adds a flow. If there are too many, the one that has been idle for longest is evicted and returned.
     pub(super) fn begin(&mut self, now: Instant, number: u32, flow: T) -> Option<T> {
         let mut ended = None;
         if self.0.len() >= MAX_FLOWS {
@@ -36,7 +36,7 @@ impl<T> Flows<T> {
         ended
     }
 
-    /// Ends those that have been silent for too long.
+    /// Removes the flows that have been idle for too long.
     pub(super) fn end_silent(&mut self, now: Instant) {
         self.0.retain(|_, (_, heard)| now.saturating_duration_since(*heard) < SILENCE);
     }

@@ -1,4 +1,4 @@
-//! A UDP port of this machine that leads to what another one offers.
+//! A local UDP port that is forwarded to the offer of another node.
 
 use std::collections::HashMap;
 use std::io;
@@ -16,10 +16,10 @@ use crate::args::Target;
 use crate::reach::CONNECT_TIMEOUT;
 use crate::reach::wire::{self, Ask};
 
-/// Delay after a failure. What comes in the meantime is dropped.
+/// Delay after a failure. Datagrams that arrive meanwhile are dropped.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Passes datagrams on until this is dropped. It is connected only while there are flows.
+/// Forwards datagrams until the future is dropped. The connection is open only while there are flows.
 pub(in crate::reach) async fn listen(
     protocol: Protocol,
     socket: UdpSocket,
@@ -28,7 +28,7 @@ pub(in crate::reach) async fn listen(
 ) {
     loop {
         let carried = async {
-            // The system keeps what comes until there is a connection.
+            // The socket's buffer holds the datagrams until there is a connection.
             socket.readable().await?;
             let late = |_| io::Error::other(format!("no path to {} in {CONNECT_TIMEOUT:?}", target.node));
             let connection = timeout(CONNECT_TIMEOUT, open(&protocol, &target)).await.map_err(late)??;
@@ -103,7 +103,7 @@ impl Senders {
         number
     }
 
-    /// Ends silent flows; tells whether that were all, and there was one.
+    /// Removes idle flows. Returns whether there were flows and none is left.
     fn all_silent(&mut self, now: Instant) -> bool {
         self.flows.end_silent(now);
         self.numbers.retain(|_, number| self.flows.has(*number));

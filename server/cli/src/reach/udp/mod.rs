@@ -1,13 +1,13 @@
-//! UDP ports that are offered, and ports of this machine that lead to them.
+//! Offered UDP ports, and the local ports that are forwarded to them.
 //!
-//! Each forwarded port has a connection of its own, so that a busy one does not delay others. It begins with a stream, by which the offer is
-//! asked for as one for TCP is. All else are QUIC datagrams, which get lost and overtake each other as those of UDP do.
+//! Each forwarded port has a connection of its own, so that a busy one does not delay others. The connection begins with a stream that
+//! requests the offer, as for TCP. The rest are QUIC datagrams, which can be lost and reordered like those of UDP.
 //!
-//! Each program that sends to the port is a flow, with a number, and with a socket of its own where the offer is. So the offer can tell
-//! them apart, and answers each.
+//! Each program that sends to the port is a flow, with a number, and with a socket of its own on the offering machine. So the offered
+//! service can tell the programs apart, and answer each.
 //!
-//! * `listen`: the port. `offer`: the side that offers.
-//! * `parts`: datagrams that are too large for one of QUIC. `flows`: which there are, and when they end.
+//! * `listen`: the local port. `offer`: the offering side.
+//! * `parts`: fragments of datagrams that are too large for QUIC. `flows`: the table of flows and their expiry.
 
 mod flows;
 mod listen;
@@ -30,13 +30,13 @@ pub(super) use offer::serve_guest;
 pub(super) const PROTOCOL: &str = "udp-offers/1";
 /// The largest payload of UDP, over IPv6. Over IPv4 it is 65,507 bytes.
 const MAX_LEN: usize = 65_527;
-/// Bytes that may wait for a slow path: as much as a UDP socket of Linux holds, so that a burst arrives as it would on one machine, but no
-/// datagram comes much too late.
+/// Most bytes that may be queued for a slow path: as many as a UDP socket of Linux holds, so that a burst arrives as it would on one
+/// machine, but no datagram comes much too late.
 const MAX_WAITING: usize = 212_992;
-/// Time between two looks at which flows have been silent for too long.
+/// Time between two checks for idle flows.
 const SILENCE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
-/// A socket with as much room for bursts as the system gives without rights: twice the usual.
+/// Binds a socket with the largest buffer that the system grants without privileges: twice the default.
 pub(super) async fn bind(addr: SocketAddr) -> io::Result<UdpSocket> {
     let socket = UdpSocket::bind(addr).await?;
     setsockopt(&socket, sockopt::RcvBuf, &MAX_WAITING)?;
@@ -55,7 +55,7 @@ impl Out {
         Self { connection: connection.clone(), next: Mutex::default() }
     }
 
-    /// Sends a datagram, or drops it if too many wait.
+    /// Sends a datagram, or drops it if too many are queued.
     fn send(&self, flow: u32, payload: &[u8]) -> io::Result<()> {
         let mut next = self.next.lock();
         if self.connection.waiting_datagram_bytes() > MAX_WAITING {

@@ -48,22 +48,22 @@ async fn serve(table: &Arc<OfferTable>, guest: &Connection) -> io::Result<()> {
     }
 }
 
-/// The connection ends with this, so the answer has to have arrived.
+/// Sends a refusal and waits for its delivery, because the connection is closed afterwards.
 async fn refused(mut send: SendStream, reason: String) -> io::Result<()> {
     refuse(&mut send, reason).await?;
     let _ = timeout(ANSWER_TIMEOUT, send.stopped()).await;
     Ok(())
 }
 
-/// The address of HOST:PORT. One has to do, since nothing tells whether datagrams arrive; more services listen at the one of IPv4.
+/// Resolves HOST:PORT to one address, since nothing shows whether datagrams arrive. IPv4 is preferred: more services listen there.
 async fn resolve(address: &str) -> Option<SocketAddr> {
     lookup_host(address).await.ok()?.min_by_key(SocketAddr::is_ipv6)
 }
 
-/// What a guest's programs send, each by a socket of its own.
+/// The flows of a guest, each with a socket of its own.
 type Sockets = Flows<Socket>;
 
-/// The socket of a flow. The task that passes on what it receives ends with it.
+/// The socket of a flow. Dropping this aborts the task that forwards its answers.
 struct Socket {
     socket: Arc<UdpSocket>,
     answers: AbortHandle,
@@ -93,7 +93,7 @@ async fn carry(guest: &Connection, address: SocketAddr) -> io::Result<()> {
                 }
                 let socket = flows.lock().heard(Instant::now(), flow).map(|known| known.socket.clone());
                 if let Some(socket) = socket {
-                    // An error is about an earlier datagram: nobody listens there.
+                    // An error refers to an earlier datagram: the port is closed.
                     let _ = socket.send(&payload).await;
                 }
             }
@@ -105,12 +105,12 @@ async fn carry(guest: &Connection, address: SocketAddr) -> io::Result<()> {
     }
 }
 
-/// Passes on what the offer answers to a flow.
+/// Forwards the offered service's answers to a flow.
 async fn answer(flow: u32, socket: Arc<UdpSocket>, flows: Arc<Mutex<Sockets>>, out: Arc<Out>) {
     let mut payload = Vec::with_capacity(MAX_LEN);
     loop {
         payload.clear();
-        // An error is about an earlier datagram: nobody listens there.
+        // An error refers to an earlier datagram: the port is closed.
         if socket.recv_buf(&mut payload).await.is_ok() {
             flows.lock().heard(Instant::now(), flow);
             if out.send(flow, &payload).is_err() {

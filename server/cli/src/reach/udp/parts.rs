@@ -1,7 +1,7 @@
-//! Datagrams of UDP as datagrams of QUIC. These carry somewhat more than 1,100 bytes, so that larger ones go in parts. If a part is lost
-//! the whole is, as with fragments of IP.
+//! Fragmentation of UDP datagrams into QUIC datagrams, which carry somewhat more than 1,100 bytes. If a part is lost, the whole datagram
+//! is, as with IP fragments.
 //!
-//! Each part begins with the numbers of its flow and of its datagram (4 bytes each, big endian), its place, and the number of parts (a byte
+//! Each part begins with the numbers of its flow and of its datagram (4 bytes each, big endian), its index, and the number of parts (a byte
 //! each).
 
 use std::borrow::Cow;
@@ -12,7 +12,7 @@ use super::MAX_LEN;
 const HEADER_LEN: usize = 10;
 /// Enough for [`MAX_LEN`] in parts of 1 KiB.
 const MAX_PARTS: usize = 64;
-/// Incomplete datagrams that are kept: parts of several come mixed only if the network has changed their order.
+/// Most incomplete datagrams that are kept. Parts of several are mixed only if the network has reordered them.
 const MAX_PARTIAL: usize = 16;
 
 /// The parts of a datagram, all of the same length but the last. There are none if a part of `max_len` bytes is too small for that.
@@ -27,7 +27,7 @@ pub(super) fn split(flow: u32, number: u32, payload: &[u8], max_len: usize) -> i
     })
 }
 
-/// Puts the parts of datagrams together.
+/// Reassembles datagrams from their parts.
 #[derive(Default)]
 pub(super) struct Joiner(VecDeque<Partial>);
 
@@ -38,7 +38,7 @@ struct Partial {
 }
 
 impl Joiner {
-    /// Takes a part. Gives the flow and the whole, if it is complete.
+    /// Adds a part. Returns the flow and the datagram once that is complete.
     pub(super) fn take<'a>(&mut self, part: &'a [u8]) -> Option<(u32, Cow<'a, [u8]>)> {
         let (header, payload) = part.split_first_chunk::<HEADER_LEN>()?;
         let [a, b, c, d, e, f, g, h, at, count] = *header;
@@ -71,7 +71,7 @@ impl Joiner {
 mod tests {
     use super::*;
 
-    /// As small as QUIC's own can be.
+    /// About the smallest datagram size that QUIC offers.
     const ROOM: usize = 1_100;
 
     fn payload(len: usize) -> Vec<u8> {

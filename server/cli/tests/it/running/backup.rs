@@ -166,7 +166,7 @@ fn a_backup_is_whole_or_not_there() {
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(said.contains(says), "{says}: {said}");
     }
-    // A folder and a device are not replaced by a file, nor what a server has in use.
+    // A backup replaces neither a folder, nor a device, nor a file that a server uses.
     let (registry, token, unmounted) =
         (server.data.join("meetpoint.db"), server.data.join("admin-token"), dir.path().join("unmounted"));
     std::os::unix::fs::symlink("/backups/that/are/elsewhere", &unmounted).expect("a link");
@@ -202,7 +202,7 @@ fn a_backup_is_whole_or_not_there() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("not a backup"));
 }
 
-/// As by ssh from one machine to another.
+/// A backup is piped into a restoration, as with ssh from one machine to another.
 #[test]
 fn a_backup_travels_through_a_pipe() {
     let dir = Scratch::new();

@@ -1,4 +1,4 @@
-//! `meetpoint ca`: who trusts the authority reaches a server with a certificate of it, and nobody else does.
+//! `meetpoint ca`: only clients that trust the authority reach a server with one of its certificates.
 
 use std::path::Path;
 use std::process::Output;

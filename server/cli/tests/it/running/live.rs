@@ -1,4 +1,4 @@
-//! Reloads by SIGHUP and by `POST /v1/reload`. They disturb no connection.
+//! Reloads by SIGHUP and by `POST /v1/reload`, which must not disturb any connection.
 
 use std::path::{Path, PathBuf};
 
@@ -119,7 +119,7 @@ async fn a_reload_changes_what_can_change_and_disturbs_nobody() {
     assert_eq!(reload(&mut caller).0, 401);
     assert_eq!(reload(&mut server.caller()).0, 200);
 
-    // What was granted stays granted; new requests are judged by the new settings.
+    // Existing grants remain; new requests are judged by the new settings.
     couple.part();
     let mut held = pulse.stop().await;
     assert_eq!(held.refresh().await, None);

@@ -214,7 +214,7 @@ fn a_token_of_another_server_is_told_by_both_names() {
     }
 }
 
-/// The cluster keeps what was set once, so a start without the flag has to tell it.
+/// The setting is stored with the cluster, so a start without the flag has to report it.
 #[test]
 fn a_start_tells_that_nodes_without_udp_are_still_admitted() {
     let dir = Scratch::new();

@@ -1,4 +1,4 @@
-//! Many clients that write at the same time, and remember what was acknowledged.
+//! Many clients that write at the same time, and remember their acknowledged writes.
 //!
 //! Each writer alternates: it creates its token `n`, then moves its seed to the port number `n`, then creates the
 //! next token. So a consistent copy has, for each writer, the first `k` tokens and the seed at `k` or `k - 1`.
@@ -17,7 +17,7 @@ const PORTS: u16 = 8000;
 /// A cluster has at most 10,000 tokens. A writer that has made this many in one run only moves its seed.
 const TOKENS_A_RUN: u32 = 12;
 
-/// What was acknowledged to one writer.
+/// The acknowledged writes of one writer.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Acknowledged {
     /// The numbers of its tokens.
