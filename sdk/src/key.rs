@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn existing_files() {
+    fn existing_file_is_validated_and_never_overwritten() {
         let rsa = "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VuBCIEIA==\n-----END PRIVATE KEY-----\n";
         // The file as editors of other systems save it.
         let changed = format!("\u{FEFF}\r\n {}\r\n", RFC_8410.replace('\n', "\r\n"));
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_file_is_refused() {
+    fn folder_or_missing_parent_is_refused() {
         let folder = Folder::new();
         assert!(matches!(NodeKey::load_or_create(&folder.0), Err(KeyError::Malformed { .. })));
         let missing = folder.0.join("no/such/folder/key");

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn notes_outlive_the_program_and_a_cut_off_line() {
+    fn notes_survive_a_restart_and_a_cut_off_line() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("updates");
         let note = |id: &str| Note::Batch { id: id.to_owned(), timestamp: 1 };
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn another_file_stays_as_it_is() {
+    fn foreign_file_is_left_unchanged() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("letter");
         fs::write(&path, "Dear").unwrap();

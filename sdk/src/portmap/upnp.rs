@@ -81,7 +81,7 @@ pub(super) struct Router {
 
 /// The address and path of a URL on the router.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Place {
+struct Location {
     addr: SocketAddr,
     path: String,
 }
@@ -91,7 +91,7 @@ struct Place {
 struct Service {
     /// The service type, with its version.
     name: String,
-    control: Place,
+    control: Location,
 }
 
 impl Router {
@@ -123,7 +123,7 @@ impl Router {
     }
 
     /// Reads the description at a URL, and selects the router's service.
-    async fn at(egress: &Arc<Egress>, place: &Place) -> Result<Self, UpnpError> {
+    async fn at(egress: &Arc<Egress>, place: &Location) -> Result<Self, UpnpError> {
         let local = interfaces::source_towards(place.addr).ok_or(UpnpError::Nothing)?;
         let services = services(&get(egress, place).await?, place);
         let is_choice = services.len() > 1;
@@ -163,7 +163,7 @@ impl Router {
 
     /// Calls a SOAP action, and returns the body of the response.
     async fn call(&self, action: &str, arguments: &[(&str, &str)]) -> Result<String, UpnpError> {
-        let Service { name, control: Place { addr, path } } = &self.service;
+        let Service { name, control: Location { addr, path } } = &self.service;
         let arguments: String =
             arguments.iter().map(|(name, value)| format!("<{name}>{value}</{name}>")).collect();
         let body = format!(
@@ -188,8 +188,8 @@ impl Router {
     }
 }
 
-async fn get(egress: &Egress, place: &Place) -> Result<String, UpnpError> {
-    let Place { addr, path } = place;
+async fn get(egress: &Egress, place: &Location) -> Result<String, UpnpError> {
+    let Location { addr, path } = place;
     let request = Request::get(addr, path).http_1_0().close();
     let mut stream = egress.connect(*addr).await?;
     let answer = http::exchange(&mut stream, &request).await?;
@@ -197,7 +197,7 @@ async fn get(egress: &Egress, place: &Place) -> Result<String, UpnpError> {
 }
 
 /// The description's URL in an answer to a search.
-fn location(answer: &str) -> Option<Place> {
+fn location(answer: &str) -> Option<Location> {
     let header = |line: &str| {
         let (name, value) = line.split_once(':')?;
         name.trim().eq_ignore_ascii_case("location").then(|| value.trim().to_owned())
@@ -206,14 +206,14 @@ fn location(answer: &str) -> Option<Place> {
 }
 
 /// Parses a URL whose host is an IP address; names are not looked up for a router.
-fn place(url: &str) -> Option<Place> {
+fn place(url: &str) -> Option<Location> {
     let rest = url.strip_prefix("http://")?;
     let path_at = rest.find('/').unwrap_or(rest.len());
     let (authority, path) = rest.split_at(path_at);
     let server: ServerUrl = format!("http://{authority}").parse().ok()?;
     let addr = server.authority().parse().ok()?;
     let path = if path.is_empty() { "/" } else { path };
-    is_path(path).then(|| Place { addr, path: path.to_owned() })
+    is_path(path).then(|| Location { addr, path: path.to_owned() })
 }
 
 /// Whether the text is an absolute path that is safe in a request line.
@@ -222,7 +222,7 @@ fn is_path(path: &str) -> bool {
 }
 
 /// The services that map ports. Each is controlled at the address that the description came from, or it is left out.
-fn services(description: &str, from: &Place) -> Vec<Service> {
+fn services(description: &str, from: &Location) -> Vec<Service> {
     let description = xml::parse(description);
     let base = description.text("URLBase").and_then(place).filter(|base| base.addr.ip() == from.addr.ip());
     let base = base.map_or(from.addr, |base| base.addr);
@@ -231,7 +231,7 @@ fn services(description: &str, from: &Place) -> Vec<Service> {
         None if url.contains("://") => None,
         None => {
             let path = if url.starts_with('/') { url.to_owned() } else { format!("/{url}") };
-            is_path(&path).then_some(Place { addr: base, path })
+            is_path(&path).then_some(Location { addr: base, path })
         }
     };
     let service = |service: &xml::Element| {
@@ -258,7 +258,7 @@ pub(crate) fn upnp_location(answer: &str) -> Option<(SocketAddr, String)> {
 /// For fuzzing: the first service.
 #[cfg(feature = "fuzzing")]
 pub(crate) fn upnp_service(description: &str, from: SocketAddr) -> Option<(String, SocketAddr, String)> {
-    let from = Place { addr: from, path: "/".to_owned() };
+    let from = Location { addr: from, path: "/".to_owned() };
     let service = services(description, &from).into_iter().next();
     service.map(|Service { name, control }| (name, control.addr, control.path))
 }

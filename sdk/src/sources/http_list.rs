@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls() {
+    fn urls_are_split_into_server_and_path() {
         for (url, expect) in [
             ("https://a.example", Some(("https://a.example:443", "/"))),
             ("https://a.example/seeds.json", Some(("https://a.example:443", "/seeds.json"))),

@@ -39,8 +39,8 @@ pub(crate) use operator::{
     AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, NodesArgs, ServerArgs, StatusArgs,
 };
 pub(crate) use reach::{
-    Address, Allowed, ForwardArgs, GuestArgs, JoinArgs, LoginArgs, Offer, OfferArgs, OffersArgs, PipeArgs,
-    ProxyArgs, RightArgs, SendFilesArgs, SshConfigArgs, TAG, Target, UpArgs,
+    Address, Allowed, CredentialArgs, ForwardArgs, GuestArgs, JoinArgs, LoginArgs, Offer, OfferArgs,
+    OffersArgs, PipeArgs, ProxyArgs, SendFilesArgs, SshConfigArgs, TAG, Target, UpArgs,
 };
 pub(crate) use relay::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand};
 pub(crate) use seeds::{SeedsArgs, SeedsCommand};

@@ -32,7 +32,7 @@ const AUTHORITY_DAYS: u16 = 3_650;
 /// Some clients refuse server certificates that are valid for longer.
 const SERVER_DAYS: u16 = 825;
 /// Certificates are valid from this long ago, because clocks without a time server differ.
-const BACKDATED: Duration = Duration::from_secs(24 * 3600);
+const CLOCK_SKEW_MARGIN: Duration = Duration::from_secs(24 * 3600);
 
 /// `meetpoint ca`.
 pub(crate) fn run(args: CaArgs) -> Result<(), Failure> {
@@ -116,7 +116,7 @@ fn authority_pem(key: &KeyPair, days: u16) -> Result<String, Failure> {
 fn limit(params: &mut CertificateParams, days: u16) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let begin = date_time_ymd(1970, 1, 1);
-    params.not_before = begin + now.saturating_sub(BACKDATED);
+    params.not_before = begin + now.saturating_sub(CLOCK_SKEW_MARGIN);
     params.not_after = begin + now + Duration::from_secs(u64::from(days) * 24 * 3600);
 }
 

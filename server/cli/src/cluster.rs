@@ -1,9 +1,9 @@
 //! `meetpoint cluster`: runs a member, or sends requests to a running one through its socket file.
 
-mod look;
+mod members;
+mod messages;
 mod receive;
 mod socket;
-mod talk;
 
 use std::path::PathBuf;
 
@@ -20,20 +20,20 @@ use socket::Socket;
 pub(crate) async fn run(args: MemberArgs) -> Result<(), Failure> {
     match args.command {
         MemberCommand::Start(args) => start(*args).await,
-        MemberCommand::Members(at) => look::members(&at).await,
-        MemberCommand::Status(at) => look::status(&at).await,
-        MemberCommand::Watch(at) => look::watch(&at).await,
-        MemberCommand::Check(at) => look::check(&at).await,
-        MemberCommand::Explain { name, member } => look::explain(&name, &member).await,
-        MemberCommand::Restart(args) => look::restart(&args).await,
-        MemberCommand::Remove { name, member } => look::remove(&name, &member).await,
-        MemberCommand::Leave(at) => look::leave(&at).await,
-        MemberCommand::Send(args) => talk::send(args).await,
-        MemberCommand::Request(args) => talk::request(args).await,
+        MemberCommand::Members(at) => members::members(&at).await,
+        MemberCommand::Status(at) => members::status(&at).await,
+        MemberCommand::Watch(at) => members::watch(&at).await,
+        MemberCommand::Check(at) => members::check(&at).await,
+        MemberCommand::Explain { name, member } => members::explain(&name, &member).await,
+        MemberCommand::Restart(args) => members::restart(&args).await,
+        MemberCommand::Remove { name, member } => members::remove(&name, &member).await,
+        MemberCommand::Leave(at) => members::leave(&at).await,
+        MemberCommand::Send(args) => messages::send(args).await,
+        MemberCommand::Request(args) => messages::request(args).await,
         MemberCommand::Receive(args) => receive::receive(args).await,
-        MemberCommand::Publish(args) => talk::publish(args).await,
-        MemberCommand::Subscribe(args) => talk::subscribe(args).await,
-        MemberCommand::State(args) => talk::state(args).await,
+        MemberCommand::Publish(args) => messages::publish(args).await,
+        MemberCommand::Subscribe(args) => messages::subscribe(args).await,
+        MemberCommand::State(args) => messages::state(args).await,
     }
 }
 
@@ -64,7 +64,7 @@ async fn start(args: StartArgs) -> Result<(), Failure> {
     served.map_err(|error| Failure::usage(format!("--socket {}: {error}", socket.display())))?;
     let own = Socket::new(&SocketArgs { socket: Some(socket.clone()) })?;
     let outcome = tokio::select! {
-        outcome = look::follow_own(&own, args.json) => outcome,
+        outcome = members::follow_own(&own, args.json) => outcome,
         _ = stop.wait() => Ok(()),
         ending = cluster.ending_requested() => match ending {
             Ok(Ending::Restart) => Err(Failure::restart("another member wants this one to be started again")),

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_those_of_the_calendar() {
+    fn dates_follow_the_gregorian_calendar() {
         let check = |unix_ms: i64, expect: &str| assert_eq!(utc(unix_ms), format!("{expect} UTC"));
         check(0, "1970-01-01 00:00:00");
         check(-1, "1969-12-31 23:59:59");

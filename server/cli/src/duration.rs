@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Units in milliseconds. `ms` comes before `s`, because it also ends in `s`.
 const UNITS: [(&str, f64); 4] = [("ms", 1.0), ("s", 1e3), ("m", 60e3), ("h", 3600e3)];
 /// Longest duration that is accepted.
-const MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Parses `500ms`, `1.5s`, `2m` or `1h`; a number alone means seconds. Accepts 1 ms to a year.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
@@ -14,7 +14,7 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let plain = number.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     let millis = number.parse::<f64>().ok().filter(|_| plain).map(|number| number * ms);
     match millis {
-        Some(millis) if (1.0..=MAX.as_secs_f64() * 1e3).contains(&millis) => {
+        Some(millis) if (1.0..=MAX_DURATION.as_secs_f64() * 1e3).contains(&millis) => {
             Ok(Duration::from_secs_f64(millis / 1e3))
         }
         Some(_) => Err("expected 1ms to a year".to_owned()),
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn table() {
+    fn durations_are_parsed_with_their_units() {
         for (text, expect) in [
             ("500ms", Some(500)),
             ("1.5s", Some(1500)),

@@ -5,11 +5,11 @@ use std::io::{self, IsTerminal as _};
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
 /// Standard input shows only line feeds until this is dropped.
-pub(crate) struct Hidden {
+pub(crate) struct NoEchoGuard {
     former: Termios,
 }
 
-impl Hidden {
+impl NoEchoGuard {
     /// `None` if standard input is no terminal, or can't be changed.
     pub(crate) fn new() -> Option<Self> {
         let input = io::stdin();
@@ -23,7 +23,7 @@ impl Hidden {
     }
 }
 
-impl Drop for Hidden {
+impl Drop for NoEchoGuard {
     fn drop(&mut self) {
         // This fails only if the terminal is gone.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.former);

@@ -31,14 +31,14 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An invitation, as people type it.
 #[derive(Debug, Clone)]
-pub(crate) enum Typed {
+pub(crate) enum TypedInvitation {
     /// The short form, of 32 characters.
     Short(ShortToken),
     /// The whole token, which earlier releases print.
     Whole(JoinToken),
 }
 
-impl FromStr for Typed {
+impl FromStr for TypedInvitation {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -51,7 +51,7 @@ impl FromStr for Typed {
     }
 }
 
-impl Typed {
+impl TypedInvitation {
     /// The token, which the server's certificate completes.
     async fn token(&self, args: &JoinArgs) -> Result<JoinToken, Failure> {
         let short = match self {
@@ -175,13 +175,13 @@ impl Guest {
 
 /// Recognises an invitation that was typed instead of a join token. `None` if the text is no invitation of this server; it may then be a
 /// token that the operator has chosen.
-pub(crate) async fn of_server(args: &JoinArgs, text: &str) -> Option<Typed> {
-    let typed = Typed::Short(text.parse().ok()?);
+pub(crate) async fn of_server(args: &JoinArgs, text: &str) -> Option<TypedInvitation> {
+    let typed = TypedInvitation::Short(text.parse().ok()?);
     typed.token(args).await.is_ok().then_some(typed)
 }
 
 /// Joins by the invitation, and gets a token for this machine, which is called `name`.
-pub(crate) async fn accept(args: &JoinArgs, typed: &Typed, name: &str) -> Result<String, Failure> {
+pub(crate) async fn accept(args: &JoinArgs, typed: &TypedInvitation, name: &str) -> Result<String, Failure> {
     let invitation = &typed.token(args).await?;
     let mut args = args.clone();
     args.right.join_token = Some(invitation.reveal().to_owned());
@@ -234,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proof_is_of_one_side_for_one_connection_by_one_invitation() {
+    fn proof_is_bound_to_side_connection_and_invitation() {
         let [one, other] = [1, 2].map(|byte| SigningKey::from_bytes(&[byte; 32]));
         let [a, b, c] = [3, 4, 5].map(|byte| NodeId::from_bytes([byte; 32]));
         let pair = Pair { guest: a, host: b };

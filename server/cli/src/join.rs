@@ -17,7 +17,7 @@ use crate::secret_file;
 /// Random characters in the name of a temporary node.
 const NAME_LEN: usize = 8;
 /// The server on this machine.
-const LOCAL: &str = "http://127.0.0.1:8080";
+const LOCAL_URL: &str = "http://127.0.0.1:8080";
 const LOCAL_ADDR: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 8080);
 /// Timeout of a connection to the server on this machine.
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -62,7 +62,7 @@ pub(crate) fn known(args: &JoinArgs) -> Result<Login, Failure> {
     if !is_known && TcpStream::connect_timeout(&SocketAddr::from(LOCAL_ADDR), LOCAL_TIMEOUT).is_err() {
         return Err(Failure::no_server(format!(
             "this machine is not logged in: type the line here that `meetpoint invite` prints where the server runs, or name the server by \
-             --rendezvous URL (none answers at {LOCAL})"
+             --rendezvous URL (none answers at {LOCAL_URL})"
         )));
     }
     resolve(args)
@@ -72,7 +72,11 @@ pub(crate) fn known(args: &JoinArgs) -> Result<Login, Failure> {
 pub(crate) fn resolve(args: &JoinArgs) -> Result<Login, Failure> {
     let known = if args.rendezvous.is_empty() { login::remembered()? } else { None };
     let mut login = known.unwrap_or_else(|| Login {
-        rendezvous: if args.rendezvous.is_empty() { vec![LOCAL.to_owned()] } else { args.rendezvous.clone() },
+        rendezvous: if args.rendezvous.is_empty() {
+            vec![LOCAL_URL.to_owned()]
+        } else {
+            args.rendezvous.clone()
+        },
         ..Login::default()
     });
     let right = &args.right;

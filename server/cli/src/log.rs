@@ -75,7 +75,7 @@ impl Log {
     /// Logs each minute how many lines were repeated or lost.
     pub(crate) async fn summarize_each_minute(self) -> Infallible {
         loop {
-            tokio::time::sleep(repeats::INTERVAL).await;
+            tokio::time::sleep(repeats::SUMMARY_INTERVAL).await;
             self.summarize();
         }
     }

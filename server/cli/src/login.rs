@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::args::{JoinArgs, LoginArgs};
 use crate::exit::Failure;
-use crate::hidden_input::Hidden;
+use crate::hidden_input::NoEchoGuard;
 use crate::home;
 use crate::invitation;
 use crate::join;
@@ -142,7 +142,7 @@ pub(crate) fn machine_name() -> String {
 async fn ask_for_token() -> Result<String, Failure> {
     // The prompt is also printed without a terminal: an open pipe would otherwise make the command wait silently.
     output::complain("Join token:");
-    let hidden = Hidden::new();
+    let hidden = NoEchoGuard::new();
     let is_hidden = hidden.is_some();
     let reading = tokio::task::spawn_blocking(move || {
         read_token(io::stdin().lock(), || {

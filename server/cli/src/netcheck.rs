@@ -17,7 +17,7 @@ use serde_json::Value;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use crate::args::{JoinArgs, NetcheckArgs, RightArgs, ServerArgs};
+use crate::args::{CredentialArgs, JoinArgs, NetcheckArgs, ServerArgs};
 use crate::exit::Failure;
 use crate::join;
 use crate::login::Login;
@@ -38,7 +38,7 @@ const SOMEWHERE_IPV6: IpAddr = IpAddr::V6(Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0
 const DEFAULT_CLUSTER: &str = "default";
 
 /// The results of testing one server.
-struct Asked {
+struct ServerProbe {
     findings: ServerFindings,
     local: Option<IpAddr>,
     /// The answer of STUN over UDP.
@@ -70,7 +70,7 @@ fn login(args: &NetcheckArgs) -> Result<Login, Failure> {
     if let Some(Err(error)) = args.join_token.as_deref().map(str::parse::<JoinToken>) {
         return Err(Failure::usage(error));
     }
-    let right = RightArgs {
+    let right = CredentialArgs {
         join_token: args.join_token.clone(),
         join_token_file: PathBuf::new(),
         fingerprints: Vec::new(),
@@ -86,7 +86,7 @@ fn login(args: &NetcheckArgs) -> Result<Login, Failure> {
 }
 
 /// Tests each server, and measures the NAT with the first one that answers over UDP.
-async fn ask_servers(login: &Login) -> Result<(Vec<Asked>, Option<NatBehavior>), Failure> {
+async fn ask_servers(login: &Login) -> Result<(Vec<ServerProbe>, Option<NatBehavior>), Failure> {
     let mut asked = Vec::new();
     for url in &login.rendezvous {
         let server: ServerUrl =
@@ -102,7 +102,7 @@ async fn ask_servers(login: &Login) -> Result<(Vec<Asked>, Option<NatBehavior>),
     Ok((asked, behavior))
 }
 
-async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<Asked, Failure> {
+async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<ServerProbe, Failure> {
     let pin = login.pins().first().copied();
     let addrs: Vec<SocketAddr> = match lookup_host(server.authority()).await {
         Ok(addrs) => addrs.collect(),
@@ -140,7 +140,7 @@ async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<Asked, Fail
         tcp: stream("http", tcp_port).await,
         tls: stream("https", tls_port).await,
     };
-    Ok(Asked { findings, local, seen })
+    Ok(ServerProbe { findings, local, seen })
 }
 
 async fn connect(addrs: &[SocketAddr]) -> io::Result<(Duration, IpAddr)> {

@@ -19,9 +19,9 @@ use crate::secret_file;
 use crate::signals::Stop;
 
 mod membership;
-mod say;
+mod printer;
 
-use say::Voice;
+use printer::EventPrinter;
 
 /// Size of the first echo of `--connect`.
 const ECHO_BYTES: usize = 64 * 1024;
@@ -41,30 +41,30 @@ const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs until stopped, rejected or failed.
 pub(crate) async fn run(args: NodeArgs) -> Result<(), Failure> {
     let mut stop = Stop::new()?;
-    let voice = Arc::new(Voice::new(args.json, args.name.clone()));
+    let printer = Arc::new(EventPrinter::new(args.json, args.name.clone()));
     let node = tokio::select! {
-        started = builder(&args)?.start() => started.map_err(|error| refused(&voice, error))?,
+        started = builder(&args)?.start() => started.map_err(|error| refused(&printer, error))?,
         _ = stop.wait() => return Ok(()),
     };
     let node = Arc::new(node);
     let mut tasks = JoinSet::new();
-    tasks.spawn(accept(Arc::clone(&node), Arc::clone(&voice), args.echo));
+    tasks.spawn(accept(Arc::clone(&node), Arc::clone(&printer), args.echo));
     if let Some(file) = args.membership_file {
         membership::save(&node, &file)?;
         tasks.spawn(membership::keep(Arc::clone(&node), file));
     }
     for peer in args.connect {
         let settled = args.settle.then(|| node.events());
-        tasks.spawn(meet(Arc::clone(&node), Arc::clone(&voice), peer, settled, args.ping_interval));
+        tasks.spawn(meet(Arc::clone(&node), Arc::clone(&printer), peer, settled, args.ping_interval));
     }
     let outcome = tokio::select! {
-        outcome = narrate(&node, &voice) => outcome,
+        outcome = print_events(&node, &printer) => outcome,
         outcome = first_failure(&mut tasks) => outcome,
         _ = stop.wait() => Ok(()),
     };
     node.leave().await;
     let fields = json!({ "blocked": node.socket_stats().blocked });
-    voice.say("left", fields, || "left the cluster".to_owned());
+    printer.print("left", fields, || "left the cluster".to_owned());
     outcome
 }
 
@@ -146,10 +146,10 @@ fn describe(mut builder: meetpoint::Builder, args: &NodeArgs) -> meetpoint::Buil
     args.metadata.iter().fold(builder, |builder, (key, value)| builder.metadata(key, value))
 }
 
-fn refused(voice: &Voice, error: StartError) -> Failure {
+fn refused(printer: &EventPrinter, error: StartError) -> Failure {
     match error {
         StartError::Rejected(refusal) => {
-            voice.rejected(&refusal);
+            printer.rejected(&refusal);
             Failure::refused(&refusal)
         }
         StartError::NoServer { .. } => Failure::no_server(error),
@@ -174,11 +174,11 @@ fn named(error: &StartError) -> String {
 }
 
 /// Prints the node's events until it ends.
-async fn narrate(node: &Node, voice: &Voice) -> Result<(), Failure> {
+async fn print_events(node: &Node, printer: &EventPrinter) -> Result<(), Failure> {
     let mut events = node.events();
     while let Some(event) = events.next().await {
         if let Event::Rejected(refusal) = &event {
-            voice.rejected(refusal);
+            printer.rejected(refusal);
             return Err(Failure::refused(refusal));
         }
         if let Event::GivenUp(obstacles) = &event {
@@ -188,7 +188,7 @@ async fn narrate(node: &Node, voice: &Voice) -> Result<(), Failure> {
             let reason = node.server_error().unwrap_or_default();
             tracing::warn!(reason, retry_in_ms = retry_in.as_millis(), "disconnected from the server");
         }
-        voice.event(&event);
+        printer.event(&event);
     }
     Ok(())
 }
@@ -205,11 +205,11 @@ async fn first_failure(tasks: &mut JoinSet<Result<(), Failure>>) -> Result<(), F
     std::future::pending().await
 }
 
-async fn accept(node: Arc<Node>, voice: Arc<Voice>, echo: bool) -> Result<(), Failure> {
+async fn accept(node: Arc<Node>, printer: Arc<EventPrinter>, echo: bool) -> Result<(), Failure> {
     // Owned here, so that the tasks end with the node.
     let mut serving = JoinSet::new();
     while let Some(connection) = node.accept().await {
-        serving.spawn(watch_path(connection.clone(), peer_name(&node, &connection), Arc::clone(&voice)));
+        serving.spawn(watch_path(connection.clone(), peer_name(&node, &connection), Arc::clone(&printer)));
         if echo {
             serving.spawn(echo_streams(connection));
         } else {
@@ -241,14 +241,14 @@ async fn echo_streams(connection: Connection) {
 }
 
 /// Prints each new path of a connection.
-async fn watch_path(connection: Connection, peer: String, voice: Arc<Voice>) {
+async fn watch_path(connection: Connection, peer: String, printer: Arc<EventPrinter>) {
     let mut path = connection.path();
     let mut printed = None;
     loop {
         let info = *path.borrow_and_update();
         if printed != Some((info.kind, info.remote)) {
             printed = Some((info.kind, info.remote));
-            voice.path(&peer, &info);
+            printer.path(&peer, &info);
         }
         tokio::select! {
             changed = path.changed() => if changed.is_err() { return },
@@ -281,7 +281,7 @@ async fn settle(mut events: Events) {
 /// Waits for a peer, checks an echo, and pings it while it is present. Starts again when the peer returns.
 async fn meet(
     node: Arc<Node>,
-    voice: Arc<Voice>,
+    printer: Arc<EventPrinter>,
     peer: String,
     settled: Option<Events>,
     interval: Duration,
@@ -303,9 +303,9 @@ async fn meet(
             Err(error) => return Err(Failure::failed(format!("no path to {peer}: {error}"))),
         };
         has_met = true;
-        let path = watch_path(connection.clone(), peer.clone(), Arc::clone(&voice));
+        let path = watch_path(connection.clone(), peer.clone(), Arc::clone(&printer));
         let path = AbortOnDropHandle::new(tokio::spawn(path));
-        let outcome = converse(&connection, &peer, &voice, interval).await;
+        let outcome = echo_and_ping(&connection, &peer, &printer, interval).await;
         drop(path);
         if let Err(error) = outcome {
             tracing::warn!(%peer, %error, "the connection ended; waiting for the peer");
@@ -314,10 +314,10 @@ async fn meet(
 }
 
 /// Sends the first echo and then pings, until one fails.
-async fn converse(
+async fn echo_and_ping(
     connection: &Connection,
     peer: &str,
-    voice: &Voice,
+    printer: &EventPrinter,
     interval: Duration,
 ) -> Result<(), String> {
     let mut len = ECHO_BYTES;
@@ -328,7 +328,7 @@ async fn converse(
         let rtt = tokio::time::timeout(ECHO_TIMEOUT, echo_once(connection, len))
             .await
             .map_err(|_| "the echo took too long".to_owned())??;
-        voice.echo(peer, len, rtt);
+        printer.echo(peer, len, rtt);
         len = PING_BYTES;
     }
 }

@@ -35,7 +35,7 @@ pub(crate) use relay::relay;
 use table::Table;
 
 /// Largest page the server gives.
-const PAGE: usize = 200;
+const PAGE_SIZE: usize = 200;
 
 /// `meetpoint tokens`.
 pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
@@ -59,7 +59,7 @@ pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
             show(&server, &made, || text(&made, "secret"))?;
         }
         TokensCommand::List { at: ClusterArgs { server, cluster } } => {
-            let list = Client::new(&server, Access::Read)?.list(&tokens_path(&cluster), PAGE).await?;
+            let list = Client::new(&server, Access::Read)?.list(&tokens_path(&cluster), PAGE_SIZE).await?;
             show(&server, &Value::Array(list.clone()), || token_table(&list))?;
         }
         TokensCommand::Revoke { at, with_nodes, id } => revoke(&at, with_nodes, &id).await?,
@@ -80,7 +80,7 @@ pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
 async fn revoke(at: &ClusterArgs, with_nodes: bool, word: &str) -> Result<(), Failure> {
     let ClusterArgs { server, cluster } = at;
     let (client, tokens) = (Client::new(server, Access::Change)?, tokens_path(cluster));
-    let id = token_id(&client.list(&tokens, PAGE).await?, word)?;
+    let id = token_id(&client.list(&tokens, PAGE_SIZE).await?, word)?;
     let path = format!("{tokens}/{}", segment(&id));
     if !with_nodes {
         client.delete(&path).await?;
@@ -120,7 +120,7 @@ pub(crate) async fn nodes(args: NodesArgs) -> Result<(), Failure> {
         return show(&server, &answer, || format!("forgot {} nodes", text(&answer, "removed")));
     }
     let client = Client::new(&server, Access::Read)?;
-    let list = client.list(&format!("{path}/nodes"), PAGE).await?;
+    let list = client.list(&format!("{path}/nodes"), PAGE_SIZE).await?;
     if let Some(name) = &args.name {
         let node = named(&list, name)?;
         return show(&server, node, || details(node));
@@ -129,7 +129,7 @@ pub(crate) async fn nodes(args: NodesArgs) -> Result<(), Failure> {
         return output::print(Value::Array(list));
     }
     // A server of an earlier release does not list them.
-    let mut strangers = client.list(&format!("{path}/refusals"), PAGE).await.unwrap_or_default();
+    let mut strangers = client.list(&format!("{path}/refusals"), PAGE_SIZE).await.unwrap_or_default();
     let registered: BTreeSet<&str> = list.iter().filter_map(|node| node["id"].as_str()).collect();
     strangers.retain(|refused| refused["id"].as_str().is_some_and(|id| !registered.contains(id)));
     output::print(node_text(&[list, strangers].concat()).trim_end())

@@ -15,7 +15,7 @@ use crate::login::Login;
 /// Shorter outages, such as a restart of the server, are not logged.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// Time between two probes for a new cause. Each opens a connection to the server.
-const LOOK_INTERVAL: Duration = Duration::from_secs(10);
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The cause of an outage.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,8 +33,8 @@ pub(crate) async fn report(mut events: Events, login: &Login) -> Infallible {
     while let Some(event) = events.next().await {
         let Event::Disconnected { refusal, .. } = event else { continue };
         let since = Instant::now();
-        let Some((server, is_told)) = outage(&mut events, login, refusal).await else { break };
-        if is_told {
+        let Some((server, is_reported)) = outage(&mut events, login, refusal).await else { break };
+        if is_reported {
             tracing::info!(server, after_s = since.elapsed().as_secs(), "connected to the server again");
         }
     }
@@ -44,33 +44,33 @@ pub(crate) async fn report(mut events: Events, login: &Login) -> Infallible {
 
 /// Waits for the end of an outage. Returns the server that has admitted the node, and whether the outage was logged.
 async fn outage(events: &mut Events, login: &Login, mut refusal: Option<Refusal>) -> Option<(String, bool)> {
-    let mut told: Option<Cause> = None;
-    let mut look = Instant::now() + REPORT_AFTER;
+    let mut reported: Option<Cause> = None;
+    let mut next_probe = Instant::now() + REPORT_AFTER;
     loop {
         tokio::select! {
             event = events.next() => match event? {
-                Event::Joined { server, .. } => return Some((server, told.is_some())),
+                Event::Joined { server, .. } => return Some((server, reported.is_some())),
                 Event::Disconnected { refusal: newest, .. } => refusal = newest,
                 _ => {}
             },
-            () = sleep_until(look.into()) => {
-                let cause = cause(login, refusal.as_ref()).await.filter(|cause| is_news(told.as_ref(), cause));
+            () = sleep_until(next_probe.into()) => {
+                let cause = cause(login, refusal.as_ref()).await.filter(|cause| is_news(reported.as_ref(), cause));
                 if let Some(cause) = cause {
-                    tell(&login.rendezvous.join(", "), &cause);
-                    told = Some(cause);
+                    log_cause(&login.rendezvous.join(", "), &cause);
+                    reported = Some(cause);
                 }
-                look = Instant::now() + LOOK_INTERVAL;
+                next_probe = Instant::now() + PROBE_INTERVAL;
             }
         }
     }
 }
 
 /// Whether a cause is worth logging. After the first report, an unreachable server is not.
-fn is_news(told: Option<&Cause>, cause: &Cause) -> bool {
-    told.is_none() || (!matches!(cause, Cause::Away(_)) && told != Some(cause))
+fn is_news(reported: Option<&Cause>, cause: &Cause) -> bool {
+    reported.is_none() || (!matches!(cause, Cause::Away(_)) && reported != Some(cause))
 }
 
-fn tell(server: &str, cause: &Cause) {
+fn log_cause(server: &str, cause: &Cause) {
     match cause {
         Cause::Away(error) => tracing::warn!(
             server,

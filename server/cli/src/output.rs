@@ -98,8 +98,8 @@ pub(crate) struct LogWriter(Level);
 impl Write for LogWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let mut out = io::stderr().lock();
-        let patience = if IS_STUCK.load(Ordering::Relaxed) { 0 } else { READER_TIMEOUT_MS };
-        let is_ready = is_ready(&out, patience);
+        let timeout_ms = if IS_STUCK.load(Ordering::Relaxed) { 0 } else { READER_TIMEOUT_MS };
+        let is_ready = is_ready(&out, timeout_ms);
         IS_STUCK.store(!is_ready, Ordering::Relaxed);
         if !is_ready || out.write_all(&journal::prioritized(self.0, line)).is_err() {
             LOST.fetch_add(1, Ordering::Relaxed);
@@ -113,9 +113,9 @@ impl Write for LogWriter {
 }
 
 /// True if a write returns at once, also if it returns an error.
-fn is_ready(out: &impl AsFd, patience_ms: u16) -> bool {
+fn is_ready(out: &impl AsFd, timeout_ms: u16) -> bool {
     let mut out = [PollFd::new(out.as_fd(), PollFlags::POLLOUT)];
-    poll(&mut out, PollTimeout::from(patience_ms)) != Ok(0)
+    poll(&mut out, PollTimeout::from(timeout_ms)) != Ok(0)
 }
 
 /// The number of log lines that were lost since the last call.

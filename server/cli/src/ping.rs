@@ -33,7 +33,7 @@ async fn ping(args: &PingArgs) -> Result<(), Failure> {
 }
 
 /// The results of the pings.
-struct Met {
+struct PingResults {
     /// The final kind of the path.
     path: PathKind,
     /// The reason why the path is not direct, in the words of `meetpoint explain`.
@@ -43,7 +43,7 @@ struct Met {
 }
 
 /// Connects and pings.
-async fn meet(args: &PingArgs, node: &Node) -> Result<Met, Failure> {
+async fn meet(args: &PingArgs, node: &Node) -> Result<PingResults, Failure> {
     let pinging = async {
         let connecting = tokio::time::timeout(args.timeout, node.connect(args.peer.as_str())).await;
         let late = |_| Failure::failed(join::late(node, &args.peer, args.timeout));
@@ -61,7 +61,7 @@ async fn meet(args: &PingArgs, node: &Node) -> Result<Met, Failure> {
         }
         let path = connection.path().borrow().kind;
         let why = (path == PathKind::Relayed).then(|| node.explain(args.peer.as_str()));
-        Ok(Met { path, why, times })
+        Ok(PingResults { path, why, times })
     };
     tokio::select! {
         outcome = pinging => outcome,
@@ -102,7 +102,7 @@ fn show(
     })
 }
 
-fn conclude(args: &PingArgs, Met { path, why, times }: &Met) -> Result<(), Failure> {
+fn conclude(args: &PingArgs, PingResults { path, why, times }: &PingResults) -> Result<(), Failure> {
     let path = path.as_str();
     let answered: Vec<f64> = times.iter().flatten().map(|took| took.as_secs_f64() * 1e3).collect();
     let (sent, received) = (times.len(), answered.len());

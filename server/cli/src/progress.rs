@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use crate::output;
 
 /// Shortest time between two updates of the line.
-const REDRAW: Duration = Duration::from_millis(100);
+const MIN_REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 /// Width of the bar in characters.
-const WIDTH: u64 = 30;
+const BAR_CHARS: u64 = 30;
 
 /// The progress line, on stderr. Nothing is drawn if stderr is not a terminal.
 pub(crate) struct Progress {
@@ -28,7 +28,7 @@ impl Progress {
     /// Shows `done` of `total`. A total of 0 means that it is unknown.
     pub(crate) fn tell(&self, stage: &'static str, done: u64, total: u64) {
         let is_new = self.stage.replace(stage) != stage;
-        let is_due = self.drawn.get().is_none_or(|at| at.elapsed() >= REDRAW);
+        let is_due = self.drawn.get().is_none_or(|at| at.elapsed() >= MIN_REDRAW_INTERVAL);
         if !self.is_shown || !(is_new || is_due) {
             return;
         }
@@ -56,8 +56,8 @@ fn line(stage: &str, done: u64, total: u64) -> String {
         return if done == 0 { format!("{stage} ...") } else { format!("{stage} {done} ...") };
     }
     let share = |of: u64| u64::try_from(u128::from(done.min(total)) * u128::from(of) / u128::from(total));
-    let filled = usize::try_from(share(WIDTH).unwrap_or(0)).unwrap_or(0);
-    let rest = usize::try_from(WIDTH).unwrap_or(0) - filled;
+    let filled = usize::try_from(share(BAR_CHARS).unwrap_or(0)).unwrap_or(0);
+    let rest = usize::try_from(BAR_CHARS).unwrap_or(0) - filled;
     format!("{stage} [{}{}] {}%", "#".repeat(filled), ".".repeat(rest), share(100).unwrap_or(0))
 }
 
@@ -66,7 +66,7 @@ mod tests {
     use super::line;
 
     #[test]
-    fn lines() {
+    fn progress_line_shows_stage_and_share() {
         assert_eq!(line("copying", 0, 0), "copying ...");
         assert_eq!(line("checking", 7, 0), "checking 7 ...");
         assert_eq!(line("copying", 1, 2), format!("copying [{}{}] 50%", "#".repeat(15), ".".repeat(15)));

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn another_program_reads_the_drawing() {
+    fn drawing_is_readable_by_a_decoder() {
         let token = "mpj1".to_owned() + &"q3syxllr4vydoq5c".repeat(5);
         for text in ["short", &format!("meetpoint login https://203.0.113.10:8080 --invitation {token}")] {
             let drawing = draw(text).expect("it fits");

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_root_writes_belongs_to_the_owner_of_the_directory() {
+    fn files_written_by_root_belong_to_the_directory_owner() {
         if !Uid::effective().is_root() {
             return eprintln!("skipped: only root can write for another user");
         }

@@ -89,9 +89,9 @@ async fn read_request(stream: &mut TcpStream) -> String {
 }
 
 /// Runs the model, and gives where its description is.
-async fn start(model: Model) -> (Arc<Mutex<Model>>, Place) {
+async fn start(model: Model) -> (Arc<Mutex<Model>>, Location) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let place = Place { addr: listener.local_addr().unwrap(), path: "/description".to_owned() };
+    let place = Location { addr: listener.local_addr().unwrap(), path: "/description".to_owned() };
     let model = Arc::new(Mutex::new(model));
     let serving = Arc::clone(&model);
     tokio::spawn(async move {
@@ -169,8 +169,8 @@ async fn what_can_be_asked_for_in_another_way_is() {
     }
 }
 
-fn at(addr: &str, path: &str) -> Place {
-    Place { addr: addr.parse().unwrap(), path: path.to_owned() }
+fn at(addr: &str, path: &str) -> Location {
+    Location { addr: addr.parse().unwrap(), path: path.to_owned() }
 }
 
 #[test]

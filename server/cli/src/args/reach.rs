@@ -10,7 +10,7 @@ use meetpoint_proto::name::NodeName;
 use serde::{Deserialize, Serialize};
 
 use crate::home::home;
-use crate::invitation::Typed;
+use crate::invitation::TypedInvitation;
 
 /// The server that a command joins at, with the credentials.
 #[derive(Debug, Clone, Args)]
@@ -26,12 +26,12 @@ pub(crate) struct JoinArgs {
     )]
     pub(crate) rendezvous: Vec<String>,
     #[command(flatten)]
-    pub(crate) right: RightArgs,
+    pub(crate) right: CredentialArgs,
 }
 
 /// The cluster to join, and the credentials for it.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct RightArgs {
+pub(crate) struct CredentialArgs {
     /// Join token of the cluster. Default: that of `meetpoint login`, or the one in --join-token-file, if that file
     /// exists.
     #[arg(long, env = "MEETPOINT_JOIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
@@ -64,13 +64,13 @@ pub(crate) struct RightArgs {
 #[derive(Debug, Args)]
 pub(crate) struct LoginArgs {
     #[command(flatten)]
-    pub(crate) right: RightArgs,
+    pub(crate) right: CredentialArgs,
     /// Rendezvous server of the cluster: http://HOST:PORT or https://HOST:PORT.
     #[arg(value_name = "URL", value_parser = typed_url)]
     pub(crate) server: String,
     /// The invitation that `meetpoint invite` has printed, instead of a join token.
     #[arg(value_name = "INVITATION")]
-    pub(crate) invitation: Option<Typed>,
+    pub(crate) invitation: Option<TypedInvitation>,
     /// The invitation, given as a flag.
     #[arg(
         long = "invitation",
@@ -79,7 +79,7 @@ pub(crate) struct LoginArgs {
         value_name = "INVITATION",
         conflicts_with = "invitation"
     )]
-    pub(crate) flag: Option<Typed>,
+    pub(crate) flag: Option<TypedInvitation>,
     /// Name of this machine, for `up` and `send`. Default: its host name.
     #[arg(long, env = "MEETPOINT_NAME", value_parser = super::node::name)]
     pub(crate) name: Option<String>,

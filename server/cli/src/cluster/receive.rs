@@ -17,8 +17,8 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::messages::{listen, payload_of, print_message};
 use super::socket::Socket;
-use super::talk::{brought, listen, say};
 use crate::args::ReceiveArgs;
 use crate::exit::Failure;
 use crate::output;
@@ -33,7 +33,7 @@ pub(super) async fn receive(args: ReceiveArgs) -> Result<(), Failure> {
     let mut drains = JoinSet::new();
     let handle = async |socket: &Socket, message: Value| match args.command.as_slice() {
         [] => {
-            say(&args.listen, &message)?;
+            print_message(&args.listen, &message)?;
             confirm(socket, &message).await
         }
         [program, words @ ..] => {
@@ -76,7 +76,7 @@ async fn answer(
     let mut waiting = tokio::task::spawn_blocking(move || child.wait());
     // The program may exit without reading all input, and leave the pipe to one of its children.
     let early = tokio::select! {
-        _ = write(input, brought(message)) => None,
+        _ = write(input, payload_of(message)) => None,
         status = &mut waiting => Some(status),
     };
     confirm(socket, message).await?;

@@ -16,7 +16,7 @@ use crate::output;
 /// Timeout of each step. All of them together take about a second.
 const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often to check for Ctrl-C while waiting.
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The running processes. The nodes come first, so that they are stopped first.
 pub(super) struct Processes {
@@ -123,7 +123,7 @@ impl Timeline {
     ) -> Result<T, Failure> {
         let deadline = Instant::now() + STEP_TIMEOUT;
         loop {
-            match process.expect_line(what, POLL, &matcher) {
+            match process.expect_line(what, POLL_INTERVAL, &matcher) {
                 Ok(found) => return Ok(found),
                 Err(_) if self.stopping.load(Ordering::Relaxed) => {
                     return Err(Failure::failed("interrupted"));

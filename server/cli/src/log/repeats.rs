@@ -17,17 +17,17 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
 /// How often the counts are logged.
-pub(super) const INTERVAL: Duration = Duration::from_secs(60);
+pub(super) const SUMMARY_INTERVAL: Duration = Duration::from_secs(60);
 /// Different lines of one place in the source that are logged before they are counted together.
 const MAX_TEXTS: usize = 10;
 
 /// Counts repeated complaints. Clones share their counts.
 #[derive(Clone, Default)]
-pub(crate) struct Repeats(Arc<Mutex<BTreeMap<&'static str, Place>>>);
+pub(crate) struct Repeats(Arc<Mutex<BTreeMap<&'static str, CallSite>>>);
 
 /// The recent complaints of one place in the source.
 #[derive(Default)]
-struct Place {
+struct CallSite {
     complaints: Vec<Complaint>,
     /// Further complaints beyond [`MAX_TEXTS`], and the last one of them.
     others: u64,

@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_told_that_no_server_has_shown() {
+    fn findings_without_a_measurement_are_unknown() {
         let mut found = findings("DYNAMIC", "PUBLIC", None, None);
         let server = &mut found.servers[0];
         (server.control, server.status) = (Err("refused".to_owned()), Err("no connection".to_owned()));
@@ -432,7 +432,7 @@ ports      the router 10.0.1.1 maps ports by NAT-PMP; its external address is 20
     }
 
     #[test]
-    fn text_and_json() {
+    fn findings_are_shown_as_text_and_json() {
         let nat = Some((Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent));
         let text = findings("DYNAMIC", "PUBLIC", Some("20.0.9.1:7000"), nat).text();
         let expect = "\

@@ -19,7 +19,7 @@ const OTHER_ADDRESS: u16 = 0x802C;
 /// Longest accepted response. Responses to a plain Binding are much shorter.
 const MAX_ANSWER_LEN: usize = 1024;
 /// When the request is sent and repeated. The last gap is as long as the round trip of a slow path.
-const SCHEDULE: [Duration; 4] =
+const SEND_TIMES: [Duration; 4] =
     [Duration::ZERO, Duration::from_millis(250), Duration::from_millis(600), Duration::from_millis(1_200)];
 /// Timeout for the response.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -59,10 +59,10 @@ pub(super) async fn by_udp(server: SocketAddr) -> io::Result<Answer> {
     let socket = UdpSocket::bind(any).await?;
     let (id, started) = (transaction_id()?, tokio::time::Instant::now());
     let mut buffer = [0; MAX_ANSWER_LEN];
-    for (copy, after) in SCHEDULE.into_iter().enumerate() {
+    for (copy, after) in SEND_TIMES.into_iter().enumerate() {
         // If the network is unreachable now, the next copy may pass.
         let _ = socket.send_to(&request(id), server).await;
-        let until = SCHEDULE.get(copy + 1).copied().unwrap_or(ANSWER_TIMEOUT);
+        let until = SEND_TIMES.get(copy + 1).copied().unwrap_or(ANSWER_TIMEOUT);
         debug_assert!(after < until);
         while let Ok(Ok((len, source))) = timeout_at(started + until, socket.recv_from(&mut buffer)).await {
             if source == server

@@ -15,7 +15,7 @@ use crate::exit::Failure;
 use crate::progress::Progress;
 
 /// Largest page the server gives.
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 
 /// `meetpoint audit`.
 pub(crate) async fn audit(args: AuditArgs) -> Result<(), Failure> {
@@ -47,7 +47,7 @@ pub(super) async fn verify_served(
 ) -> Result<AuditExtent, Failure> {
     let progress = Progress::new();
     let client = Client::new(server, Access::Read)?;
-    let mut page = client.get(&format!("/v1/audit?limit={PAGE}")).await?;
+    let mut page = client.get(&format!("/v1/audit?limit={PAGE_SIZE}")).await?;
     // A server that can't drop entries omits the field.
     let dropped = page["dropped"].as_str().map_or(Ok(AuditHead::EMPTY), str::parse);
     let dropped = dropped.map_err(|error| Failure::failed(format!("what was dropped: {error}")))?;
@@ -64,7 +64,7 @@ pub(super) async fn verify_served(
             })?;
             chain.check(&entry, hash).map_err(not_intact)?;
         }
-        page = client.get(&format!("/v1/audit?limit={PAGE}&after={}", chain.head().seq)).await?;
+        page = client.get(&format!("/v1/audit?limit={PAGE_SIZE}&after={}", chain.head().seq)).await?;
     }
 }
 

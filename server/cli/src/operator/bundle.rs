@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use self::redact::Redactor;
 use super::client::{Access, Client};
-use super::{PAGE, audit, events, show};
+use super::{PAGE_SIZE, audit, events, show};
 use crate::args::{BundleArgs, ServerArgs};
 use crate::config;
 use crate::exit::Failure;
@@ -115,7 +115,7 @@ async fn of_clusters(server: &ServerArgs, what: &str) -> Result<String, Failure>
         let path = format!("/v1/clusters/{}/{what}", segment(name));
         let list = match what {
             "seeds" => client.get(&path).await.map(|list| list["items"].clone()),
-            _ => client.list(&path, PAGE).await.map(Value::Array),
+            _ => client.list(&path, PAGE_SIZE).await.map(Value::Array),
         };
         // The server refuses this for clusters whose home is another server.
         lists.insert(name.to_owned(), list.unwrap_or_else(|failure| json!({ "error": failure.message() })));

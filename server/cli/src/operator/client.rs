@@ -17,7 +17,7 @@ use crate::args::ServerArgs;
 use crate::exit::Failure;
 
 /// Timeout of a call. The server's own limit is shorter.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Largest accepted response. Pages of lists are much smaller.
 const MAX_ANSWER_BYTES: usize = 8 << 20;
 
@@ -103,7 +103,7 @@ impl Client {
         body: Option<&Value>,
     ) -> Result<Value, Failure> {
         let exchange = self.exchange(method, path, body);
-        let answer = tokio::time::timeout(TIMEOUT, exchange).await;
+        let answer = tokio::time::timeout(CALL_TIMEOUT, exchange).await;
         let Response { status, body: bytes, .. } =
             answer.map_err(|_| Failure::no_server(format!("{} did not answer in time", self.server)))??;
         let value: Value = if bytes.is_empty() {

@@ -27,9 +27,9 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Time without an event after which all stored events have arrived: the server sends them at once.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(1);
 /// The first and the longest delay between two attempts to reconnect.
-const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(15));
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(15));
 /// Stored events with which `--follow` begins on a terminal, so that its reader sees at once that it works.
-const FIRST: usize = 10;
+const TERMINAL_BACKLOG_EVENTS: usize = 10;
 /// Longest accepted event. The server's have some hundred bytes.
 const MAX_EVENT_BYTES: usize = 1 << 20;
 
@@ -49,7 +49,7 @@ async fn past(args: &EventsArgs, client: &Client) -> Result<(), Failure> {
     let events = read_stored(open(&query(args), client, Some("0")).await?).await?;
     let mut names = Names::default();
     for event in &events {
-        say(args.server.json, client, &mut names, event).await?;
+        print_event(args.server.json, client, &mut names, event).await?;
     }
     Ok(())
 }
@@ -72,18 +72,18 @@ async fn read_stored(mut stream: Stream) -> Result<Vec<Value>, Failure> {
 
 /// Prints new events without end. Fails if the first connection fails; reconnects after later failures.
 async fn follow(args: &EventsArgs, client: &Client) -> Result<(), Failure> {
-    let (mut place, mut names) = (args.after.clone(), Names::default());
+    let (mut last_id, mut names) = (args.after.clone(), Names::default());
     let query = query(args);
-    let mut stream = match &place {
+    let mut stream = match &last_id {
         // A program that acts on each event it reads must not act on old ones.
         None if io::stdout().is_terminal() => {
-            match open(&format!("last={FIRST}&{query}"), client, None).await {
+            match open(&format!("last={TERMINAL_BACKLOG_EVENTS}&{query}"), client, None).await {
                 // An older server does not know `last`.
                 Err(failure) if !failure.is_temporary() => open(&query, client, None).await?,
                 opened => opened?,
             }
         }
-        place => open(&query, client, place.as_deref()).await?,
+        last_id => open(&query, client, last_id.as_deref()).await?,
     };
     loop {
         let broken = loop {
@@ -93,24 +93,24 @@ async fn follow(args: &EventsArgs, client: &Client) -> Result<(), Failure> {
                 Err(_) => break "the server is silent".to_owned(),
             };
             if let Some(id) = event["id"].as_str() {
-                place = Some(id.to_owned());
+                last_id = Some(id.to_owned());
             }
             if event["type"] != "system:ping" {
-                say(args.server.json, client, &mut names, &event).await?;
+                print_event(args.server.json, client, &mut names, &event).await?;
             }
         };
         output::complain(format_args!("the connection was lost ({broken}); reconnecting"));
-        stream = reconnect(&query, client, place.as_deref()).await?;
+        stream = reconnect(&query, client, last_id.as_deref()).await?;
     }
 }
 
 /// Reconnects after the last event, as soon as the server answers again. Fails if the server refuses, for example
 /// because the token was replaced.
-async fn reconnect(query: &str, client: &Client, place: Option<&str>) -> Result<Stream, Failure> {
-    let (mut delay, longest) = RETRY;
+async fn reconnect(query: &str, client: &Client, last_id: Option<&str>) -> Result<Stream, Failure> {
+    let (mut delay, longest) = RETRY_DELAYS;
     loop {
         tokio::time::sleep(delay).await;
-        match open(query, client, place).await {
+        match open(query, client, last_id).await {
             Err(failure) if failure.is_temporary() => delay = (delay * 2).min(longest),
             outcome => return outcome,
         }
@@ -128,10 +128,10 @@ fn query(args: &EventsArgs) -> String {
     query.join("&")
 }
 
-async fn open(query: &str, client: &Client, place: Option<&str>) -> Result<Stream, Failure> {
+async fn open(query: &str, client: &Client, last_id: Option<&str>) -> Result<Stream, Failure> {
     let path = format!("/v1/events?{query}");
     let mut headers = vec![("Accept", "text/event-stream")];
-    headers.extend(place.map(|place| (LAST_EVENT_ID, place)));
+    headers.extend(last_id.map(|last_id| (LAST_EVENT_ID, last_id)));
     let answer = client.open(Method::GET, &path, &headers, HEAD_TIMEOUT).await?;
     Ok(Stream(Records::new(answer, b"\n\n", MAX_EVENT_BYTES)))
 }
@@ -152,7 +152,12 @@ impl Stream {
     }
 }
 
-async fn say(as_json: bool, client: &Client, names: &mut Names, event: &Value) -> Result<(), Failure> {
+async fn print_event(
+    as_json: bool,
+    client: &Client,
+    names: &mut Names,
+    event: &Value,
+) -> Result<(), Failure> {
     if as_json {
         return output::print(event);
     }

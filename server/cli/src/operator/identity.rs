@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::client::{Access, Client};
 use super::table::Table;
-use super::{PAGE, named, show, text};
+use super::{PAGE_SIZE, named, show, text};
 use crate::args::{
     ClusterArgs, ClusterSecretsArgs, ClusterSecretsCommand, RevocationsArgs, RevocationsCommand, ServerArgs,
 };
@@ -44,7 +44,8 @@ pub(crate) async fn secrets(args: ClusterSecretsArgs) -> Result<(), Failure> {
 pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
     match args.command {
         RevocationsCommand::List { at: ClusterArgs { server, cluster } } => {
-            let list = Client::new(&server, Access::Read)?.list(&path(&cluster, "revocations"), PAGE).await?;
+            let list =
+                Client::new(&server, Access::Read)?.list(&path(&cluster, "revocations"), PAGE_SIZE).await?;
             let list = Value::Array(list);
             show(&server, &list, || table(&list, &["NAME", "REMOVED"], ["name", "revoked_unix_ms"]))?;
         }
@@ -59,7 +60,7 @@ pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
         }
         RevocationsCommand::Lift { at: ClusterArgs { server, cluster }, id } => {
             let client = Client::new(&server, Access::Change)?;
-            let list = client.list(&path(&cluster, "revocations"), PAGE).await?;
+            let list = client.list(&path(&cluster, "revocations"), PAGE_SIZE).await?;
             // The server's error explains a malformed id.
             let found = named(&list, &id).map_or_else(|_| id.clone(), |entry| text(entry, "id"));
             client.delete(&format!("{}/{}", path(&cluster, "revocations"), segment(&found))).await?;
@@ -92,8 +93,8 @@ struct LockedOut {
 impl LockOut {
     async fn new(server: &ServerArgs, cluster: &str) -> Result<Self, Failure> {
         let client = Client::new(server, Access::Change)?;
-        let nodes = client.list(&path(cluster, "nodes"), PAGE).await?;
-        let tokens = client.list(&path(cluster, "join-tokens"), PAGE).await?;
+        let nodes = client.list(&path(cluster, "nodes"), PAGE_SIZE).await?;
+        let tokens = client.list(&path(cluster, "join-tokens"), PAGE_SIZE).await?;
         Ok(Self { client, cluster: cluster.to_owned(), nodes, tokens })
     }
 

@@ -27,7 +27,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for joining by an outside address, which this machine may not be able to reach.
 const OUTSIDE_JOIN_TIMEOUT: Duration = Duration::from_secs(4);
 /// Uses of the invitation's token: this command, and the invited machine.
-const USES: u32 = 2;
+const INVITATION_USES: u32 = 2;
 const DEFAULT_CLUSTER: &str = "default";
 
 /// Invites one machine.
@@ -42,7 +42,7 @@ pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
     let token = inviter.make_token(json!({
         "label": "invitation",
         "expires_in_s": inviter.args.expires_in.as_secs().max(1),
-        "max_uses": USES,
+        "max_uses": INVITATION_USES,
     }));
     let (id, invitation) = token.await?;
     let outcome = inviter.receive(&invitation, async {
@@ -124,10 +124,10 @@ impl Inviter {
     /// Joins by the URL that the other machine uses, so that peers see a public address of this node. Behind some routers that does not
     /// work; then a local address is used.
     async fn join(&self, invitation: &JoinToken) -> Result<Node, Failure> {
-        let by = |url: &str, patience| {
+        let by = |url: &str, join_timeout| {
             let builder = Builder::default().server(url).insecure_http(self.args.at.server.insecure_http);
             let builder = builder.cluster(&self.args.at.cluster).name(invitation::host_name(invitation));
-            builder.join_token(invitation.reveal()).give_up_after(patience).start()
+            builder.join_token(invitation.reveal()).give_up_after(join_timeout).start()
         };
         let mut joined = by(&self.url, OUTSIDE_JOIN_TIMEOUT).await;
         if let Err(StartError::NoServer { .. }) = joined

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::client::{Access, Client};
 use super::table::Table;
-use super::{PAGE, show, text};
+use super::{PAGE_SIZE, show, text};
 use crate::args::{ClusterArgs, LeasesArgs, LeasesCommand};
 use crate::exit::Failure;
 
@@ -20,7 +20,7 @@ pub(crate) async fn leases(args: LeasesArgs) -> Result<(), Failure> {
             show(&server, &json!({ "name": name, "broken": true }), || format!("broke {name}"))
         }
         None => {
-            let list = Client::new(&server, Access::Read)?.list(&path, PAGE).await?;
+            let list = Client::new(&server, Access::Read)?.list(&path, PAGE_SIZE).await?;
             show(&server, &Value::Array(list.clone()), || table(&list))
         }
     }

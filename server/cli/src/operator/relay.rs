@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::client::{Access, Client};
 use super::table::Table;
-use super::{PAGE, show, text};
+use super::{PAGE_SIZE, show, text};
 use crate::args::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand};
 use crate::exit::Failure;
 use crate::secret_file;
@@ -29,7 +29,7 @@ pub(crate) async fn relay(args: RelayArgs) -> Result<(), Failure> {
 async fn users(command: UsersCommand) -> Result<(), Failure> {
     match command {
         UsersCommand::List { server } => {
-            let list = Client::new(&server, Access::Read)?.list(USERS, PAGE).await?;
+            let list = Client::new(&server, Access::Read)?.list(USERS, PAGE_SIZE).await?;
             show(&server, &Value::Array(list.clone()), || user_table(&list))?;
         }
         UsersCommand::Set { server, password_file, name } => {
@@ -74,7 +74,7 @@ async fn secrets(command: SecretsCommand) -> Result<(), Failure> {
 async fn sessions(command: SessionsCommand) -> Result<(), Failure> {
     match command {
         SessionsCommand::List { server } => {
-            let list = Client::new(&server, Access::Read)?.list(SESSIONS, PAGE).await?;
+            let list = Client::new(&server, Access::Read)?.list(SESSIONS, PAGE_SIZE).await?;
             show(&server, &Value::Array(list.clone()), || session_table(&list))?;
         }
         SessionsCommand::End { server, id } => {

@@ -19,7 +19,7 @@ use crate::output;
 /// Time between two checks whether a server is back.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A server that lags by fewer changes counts as caught up.
-const NEARLY: u64 = 100;
+const MAX_LAG_CHANGES: u64 = 100;
 
 /// `meetpoint servers`.
 pub(crate) async fn servers(args: ServersArgs) -> Result<(), Failure> {
@@ -87,7 +87,7 @@ async fn is_back(client: &Client, before: &Value) -> bool {
         let is_new = now["started_unix_ms"].as_i64() > before["started_unix_ms"].as_i64();
         now["name"] == before["name"]
             && is_new
-            && now["behind"].as_u64().is_some_and(|behind| behind < NEARLY)
+            && now["behind"].as_u64().is_some_and(|behind| behind < MAX_LAG_CHANGES)
     })
 }
 

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::SESSION_TIMEOUT;
 use super::connections::Connections;
-use super::local::{Client, Verdict};
+use super::local::{Client, StreamOutcome};
 use super::manage::{Machines, Question};
 use super::stream::Stream;
 use super::up::own_key;
@@ -30,7 +30,7 @@ const PEERS_PAUSE: Duration = Duration::from_millis(300);
 const PEERS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Time between two checks whether the machine's name is free.
-const TURN_INTERVAL: Duration = Duration::from_millis(100);
+const NAME_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The node through which a command reaches others.
 pub(super) enum Access {
@@ -64,9 +64,9 @@ impl Access {
         Ok(Self::Own(node, Box::new(connections), lock))
     }
 
-    /// Opens a stream to a node with offers. The `Verdict` reports in the end whether the stream broke off, and must be held as long as the
+    /// Opens a stream to a node with offers. The `StreamOutcome` reports in the end whether the stream broke off, and must be held as long as the
     /// stream.
-    pub(super) async fn stream(&self, node: &str) -> Result<(Stream, Option<Verdict>), Failure> {
+    pub(super) async fn stream(&self, node: &str) -> Result<(Stream, Option<StreamOutcome>), Failure> {
         let opened = match self {
             Self::Shared(client) => {
                 client.stream(node).await.map(|(stream, verdict)| (stream, Some(verdict)))
@@ -147,7 +147,7 @@ async fn turn(key: &Path) -> Option<File> {
         if !std::mem::replace(&mut is_told, true) {
             output::complain("waiting for another command that uses this machine's name");
         }
-        sleep(TURN_INTERVAL).await;
+        sleep(NAME_POLL_INTERVAL).await;
     }
     Some(file)
 }

@@ -11,11 +11,11 @@ use tokio::time::timeout;
 use tokio_util::either::Either;
 use tokio_util::io::SyncIoBridge;
 
-use super::files::Manner;
+use super::files::TransferMode;
 use super::in_order::InOrder;
-use super::offer_table::{Guest, OfferTable, Use};
+use super::offer_table::{Guest, OfferTable, UseGuard};
 use super::splice::{Side, splice};
-use super::stream::{Form, Stream};
+use super::stream::{Framing, Stream};
 use super::wire::{self, Answer, Ask};
 use crate::args::Address;
 
@@ -23,10 +23,10 @@ use crate::args::Address;
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves all streams of a connection.
-pub(super) async fn serve_guest(table: Arc<OfferTable>, connection: Connection, form: Form) {
+pub(super) async fn serve_guest(table: Arc<OfferTable>, connection: Connection, framing: Framing) {
     let guest = Guest::from(&connection);
     let serve = async |stream| {
-        if let Err(error) = answer(&table, &guest, Stream::new(form, stream)).await {
+        if let Err(error) = answer(&table, &guest, Stream::new(framing, stream)).await {
             tracing::debug!(peer = guest.name, %error, "a use of an offer broke off");
         }
     };
@@ -46,15 +46,20 @@ async fn answer(table: &Arc<OfferTable>, guest: &Guest, mut stream: Stream) -> i
             }
             Err(reason) => refuse(&mut stream.send, reason).await?,
         },
-        Ask::Files => return take_files(table, guest, stream, Manner::Together).await,
-        Ask::EachFile => return take_files(table, guest, stream, Manner::Each).await,
+        Ask::Files => return take_files(table, guest, stream, TransferMode::Together).await,
+        Ask::EachFile => return take_files(table, guest, stream, TransferMode::Each).await,
     }
     wire::finish(&mut stream.send).await;
     Ok(())
 }
 
 /// Receives files, if their sender is accepted or the user agrees.
-async fn take_files(table: &OfferTable, guest: &Guest, mut stream: Stream, manner: Manner) -> io::Result<()> {
+async fn take_files(
+    table: &OfferTable,
+    guest: &Guest,
+    mut stream: Stream,
+    transfer_mode: TransferMode,
+) -> io::Result<()> {
     let (inbox, sender) = match table.inbox_for(guest) {
         Ok(found) => found,
         Err(reason) => return refuse(&mut stream.send, reason).await,
@@ -63,7 +68,7 @@ async fn take_files(table: &OfferTable, guest: &Guest, mut stream: Stream, manne
     let (from, to) = (SyncIoBridge::new(stream.recv), SyncIoBridge::new(stream.send));
     let receiving = tokio::task::spawn_blocking(move || {
         let mut to = to;
-        let received = inbox.receive(&sender, manner, from, &mut to);
+        let received = inbox.receive(&sender, transfer_mode, from, &mut to);
         (received, to.into_inner())
     });
     let (received, mut send) = receiving.await?;
@@ -77,7 +82,7 @@ pub(super) async fn open(
     table: &Arc<OfferTable>,
     guest: &Guest,
     offer: &str,
-) -> Result<(Use, Local), String> {
+) -> Result<(UseGuard, Local), String> {
     let (in_use, address) = table.take(guest, offer)?;
     let name = table.name();
     let connecting = timeout(ANSWER_TIMEOUT, connect(&address)).await;

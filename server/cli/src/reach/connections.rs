@@ -12,8 +12,8 @@ use parking_lot::MutexGuard;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::own::Own;
-use super::stream::{Form, Stream};
+use super::own::OwnOffers;
+use super::stream::{Framing, Stream};
 use super::wire::{self, Ask};
 use super::{CONNECT_TIMEOUT, udp};
 use crate::args::Target;
@@ -48,7 +48,7 @@ impl WaitFor {
 }
 
 /// Connections to one node: a further one for each 256 streams. A program that waits for the node does not delay others.
-type ToNode = Arc<Mutex<Vec<(Connection, Form)>>>;
+type ToNode = Arc<Mutex<Vec<(Connection, Framing)>>>;
 
 pub(super) struct Connections {
     pub(super) streams: Protocol,
@@ -60,7 +60,7 @@ pub(super) struct Connections {
     node: Arc<Node>,
     nodes: parking_lot::Mutex<HashMap<String, ToNode>>,
     /// The offers of this machine, if the node is that of `meetpoint up`.
-    own: Option<Own>,
+    own: Option<OwnOffers>,
 }
 
 impl Connections {
@@ -72,7 +72,7 @@ impl Connections {
     }
 
     /// Adds the offers of this machine itself.
-    pub(super) fn with_own(self, own: Own) -> Self {
+    pub(super) fn with_own(self, own: OwnOffers) -> Self {
         Self { own: Some(own), ..self }
     }
 
@@ -103,19 +103,19 @@ impl Connections {
         };
         let mut to_node = to_node.lock().await;
         to_node.retain(|(connection, _)| connection.close_reason().is_none());
-        for (connection, form) in to_node.iter().filter(|(connection, _)| connection.has_path()) {
+        for (connection, framing) in to_node.iter().filter(|(connection, _)| connection.has_path()) {
             // Opening would wait if the connection has as many streams as the node allows.
             if let Some(Ok(streams)) = connection.open_bi().now_or_never() {
-                return Ok(Stream::new(*form, streams));
+                return Ok(Stream::new(*framing, streams));
             }
         }
-        let (connection, form) = self.connect(node, wait_for).await?;
+        let (connection, framing) = self.connect(node, wait_for).await?;
         let streams = connection.open_bi().await?;
-        to_node.push((connection, form));
-        Ok(Stream::new(form, streams))
+        to_node.push((connection, framing));
+        Ok(Stream::new(framing, streams))
     }
 
-    async fn connect(&self, node: &str, wait_for: WaitFor) -> io::Result<(Connection, Form)> {
+    async fn connect(&self, node: &str, wait_for: WaitFor) -> io::Result<(Connection, Framing)> {
         let mut absent = None;
         let connecting = async {
             match self.connect_to(node, false).await {
@@ -134,15 +134,15 @@ impl Connections {
         }
     }
 
-    async fn connect_to(&self, node: &str, wait: bool) -> Result<(Connection, Form), ConnectError> {
+    async fn connect_to(&self, node: &str, wait: bool) -> Result<(Connection, Framing), ConnectError> {
         let connect = async |protocol: &Protocol| {
             if wait { protocol.connect_when_present(node).await } else { protocol.connect(node).await }
         };
         match connect(&self.streams).await {
             Err(ConnectError::Handshake(HandshakeError::ProtocolNotAccepted)) => {
-                connect(&self.first_streams).await.map(|connection| (connection, Form::Plain))
+                connect(&self.first_streams).await.map(|connection| (connection, Framing::Plain))
             }
-            connected => connected.map(|connection| (connection, Form::Chunks)),
+            connected => connected.map(|connection| (connection, Framing::Chunks)),
         }
     }
 

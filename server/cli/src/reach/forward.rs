@@ -6,7 +6,7 @@ use tokio::net::TcpStream;
 
 use super::answer::splice_tcp;
 use super::connections::{Connections, WaitFor};
-use super::listen::{Lead, Listener, listen, unavailable};
+use super::listen::{Destination, Listener, listen, unavailable};
 use crate::args::{ForwardArgs, Target};
 use crate::exit::Failure;
 
@@ -17,7 +17,7 @@ pub(crate) async fn forward(args: ForwardArgs) -> Result<(), Failure> {
         let bound = Listener::bind(route.listen, route.is_udp).await;
         let listener = bound.map_err(|error| unavailable(route.listen, &error))?;
         told.push(format!("{} leads to {}", listener.label().map_err(Failure::failed)?, route.target));
-        leads.push((Lead::Offer(route.target), listener));
+        leads.push((Destination::Offer(route.target), listener));
     }
     listen(&args.guest, "forward", &told.join("\n"), leads).await
 }

@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_stay_what_they_are() {
+    fn arguments_are_quoted_for_systemd() {
         let unit = unit(
             Path::new("/opt/my apps/meetpoint"),
             &[r#"--inbox=/home/a "b"\c/100%$"#.to_owned()],

@@ -19,7 +19,7 @@ use crate::operator::table::Table;
 use crate::output;
 
 /// Most machines that are queried concurrently.
-const ASKED_AT_ONCE: usize = 16;
+const MAX_CONCURRENT_QUERIES: usize = 16;
 /// Timeout for a path to a machine and its answer, if all machines are queried.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -85,8 +85,11 @@ pub(super) async fn machines(guest: &GuestArgs, command: &str) -> Result<Vec<Mac
             Some(Machine { name, offers })
         }
     });
-    let mut machines: Vec<Machine> =
-        stream::iter(asked).buffer_unordered(ASKED_AT_ONCE).filter_map(std::future::ready).collect().await;
+    let mut machines: Vec<Machine> = stream::iter(asked)
+        .buffer_unordered(MAX_CONCURRENT_QUERIES)
+        .filter_map(std::future::ready)
+        .collect()
+        .await;
     access.leave().await;
     if !own.is_empty() {
         machines.push(Machine { name: own, offers: Some(offers) });

@@ -84,14 +84,14 @@ pub(super) fn unavailable(port: impl Display, error: &io::Error) -> Failure {
 /// The destination of a listener's connections.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Lead {
+pub(super) enum Destination {
     /// One offer.
     Offer(Target),
     /// The offer that each connection requests.
     Proxy,
 }
 
-impl Lead {
+impl Destination {
     /// Serves a port until the future is dropped. `warn` gets warnings for the user.
     pub(super) async fn serve(
         self,
@@ -143,10 +143,10 @@ impl Lead {
 }
 
 /// The node that a UDP listener forwards to.
-fn datagrams_to((lead, listener): &(Lead, Listener)) -> Option<&str> {
+fn datagrams_to((lead, listener): &(Destination, Listener)) -> Option<&str> {
     match (lead, listener) {
-        (Lead::Offer(target), Listener::Udp(_)) => Some(&target.node),
-        (Lead::Offer(_), Listener::Tcp(_)) | (Lead::Proxy, _) => None,
+        (Destination::Offer(target), Listener::Udp(_)) => Some(&target.node),
+        (Destination::Offer(_), Listener::Tcp(_)) | (Destination::Proxy, _) => None,
     }
 }
 
@@ -155,7 +155,7 @@ pub(super) async fn listen(
     args: &GuestArgs,
     command: &str,
     told: &str,
-    leads: Vec<(Lead, Listener)>,
+    leads: Vec<(Destination, Listener)>,
 ) -> Result<(), Failure> {
     let mut stop = Stop::with_terminal()?;
     // The node of this machine also forwards to its own offers, but not to UDP ports.

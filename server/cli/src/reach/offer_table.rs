@@ -102,12 +102,12 @@ impl Guest {
 }
 
 /// The record of one stream from a node to an offer. Dropping this removes it.
-pub(super) struct Use {
+pub(super) struct UseGuard {
     table: Arc<OfferTable>,
     of: (String, String),
 }
 
-impl Drop for Use {
+impl Drop for UseGuard {
     fn drop(&mut self) {
         let mut uses = self.table.uses();
         if let Some(at) = uses.iter().position(|other| *other == self.of) {
@@ -225,7 +225,7 @@ impl OfferTable {
     }
 
     /// Finds an offer for a node that wants to use it now.
-    pub(super) fn take(self: &Arc<Self>, guest: &Guest, offer: &str) -> Result<(Use, Address), String> {
+    pub(super) fn take(self: &Arc<Self>, guest: &Guest, offer: &str) -> Result<(UseGuard, Address), String> {
         let (name, user) = (&self.name, &guest.name);
         let offers = self.offers.lock();
         let allowed = || offers.iter().filter(|(_, offered)| offered.is_for(guest));
@@ -244,7 +244,7 @@ impl OfferTable {
             }
             uses.push(of.clone());
             self.changed.notify_one();
-            Use { table: self.clone(), of }
+            UseGuard { table: self.clone(), of }
         };
         tracing::info!(node = user, offer, "in use");
         Ok((in_use, offered.address.clone()))

@@ -8,16 +8,16 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf, split};
 
 use super::answer::{Local, open};
-use super::offer_table::{Guest, OfferTable, Use};
+use super::offer_table::{Guest, OfferTable, UseGuard};
 use super::stream::Stream;
 
 /// The machine, as a guest of its own.
-pub(super) struct Own {
+pub(super) struct OwnOffers {
     table: Arc<OfferTable>,
     guest: Guest,
 }
 
-impl Own {
+impl OwnOffers {
     pub(super) fn new(table: Arc<OfferTable>, guest: Guest) -> Self {
         Self { table, guest }
     }
@@ -40,7 +40,7 @@ impl Own {
 struct Connection {
     local: Local,
     is_finished: bool,
-    _in_use: Use,
+    _in_use: UseGuard,
 }
 
 impl Drop for Connection {

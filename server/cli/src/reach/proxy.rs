@@ -12,17 +12,17 @@ use tokio::time::timeout;
 
 use super::answer::splice_tcp;
 use super::connections::{Connections, WaitFor};
-use super::listen::{Lead, Listener, listen, unavailable};
+use super::listen::{Destination, Listener, listen, unavailable};
 use super::stream::Stream;
 use super::{requests, socks};
 use crate::args::{ProxyArgs, Target};
 use crate::exit::Failure;
 
 /// The suffix of host names that stand for nodes.
-const ENDING: &str = ".meet";
+const HOST_SUFFIX: &str = ".meet";
 /// The suffix for browsers. `.meet` is also a domain of the Internet, whose pages they open only by HTTPS, while `.internal` is reserved
 /// for private names.
-const BROWSER_ENDING: &str = ".meet.internal";
+const BROWSER_HOST_SUFFIX: &str = ".meet.internal";
 /// Timeout for a client to name its destination.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a program to read an answer and to close.
@@ -39,9 +39,9 @@ pub(crate) async fn proxy(args: ProxyArgs) -> Result<(), Failure> {
     let listener = bound.map_err(|error| unavailable(format_args!("--listen {}", args.listen), &error))?;
     let addr = listener.local_addr().map_err(Failure::failed)?;
     let told = format!(
-        "socks5h://{addr} and http://{addr} lead to NODE{ENDING}:PORT, in browsers NODE{BROWSER_ENDING}:PORT"
+        "socks5h://{addr} and http://{addr} lead to NODE{HOST_SUFFIX}:PORT, in browsers NODE{BROWSER_HOST_SUFFIX}:PORT"
     );
-    listen(&args.guest, "proxy", &told, vec![(Lead::Proxy, Listener::Tcp(listener))]).await
+    listen(&args.guest, "proxy", &told, vec![(Destination::Proxy, Listener::Tcp(listener))]).await
 }
 
 /// Connects a client to the offer that it requests.
@@ -101,14 +101,14 @@ pub(super) async fn close(mut tcp: TcpStream) {
 fn target(asked: &str) -> io::Result<Target> {
     let parts = asked.rsplit_once(':').and_then(|(host, port)| {
         let host = host.strip_suffix('.').unwrap_or(host);
-        let node = [BROWSER_ENDING, ENDING].into_iter().find_map(|ending| {
+        let node = [BROWSER_HOST_SUFFIX, HOST_SUFFIX].into_iter().find_map(|ending| {
             let (node, own) = host.split_at_checked(host.len().checked_sub(ending.len())?)?;
             own.eq_ignore_ascii_case(ending).then_some(node)
         });
         Some((node.filter(|node| !node.is_empty())?, port))
     });
     let (node, port) = parts.ok_or_else(|| {
-        let why = format!("{asked:?}: this proxy leads to NODE{ENDING}:PORT only");
+        let why = format!("{asked:?}: this proxy leads to NODE{HOST_SUFFIX}:PORT only");
         io::Error::new(io::ErrorKind::PermissionDenied, why)
     })?;
     Ok(Target { node: node.to_owned(), offer: port.to_owned() })
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_lead_to_nodes_and_nowhere_else() {
+    fn only_node_names_are_accepted_as_targets() {
         for name in [
             "home.meet:8080",
             "home.meet.internal:8080",

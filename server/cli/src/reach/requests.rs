@@ -30,9 +30,9 @@ const MAX_HEADERS: usize = 1_000;
 /// The proxy's name in `Via` (RFC 9110, section 7.6.3).
 const PSEUDONYM: &str = "meetpoint";
 /// A client may take this long for the head of its next request.
-const IDLE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Hop-by-hop headers (RFC 9110, section 7.6.1), beside those that `Connection` names. The framing of the body is set anew.
-const OF_ONE_HOP: [HeaderName; 8] = [
+const HOP_BY_HOP_HEADERS: [HeaderName; 8] = [
     header::CONNECTION,
     HeaderName::from_static("keep-alive"),
     HeaderName::from_static("proxy-connection"),
@@ -51,7 +51,7 @@ pub(super) async fn serve(connections: &Connections, read: Vec<u8>, mut tcp: Tcp
     let io = TokioIo::new(join(read.chain(from), to));
     let service = service_fn(|request| async { Ok::<_, Infallible>(answer(connections, request).await) });
     let mut http = hyper::server::conn::http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(IDLE);
+    http.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT);
     // Old devices understand `Host`, but not `host`.
     http.preserve_header_case(true).title_case_headers(true).max_headers(MAX_HEADERS);
     let served = http.serve_connection(io, service).await;
@@ -192,7 +192,7 @@ fn keep_end_to_end(headers: &mut HeaderMap) {
         .flat_map(|value| value.split(','))
         .filter_map(|name| name.trim().parse().ok())
         .collect();
-    for name in OF_ONE_HOP.iter().chain(&named) {
+    for name in HOP_BY_HOP_HEADERS.iter().chain(&named) {
         headers.remove(name);
     }
 }
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_loses_what_is_for_the_proxy() {
+    fn hop_by_hop_headers_are_removed() {
         let request = Request::get("http://home.meet:8080/a?b=c")
             .header("host", "elsewhere")
             .header("proxy-connection", "keep-alive")
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn only_whole_urls_are_for_a_proxy() {
+    fn only_absolute_urls_are_proxied() {
         for (uri, expect) in [
             ("http://home.meet/", Some("home.meet:80")),
             ("http://[::1]:8080/", Some("[::1]:8080")),

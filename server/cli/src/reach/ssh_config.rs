@@ -22,9 +22,9 @@ use crate::output;
 
 /// The offer that is an SSH server.
 const OFFER: &str = "ssh";
-const FIRST: &str = "# The next lines are those of `meetpoint ssh-config`, which replaces them, or takes them out with --remove.\n";
+const BEGIN_MARKER: &str = "# The next lines are those of `meetpoint ssh-config`, which replaces them, or takes them out with --remove.\n";
 /// The end of the entries. `Host *` makes the following lines apply to all hosts again, as at the top of the file.
-const LAST: &str = "Host *\n# The lines of `meetpoint ssh-config` end here.\n";
+const END_MARKER: &str = "Host *\n# The lines of `meetpoint ssh-config` end here.\n";
 
 /// Writes or removes the entries.
 pub(crate) async fn ssh_config(args: SshConfigArgs) -> Result<(), Failure> {
@@ -79,7 +79,8 @@ async fn offered(args: &SshConfigArgs) -> Result<BTreeSet<String>, Failure> {
 
 /// The hosts of this command's lines, and the text without these.
 fn split(text: &str) -> (BTreeSet<String>, String) {
-    let parts = text.split_once(FIRST).and_then(|(before, rest)| Some((before, rest.split_once(LAST)?)));
+    let parts =
+        text.split_once(BEGIN_MARKER).and_then(|(before, rest)| Some((before, rest.split_once(END_MARKER)?)));
     let Some((before, (lines, behind))) = parts else { return (BTreeSet::new(), text.to_owned()) };
     let hosts = lines.lines().filter_map(|line| line.strip_prefix("Host ")?.split(' ').next());
     (hosts.map(str::to_owned).collect(), format!("{before}{behind}"))
@@ -88,14 +89,14 @@ fn split(text: &str) -> (BTreeSet<String>, String) {
 fn block(program: &Path, hosts: &BTreeSet<String>) -> String {
     // A shell runs the command, after OpenSSH has replaced what begins with `%`.
     let program = program.display().to_string().replace('\'', "'\\''").replace('%', "%%");
-    let mut lines = FIRST.to_owned();
+    let mut lines = BEGIN_MARKER.to_owned();
     for host in hosts {
         let small = host.to_ascii_lowercase();
         let also = if small == *host { String::new() } else { format!(" {small}") };
         // Writing to a string does not fail.
         let _ = writeln!(lines, "Host {host}{also}\n    ProxyCommand '{program}' pipe {host}:{OFFER}");
     }
-    lines + LAST
+    lines + END_MARKER
 }
 
 /// Replaces the file, and keeps its mode. A new file gets mode 0600.

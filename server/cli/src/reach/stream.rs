@@ -32,7 +32,7 @@ const TAKEN: u32 = 2;
 
 /// The framing of a stream's bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum Framing {
     /// `offers/1`.
     Plain,
     /// `offers/2`.
@@ -62,21 +62,21 @@ pub(super) struct Stream {
 
 impl Stream {
     /// A stream to another node.
-    pub(super) fn new(form: Form, (send, recv): (SendStream, RecvStream)) -> Self {
-        let receipt = send.stopped().map(move |stopped| match (stopped?, form) {
-            (None, Form::Plain) => Ok(()),
-            (Some(code), Form::Chunks) if code == TAKEN.into() => Ok(()),
+    pub(super) fn new(framing: Framing, (send, recv): (SendStream, RecvStream)) -> Self {
+        let receipt = send.stopped().map(move |stopped| match (stopped?, framing) {
+            (None, Framing::Plain) => Ok(()),
+            (Some(code), Framing::Chunks) if code == TAKEN.into() => Ok(()),
             _ => Err(io::Error::other("not all that was sent has been taken")),
         });
         let recv = BufReader::with_capacity(BUFFER_LEN, recv);
-        let (send, recv): (Sending, Box<dyn Receiving>) = match form {
-            Form::Plain => (Box::new(PlainSending { send, is_finished: false }), Box::new(recv)),
-            Form::Chunks => (
+        let (send, recv): (Sending, Box<dyn Receiving>) = match framing {
+            Framing::Plain => (Box::new(PlainSending { send, is_finished: false }), Box::new(recv)),
+            Framing::Chunks => (
                 Box::new(ChunkSending { send, rest: Bytes::new(), is_ended: false }),
                 Box::new(ChunkReceiving { recv, length_start: None, left: 0, is_ended: false }),
             ),
         };
-        let reset_delay = if form == Form::Plain { RESET_DELAY } else { Duration::ZERO };
+        let reset_delay = if framing == Framing::Plain { RESET_DELAY } else { Duration::ZERO };
         Self { send, recv, is_asked: false, receipt: receipt.boxed(), reset_delay }
     }
 

@@ -16,8 +16,8 @@ use super::install::install;
 use super::local::{Client, ControlSocket};
 use super::manage::Manager;
 use super::offer_table::{Guest, OfferTable};
-use super::own::Own;
-use super::stream::Form;
+use super::own::OwnOffers;
+use super::stream::Framing;
 use super::{SESSION_TIMEOUT, answer, udp};
 use crate::args::UpArgs;
 use crate::exit::Failure;
@@ -94,7 +94,7 @@ async fn stay(args: &UpArgs, table: &Arc<OfferTable>, stop: &mut Stop) -> Result
     let node = Arc::new(node);
     let itself = Guest { name: node.name().to_owned(), id: node.id().to_string(), tags: args.tags.clone() };
     let connections =
-        Connections::new(&node).map_err(Failure::failed)?.with_own(Own::new(table.clone(), itself));
+        Connections::new(&node).map_err(Failure::failed)?.with_own(OwnOffers::new(table.clone(), itself));
     let connections = Arc::new(connections);
     let manager = Arc::new(Manager { args: args.clone(), table: table.clone(), node: node.clone() });
     let control_socket = ControlSocket::open(&login).await.unwrap_or_else(|error| {
@@ -103,8 +103,8 @@ async fn stay(args: &UpArgs, table: &Arc<OfferTable>, stop: &mut Stop) -> Result
     });
     output::print(table.summary())?;
     let outcome = tokio::select! {
-        outcome = serve(&connections.streams, |guest| answer::serve_guest(table.clone(), guest, Form::Chunks)) => outcome,
-        outcome = serve(&connections.first_streams, |guest| answer::serve_guest(table.clone(), guest, Form::Plain)) => outcome,
+        outcome = serve(&connections.streams, |guest| answer::serve_guest(table.clone(), guest, Framing::Chunks)) => outcome,
+        outcome = serve(&connections.first_streams, |guest| answer::serve_guest(table.clone(), guest, Framing::Plain)) => outcome,
         outcome = serve(&connections.datagrams, |guest| udp::serve_guest(table.clone(), guest)) => outcome,
         () = serve_commands(control_socket.as_ref(), &manager, &connections) => Ok(()),
         never = outage::report(node.events(), &login) => match never {},
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refused_machine_asks_ever_less_often() {
+    fn refused_machine_backs_off_exponentially() {
         let minutes = |minutes: u64| Duration::from_secs(minutes * 60);
         let mut wait = None;
         for expect in [1, 2, 4, 8, 16, 32, 60, 60] {

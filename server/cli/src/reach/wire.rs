@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_on_the_wire() {
+    fn wire_format_is_stable() {
         for (ask, text) in [(Ask::Open("ssh".to_owned()), r#"{"open":"ssh"}"#), (Ask::List, r#""list""#)] {
             assert_eq!(serde_json::to_string(&ask).expect("JSON"), text);
             assert_eq!(serde_json::from_str::<Ask>(text).expect("a question"), ask);

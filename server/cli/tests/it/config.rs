@@ -209,18 +209,18 @@ fn check(command: &str, rows: &[Row]) {
 }
 
 #[test]
-fn serve_names_the_flag_the_value_and_what_may_be() {
+fn serve_error_names_flag_value_and_allowed_values() {
     check("serve", SERVE);
 }
 
 #[test]
-fn node_names_the_flag_the_value_and_what_may_be() {
+fn node_error_names_flag_value_and_allowed_values() {
     check("node", NODE);
 }
 
 /// Errors of the command line itself.
 #[test]
-fn a_line_that_makes_no_sense_is_answered_by_one() {
+fn invalid_command_line_gives_a_one_line_error() {
     for (args, says) in [
         (&["serv"][..], "serve"),
         (&["serve", "--htp", "x"], "--http"),
@@ -240,7 +240,7 @@ fn a_line_that_makes_no_sense_is_answered_by_one() {
 }
 
 #[test]
-fn each_value_is_told_with_its_origin() {
+fn config_explain_shows_the_origin_of_each_value() {
     let args = "config explain --json serve --http 127.0.0.1:9 --join-token hunter2hunter2hunter2";
     let args: Vec<String> = args.split(' ').map(str::to_owned).collect();
     let variables = [("MEETPOINT_STUN_BUDGET", "7"), ("MEETPOINT_ADMIN_TOKEN", "hunter3hunter3hunter3")];

@@ -40,7 +40,7 @@ fn the_unit_can_bind_port_443() {
 
 /// The unit has systemd retry after all exit codes but 2.
 #[test]
-fn what_may_work_later_is_retried() {
+fn temporary_failures_exit_with_a_code_that_systemd_retries() {
     assert!(UNIT.contains("\nRestart=on-failure\n") && UNIT.contains("\nRestartPreventExitStatus=2\n"));
     let dir = Scratch::new();
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn table() {
+    fn secrets_are_redacted_and_other_text_is_kept() {
         let redactor = Redactor::of(vec!["winter garden".to_owned(), "short".to_owned()]);
         let check = |text: &str, expect: &str| assert_eq!(redactor.clean(text), expect, "{text}");
         check("all is well, short as it is\n", "all is well, short as it is\n");

@@ -27,7 +27,7 @@ type Hash = [u8; 32];
 
 /// Whether a failed file stops the transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Manner {
+pub(super) enum TransferMode {
     /// All files or none, as in the first releases.
     Together,
     /// Each file succeeds or fails independently.
@@ -74,7 +74,7 @@ impl Entry {
 
 /// The part of a file that the receiver has.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Known {
+struct ExistingPart {
     len: u64,
     /// The SHA-256 of these bytes.
     sha256: Hash,
@@ -87,7 +87,7 @@ struct Known {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Reply {
-    Known(Vec<Known>),
+    Known(Vec<ExistingPart>),
     Received,
     /// All files arrived except these: their indices in the list, with the reasons.
     ReceivedBut(Vec<(usize, String)>),
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_gets_its_name_only_if_it_is_whole() {
+    fn file_is_published_only_when_complete() {
         let inbox = tempfile::tempdir().expect("a directory");
         let there = || {
             let names = std::fs::read_dir(inbox.path()).expect("a directory").flatten();
@@ -178,7 +178,7 @@ mod tests {
         ] {
             let files = Inbox { folder: inbox.path().to_owned(), replaces: false };
             assert_eq!(
-                files.receive(&Sender::Accepted, Manner::Together, &said[..], io::sink()).is_ok(),
+                files.receive(&Sender::Accepted, TransferMode::Together, &said[..], io::sink()).is_ok(),
                 is_whole
             );
             assert_eq!(there(), left);

@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 /// Deepest nesting of folders.
 const MAX_DEPTH: usize = 64;
 /// Longest name that is repeated in the temporary name, which has a few bytes more: most file systems allow 255, and some 143.
-const MAX_KEPT_LEN: usize = 128;
+const MAX_PARTIAL_STEM_LEN: usize = 128;
 
 /// The path of a file below the inbox; `None` if the sender's path is not acceptable.
 pub(super) fn place(inbox: &Path, path: &[&[u8]]) -> Option<PathBuf> {
@@ -55,7 +55,7 @@ pub(super) fn printable(name: &str) -> String {
 /// The path of a file until it is complete.
 pub(super) fn partial(place: &Path) -> PathBuf {
     let name = place.file_name().unwrap_or_default();
-    let kept = if name.len() > MAX_KEPT_LEN {
+    let kept = if name.len() > MAX_PARTIAL_STEM_LEN {
         HEXLOWER.encode(&Sha256::digest(name.as_bytes())).into()
     } else {
         name.to_owned()
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sender_stays_in_the_inbox() {
+    fn sender_cannot_write_outside_the_inbox() {
         for (path, expect) in [
             (&[&b"a.txt"[..]][..], Some(&b"/in/a.txt"[..])),
             (&[b"photos", "März 1.jpg".as_bytes()], Some("/in/photos/März 1.jpg".as_bytes())),
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_spelled() {
+    fn bytes_that_are_not_utf8_are_percent_encoded() {
         assert_eq!(spell(OsStr::from_bytes(b"Gr\xfcn \xc3\xbc")), "Gr%FCn ü");
     }
 }

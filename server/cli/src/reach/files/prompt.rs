@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_names_what_comes() {
+    fn prompt_lists_the_incoming_files() {
         let entry = |path: &[&str]| Entry {
             path: path.iter().map(|part| (*part).to_owned()).collect(),
             len: 1_500_000,

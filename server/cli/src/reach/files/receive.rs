@@ -18,7 +18,10 @@ use sha2::{Digest as _, Sha256};
 
 use super::names::{partial, place};
 use super::segments::Segments;
-use super::{BUFFER_LEN, Entry, Hash, Known, Manner, Reply, copy, hash_start, prompt, read_json, write_json};
+use super::{
+    BUFFER_LEN, Entry, ExistingPart, Hash, Reply, TransferMode, copy, hash_start, prompt, read_json,
+    write_json,
+};
 
 /// Longest wait for an interrupted transfer to release its file.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,7 +33,7 @@ struct Target {
     place: PathBuf,
     /// Whether the file exists already, judging by its length.
     is_there: bool,
-    known: Known,
+    known: ExistingPart,
     /// The widest permissions that the file may get.
     allowed: u32,
 }
@@ -59,7 +62,7 @@ struct Received {
 }
 
 /// The outcome of one file.
-enum Taken {
+enum FileOutcome {
     Whole,
     /// The sender could not read the file to its end, and reports that to its user.
     GivenUp,
@@ -88,21 +91,24 @@ impl Inbox {
     pub(in crate::reach) fn receive(
         &self,
         sender: &Sender,
-        manner: Manner,
+        transfer_mode: TransferMode,
         from: impl Read,
         mut to: impl Write,
     ) -> io::Result<BTreeSet<String>> {
         let mut from = BufReader::with_capacity(BUFFER_LEN, from);
         let entries: Vec<Entry> = read_json(&mut from)?;
-        let received =
-            agreed(sender, &entries).and_then(|()| self.prepare(entries, manner)).and_then(|targets| {
+        let received = agreed(sender, &entries).and_then(|()| self.prepare(entries, transfer_mode)).and_then(
+            |targets| {
                 let known = targets.iter().map(|target| match target {
                     Ok(target) => target.known.clone(),
-                    Err(error) => Known { refused: Some(error.to_string()), ..Known::default() },
+                    Err(error) => {
+                        ExistingPart { refused: Some(error.to_string()), ..ExistingPart::default() }
+                    }
                 });
                 write_json(&mut to, &Reply::Known(known.collect()))?;
-                self.take_all(&targets, manner, &mut from)
-            });
+                self.take_all(&targets, transfer_mode, &mut from)
+            },
+        );
         let reply = match &received {
             Ok(Received { failed, .. }) if failed.is_empty() => Reply::Received,
             Ok(Received { failed, .. }) => Reply::ReceivedBut(failed.clone()),
@@ -113,12 +119,16 @@ impl Inbox {
     }
 
     /// Determines how much of each file exists, and refuses files that would replace another.
-    fn prepare(&self, entries: Vec<Entry>, manner: Manner) -> io::Result<Vec<io::Result<Target>>> {
+    fn prepare(
+        &self,
+        entries: Vec<Entry>,
+        transfer_mode: TransferMode,
+    ) -> io::Result<Vec<io::Result<Target>>> {
         let mut places = BTreeSet::new();
         let targets = entries.into_iter().map(|entry| self.find(entry, &mut places));
-        match manner {
-            Manner::Together => targets.map(|target| target.map(Ok)).collect(),
-            Manner::Each => Ok(targets.collect()),
+        match transfer_mode {
+            TransferMode::Together => targets.map(|target| target.map(Ok)).collect(),
+            TransferMode::Each => Ok(targets.collect()),
         }
     }
 
@@ -147,26 +157,26 @@ impl Inbox {
     fn take_all(
         &self,
         targets: &[io::Result<Target>],
-        manner: Manner,
+        transfer_mode: TransferMode,
         from: &mut impl Read,
     ) -> io::Result<Received> {
         let (mut received, mut was_full) = (Received::default(), false);
         for (at, target) in targets.iter().enumerate() {
             let Ok(target) = target else { continue };
-            let taken = match manner {
-                Manner::Together => self.take(target, from).map(|()| Taken::Whole)?,
-                Manner::Each => self.take_one(target, from)?,
+            let taken = match transfer_mode {
+                TransferMode::Together => self.take(target, from).map(|()| FileOutcome::Whole)?,
+                TransferMode::Each => self.take_one(target, from)?,
             };
             match taken {
-                Taken::Whole => {
+                FileOutcome::Whole => {
                     let name =
                         target.place.strip_prefix(&self.folder).ok().and_then(|path| path.iter().next());
                     received.names.extend(name.map(|name| name.display().to_string()));
                 }
-                Taken::GivenUp => {}
+                FileOutcome::GivenUp => {}
                 // A smaller file may fit after one that did not. After two failures the disk counts as full.
-                Taken::Failed(error) if is_full(&error) && was_full => return Err(error),
-                Taken::Failed(error) => {
+                FileOutcome::Failed(error) if is_full(&error) && was_full => return Err(error),
+                FileOutcome::Failed(error) => {
                     was_full = is_full(&error);
                     received.failed.push((at, error.to_string()));
                     continue;
@@ -178,17 +188,17 @@ impl Inbox {
     }
 
     /// Receives a file whose failure does not stop the following ones.
-    fn take_one(&self, target: &Target, from: &mut impl Read) -> io::Result<Taken> {
+    fn take_one(&self, target: &Target, from: &mut impl Read) -> io::Result<FileOutcome> {
         let mut file = Segments::new(from);
         let taken = self.take(target, &mut file);
         if !file.finish()? {
             // The partial file may not exist.
             let _ = fs::remove_file(partial(&target.place));
-            return Ok(Taken::GivenUp);
+            return Ok(FileOutcome::GivenUp);
         }
         Ok(match taken {
-            Ok(()) => Taken::Whole,
-            Err(error) => Taken::Failed(error),
+            Ok(()) => FileOutcome::Whole,
+            Err(error) => FileOutcome::Failed(error),
         })
     }
 
@@ -329,12 +339,12 @@ fn exists(name: &str) -> io::Error {
     io::Error::other(format!("{name:?} is there already, and is another file: rename one of them"))
 }
 
-fn known(file: &Path, most: u64) -> io::Result<Known> {
+fn known(file: &Path, most: u64) -> io::Result<ExistingPart> {
     let mut file = match File::open(file) {
         Ok(file) => file,
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Known::default()),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(ExistingPart::default()),
         Err(error) => return Err(error),
     };
     let len = file.metadata()?.len().min(most);
-    Ok(Known { len, sha256: hash_start(&mut file, len)?.finalize().into(), refused: None })
+    Ok(ExistingPart { len, sha256: hash_start(&mut file, len)?.finalize().into(), refused: None })
 }

@@ -5,34 +5,34 @@
 
 use std::io::{self, Read, Write};
 
-use super::Manner;
+use super::TransferMode;
 
 /// The marker, in place of a length, for a file that the sender could not read.
 const GIVEN_UP: u32 = u32::MAX;
 
 /// The writer of one file's content to the receiver.
-pub(super) struct Outlet<'a, W> {
+pub(super) struct ContentWriter<'a, W> {
     to: &'a mut W,
-    manner: Manner,
+    transfer_mode: TransferMode,
     /// Whether the connection has failed, as opposed to the file.
     pub(super) is_broken: bool,
 }
 
-impl<'a, W: Write> Outlet<'a, W> {
-    pub(super) fn new(to: &'a mut W, manner: Manner) -> Self {
-        Self { to, manner, is_broken: false }
+impl<'a, W: Write> ContentWriter<'a, W> {
+    pub(super) fn new(to: &'a mut W, transfer_mode: TransferMode) -> Self {
+        Self { to, transfer_mode, is_broken: false }
     }
 
     /// Ends the file, which may be incomplete.
     pub(super) fn end(self, is_whole: bool) -> io::Result<()> {
-        match self.manner {
-            Manner::Together => Ok(()),
-            Manner::Each => self.to.write_all(&if is_whole { 0 } else { GIVEN_UP }.to_be_bytes()),
+        match self.transfer_mode {
+            TransferMode::Together => Ok(()),
+            TransferMode::Each => self.to.write_all(&if is_whole { 0 } else { GIVEN_UP }.to_be_bytes()),
         }
     }
 
     fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if self.manner == Manner::Each {
+        if self.transfer_mode == TransferMode::Each {
             let len = u32::try_from(bytes.len()).map_err(io::Error::other)?;
             self.to.write_all(&len.to_be_bytes())?;
         }
@@ -40,7 +40,7 @@ impl<'a, W: Write> Outlet<'a, W> {
     }
 }
 
-impl<W: Write> Write for Outlet<'_, W> {
+impl<W: Write> Write for ContentWriter<'_, W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let sent = if bytes.is_empty() { Ok(()) } else { self.send(bytes) };
         self.is_broken |= sent.is_err();

@@ -13,13 +13,14 @@ use sha2::{Digest as _, Sha256};
 use tokio_util::io::SyncIoBridge;
 
 use super::super::access::Access;
-use super::super::local::Verdict;
+use super::super::local::StreamOutcome;
 use super::super::stream::Stream;
 use super::super::wire::{self, Ask};
 use super::names::spell;
-use super::segments::Outlet;
+use super::segments::ContentWriter;
 use super::{
-    BUFFER_LEN, Entry, Hash, Known, MAX_LIST_LEN, Manner, Reply, copy, hash_start, read_json, write_json,
+    BUFFER_LEN, Entry, ExistingPart, Hash, MAX_LIST_LEN, Reply, TransferMode, copy, hash_start, read_json,
+    write_json,
 };
 use crate::args::SendFilesArgs;
 use crate::exit::Failure;
@@ -127,8 +128,8 @@ fn fitting(files: &[(PathBuf, Entry)]) -> usize {
 async fn deliver(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) -> Result<Sent, Failure> {
     let mut left_out = 0;
     loop {
-        let (stream, verdict, manner) = ask(access, node).await?;
-        if manner == Manner::Together {
+        let (stream, verdict, transfer_mode) = ask(access, node).await?;
+        if transfer_mode == TransferMode::Together {
             files.retain(|(path, _)| {
                 let is_short = path.file_name().is_none_or(|name| name.len() <= MAX_FORMER_NAME_LEN);
                 if !is_short {
@@ -143,7 +144,7 @@ async fn deliver(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) 
         }
         let (to, from) = (SyncIoBridge::new(stream.send), SyncIoBridge::new(stream.recv));
         let sending = tokio::task::spawn_blocking(move || {
-            let outcome = transfer(&files, manner, to, from);
+            let outcome = transfer(&files, transfer_mode, to, from);
             (files, outcome)
         });
         let (sent, outcome) = sending.await.map_err(Failure::failed)?;
@@ -161,7 +162,7 @@ async fn deliver(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) 
 }
 
 /// Opens a stream for files, and finds out which mode of transfer the other node supports.
-async fn ask(access: &Access, node: &str) -> Result<(Stream, Option<Verdict>, Manner), Failure> {
+async fn ask(access: &Access, node: &str) -> Result<(Stream, Option<StreamOutcome>, TransferMode), Failure> {
     let open = async |ask: Ask| {
         let (mut stream, verdict) = access.stream(node).await?;
         let opened = async {
@@ -174,10 +175,10 @@ async fn ask(access: &Access, node: &str) -> Result<(Stream, Option<Verdict>, Ma
     match opened {
         // The first releases do not know this request, and end the stream.
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => {}
-        opened => return opened.map(|()| (stream, verdict, Manner::Each)).map_err(Failure::failed),
+        opened => return opened.map(|()| (stream, verdict, TransferMode::Each)).map_err(Failure::failed),
     }
     let (opened, stream, verdict) = open(Ask::Files).await?;
-    opened.map(|()| (stream, verdict, Manner::Together)).map_err(Failure::failed)
+    opened.map(|()| (stream, verdict, TransferMode::Together)).map_err(Failure::failed)
 }
 
 /// All regular files that can be read, with their names at the other side.
@@ -245,7 +246,7 @@ fn entry(names: &[(OsString, u32)], len: u64) -> Entry {
 /// Sends files, and tells the user of those that fail.
 fn transfer(
     files: &[(PathBuf, Entry)],
-    manner: Manner,
+    transfer_mode: TransferMode,
     to: impl Write,
     mut from: impl Read,
 ) -> Result<Sent, Stopped> {
@@ -257,7 +258,7 @@ fn transfer(
         reply => return Err(refusal(reply).into()),
     };
     let mut sent = Sent::default();
-    match send_all(files, known, manner, &mut to, &mut sent) {
+    match send_all(files, known, transfer_mode, &mut to, &mut sent) {
         // The receiver may have sent the reason why it stopped reading.
         Err(Stopped::Failed(error)) => return Err(read_json(&mut from).map_or(error, refusal).into()),
         sending => sending?,
@@ -284,15 +285,15 @@ fn refusal(reply: Reply) -> io::Error {
 
 fn send_all(
     files: &[(PathBuf, Entry)],
-    known: Vec<Known>,
-    manner: Manner,
+    known: Vec<ExistingPart>,
+    transfer_mode: TransferMode,
     to: &mut impl Write,
     sent: &mut Sent,
 ) -> Result<(), Stopped> {
     let (mut progress, mut done) = (Progress::new(), 0);
     let total = files.iter().map(|(_, entry)| entry.len).sum();
     for (at, ((path, entry), known)) in files.iter().zip(known).enumerate() {
-        let mut outlet = Outlet::new(to, manner);
+        let mut outlet = ContentWriter::new(to, transfer_mode);
         let written = match &known.refused {
             Some(reason) => Err(io::Error::other(reason.clone())),
             None => send_file(path, entry, &known, &mut outlet, |start, count| {
@@ -305,10 +306,10 @@ fn send_all(
         if let Err(error) = written {
             // Dropping the old progress bar clears its line.
             progress = Progress::new();
-            match manner {
+            match transfer_mode {
                 _ if outlet.is_broken => return Err(error.into()),
-                Manner::Together => return Err(Stopped::At(at, error)),
-                Manner::Each => leave_out(&mut sent.left_out, path.display(), error),
+                TransferMode::Together => return Err(Stopped::At(at, error)),
+                TransferMode::Each => leave_out(&mut sent.left_out, path.display(), error),
             }
         }
         if known.refused.is_none() {
@@ -322,7 +323,7 @@ fn send_all(
 fn send_file(
     path: &Path,
     entry: &Entry,
-    known: &Known,
+    known: &ExistingPart,
     to: &mut impl Write,
     mut told: impl FnMut(u64, usize),
 ) -> io::Result<()> {
@@ -364,7 +365,7 @@ mod tests {
             assert!(count >= expect, "{count} files fit");
             let entries: Vec<&Entry> = files[..count].iter().map(|(_, entry)| entry).collect();
             write_json(&mut io::sink(), &entries).expect("a list");
-            let known = Known { len: u64::MAX, sha256: [255; 32], refused: None };
+            let known = ExistingPart { len: u64::MAX, sha256: [255; 32], refused: None };
             write_json(&mut io::sink(), &Reply::Known(vec![known; count])).expect("an answer");
         }
     }

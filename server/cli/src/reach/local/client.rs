@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 
-use super::super::listen::{Lead, Listener};
+use super::super::listen::{Destination, Listener};
 use super::super::manage::Question;
 use super::super::stream::Stream;
 use super::super::wire;
@@ -28,7 +28,7 @@ pub(in crate::reach) struct Client {
 }
 
 /// Reports how a stream has ended. Dropping this ends the stream.
-pub(in crate::reach) struct Verdict(OwnedReadHalf);
+pub(in crate::reach) struct StreamOutcome(OwnedReadHalf);
 
 /// The input of a command. At its regular end the node gets a byte on the control connection, which is missing if the command was killed.
 struct Input {
@@ -93,18 +93,18 @@ impl Client {
     }
 
     /// A stream to a node.
-    pub(in crate::reach) async fn stream(&self, node: &str) -> io::Result<(Stream, Verdict)> {
+    pub(in crate::reach) async fn stream(&self, node: &str) -> io::Result<(Stream, StreamOutcome)> {
         let (ours, theirs) = UnixStream::pair()?;
         let (mut asked, _) = connect(&self.socket).await?;
         descriptor::send(&asked, &Request::Stream(node.to_owned()), theirs.as_fd()).await?;
         drop(theirs);
         begun(&mut asked).await?;
         let ((recv, send), (verdict, end)) = (ours.into_split(), asked.into_split());
-        Ok((Stream::local(Input { send, end }, recv), Verdict(verdict)))
+        Ok((Stream::local(Input { send, end }, recv), StreamOutcome(verdict)))
     }
 
     /// Hands a listener to the node, which serves it. Returns when the node has ended.
-    pub(in crate::reach) async fn listen(&self, lead: &Lead, listener: &Listener) -> io::Result<()> {
+    pub(in crate::reach) async fn listen(&self, lead: &Destination, listener: &Listener) -> io::Result<()> {
         let (mut asked, _) = connect(&self.socket).await?;
         descriptor::send(&asked, &Request::Listen(lead.clone()), listener.as_fd()).await?;
         begun(&mut asked).await?;
@@ -131,7 +131,7 @@ async fn begun(asked: &mut UnixStream) -> io::Result<()> {
     }
 }
 
-impl Verdict {
+impl StreamOutcome {
     /// To be called when the stream has ended. An error says why it broke off.
     pub(in crate::reach) async fn wait(mut self) -> io::Result<()> {
         match wire::read(&mut self.0).await {

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::super::connections::Connections;
-use super::super::listen::{Lead, Listener};
+use super::super::listen::{Destination, Listener};
 use super::super::manage::Manager;
 use super::super::splice::{Ended, Side, splice};
 use super::super::{ACCEPT_RETRY_DELAY, wire};
@@ -134,7 +134,7 @@ async fn stream(
 }
 
 async fn listen(
-    lead: Lead,
+    lead: Destination,
     connections: Arc<Connections>,
     socket: OwnedFd,
     mut command: OwnedReadHalf,

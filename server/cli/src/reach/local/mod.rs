@@ -15,12 +15,12 @@ use meetpoint_proto::name::folded_name;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::listen::Lead;
+use super::listen::Destination;
 use super::manage::Question;
 use crate::home;
 use crate::login::Login;
 
-pub(super) use client::{Client, Verdict};
+pub(super) use client::{Client, StreamOutcome};
 pub(super) use control_socket::ControlSocket;
 
 /// The node's first message to each command.
@@ -37,7 +37,7 @@ enum Request {
     /// Connect the socket to a stream to this node.
     Stream(String),
     /// Serve the listener's connections until the command has exited.
-    Listen(Lead),
+    Listen(Destination),
     /// Write the answer to this question to the socket.
     Ask(Question),
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 /// A flow ends after this time without a datagram in either direction, as RFC 4787 recommends to NATs (REQ-5).
-pub(super) const SILENCE: Duration = Duration::from_secs(300);
+pub(super) const FLOW_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Most flows of one connection. Each takes a socket on the offering machine.
 pub(super) const MAX_FLOWS: usize = 512;
 
@@ -38,7 +38,7 @@ impl<T> Flows<T> {
 
     /// Removes the flows that have been idle for too long.
     pub(super) fn end_silent(&mut self, now: Instant) {
-        self.0.retain(|_, (_, heard)| now.saturating_duration_since(*heard) < SILENCE);
+        self.0.retain(|_, (_, heard)| now.saturating_duration_since(*heard) < FLOW_IDLE_TIMEOUT);
     }
 
     pub(super) fn has(&self, number: u32) -> bool {
@@ -55,21 +55,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flow_ends_by_silence() {
+    fn idle_flow_expires() {
         let start = Instant::now();
         let mut flows = Flows::default();
         flows.begin(start, 1, "one");
         flows.begin(start, 2, "two");
-        let later = start + SILENCE / 2;
+        let later = start + FLOW_IDLE_TIMEOUT / 2;
         assert_eq!(flows.heard(later, 2), Some(&"two"));
-        flows.end_silent(start + SILENCE);
+        flows.end_silent(start + FLOW_IDLE_TIMEOUT);
         assert!(!flows.has(1) && flows.has(2));
-        flows.end_silent(later + SILENCE);
+        flows.end_silent(later + FLOW_IDLE_TIMEOUT);
         assert!(flows.is_empty());
     }
 
     #[test]
-    fn a_new_flow_takes_the_place_of_the_most_silent_one() {
+    fn new_flow_evicts_the_longest_idle_one() {
         let start = Instant::now();
         let at = |number: usize| start + Duration::from_millis(number as u64);
         let mut flows = Flows::default();

@@ -10,8 +10,8 @@ use tokio::net::UdpSocket;
 use tokio::time::{interval, sleep, timeout};
 
 use super::flows::{Flows, MAX_FLOWS};
-use super::parts::Joiner;
-use super::{MAX_LEN, Out, SILENCE_CHECK_INTERVAL};
+use super::parts::Reassembler;
+use super::{FlowSender, IDLE_CHECK_INTERVAL, MAX_LEN};
 use crate::args::Target;
 use crate::reach::CONNECT_TIMEOUT;
 use crate::reach::wire::{self, Ask};
@@ -55,8 +55,9 @@ async fn open(protocol: &Protocol, target: &Target) -> io::Result<Connection> {
 
 /// Passes datagrams on until all flows have ended.
 async fn carry(socket: &UdpSocket, connection: &Connection) -> io::Result<()> {
-    let (out, mut joiner, mut senders) = (Out::new(connection), Joiner::default(), Senders::default());
-    let mut look = interval(SILENCE_CHECK_INTERVAL);
+    let (out, mut reassembler, mut senders) =
+        (FlowSender::new(connection), Reassembler::default(), Senders::default());
+    let mut idle_check = interval(IDLE_CHECK_INTERVAL);
     let mut payload = vec![0; MAX_LEN];
     loop {
         tokio::select! {
@@ -65,14 +66,14 @@ async fn carry(socket: &UdpSocket, connection: &Connection) -> io::Result<()> {
                 out.send(senders.flow(Instant::now(), from), &payload[..len])?;
             }
             part = connection.read_datagram() => {
-                if let Some((flow, payload)) = joiner.take(&part?)
+                if let Some((flow, payload)) = reassembler.take(&part?)
                     && let Some(sender) = senders.flows.heard(Instant::now(), flow)
                 {
                     // The program may have gone.
                     let _ = socket.send_to(&payload, sender).await;
                 }
             }
-            _ = look.tick() => if senders.all_silent(Instant::now()) {
+            _ = idle_check.tick() => if senders.all_silent(Instant::now()) {
                 return Ok(());
             },
         }

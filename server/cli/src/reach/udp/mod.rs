@@ -32,25 +32,25 @@ pub(super) const PROTOCOL: &str = "udp-offers/1";
 const MAX_LEN: usize = 65_527;
 /// Most bytes that may be queued for a slow path: as many as a UDP socket of Linux holds, so that a burst arrives as it would on one
 /// machine, but no datagram comes much too late.
-const MAX_WAITING: usize = 212_992;
+const MAX_QUEUED_BYTES: usize = 212_992;
 /// Time between two checks for idle flows.
-const SILENCE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Binds a socket with the largest buffer that the system grants without privileges: twice the default.
 pub(super) async fn bind(addr: SocketAddr) -> io::Result<UdpSocket> {
     let socket = UdpSocket::bind(addr).await?;
-    setsockopt(&socket, sockopt::RcvBuf, &MAX_WAITING)?;
+    setsockopt(&socket, sockopt::RcvBuf, &MAX_QUEUED_BYTES)?;
     Ok(socket)
 }
 
 /// Sends the datagrams of all flows of a connection.
-struct Out {
+struct FlowSender {
     connection: Connection,
     /// The number of the next datagram. Held until all parts of one are sent, so that parts of different ones do not mix.
     next: Mutex<u32>,
 }
 
-impl Out {
+impl FlowSender {
     fn new(connection: &Connection) -> Self {
         Self { connection: connection.clone(), next: Mutex::default() }
     }
@@ -58,7 +58,7 @@ impl Out {
     /// Sends a datagram, or drops it if too many are queued.
     fn send(&self, flow: u32, payload: &[u8]) -> io::Result<()> {
         let mut next = self.next.lock();
-        if self.connection.waiting_datagram_bytes() > MAX_WAITING {
+        if self.connection.waiting_datagram_bytes() > MAX_QUEUED_BYTES {
             return Ok(());
         }
         let max_len = self.connection.max_datagram_size().unwrap_or_default();

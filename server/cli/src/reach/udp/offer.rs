@@ -12,8 +12,8 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{interval, timeout};
 
 use super::flows::Flows;
-use super::parts::Joiner;
-use super::{MAX_LEN, Out, SILENCE_CHECK_INTERVAL, bind};
+use super::parts::Reassembler;
+use super::{FlowSender, IDLE_CHECK_INTERVAL, MAX_LEN, bind};
 use crate::args::Address;
 use crate::reach::answer::{ANSWER_TIMEOUT, refuse};
 use crate::reach::offer_table::OfferTable;
@@ -77,14 +77,14 @@ impl Drop for Socket {
 
 /// Passes datagrams on until the connection ends.
 async fn carry(guest: &Connection, address: SocketAddr) -> io::Result<()> {
-    let (out, flows) = (Arc::new(Out::new(guest)), Arc::new(Mutex::new(Sockets::default())));
-    let (mut answers, mut joiner) = (JoinSet::new(), Joiner::default());
-    let mut look = interval(SILENCE_CHECK_INTERVAL);
+    let (out, flows) = (Arc::new(FlowSender::new(guest)), Arc::new(Mutex::new(Sockets::default())));
+    let (mut answers, mut reassembler) = (JoinSet::new(), Reassembler::default());
+    let mut idle_check = interval(IDLE_CHECK_INTERVAL);
     loop {
         tokio::select! {
             part = guest.read_datagram() => {
                 let part = part?;
-                let Some((flow, payload)) = joiner.take(&part) else { continue };
+                let Some((flow, payload)) = reassembler.take(&part) else { continue };
                 if !flows.lock().has(flow) {
                     let Ok(socket) = connect(address).await else { continue };
                     let socket = Arc::new(socket);
@@ -97,7 +97,7 @@ async fn carry(guest: &Connection, address: SocketAddr) -> io::Result<()> {
                     let _ = socket.send(&payload).await;
                 }
             }
-            _ = look.tick() => {
+            _ = idle_check.tick() => {
                 flows.lock().end_silent(Instant::now());
                 while answers.try_join_next().is_some() {}
             }
@@ -106,7 +106,7 @@ async fn carry(guest: &Connection, address: SocketAddr) -> io::Result<()> {
 }
 
 /// Forwards the offered service's answers to a flow.
-async fn answer(flow: u32, socket: Arc<UdpSocket>, flows: Arc<Mutex<Sockets>>, out: Arc<Out>) {
+async fn answer(flow: u32, socket: Arc<UdpSocket>, flows: Arc<Mutex<Sockets>>, out: Arc<FlowSender>) {
     let mut payload = Vec::with_capacity(MAX_LEN);
     loop {
         payload.clear();

@@ -29,7 +29,7 @@ pub(super) fn split(flow: u32, number: u32, payload: &[u8], max_len: usize) -> i
 
 /// Reassembles datagrams from their parts.
 #[derive(Default)]
-pub(super) struct Joiner(VecDeque<Partial>);
+pub(super) struct Reassembler(VecDeque<Partial>);
 
 struct Partial {
     /// The numbers of the flow and of the datagram.
@@ -37,7 +37,7 @@ struct Partial {
     parts: Vec<Option<Vec<u8>>>,
 }
 
-impl Joiner {
+impl Reassembler {
     /// Adds a part. Returns the flow and the datagram once that is complete.
     pub(super) fn take<'a>(&mut self, part: &'a [u8]) -> Option<(u32, Cow<'a, [u8]>)> {
         let (header, payload) = part.split_first_chunk::<HEADER_LEN>()?;
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     /// About the smallest datagram size that QUIC offers.
-    const ROOM: usize = 1_100;
+    const MAX_PART_LEN: usize = 1_100;
 
     fn payload(len: usize) -> Vec<u8> {
         (0..len).map(|at| (at ^ (at >> 8)) as u8).collect()
@@ -80,45 +80,47 @@ mod tests {
 
     #[test]
     fn any_length_arrives_in_any_order() {
-        for len in [0, 1, ROOM - HEADER_LEN, ROOM - HEADER_LEN + 1, 1_452, 9_000, MAX_LEN] {
+        for len in [0, 1, MAX_PART_LEN - HEADER_LEN, MAX_PART_LEN - HEADER_LEN + 1, 1_452, 9_000, MAX_LEN] {
             let payload = payload(len);
-            let mut parts: Vec<Vec<u8>> = split(7, 1, &payload, ROOM).collect();
-            assert!(parts.iter().all(|part| part.len() <= ROOM), "{len}");
-            assert_eq!(parts.len(), len.div_ceil(ROOM - HEADER_LEN).max(1));
-            let mut joiner = Joiner::default();
+            let mut parts: Vec<Vec<u8>> = split(7, 1, &payload, MAX_PART_LEN).collect();
+            assert!(parts.iter().all(|part| part.len() <= MAX_PART_LEN), "{len}");
+            assert_eq!(parts.len(), len.div_ceil(MAX_PART_LEN - HEADER_LEN).max(1));
+            let mut reassembler = Reassembler::default();
             for _ in 0..2 {
                 parts.reverse();
                 let (last, first) = parts.split_last().expect("a part");
-                assert!(first.iter().all(|part| joiner.take(part).is_none()), "{len}");
-                assert_eq!(joiner.take(last), Some((7, payload.as_slice().into())), "{len}");
+                assert!(first.iter().all(|part| reassembler.take(part).is_none()), "{len}");
+                assert_eq!(reassembler.take(last), Some((7, payload.as_slice().into())), "{len}");
             }
         }
         assert_eq!(split(7, 1, &payload(MAX_LEN), 500).count(), 0);
     }
 
     #[test]
-    fn what_is_lost_holds_up_nothing_and_takes_little_room() {
-        let mut joiner = Joiner::default();
+    fn lost_parts_block_nothing_and_use_bounded_memory() {
+        let mut reassembler = Reassembler::default();
         let payload = payload(5_000);
         for number in 0..1_000 {
-            let parts: Vec<Vec<u8>> = split(1, number, &payload, ROOM).collect();
-            assert!(parts.iter().skip(1).all(|part| joiner.take(part).is_none()));
-            assert!(joiner.0.len() <= MAX_PARTIAL);
+            let parts: Vec<Vec<u8>> = split(1, number, &payload, MAX_PART_LEN).collect();
+            assert!(parts.iter().skip(1).all(|part| reassembler.take(part).is_none()));
+            assert!(reassembler.0.len() <= MAX_PARTIAL);
         }
-        let whole = split(1, 1_000, &payload, ROOM).filter_map(|part| joiner.take(&part).map(|_| ())).count();
+        let whole = split(1, 1_000, &payload, MAX_PART_LEN)
+            .filter_map(|part| reassembler.take(&part).map(|_| ()))
+            .count();
         assert_eq!(whole, 1);
     }
 
     #[test]
-    fn nonsense_is_dropped() {
-        let mut joiner = Joiner::default();
+    fn malformed_parts_are_dropped() {
+        let mut reassembler = Reassembler::default();
         let part = |at: u8, count: u8| [&[0; 8][..], &[at, count], &[1; 1_190]].concat();
         for bad in [Vec::new(), vec![0; HEADER_LEN - 1], part(0, 0), part(1, 1), part(0, 65), part(255, 255)]
         {
-            assert_eq!(joiner.take(&bad), None);
+            assert_eq!(reassembler.take(&bad), None);
         }
         // More than a datagram can have.
-        assert!((0..64).all(|at| joiner.take(&part(at, 64)).is_none()));
-        assert!(joiner.0.is_empty());
+        assert!((0..64).all(|at| reassembler.take(&part(at, 64)).is_none()));
+        assert!(reassembler.0.is_empty());
     }
 }

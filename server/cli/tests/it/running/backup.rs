@@ -13,7 +13,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use super::server::{Found, STEP_TIMEOUT, Server, look, meetpoint, run};
+use super::server::{RegistryContent, STEP_TIMEOUT, Server, meetpoint, read_registry, run};
 use super::small_disk::{fill, on_a_small_disk};
 use super::writers::{Acknowledged, WRITERS, Writers, numbers, port, seed};
 use crate::scratch::Scratch;
@@ -23,11 +23,11 @@ const COPIES: usize = 3;
 /// The exit code after Ctrl-C: 128 plus the signal's number, as in shells.
 pub(crate) const INTERRUPTED: i32 = 130;
 /// Space left on a full disk: enough for the audit log's entry about the backup, but not for the backup.
-const ROOM: u64 = 64 << 10;
+const FREE_BYTES: u64 = 64 << 10;
 
 /// Checks that the backup shows one moment: each writer has its first tokens, and its seed is at the position of the
 /// last token or of the one before.
-fn check_moment(found: &Found) -> Vec<u32> {
+fn check_moment(found: &RegistryContent) -> Vec<u32> {
     assert_eq!(found.tokens.len(), found.audited_tokens);
     let mut counts = Vec::new();
     for writer in 0..WRITERS {
@@ -46,7 +46,7 @@ fn check_moment(found: &Found) -> Vec<u32> {
 }
 
 #[test]
-fn a_copy_under_load_is_one_moment_and_makes_the_same_server() {
+fn backup_under_load_is_consistent_and_restores_the_same_server() {
     let dir = Scratch::new();
     let mut server = Server::start(&dir.path().join("data"), 0);
     let token = std::fs::read_to_string(server.data.join("join-token")).expect("a token");
@@ -67,7 +67,7 @@ fn a_copy_under_load_is_one_moment_and_makes_the_same_server() {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let mode = file.metadata().expect("a backup").permissions().mode() & 0o777;
         assert_eq!(mode, 0o600);
-        let counts = check_moment(&look(&file));
+        let counts = check_moment(&read_registry(&file));
         assert!(counts.iter().zip(&last).all(|(now, before)| now >= before), "{counts:?} after {last:?}");
         written.push(writers.answered.load(Ordering::Relaxed) - before);
         last = counts;
@@ -84,7 +84,7 @@ fn a_copy_under_load_is_one_moment_and_makes_the_same_server() {
     assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
     let told: Value = serde_json::from_slice(&restored.stdout).expect("JSON");
     assert_eq!(told["fingerprint"], fingerprint.as_str());
-    assert_eq!(check_moment(&look(&again.join("meetpoint.db"))), last);
+    assert_eq!(check_moment(&read_registry(&again.join("meetpoint.db"))), last);
     let mut server = Server::start(&again, port);
     assert_eq!(server.fingerprint, fingerprint);
     node.expect_line("joined again", STEP_TIMEOUT, joined).unwrap_or_else(|error| panic!("{error}"));
@@ -124,7 +124,7 @@ fn names(dir: &Path) -> Vec<String> {
 
 /// No failure leaves an incomplete backup behind.
 #[test]
-fn a_backup_is_whole_or_not_there() {
+fn failed_backup_leaves_no_incomplete_file() {
     let dir = Scratch::new();
     let mut server = Server::start(&dir.path().join("data"), 0);
     let target = dir.path().join("backups");
@@ -187,7 +187,7 @@ fn a_backup_is_whole_or_not_there() {
     std::fs::write(&file, "older").expect("written");
     let output = server.operate(&["backup", "--force"]).arg(&link).output().expect("it runs");
     assert!(output.status.success() && link.is_symlink(), "{output:?}");
-    assert_eq!(look(&file).audited_tokens, 0);
+    assert_eq!(read_registry(&file).audited_tokens, 0);
     // A backup in the place of the registry would make a server with other keys.
     let misplaced = dir.path().join("misplaced");
     std::fs::create_dir(&misplaced).expect("a directory");
@@ -274,7 +274,7 @@ pub(crate) fn interrupt(process: &Child) {
 
 /// The server's own disk is full while it creates a backup.
 #[test]
-fn a_backup_that_the_server_has_no_room_for_harms_nothing() {
+fn backup_on_a_full_server_disk_fails_without_harm() {
     let dir = Scratch::new();
     let disk = dir.path().join("disk");
     std::fs::create_dir(&disk).expect("a directory");
@@ -285,7 +285,7 @@ fn a_backup_that_the_server_has_no_room_for_harms_nothing() {
         // Space for the registry's own writes, but not for a copy.
         fill(&filler);
         let full = std::fs::OpenOptions::new().write(true).open(&filler).expect("the filler");
-        full.set_len(full.metadata().expect("its size").len() - ROOM).expect("some room");
+        full.set_len(full.metadata().expect("its size").len() - FREE_BYTES).expect("some room");
         // An open file keeps its space.
         drop(full);
         let output = back_up();
@@ -302,6 +302,6 @@ fn a_backup_that_the_server_has_no_room_for_harms_nothing() {
         std::fs::remove_file(&filler).expect("room");
         let output = back_up();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        assert_eq!(look(&file).audited_tokens, 1);
+        assert_eq!(read_registry(&file).audited_tokens, 1);
     });
 }

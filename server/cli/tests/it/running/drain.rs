@@ -8,12 +8,12 @@ use serde_json::Value;
 
 use super::node::{node, said};
 use super::server::{STEP_TIMEOUT, Server};
-use super::turn::Pulse;
+use super::turn::BusyAllocation;
 use super::turn_client::{Client, TRANSPORT};
 use crate::scratch::Scratch;
 
 /// RFC 8656: insufficient capacity. The client may try another server.
-const NO_ROOM: Option<u16> = Some(508);
+const INSUFFICIENT_CAPACITY: Option<u16> = Some(508);
 const RELAYING: [&str; 2] = ["--relay-allow-peer", "127.0.0.0/8"];
 
 /// Another server of the same cluster.
@@ -28,14 +28,14 @@ fn is_ready(server: &Server) -> (u16, Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_first_sigterm_ends_the_server_when_nobody_needs_it() {
+async fn first_sigterm_drains_until_no_client_is_left() {
     let dir = Scratch::new();
     let flags = [&RELAYING[..], &["--drain-timeout", "10m"]].concat();
     let mut home = Server::start_with(&dir.path().join("home"), 0, &flags);
     let away = away(&home, &dir.path().join("away"));
     let other = format!("https://{}", away.http);
     let mut alice = node(&home, "alice", &["--rendezvous", &other, "--fingerprint", &away.fingerprint]);
-    let pulse = Pulse::start(Client::new(home.stun, &home.data, "carol").await).await;
+    let pulse = BusyAllocation::start(Client::new(home.stun, &home.data, "carol").await).await;
     assert_eq!(is_ready(&home).0, 200);
 
     home.signal(Signal::SIGTERM);
@@ -53,7 +53,7 @@ async fn a_first_sigterm_ends_the_server_when_nobody_needs_it() {
         let mut late = Client::new(home.stun, &home.data, "dave").await;
         match late.code(ALLOCATE, &[TRANSPORT], None).await {
             None => late.release().await,
-            refused => break assert_eq!(refused, NO_ROOM),
+            refused => break assert_eq!(refused, INSUFFICIENT_CAPACITY),
         }
         assert!(Instant::now() < deadline, "it goes on to allocate");
     }
@@ -67,9 +67,9 @@ async fn a_first_sigterm_ends_the_server_when_nobody_needs_it() {
 }
 
 /// A node that knows no other server stays. Checks the exit code and the duration.
-async fn check(patience: &str, signals: usize, at_least: Duration, says: &str) {
+async fn check(drain_timeout: &str, signals: usize, at_least: Duration, says: &str) {
     let dir = Scratch::new();
-    let flags = [&RELAYING[..], &["--drain-timeout", patience]].concat();
+    let flags = [&RELAYING[..], &["--drain-timeout", drain_timeout]].concat();
     let mut server = Server::start_with(&dir.path().join("data"), 0, &flags);
     let _alice = node(&server, "alice", &[]);
     let mut held = Client::new(server.stun, &server.data, "carol").await;
@@ -87,7 +87,7 @@ async fn check(patience: &str, signals: usize, at_least: Duration, says: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_ends_at_the_deadline() {
+async fn drain_ends_at_the_deadline() {
     let second = Duration::from_secs(1);
     check("1s", 1, second, "the drain timeout is over").await;
 }

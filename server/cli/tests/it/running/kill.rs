@@ -3,16 +3,16 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::server::{STEP_TIMEOUT, Server, look, run};
+use super::server::{STEP_TIMEOUT, Server, read_registry, run};
 use super::writers::{Acknowledged, WRITERS, Writers, check};
 use crate::scratch::Scratch;
 
 /// Number of kills, about 15 seconds; the environment variable sets another one.
 const KILLS: u32 = 100;
-const MORE: &str = "MEETPOINT_KILLS";
+const KILLS_VARIABLE: &str = "MEETPOINT_KILLS";
 /// Seed of the random delays; the environment variable sets another one.
 const SEED: u64 = 1;
-const OTHER_SEED: &str = "MEETPOINT_KILL_SEED";
+const SEED_VARIABLE: &str = "MEETPOINT_KILL_SEED";
 /// Longest delay in milliseconds between the first acknowledged write and the kill.
 const SPAN_MS: u64 = 60;
 
@@ -31,7 +31,7 @@ fn draw(state: &mut u64) -> u64 {
 
 #[test]
 fn no_acknowledged_write_is_lost() {
-    let (kills, mut moments) = (number(MORE, KILLS), number(OTHER_SEED, SEED));
+    let (kills, mut moments) = (number(KILLS_VARIABLE, KILLS), number(SEED_VARIABLE, SEED));
     let dir = Scratch::new();
     let data = dir.path().join("data");
     let mut states = vec![Acknowledged::default(); WRITERS];
@@ -50,10 +50,10 @@ fn no_acknowledged_write_is_lost() {
         server.process.kill().expect("a kill");
         states = writers.stop();
         cut += states.iter().filter(|state| state.open_put).count();
-        check(&mut states, &look(&data.join("meetpoint.db")));
+        check(&mut states, &read_registry(&data.join("meetpoint.db")));
     }
     let mut server = Server::start(&data, 0);
-    check(&mut states, &look(&data.join("meetpoint.db")));
+    check(&mut states, &read_registry(&data.join("meetpoint.db")));
     server.process.terminate().expect("a clean end");
     let verified = run(&["audit", "verify", "--data", data.to_str().expect("UTF-8")]);
     assert!(verified.status.success(), "{}", String::from_utf8_lossy(&verified.stderr));

@@ -7,17 +7,17 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::node::Couple;
+use super::node::NodePair;
 use super::server::{Caller, Server, meetpoint};
-use super::turn::{Pulse, tls};
+use super::turn::{BusyAllocation, tls};
 use super::turn_client::{Client, Stream, TRANSPORT, Wire};
 use crate::scratch::Scratch;
 
 /// The server's debug log about a rejected node.
-const TURNED_AWAY: &str = "rejected source=";
+const REJECTION_LOG: &str = "rejected source=";
 /// RFC 8656, section 19: the codes for a forbidden peer, and for too many allocations.
 const FORBIDDEN: Option<u16> = Some(403);
-const NO_ROOM: Option<u16> = Some(508);
+const INSUFFICIENT_CAPACITY: Option<u16> = Some(508);
 
 /// Tries to join with an invalid token.
 fn intrude(server: &Server) {
@@ -49,24 +49,24 @@ async fn allocate(server: &Server, user: &str) -> Option<u16> {
     refused
 }
 
-const FIRST: &str = "log-level = \"info\"\nrelay-allow-peer = [\"127.0.0.0/8\"]\n";
+const INITIAL_CONFIG: &str = "log-level = \"info\"\nrelay-allow-peer = [\"127.0.0.0/8\"]\n";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reload_changes_what_can_change_and_disturbs_nobody() {
+async fn reload_applies_reloadable_settings_and_keeps_connections() {
     let dir = Scratch::new();
-    let (server, file) = configured(dir.path(), FIRST);
+    let (server, file) = configured(dir.path(), INITIAL_CONFIG);
     let mut caller = server.caller();
-    let mut couple = Couple::meet(&server);
-    let pulse = Pulse::start(Client::new(server.stun, &server.data, "alice").await).await;
+    let mut pair = NodePair::meet(&server);
+    let pulse = BusyAllocation::start(Client::new(server.stun, &server.data, "alice").await).await;
 
     // The log level: rejections are logged only after the change.
     intrude(&server);
-    std::fs::write(&file, FIRST.replace("info", "debug")).expect("written");
+    std::fs::write(&file, INITIAL_CONFIG.replace("info", "debug")).expect("written");
     server.signal(Signal::SIGHUP);
     server.logs("reloaded certificate=\"same\" tokens=[] changed=[\"log-level\"]");
-    assert!(server.log(TURNED_AWAY).is_empty(), "{}", server.process.output());
+    assert!(server.log(REJECTION_LOG).is_empty(), "{}", server.process.output());
     intrude(&server);
-    server.logs(TURNED_AWAY);
+    server.logs(REJECTION_LOG);
 
     // A refused reload changes nothing, also not its valid settings.
     for (text, part) in [
@@ -89,10 +89,10 @@ async fn a_reload_changes_what_can_change_and_disturbs_nobody() {
         });
     }
     assert_eq!(allocate(&server, "bob").await, None);
-    let heard = server.log(TURNED_AWAY).len();
+    let heard = server.log(REJECTION_LOG).len();
     intrude(&server);
-    server.logs_until(TURNED_AWAY, |lines| lines.len() > heard);
-    couple.goes_on();
+    server.logs_until(REJECTION_LOG, |lines| lines.len() > heard);
+    pair.goes_on();
     pulse.goes_on().await;
 
     // Quotas, peer rules, the log level and a token.
@@ -104,23 +104,23 @@ async fn a_reload_changes_what_can_change_and_disturbs_nobody() {
     let expected =
         json!({ "certificate": "same", "tokens": ["viewer"], "changed": changed, "needs_restart": [] });
     assert_eq!((status, told), (200, expected));
-    assert_eq!(allocate(&server, "bob").await, NO_ROOM);
+    assert_eq!(allocate(&server, "bob").await, INSUFFICIENT_CAPACITY);
     let of_viewer =
         |token: &str| Caller::new(server.http, token).call("GET", "/v1/clusters", "").expect("an answer").0;
     assert_eq!(of_viewer("another-viewer-token"), 200);
-    let heard = server.log(TURNED_AWAY).len();
+    let heard = server.log(REJECTION_LOG).len();
     intrude(&server);
 
     // A token by signal. From here on, the caller's own token is outdated.
     std::fs::write(server.data.join("admin-token"), "another-admin-token\n").expect("written");
     server.signal(Signal::SIGHUP);
     server.logs("tokens=[\"admin\"]");
-    assert_eq!(server.log(TURNED_AWAY).len(), heard, "it is at info again: {}", server.process.output());
+    assert_eq!(server.log(REJECTION_LOG).len(), heard, "it is at info again: {}", server.process.output());
     assert_eq!(reload(&mut caller).0, 401);
     assert_eq!(reload(&mut server.caller()).0, 200);
 
     // Existing grants remain; new requests are judged by the new settings.
-    couple.part();
+    pair.part();
     let mut held = pulse.stop().await;
     assert_eq!(held.refresh().await, None);
     assert_eq!(held.code(CREATE_PERMISSION, &[], "127.0.0.2:9".parse().ok()).await, FORBIDDEN);
@@ -153,20 +153,20 @@ async fn is_answered(stream: &mut dyn Stream) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_certificate_is_shown_to_who_comes_and_disturbs_nobody_who_is_there() {
+async fn reloaded_certificate_applies_only_to_new_connections() {
     let dir = Scratch::new();
     let first = write_pair(dir.path());
     let [cert, key] = ["c.pem", "k.pem"].map(|name| dir.path().join(name));
     let flags = ["--tls-cert", cert.to_str().expect("UTF-8"), "--tls-key", key.to_str().expect("UTF-8")];
     let flags = [&flags[..], &["--relay-allow-peer", "127.0.0.0/8"]].concat();
     let server = Server::start_with(&dir.path().join("data"), 0, &flags);
-    let mut couple = Couple::meet(&server);
+    let mut pair = NodePair::meet(&server);
     let (mut open, shown) = tls(server.http).await;
     let (stream, shown_by_turn) = tls(server.stun_tls).await;
     let client = Client::over(Wire::stream(stream), &server.data, "alice").await;
     assert!(shown == first && shown_by_turn == first);
     is_answered(&mut *open).await;
-    let pulse = Pulse::start(client).await;
+    let pulse = BusyAllocation::start(client).await;
     let shown = async || [tls(server.http).await.1, tls(server.stun_tls).await.1];
 
     // A key that does not match the certificate.
@@ -191,9 +191,9 @@ async fn another_certificate_is_shown_to_who_comes_and_disturbs_nobody_who_is_th
         }
         assert_eq!(shown().await, [next.clone(), next]);
         is_answered(&mut *open).await;
-        couple.goes_on();
+        pair.goes_on();
         pulse.goes_on().await;
     }
-    couple.part();
+    pair.part();
     assert_eq!(pulse.stop().await.refresh().await, None);
 }

@@ -26,18 +26,18 @@ pub(crate) fn said(node: &mut Process, event: &str) -> Value {
 }
 
 /// Two connected nodes that ping each other.
-pub(crate) struct Couple {
+pub(crate) struct NodePair {
     alice: Process,
     bob: Process,
 }
 
-impl Couple {
+impl NodePair {
     pub(crate) fn meet(server: &Server) -> Self {
         let alice = node(server, "alice", &["--echo"]);
         let bob = node(server, "bob", &["--connect", "alice", "--ping-interval", "20ms"]);
-        let mut couple = Self { alice, bob };
-        couple.goes_on();
-        couple
+        let mut pair = Self { alice, bob };
+        pair.goes_on();
+        pair
     }
 
     /// Waits for further pings. Neither node has lost the server or its peer meanwhile.

@@ -167,7 +167,7 @@ fn a_peer_is_pinged_over_the_mesh() {
 }
 
 #[test]
-fn health_is_an_exit_code() {
+fn healthcheck_reports_by_exit_code() {
     let dir = Scratch::new();
     let mut server = Server::start(&dir.path().join("data"), 0);
     let (http, data) = (server.http.to_string(), server.data.clone());
@@ -194,7 +194,7 @@ fn health_is_an_exit_code() {
 
 /// With two servers on a machine, the default address is that of one of them.
 #[test]
-fn a_token_of_another_server_is_told_by_both_names() {
+fn wrong_token_error_names_server_and_token_file() {
     let dir = Scratch::new();
     let server = Server::start(&dir.path().join("data"), 0);
     let other = dir.path().join("admin-token");
@@ -216,7 +216,7 @@ fn a_token_of_another_server_is_told_by_both_names() {
 
 /// The setting is stored with the cluster, so a start without the flag has to report it.
 #[test]
-fn a_start_tells_that_nodes_without_udp_are_still_admitted() {
+fn start_reports_that_nodes_without_udp_are_still_admitted() {
     let dir = Scratch::new();
     let data = dir.path().join("data");
     let told = "nodes without UDP are admitted";
@@ -232,7 +232,7 @@ fn a_start_tells_that_nodes_without_udp_are_still_admitted() {
 
 /// Every command prints JSON for programs, and text otherwise.
 #[test]
-fn answers_for_programs_and_for_people() {
+fn commands_print_json_or_text() {
     let dir = Scratch::new();
     let server = Server::start(&dir.path().join("data"), 0);
     let _alice = node(&server, "alice", &[]);

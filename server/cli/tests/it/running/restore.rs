@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use super::backup::{INTERRUPTED, interrupt};
-use super::server::{Server, look, meetpoint, run};
+use super::server::{Server, meetpoint, read_registry, run};
 use crate::scratch::Scratch;
 
 /// Number of killed restorations.
@@ -36,7 +36,7 @@ fn prepared(dir: &Path, label: &str) -> (std::path::PathBuf, std::path::PathBuf)
 }
 
 fn labels(data: &Path) -> Vec<String> {
-    look(&data.join("meetpoint.db")).tokens.into_values().collect()
+    read_registry(&data.join("meetpoint.db")).tokens.into_values().collect()
 }
 
 fn join_token(data: &Path) -> String {
@@ -45,7 +45,7 @@ fn join_token(data: &Path) -> String {
 
 /// After a kill at any moment, the directory has either the complete old or the complete new content.
 #[test]
-fn a_killed_restoration_is_done_or_undone() {
+fn killed_restore_leaves_old_or_new_content() {
     let dir = Scratch::new();
     let (old, _) = prepared(dir.path(), "w0-1");
     let (new, file) = prepared(dir.path(), "w1-1");

@@ -133,7 +133,7 @@ impl Caller {
 
 /// The writers' data in a registry.
 #[derive(Debug)]
-pub(crate) struct Found {
+pub(crate) struct RegistryContent {
     /// Labels of the join tokens, by id.
     pub(crate) tokens: BTreeMap<String, String>,
     /// Ports of the seeds, by name.
@@ -143,7 +143,7 @@ pub(crate) struct Found {
 }
 
 /// Reads a registry, also of a running server, and checks its integrity.
-pub(crate) fn look(registry: &Path) -> Found {
+pub(crate) fn read_registry(registry: &Path) -> RegistryContent {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         let options = SqliteConnectOptions::new().filename(registry).read_only(true);
@@ -161,7 +161,7 @@ pub(crate) fn look(registry: &Path) -> Found {
         let tokens = tokens.fetch_all(&mut conn).await.expect("tokens");
         let seeds = sqlx::query("SELECT name, port FROM seeds WHERE name LIKE 'w%'").fetch_all(&mut conn);
         let seeds = seeds.await.expect("seeds");
-        Found {
+        RegistryContent {
             tokens: tokens.iter().map(|row| (row.get(0), row.get(1))).collect(),
             seeds: seeds.iter().map(|row| (row.get(0), row.get::<i64, _>(1) as u16)).collect(),
             audited_tokens: audited as usize,

@@ -42,13 +42,13 @@ async fn beat(client: &mut Client, peer: &UdpSocket, number: u32) {
 }
 
 /// An allocation that relays continuously. Datagrams are not repeated, so the test notices each loss.
-pub(crate) struct Pulse {
+pub(crate) struct BusyAllocation {
     stop: Arc<AtomicBool>,
     beats: Arc<AtomicU32>,
     task: JoinHandle<Client>,
 }
 
-impl Pulse {
+impl BusyAllocation {
     /// Allocates, and starts to send.
     pub(crate) async fn start(client: Client) -> Self {
         let (stop, beats) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));

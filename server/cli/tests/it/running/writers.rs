@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread::JoinHandle;
 
-use super::server::{Caller, Found, Server};
+use super::server::{Caller, RegistryContent, Server};
 
 /// Number of writers.
 pub(crate) const WRITERS: usize = 6;
 /// Each seed has its own range of ports, because two seeds can't have the same address.
-const PORTS: u16 = 8000;
+const PORTS_PER_WRITER: u16 = 8000;
 /// A cluster has at most 10,000 tokens. A writer that has made this many in one run only moves its seed.
 const TOKENS_A_RUN: u32 = 12;
 
@@ -40,7 +40,7 @@ pub(crate) fn seed(writer: usize) -> String {
 
 /// The port of a seed after this number of changes.
 pub(crate) fn port(writer: usize, puts: u32) -> u16 {
-    10_000 + PORTS * writer as u16 + (puts % u32::from(PORTS)) as u16
+    10_000 + PORTS_PER_WRITER * writer as u16 + (puts % u32::from(PORTS_PER_WRITER)) as u16
 }
 
 /// The running writers.
@@ -103,7 +103,7 @@ fn write(
 
 /// Everything acknowledged is stored, and nothing that was not requested. Unanswered writes that were stored count
 /// from now on.
-pub(crate) fn check(states: &mut [Acknowledged], found: &Found) {
+pub(crate) fn check(states: &mut [Acknowledged], found: &RegistryContent) {
     let (tokens, audited) = (found.tokens.len(), found.audited_tokens);
     assert_eq!(tokens, audited, "a token without its entry in the audit log, or an entry alone");
     let mut known = 0;
@@ -130,7 +130,7 @@ pub(crate) fn check(states: &mut [Acknowledged], found: &Found) {
 }
 
 /// The numbers of a writer's tokens.
-pub(crate) fn numbers(writer: usize, found: &Found) -> BTreeSet<u32> {
+pub(crate) fn numbers(writer: usize, found: &RegistryContent) -> BTreeSet<u32> {
     let prefix = label(writer, 0);
     let prefix = prefix.trim_end_matches('0');
     found.tokens.values().filter_map(|label| label.strip_prefix(prefix)?.parse().ok()).collect()
@@ -140,26 +140,26 @@ pub(crate) fn numbers(writer: usize, found: &Found) -> BTreeSet<u32> {
 mod blindness {
     use std::collections::BTreeMap;
 
-    use super::{Acknowledged, Found, check, label, port, seed};
+    use super::{Acknowledged, RegistryContent, check, label, port, seed};
 
     fn states() -> Vec<Acknowledged> {
         vec![Acknowledged { tokens: [1, 2].into(), asked: 3, puts: 2, open_put: false }]
     }
 
-    fn found(tokens: &[u32], audited_tokens: usize, puts: u32) -> Found {
+    fn found(tokens: &[u32], audited_tokens: usize, puts: u32) -> RegistryContent {
         let tokens = tokens.iter().map(|number| (number.to_string(), label(0, *number))).collect();
-        Found { tokens, seeds: BTreeMap::from([(seed(0), port(0, puts))]), audited_tokens }
+        RegistryContent { tokens, seeds: BTreeMap::from([(seed(0), port(0, puts))]), audited_tokens }
     }
 
     #[test]
-    fn what_may_be_is_taken() {
+    fn check_accepts_valid_states() {
         for tokens in [&[1, 2][..], &[1, 2, 3]] {
             check(&mut states(), &found(tokens, tokens.len(), 2));
         }
     }
 
     #[test]
-    fn what_may_not_be_is_noticed() {
+    fn check_detects_invalid_states() {
         for (what, found) in [
             ("a token is lost", found(&[1], 1, 2)),
             ("a token is nobody's", found(&[1, 2, 4], 3, 2)),

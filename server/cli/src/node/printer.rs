@@ -8,18 +8,18 @@ use serde_json::{Value, json};
 use crate::output;
 
 /// Writes events to stdout, each flushed.
-pub(crate) struct Voice {
+pub(crate) struct EventPrinter {
     json: bool,
     name: String,
 }
 
-impl Voice {
+impl EventPrinter {
     pub(crate) fn new(json: bool, name: String) -> Self {
         Self { json, name }
     }
 
     /// Prints one event: `fields` as JSON, or the sentence.
-    pub(crate) fn say(&self, event: &str, mut fields: Value, sentence: impl FnOnce() -> String) {
+    pub(crate) fn print(&self, event: &str, mut fields: Value, sentence: impl FnOnce() -> String) {
         let line = if self.json {
             fields["event"] = json!(event);
             fields.to_string()
@@ -35,7 +35,7 @@ impl Voice {
             Event::Joined { id, cluster, effective, again, server, .. } => {
                 let fields = json!({ "server": server, "id": id.to_string(), "name": self.name, "cluster": cluster, "effective": effective });
                 let verb = if *again { "rejoined" } else { "joined" };
-                self.say("joined", fields, || {
+                self.print("joined", fields, || {
                     format!("{verb} cluster {cluster} ({effective}) at {server} as {id}")
                 });
             }
@@ -46,7 +46,7 @@ impl Voice {
                     "observed": found.observed,
                     "relayed": found.relayed,
                 });
-                self.say("classified", fields, || match found.observed {
+                self.print("classified", fields, || match found.observed {
                     Some(addr) => format!("classified {} ({}), seen as {addr}", found.class, found.evidence),
                     None => format!("classified {} ({})", found.class, found.evidence),
                 });
@@ -60,7 +60,7 @@ impl Voice {
                     "depth": found.depth,
                     "udp_blocked": found.udp_blocked,
                 });
-                self.say("behavior", fields, || {
+                self.print("behavior", fields, || {
                     let mapping = found.mapping.map_or("unknown", |mapping| mapping.as_str());
                     let filtering = found.filtering.map_or("unknown", |filtering| filtering.as_str());
                     let more = [
@@ -77,7 +77,9 @@ impl Voice {
             }
             Event::ClusterChanged { effective } => {
                 let fields = json!({ "effective": effective });
-                self.say("cluster_changed", fields, || format!("the cluster is now effectively {effective}"));
+                self.print("cluster_changed", fields, || {
+                    format!("the cluster is now effectively {effective}")
+                });
             }
             other => tracing::debug!(event = ?other),
         }
@@ -91,7 +93,7 @@ impl Voice {
             "rtt_ms": millis(path.rtt),
             "elapsed_ms": millis(path.elapsed),
         });
-        self.say("path", fields, || {
+        self.print("path", fields, || {
             let (rtt, elapsed) = (millis(path.rtt), millis(path.elapsed));
             format!(
                 "{} path to {peer} by {}, {rtt} ms round trip, after {elapsed} ms",
@@ -103,12 +105,12 @@ impl Voice {
 
     pub(crate) fn echo(&self, peer: &str, bytes: usize, rtt: Duration) {
         let fields = json!({ "peer": peer, "bytes": bytes, "rtt_ms": millis(rtt) });
-        self.say("echo", fields, || format!("{bytes} bytes echoed by {peer} in {} ms", millis(rtt)));
+        self.print("echo", fields, || format!("{bytes} bytes echoed by {peer} in {} ms", millis(rtt)));
     }
 
     pub(crate) fn rejected(&self, refusal: &Refusal) {
         let fields = json!({ "code": refusal.code, "hint": refusal.hint, "detail": refusal.detail });
-        self.say("rejected", fields, || format!("rejected: {} ({})", refusal.code, refusal.hint));
+        self.print("rejected", fields, || format!("rejected: {} ({})", refusal.code, refusal.hint));
     }
 }
 

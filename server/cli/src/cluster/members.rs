@@ -200,7 +200,7 @@ mod tests {
     use super::{member_table, seconds};
 
     #[test]
-    fn a_table_has_what_is_known() {
+    fn member_table_shows_known_fields() {
         let members =
             json!([{ "name": "a", "state": "alive", "in_state_s": 61, "uptime_s": 90_000, "rack": "b7" }]);
         let table = member_table(&members);

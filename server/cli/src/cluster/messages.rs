@@ -55,7 +55,7 @@ pub(super) async fn publish(args: PublishArgs) -> Result<(), Failure> {
 /// `meetpoint cluster subscribe`.
 pub(super) async fn subscribe(args: SubscribeArgs) -> Result<(), Failure> {
     let path = format!("/subscribe?topic={}&last={}", segment(&args.topic), args.last);
-    listen(&args.listen, &path, async |_, message| say(&args.listen, &message)).await
+    listen(&args.listen, &path, async |_, message| print_message(&args.listen, &message)).await
 }
 
 /// Handles incoming messages one after the other, until the member ends, the command is stopped, or `--count` is reached. After a signal
@@ -92,12 +92,12 @@ pub(super) async fn listen(
     Ok(())
 }
 
-pub(super) fn say(args: &ListenArgs, message: &Value) -> Result<(), Failure> {
-    if args.at.json { output::print(message) } else { output::print_payload(&brought(message)) }
+pub(super) fn print_message(args: &ListenArgs, message: &Value) -> Result<(), Failure> {
+    if args.at.json { output::print(message) } else { output::print_payload(&payload_of(message)) }
 }
 
 /// The payload of a message.
-pub(super) fn brought(message: &Value) -> Vec<u8> {
+pub(super) fn payload_of(message: &Value) -> Vec<u8> {
     match (message["payload"].as_str(), message["payload_base64"].as_str()) {
         (Some(text), _) => text.as_bytes().to_vec(),
         (None, Some(text)) => BASE64.decode(text.as_bytes()).unwrap_or_default(),
@@ -124,10 +124,10 @@ pub(super) async fn state(args: StateArgs) -> Result<(), Failure> {
             Socket::new(&member)?.call(Method::DELETE, &value(&key), "").await.map(drop)
         }
         StateCommand::Watch(args) => {
-            let say = async |_: &Socket, change: Value| {
+            let print_message = async |_: &Socket, change: Value| {
                 if args.at.json { output::print(change) } else { output::print(state_text(&change)) }
             };
-            listen(&args, "/state/changes", say).await
+            listen(&args, "/state/changes", print_message).await
         }
     }
 }
@@ -136,7 +136,7 @@ fn state_table(state: &Value) -> String {
     let mut table = Table::new(&["KEY", "VALUE"]);
     for entry in state.as_array().into_iter().flatten() {
         let key = entry["key"].as_str().unwrap_or_default().to_owned();
-        table.row([key, String::from_utf8_lossy(&brought(entry)).into_owned()]);
+        table.row([key, String::from_utf8_lossy(&payload_of(entry)).into_owned()]);
     }
     table.to_string()
 }
@@ -145,7 +145,7 @@ fn state_text(change: &Value) -> String {
     let key = change["key"].as_str().unwrap_or_default();
     let is_there = change["payload"].is_string() || change["payload_base64"].is_string();
     let text = if is_there {
-        format!("{key} = {}", String::from_utf8_lossy(&brought(change)))
+        format!("{key} = {}", String::from_utf8_lossy(&payload_of(change)))
     } else {
         format!("{key} is deleted")
     };
