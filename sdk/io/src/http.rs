@@ -1,6 +1,6 @@
 //! A small HTTP/1 client (RFC 9112): one request at a time over a stream that the caller has opened.
 //!
-//! It has no timeouts, redirects, connection pool or streamed request bodies. It exists to keep the SDK small: a full client was
+//! The client has no timeouts, redirects, connection pool or streamed request bodies. It keeps the SDK small: a full client was
 //! measured at 65 crates.
 
 mod decoder;

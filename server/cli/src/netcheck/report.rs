@@ -20,7 +20,7 @@ pub(super) struct ServerFindings {
     pub(super) url: String,
     /// The TCP connection to its control address.
     pub(super) control: Reached,
-    /// Its status, over TLS if the URL is https.
+    /// The server's status, over TLS if the URL is https.
     pub(super) status: Result<Value, String>,
     /// STUN over UDP, by IPv4 and IPv6; `None` if the server has no such address.
     pub(super) udp: [Option<Reached>; 2],

@@ -64,8 +64,8 @@ impl Access {
         Ok(Self::Own(node, Box::new(connections), lock))
     }
 
-    /// Opens a stream to a node with offers. The `StreamOutcome` reports in the end whether the stream broke off, and must be held as long as the
-    /// stream.
+    /// Opens a stream to a node with offers. The [`StreamOutcome`] reports in the end whether the stream broke off, and must be held as
+    /// long as the stream.
     pub(super) async fn stream(&self, node: &str) -> Result<(Stream, Option<StreamOutcome>), Failure> {
         let opened = match self {
             Self::Shared(client) => {
