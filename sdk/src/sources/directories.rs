@@ -159,7 +159,7 @@ impl Consul {
     #[must_use]
     pub fn token(mut self, token: &str) -> Self {
         let token: String = token.chars().filter(char::is_ascii_graphic).collect();
-        self.api.auth = Some(AuthHeader { name: "X-Consul-Token", token: token.to_owned() });
+        self.api.auth = Some(AuthHeader { name: "X-Consul-Token", token });
         self
     }
 

@@ -8,7 +8,6 @@ use futures_util::FutureExt as _;
 use meetpoint::{
     Code, ConnectError, Connection, Event, HandshakeError, Node, NodeId, Protocol, ProtocolError, Refusal,
 };
-use parking_lot::MutexGuard;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
