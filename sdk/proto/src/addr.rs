@@ -39,12 +39,6 @@ pub fn canonical(ip: IpAddr) -> IpAddr {
     }
 }
 
-/// [`canonical`] for the address of an endpoint; the port stays.
-#[must_use]
-pub fn canonical_endpoint(addr: SocketAddr) -> SocketAddr {
-    SocketAddr::new(canonical(addr.ip()), addr.port())
-}
-
 /// `::ffff:a.b.c.d` becomes `a.b.c.d`, as a dual-stack socket reports IPv4 peers; every other
 /// address stays. Unlike [`canonical`] the result still names the same endpoint on the wire.
 #[must_use]
