@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each crate's modules, from the lowest layer to the highest.
-const CRATES: [(&str, &[&str]); 3] = [
+const CRATES: [(&str, &[&str]); 4] = [
     (
         "server/src",
         &[
@@ -36,6 +36,17 @@ const CRATES: [(&str, &[&str]); 3] = [
             "directory driver",
             "node",
             "fuzzing",
+        ],
+    ),
+    (
+        "sdk/agent/src",
+        &[
+            "api counters keepalive requests stun synthetic testing",
+            "backoff network route",
+            "env",
+            "control leases nat path",
+            "netcheck relay",
+            "agent",
         ],
     ),
     (

@@ -1,5 +1,7 @@
 //! What goes into the agent and what comes out of it.
 
+mod lease;
+
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -12,7 +14,7 @@ use meetpoint_proto::{
     NatBehavior, NetworkClass, NetworkType, NodeId, NodeName,
 };
 
-use crate::leases::{LeaseNews, LeaseWish};
+pub use lease::{LeaseNews, LeaseWish};
 
 /// Which of the node's UDP sockets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

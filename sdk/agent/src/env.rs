@@ -14,8 +14,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use crate::api::{Config, Event, Output, Socket};
 use crate::counters::Counters;
-use crate::nat::keepalive::Keepalive;
-use crate::nat::route::Route;
+use crate::keepalive::Keepalive;
+use crate::route::Route;
 use crate::stun::TransactionId;
 
 /// The environment that all parts of the agent share.

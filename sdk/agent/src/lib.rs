@@ -53,6 +53,7 @@ mod backoff;
 mod control;
 mod counters;
 mod env;
+mod keepalive;
 mod leases;
 mod nat;
 mod netcheck;
@@ -60,6 +61,7 @@ mod network;
 mod path;
 mod relay;
 mod requests;
+mod route;
 mod stun;
 mod synthetic;
 #[cfg(test)]
@@ -68,11 +70,10 @@ mod testing;
 pub use agent::{Agent, Serving};
 pub use api::{
     AllocationId, BackoffConfig, Base, CandidatePair, Channel, Config, Ended, Event, Input, Interface,
-    Output, Path, PathKind, ServerRank, Socket, StreamId,
+    LeaseNews, LeaseWish, Output, Path, PathKind, ServerRank, Socket, StreamId,
 };
 pub use counters::Counters;
-pub use leases::{LeaseNews, LeaseWish};
-pub use nat::route::ends_route;
 pub use netcheck::{NatCheck, NatCheckStep};
 pub use path::{Forbidden, Plan, plan};
+pub use route::ends_route;
 pub use synthetic::{SyntheticAddr, TAIL_LEN};

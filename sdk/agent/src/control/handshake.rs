@@ -13,9 +13,11 @@ use meetpoint_proto::{
     Certificate, ClusterNetwork, ClusterSecret, Code, EffectiveNetwork, NodeId, Nonce, PublicKey,
 };
 
-use super::presence::MAX_LIFETIME_S;
 use super::{IDLE_RANGE, Welcomed};
 use crate::env::{Env, ServerClock};
+
+/// A certificate that is valid for longer counts as valid for a year, because adding an unbounded duration to an `Instant` overflows.
+pub(super) const MAX_CERTIFICATE_LIFETIME_S: u64 = 365 * 24 * 60 * 60;
 
 #[derive(Debug)]
 pub(super) struct Handshake {
@@ -132,7 +134,8 @@ impl Handshake {
         }
         let is_public = welcome.effective == EffectiveNetwork::Public;
         let idle = Duration::from_millis(u64::from(welcome.idle_timeout_ms));
-        let lifetime_s = certificate.not_after_unix_s.saturating_sub(clock.unix_s(now)).min(MAX_LIFETIME_S);
+        let lifetime_s =
+            certificate.not_after_unix_s.saturating_sub(clock.unix_s(now)).min(MAX_CERTIFICATE_LIFETIME_S);
         let membership = Welcomed {
             lifetime: Duration::from_secs(lifetime_s),
             kind: welcome.kind,

@@ -6,7 +6,7 @@ use meetpoint_proto::PublicKey;
 use meetpoint_proto::wire::{CertificateText, ClientMessage, Renewal, ServerMessage};
 use rand_chacha::rand_core::Rng;
 
-use super::handshake::own_certificate;
+use super::handshake::{MAX_CERTIFICATE_LIFETIME_S, own_certificate};
 use super::{Control, State, Step};
 use crate::api::Output;
 use crate::env::Env;
@@ -22,8 +22,6 @@ const RENEW_SPREAD: f64 = 0.1;
 const RENEW_RETRY: f64 = 0.05;
 /// By joining anew, if it never answers and so much is over.
 const REJOIN_AFTER: f64 = 0.9;
-/// A longer one counts as a year: an instant can't be put off for ever.
-pub(super) const MAX_LIFETIME_S: u64 = 365 * 24 * 60 * 60;
 /// Shortest time between two requests for a new certificate of a node that suspects its clock.
 const MIN_CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Shortest delay before a renewal, however short a membership the server gives.
@@ -75,7 +73,7 @@ impl Control {
             env.counters.control_refused += 1;
             return Step::Quiet;
         };
-        let lifetime_s = certificate.not_after_unix_s.saturating_sub(made_s).min(MAX_LIFETIME_S);
+        let lifetime_s = certificate.not_after_unix_s.saturating_sub(made_s).min(MAX_CERTIFICATE_LIFETIME_S);
         presence.renewal = Some(RenewalPlan::new(env, now, Duration::from_secs(lifetime_s)));
         tell_membership(env, cluster_key, &renewal.certificate);
         Step::Renewed(Box::new(renewal))

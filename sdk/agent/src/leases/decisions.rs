@@ -10,7 +10,8 @@ use meetpoint_proto::wire::{
 };
 use meetpoint_proto::{Code, LeaseName};
 
-use super::{LeaseNews, Leases, RETRY_DELAY, Timer, tell};
+use super::{Leases, RETRY_DELAY, Timer, tell};
+use crate::api::LeaseNews;
 use crate::env::Env;
 
 /// A decision that the application wants.

@@ -17,7 +17,7 @@
 //! looked at from the last of the fresh ports. If the hint was wrong everything is done again in the usual order; no
 //! verdict rests on it.
 //!
-//! At the end the route is traced ([`super::route`]).
+//! At the end the route is traced ([`crate::route`]).
 //!
 //! Verdicts are only about what the server's addresses allow to tell; the rest stays `None`.
 

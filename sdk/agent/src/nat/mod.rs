@@ -4,8 +4,8 @@
 //! * [`dial_back`] proves that the node can be reached unasked.
 //! * [`discovery`] asks RFC 5780's questions from sockets of its own, and [`allocator`] tells from the answers how the NAT
 //!   chooses ports.
-//! * [`lifetime`] measures for how long the NAT keeps an idle mapping, and [`keepalive`] follows from it.
-//! * [`route`] finds out how many NATs there are.
+//! * [`lifetime`] measures for how long the NAT keeps an idle mapping, and [`crate::keepalive`] follows from it.
+//! * [`crate::route`] finds out how many NATs there are.
 //!
 //! [`Nat`] runs them in their order, and tells the rest of the agent what follows from it ([`News`]). A port that the router
 //! has mapped is known here too; the shell asks for it.
@@ -13,10 +13,8 @@
 pub(crate) mod allocator;
 mod dial_back;
 pub(crate) mod discovery;
-pub(crate) mod keepalive;
 mod lifetime;
 mod observer;
-pub(crate) mod route;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};

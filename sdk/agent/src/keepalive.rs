@@ -1,7 +1,7 @@
 //! How often an idle mapping needs a packet so that the NAT keeps it.
 //!
 //! Too seldom, and no peer reaches the node; too often, and an idle node sends for nothing. What is measured
-//! ([`super::lifetime`]) decides; until then a guess does, and a mapping that is another one after each silence shows
+//! (`nat::lifetime`) decides; until then a guess does, and a mapping that is another one after each silence shows
 //! that the guess was too long. One that has moved once shows nothing: a NAT may have been restarted.
 
 use std::time::Duration;
