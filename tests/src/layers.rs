@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each crate's modules, from the lowest layer to the highest.
-const CRATES: [(&str, &[&str]); 4] = [
+const CRATES: [(&str, &[&str]); 5] = [
     (
         "server/src",
         &[
@@ -47,6 +47,18 @@ const CRATES: [(&str, &[&str]); 4] = [
             "control leases nat path",
             "netcheck relay",
             "agent",
+        ],
+    ),
+    (
+        "sdk/broker/src",
+        &[
+            "api limits source",
+            "hints state",
+            "candidates",
+            "introduce judge",
+            "announcements clusters connection contention directory discovery guest handshake leases membership pairs paths refused \
+             relayed reports requests tickets views wall",
+            "introducer",
         ],
     ),
     (

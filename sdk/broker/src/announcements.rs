@@ -9,65 +9,20 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::directory::{Announcement, MAX_SKEW_MS};
+use meetpoint_proto::directory::MAX_SKEW_MS;
 use meetpoint_proto::rules::Admission;
-use meetpoint_proto::{ClusterName, Code, NodeId, NodeName, PresenceId};
+use meetpoint_proto::{ClusterName, Code, NodeId};
 
 use crate::Broker;
-use crate::api::{AnnouncedNode, Census, Event, NotAnnounced, Output, PeerView};
+use crate::api::{AnnouncedNode, Census, Event, NotAnnounced, Output, PeerView, Stamp};
 use crate::judge::{Claims, Ruling};
-use crate::state::Timer;
-
-mod stamps;
-
-pub use stamps::Stamp;
-use stamps::Stamps;
+use crate::state::{Current, Stay, Timer};
 
 /// How long an announcement counts. A node that repeats it every half minute may lose two.
 pub const ANNOUNCED_FOR: Duration = Duration::from_secs(90);
 /// How long the time stamps of a silent node's messages are remembered. Until then an earlier message, which somebody may have recorded, could still
 /// pass for a new one.
 const REMEMBERED_FOR: Duration = Duration::from_millis(2 * MAX_SKEW_MS);
-
-/// The state of a node that announces itself.
-#[derive(Debug, Default)]
-pub(crate) struct Announced {
-    /// The time stamps of the messages that the node has signed.
-    stamps: Stamps,
-    /// `None`: it has left, or was silent for too long.
-    current: Option<Current>,
-}
-
-#[derive(Debug)]
-struct Current {
-    name: NodeName,
-    source: IpAddr,
-    heard: Instant,
-    said: Arc<Announcement>,
-    /// `None`: the node has a control connection.
-    stay: Option<Stay>,
-}
-
-/// A presence by announcements.
-#[derive(Debug, Clone, Copy)]
-struct Stay {
-    id: PresenceId,
-    since: Instant,
-    /// Where it began, and is counted.
-    source: IpAddr,
-}
-
-impl Announced {
-    /// The node is present by what it says, and not by a control connection.
-    pub(crate) fn is_present(&self) -> bool {
-        self.current.as_ref().is_some_and(|current| current.stay.is_some())
-    }
-
-    /// An announcement with this stamp does not count. If the node has not got the answer, it sends the last one again.
-    fn is_stale(&self, stamp: Stamp) -> bool {
-        if self.stamps.is_last(stamp) { self.current.is_none() } else { self.stamps.is_over(stamp) }
-    }
-}
 
 impl Broker {
     /// Whether a node may announce itself, with a message that it has signed. No `stamp`: somebody else speaks for it.

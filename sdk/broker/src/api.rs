@@ -7,7 +7,7 @@ mod output;
 mod view;
 
 pub use event::{Event, TicketSide};
-pub use input::{AnnouncedNode, ClusterConfig, ConnId, Input, RelayAccess, Site, StunCredential};
+pub use input::{AnnouncedNode, ClusterConfig, ConnId, Input, RelayAccess, Site, Stamp, StunCredential};
 pub use lease::{LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker};
 pub use output::{AdmissionProof, AdmitRequest, Output, SecretProof, TokenProof};
 pub use view::{

@@ -6,8 +6,6 @@
 //!
 //! A lease belongs to the node and not to its connection, so it outlives that.
 
-mod table;
-
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::{
@@ -18,9 +16,7 @@ use meetpoint_proto::{ClusterName, Code, LeaseName};
 
 use crate::Broker;
 use crate::api::{ConnId, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, Output};
-use crate::state::Timer;
-pub(crate) use table::Leases;
-use table::{Standing, Turn};
+use crate::state::{Standing, Timer, Turn};
 
 /// Delay before the registry is asked again that has not freed a lease which is over.
 const RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -54,11 +54,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub use announcements::{ANNOUNCED_FOR, Stamp};
+pub use announcements::ANNOUNCED_FOR;
 pub use api::{
     AdmissionProof, AdmitRequest, AnnouncedNode, Census, ClusterConfig, ConnId, Event, Input, LeaseAct,
     LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, MemberState, MemberView, NotAnnounced, Output,
-    PairAttempt, PathView, PeerView, PresenceView, RefusedView, RelayAccess, SecretProof, Site,
+    PairAttempt, PathView, PeerView, PresenceView, RefusedView, RelayAccess, SecretProof, Site, Stamp,
     StunCredential, TicketSide, TokenProof,
 };
 pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, IntroducerInput, IntroducerOutput};

@@ -4,68 +4,21 @@
 //! here, by id, so the names of those that were lost last are remembered.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meetpoint_proto::wire::{MAX_REPORTED_NODES, MemberReport, MemberWork};
+use meetpoint_proto::wire::MemberReport;
 use meetpoint_proto::{ClusterName, NodeId, NodeName};
 
 use crate::Broker;
 use crate::api::{ConnId, MemberState, MemberView};
+use crate::state::Report;
 
-/// Lost members of a cluster whose names are remembered: as many as a report can name. Some 25 KB.
-const MAX_LOST: usize = MAX_REPORTED_NODES;
 /// Sides of a partition that are told apart. It bounds the work for reports that contradict each other.
 const MAX_SIDES: usize = 8;
 
 /// How many members say each [`MemberState`] of a node.
 type Counts = [usize; MemberState::ALL.len()];
-
-/// How other nodes look from one member. Those that are not in it are alive.
-#[derive(Debug)]
-pub(crate) struct Report {
-    others: BTreeMap<NodeId, MemberState>,
-    /// The member's own work for the others.
-    work: Option<MemberWork>,
-}
-
-impl Report {
-    fn new(own: NodeId, mut said: MemberReport) -> Self {
-        said.truncate();
-        // If a node is in several lists the last one counts.
-        let lists = [
-            (MemberState::Suspect, said.suspect),
-            (MemberState::Parted, said.parted),
-            (MemberState::Dead, said.dead),
-        ];
-        let named =
-            lists.into_iter().flat_map(|(state, list)| list.into_iter().map(move |node| (node, state)));
-        Self { others: named.filter(|(node, _)| *node != own).collect(), work: said.work }
-    }
-
-    /// The node is on the other side of a partition.
-    fn misses(&self, node: &NodeId) -> bool {
-        self.others.get(node) == Some(&MemberState::Parted)
-    }
-
-    fn missed(&self) -> usize {
-        self.others.values().filter(|state| **state == MemberState::Parted).count()
-    }
-}
-
-/// The names of members that were lost, the last one at the end.
-#[derive(Debug, Default)]
-pub(crate) struct Lost(VecDeque<(NodeId, NodeName)>);
-
-impl Lost {
-    pub(crate) fn add(&mut self, node: NodeId, name: NodeName) {
-        self.0.retain(|(known, _)| *known != node);
-        if self.0.len() >= MAX_LOST {
-            self.0.pop_front();
-        }
-        self.0.push_back((node, name));
-    }
-}
 
 /// The reports of a cluster's members at one moment. Taking them is quick, and merging them can be done elsewhere.
 #[derive(Debug, Default)]

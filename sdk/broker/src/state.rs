@@ -1,8 +1,14 @@
 //! The broker's state: connections, members, clusters and tickets.
 
+mod announced;
 mod cluster;
+mod leases;
 mod names;
+mod paths;
 mod presence;
+mod refused;
+mod reports;
+mod stamps;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,8 +20,12 @@ use meetpoint_proto::{Capability, ClusterName, LeaseName, NodeId, NodeName, Pres
 
 use crate::api::{AdmissionProof, ConnId, Site};
 
+pub(crate) use announced::{Current, Stay};
 pub(crate) use cluster::Cluster;
+pub(crate) use leases::{Standing, Turn};
+pub(crate) use paths::PathReport;
 pub(crate) use presence::{DialBackRun, Mapping, Presence, Probation, Proof, RelayAllocation, Request};
+pub(crate) use reports::Report;
 
 /// A control connection.
 #[derive(Debug)]

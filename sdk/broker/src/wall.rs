@@ -11,8 +11,8 @@ use std::time::Instant;
 use meetpoint_proto::Code;
 use meetpoint_proto::wire::Refusal;
 
-use crate::Broker;
-use crate::api::{ConnId, Event};
+use crate::api::{ConnId, Event, Output};
+use crate::{Broker, millis};
 
 /// The clock was set if it differs by so much from what the steady clock makes of the last known time. NTP corrects less than a
 /// second by slewing, which changes both clocks. It is far less than [`meetpoint_proto::certificate::MAX_SKEW_S`].
@@ -23,14 +23,13 @@ impl Broker {
     pub(crate) fn wall(&mut self, now: Instant, unix_ms: u64) {
         self.wall = Some((now, unix_ms));
         let (at, from_ms) = *self.renewed_at.get_or_insert((now, unix_ms));
-        let expected_ms = from_ms.saturating_add(crate::millis(now.saturating_duration_since(at)));
+        let expected_ms = from_ms.saturating_add(millis(now.saturating_duration_since(at)));
         if expected_ms.abs_diff(unix_ms) < STEP_MS {
             return;
         }
         self.renewed_at = Some((now, unix_ms));
         let members: Vec<ConnId> = self.presences.values().copied().collect();
-        self.outputs
-            .push_back(crate::Output::Event(Event::ClockSet { from_ms: expected_ms, to_ms: unix_ms }));
+        self.outputs.push_back(Output::Event(Event::ClockSet { from_ms: expected_ms, to_ms: unix_ms }));
         for conn in members {
             self.renew_outdated(now, conn);
         }

@@ -18,7 +18,6 @@ use meetpoint_proto::{
 #[cfg(doc)]
 use super::Output;
 use super::{LeaseChange, LeaseChanged, LeaseHolder};
-use crate::announcements::Stamp;
 
 /// One control connection, numbered by the shell. A number is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -318,4 +317,19 @@ pub struct Site {
     pub stun: Vec<StunServer>,
     /// The relay.
     pub relay: RelayAccess,
+}
+
+/// When a message was signed and when it arrived, in milliseconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stamp {
+    /// By the clock of the node.
+    pub signed_ms: u64,
+    /// By the clock of whoever has verified the signature.
+    pub arrived_ms: u64,
+}
+
+impl Stamp {
+    pub(crate) fn counted_ms(self) -> u64 {
+        self.signed_ms.min(self.arrived_ms)
+    }
 }

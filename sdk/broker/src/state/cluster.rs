@@ -7,12 +7,12 @@ use meetpoint_proto::name::folded_name;
 use meetpoint_proto::wire::{MAX_REVOCATIONS, RevocationText, StunAccess};
 use meetpoint_proto::{EffectiveNetwork, NodeId};
 
-use crate::announcements::Announced;
+use super::announced::Announced;
+use super::leases::Leases;
+use super::names::Names;
+use super::refused::RefusedNodes;
+use super::reports::Lost;
 use crate::api::{ClusterConfig, ConnId, RelayAccess, Site, StunCredential};
-use crate::leases::Leases;
-use crate::refused::RefusedNodes;
-use crate::reports::Lost;
-use crate::state::names::Names;
 
 /// A cluster.
 #[derive(Debug)]

@@ -13,9 +13,9 @@ use meetpoint_proto::{
     PresenceId, TicketId, addr,
 };
 
+use super::paths::PathReports;
+use super::reports::Report;
 use crate::api::{ConnId, PresenceView};
-use crate::paths::PathReports;
-use crate::reports::Report;
 
 /// A present member.
 #[derive(Debug)]

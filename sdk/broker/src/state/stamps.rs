@@ -3,28 +3,15 @@
 //! Clocks are set. The time at which a message was signed counts for no later than its arrival, so a node whose clock was ahead is heard again as soon
 //! as it is right. A recorded message could use that, so the messages that have counted are remembered by their time stamps.
 
+use crate::api::Stamp;
+
 /// Time stamps that are remembered of a node. With a message each ten seconds they span the ten minutes in which a signature counts. Of a node that
 /// says more, older messages than these no longer count.
 const MAX_REMEMBERED: usize = 60;
 
-/// When a message was signed and when it arrived, in milliseconds since 1970.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stamp {
-    /// By the clock of the node.
-    pub signed_ms: u64,
-    /// By the clock of whoever has verified the signature.
-    pub arrived_ms: u64,
-}
-
-impl Stamp {
-    fn counted_ms(self) -> u64 {
-        self.signed_ms.min(self.arrived_ms)
-    }
-}
-
 /// The messages of a node that have counted.
 #[derive(Debug, Default)]
-pub(super) struct Stamps {
+pub(crate) struct Stamps {
     /// For when the last one counts.
     last_ms: u64,
     /// When they were signed, in the order of their arrival.
@@ -33,12 +20,12 @@ pub(super) struct Stamps {
 
 impl Stamps {
     /// Whether a message is the last one again, or was signed in the same millisecond.
-    pub(super) fn is_last(&self, stamp: Stamp) -> bool {
+    pub(crate) fn is_last(&self, stamp: Stamp) -> bool {
         self.signed_ms.last() == Some(&stamp.signed_ms)
     }
 
     /// The message has counted before, or a newer one has.
-    pub(super) fn is_over(&self, stamp: Stamp) -> bool {
+    pub(crate) fn is_over(&self, stamp: Stamp) -> bool {
         // A time that is still to come tells nothing: the clock here was set back.
         let is_older = stamp.counted_ms() < self.last_ms && self.last_ms <= stamp.arrived_ms;
         let is_forgotten = self.signed_ms.len() == MAX_REMEMBERED
@@ -47,7 +34,7 @@ impl Stamps {
     }
 
     /// The message counts.
-    pub(super) fn note(&mut self, stamp: Stamp) {
+    pub(crate) fn note(&mut self, stamp: Stamp) {
         if self.is_last(stamp) {
             return;
         }

@@ -1,0 +1,51 @@
+//! The state of a node that is present by its announcements.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use meetpoint_proto::directory::Announcement;
+use meetpoint_proto::{NodeName, PresenceId};
+
+use super::stamps::Stamps;
+use crate::api::Stamp;
+
+/// The state of a node that announces itself.
+#[derive(Debug, Default)]
+pub(crate) struct Announced {
+    /// The time stamps of the messages that the node has signed.
+    pub(crate) stamps: Stamps,
+    /// `None`: it has left, or was silent for too long.
+    pub(crate) current: Option<Current>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Current {
+    pub(crate) name: NodeName,
+    pub(crate) source: IpAddr,
+    pub(crate) heard: Instant,
+    pub(crate) said: Arc<Announcement>,
+    /// `None`: the node has a control connection.
+    pub(crate) stay: Option<Stay>,
+}
+
+/// A presence by announcements.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Stay {
+    pub(crate) id: PresenceId,
+    pub(crate) since: Instant,
+    /// Where it began, and is counted.
+    pub(crate) source: IpAddr,
+}
+
+impl Announced {
+    /// The node is present by what it says, and not by a control connection.
+    pub(crate) fn is_present(&self) -> bool {
+        self.current.as_ref().is_some_and(|current| current.stay.is_some())
+    }
+
+    /// An announcement with this stamp does not count. If the node has not got the answer, it sends the last one again.
+    pub(crate) fn is_stale(&self, stamp: Stamp) -> bool {
+        if self.stamps.is_last(stamp) { self.current.is_none() } else { self.stamps.is_over(stamp) }
+    }
+}

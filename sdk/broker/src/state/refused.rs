@@ -1,0 +1,40 @@
+//! The table of a cluster's refused nodes.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use meetpoint_proto::NodeId;
+
+use crate::api::RefusedView;
+
+/// Refused nodes of one cluster. Beyond that the one that was refused longest ago is forgotten.
+const MAX_REFUSED: usize = 1024;
+
+/// The refused nodes of one cluster.
+#[derive(Debug, Default)]
+pub(crate) struct RefusedNodes(pub(crate) BTreeMap<NodeId, RefusedView>);
+
+impl RefusedNodes {
+    pub(crate) fn add(&mut self, refused: RefusedView) {
+        match self.0.entry(refused.node) {
+            Entry::Occupied(mut known) => {
+                // One that is refused for the same reason again and again has been so since the first time.
+                let since = if known.get().code == refused.code { known.get().since } else { refused.since };
+                known.insert(RefusedView { since, ..refused });
+            }
+            Entry::Vacant(place) => {
+                place.insert(refused);
+            }
+        }
+        if self.0.len() > MAX_REFUSED
+            && let Some(oldest) = self.0.values().min_by_key(|refused| refused.last).map(|oldest| oldest.node)
+        {
+            self.0.remove(&oldest);
+        }
+    }
+
+    /// The node has joined.
+    pub(crate) fn remove(&mut self, node: &NodeId) {
+        self.0.remove(node);
+    }
+}

@@ -1,0 +1,57 @@
+//! A member's report on the other members, and the names of lost members, which reports give only by id.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use meetpoint_proto::wire::{MAX_REPORTED_NODES, MemberReport, MemberWork};
+use meetpoint_proto::{NodeId, NodeName};
+
+use crate::api::MemberState;
+
+/// Lost members of a cluster whose names are remembered: as many as a report can name. Some 25 KB.
+const MAX_LOST: usize = MAX_REPORTED_NODES;
+
+/// How other nodes look from one member. Those that are not in it are alive.
+#[derive(Debug)]
+pub(crate) struct Report {
+    pub(crate) others: BTreeMap<NodeId, MemberState>,
+    /// The member's own work for the others.
+    pub(crate) work: Option<MemberWork>,
+}
+
+impl Report {
+    pub(crate) fn new(own: NodeId, mut said: MemberReport) -> Self {
+        said.truncate();
+        // If a node is in several lists the last one counts.
+        let lists = [
+            (MemberState::Suspect, said.suspect),
+            (MemberState::Parted, said.parted),
+            (MemberState::Dead, said.dead),
+        ];
+        let named =
+            lists.into_iter().flat_map(|(state, list)| list.into_iter().map(move |node| (node, state)));
+        Self { others: named.filter(|(node, _)| *node != own).collect(), work: said.work }
+    }
+
+    /// The node is on the other side of a partition.
+    pub(crate) fn misses(&self, node: &NodeId) -> bool {
+        self.others.get(node) == Some(&MemberState::Parted)
+    }
+
+    pub(crate) fn missed(&self) -> usize {
+        self.others.values().filter(|state| **state == MemberState::Parted).count()
+    }
+}
+
+/// The names of members that were lost, the last one at the end.
+#[derive(Debug, Default)]
+pub(crate) struct Lost(pub(crate) VecDeque<(NodeId, NodeName)>);
+
+impl Lost {
+    pub(crate) fn add(&mut self, node: NodeId, name: NodeName) {
+        self.0.retain(|(known, _)| *known != node);
+        if self.0.len() >= MAX_LOST {
+            self.0.pop_front();
+        }
+        self.0.push_back((node, name));
+    }
+}
