@@ -1,15 +1,15 @@
-//! The node's coordinator: which machine is told what, and what follows from their answers.
+//! The node's coordinator: routes inputs to the state machines, and acts on their outputs.
 //!
-//! The decisions are in the machines: [`crate::control`] (the connection to the server), [`crate::nat`] (what the NATs do),
+//! The decisions are in the machines: [`crate::control`] (the connection to the server), [`crate::nat`] (NAT behavior),
 //! [`crate::relay`] (allocations), [`crate::leases`] and, one for each peer, [`crate::path`]. None of them knows another.
 //!
-//! * `membership`: what a welcome allows, and where the node can be reached.
-//! * `peers`: introductions, and what paths want.
+//! * `membership`: the effects of a welcome, and the node's candidates.
+//! * `peers`: introductions, and the outputs of paths.
 //! * `requests`: connect requests, and introductions that the agent itself asks for.
-//! * `relays`: what becomes of allocations.
+//! * `relays`: changes of allocations.
 //! * `rendezvous`: introductions by peers while the server is away.
-//! * `detours`: which peers may carry datagrams to others.
-//! * `offers`: what the operator is told of what runs here.
+//! * `detours`: the choice of carriers.
+//! * `offers`: the node's offers, reported to the server for the operator.
 
 mod detours;
 mod membership;
@@ -65,7 +65,7 @@ enum Timer {
     Offers,
 }
 
-/// A node's decisions. See the [crate] for the model.
+/// The state machine of one node. The [crate] documentation describes how to drive it.
 pub struct Agent {
     env: Env,
     id: NodeId,
@@ -75,9 +75,9 @@ pub struct Agent {
     membership: Option<Welcomed>,
     nat: Nat,
     relays: Relays,
-    /// The candidates that the server was told last.
+    /// The candidates that were last sent to the server.
     told_candidates: Option<ToldCandidates>,
-    /// What the application said last of its cluster layer, if it has one.
+    /// The application's latest report on its cluster layer, if it has one.
     member_report: Option<MemberReport>,
     offers: Offers,
     requests: Requests,
@@ -96,7 +96,7 @@ pub struct Agent {
     /// Removed peers, and when the last certificate of each ends, in seconds since 1970.
     revoked: BTreeMap<NodeId, u64>,
     rendezvous: Rendezvous,
-    /// How long a way through another peer has to be quicker until it is taken; `None`: none is looked for.
+    /// How long a detour has to be quicker before it is taken. `None`: detours are off.
     detours: Option<Duration>,
     timers: Timers<Timer>,
 }
@@ -169,7 +169,7 @@ impl Agent {
         self.peers.get(peer)?.last_request
     }
 
-    /// The server's time, as it has told it last.
+    /// The capabilities in the peer's certificate.
     #[must_use]
     pub fn server_unix_ms(&self, now: Instant) -> Option<u64> {
         self.membership.as_ref().map(|membership| membership.clock.unix_ms(now))
@@ -238,8 +238,7 @@ impl Agent {
         self.settle(now);
     }
 
-    /// Does what is due. To be called when [`Agent::poll_timeout`] has come; early or late is
-    /// harmless.
+    /// Handles expired timers. Call it when the time from [`Agent::poll_timeout`] has come; early or late is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
@@ -265,18 +264,18 @@ impl Agent {
         self.timers.next()
     }
 
-    /// The next thing to be done, oldest first.
+    /// The next output, oldest first.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.env.pop()
     }
 
-    /// Counts of what happened so far.
+    /// The counters since the start.
     #[must_use]
     pub fn counters(&self) -> &Counters {
         &self.env.counters
     }
 
-    /// Sets the clocks.
+    /// Updates the timers.
     fn settle(&mut self, now: Instant) {
         self.hear_nat(now);
         if self.control.has_ended() {
@@ -289,7 +288,7 @@ impl Agent {
         self.timers.set(Timer::Leases, self.leases.poll_timeout());
     }
 
-    /// Does what follows from what the NATs have shown.
+    /// Acts on the outputs of the NAT machine.
     fn hear_nat(&mut self, now: Instant) {
         while let Some(news) = self.nat.poll_news() {
             match news {
@@ -307,7 +306,7 @@ impl Agent {
         }
     }
 
-    /// Has the control connection do something, and does what that means for the rest.
+    /// Runs `act` on the control machine, and acts on the resulting step.
     fn control(&mut self, now: Instant, act: impl FnOnce(&mut Control, &mut Env) -> Step) {
         match act(&mut self.control, &mut self.env) {
             Step::Quiet => {}
@@ -354,12 +353,12 @@ impl Agent {
                 self.leases.ended(&mut self.env, now, &name, token);
             }
             ServerMessage::ConnectFailed { request, refusal } => self.connect_failed(now, request, refusal),
-            // The control connection keeps all others to itself.
+            // The control machine handles all other messages itself.
             _ => self.env.counters.control_refused += 1,
         }
     }
 
-    /// Names are shown to people: one that is none is not passed on.
+    /// Passes a peer on to the application, unless its name is invalid: names are shown to people.
     fn peer(&mut self, now: Instant, peer: PeerInfo) {
         let Ok(name) = peer.name.parse::<NodeName>() else {
             self.env.counters.control_refused += 1;

@@ -1,4 +1,4 @@
-//! What goes into the agent and what comes out of it.
+//! The agent's configuration, inputs, outputs and events.
 
 mod lease;
 
@@ -16,15 +16,15 @@ use meetpoint_proto::{
 
 pub use lease::{LeaseNews, LeaseWish};
 
-/// Which of the node's UDP sockets.
+/// A socket of the node, or another transport for its datagrams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Socket {
-    /// The one that carries punch checks and QUIC. It never sends to the server's alternate
-    /// address, so that a dial-back from there proves reachability.
+    /// The socket that carries punch checks and QUIC. It never sends to the server's alternate address, so that a dial-back from
+    /// there proves reachability.
     Main,
-    /// A short-lived one on a fresh port, for RFC 5780's filtering and mapping tests.
+    /// A short-lived socket on a fresh port, for RFC 5780's filtering and mapping tests.
     Probe,
-    /// One of many that are open while a symmetric NAT's ports are guessed. The one that reaches the peer stays.
+    /// One of many sockets that are open while a symmetric NAT's ports are guessed. The one that reaches the peer stays.
     Extra(u16),
     /// A connection to the server's relay, where UDP does not reach it. Each frame on it (RFC 8489, section 6.2.2)
     /// is given and taken like a datagram.
@@ -38,12 +38,12 @@ pub enum Socket {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u32);
 
-/// How the shell sends data through an allocation: behind the header of ChannelData (RFC 8656, section 12.4).
+/// A TURN channel: the shell sends data through an allocation behind a ChannelData header (RFC 8656, section 12.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Channel {
-    /// By which the server is reached: the main socket or a stream.
+    /// The transport to the server: the main socket or a stream.
     pub socket: Socket,
-    /// Where such datagrams go. Only from there they are taken.
+    /// The server's address. ChannelData is sent there, and accepted only from there.
     pub server: SocketAddr,
     /// The channel's number.
     pub number: u16,
@@ -53,7 +53,7 @@ pub struct Channel {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AllocationId(pub u32);
 
-/// Where a datagram leaves this node and arrives at it: the base of a candidate (RFC 8445, section 4).
+/// The base of a candidate (RFC 8445, section 4): the local end at which datagrams leave and arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Base {
     /// The main socket.
@@ -85,7 +85,7 @@ impl CandidatePair {
     }
 }
 
-/// What the application wants of this node; constant for its life, but for the secrets.
+/// The node's configuration. Only the secrets change during its life.
 #[derive(Clone)]
 pub struct Config {
     /// The node's key.
@@ -94,11 +94,11 @@ pub struct Config {
     pub cluster: ClusterName,
     /// Name to join under.
     pub name: NodeName,
-    /// The right to join.
+    /// The join token, if the node joins with one.
     pub token: Option<JoinToken>,
-    /// The right to join, the newest first; at most [`meetpoint_proto::wire::MAX_SECRETS`] are used.
+    /// The cluster secrets to join with, the newest first; at most [`meetpoint_proto::wire::MAX_SECRETS`] are used.
     pub secrets: Vec<ClusterSecret>,
-    /// The right to be present at servers that are not the cluster's home.
+    /// The certificate that admits the node at servers that are not the cluster's home.
     pub membership: Option<MembershipCertificate>,
     /// The node's description of itself; refused by the server if it is not within its bounds.
     pub profile: Profile,
@@ -106,13 +106,13 @@ pub struct Config {
     pub declared: Option<NetworkType>,
     /// The node's address, if the user gave it.
     pub node_addr: Option<SocketAddr>,
-    /// The cluster type the user insists on. `Private` seals the node.
+    /// The cluster type that the user insists on. With `Private` nothing leaves the private network.
     pub expect: Option<ClusterNetwork>,
     /// The key lives only as long as the process.
     pub ephemeral: bool,
     /// Software version, for the registry.
     pub version: String,
-    /// Reconnection.
+    /// The backoff for reconnecting.
     pub backoff: BackoffConfig,
 }
 
@@ -123,7 +123,7 @@ pub struct BackoffConfig {
     pub base: Duration,
     /// Longest delay.
     pub max: Duration,
-    /// How long no server may take the node until it ends; `None`: it tries for ever.
+    /// How long the node tries to reach a server before it ends. `None`: for ever.
     pub give_up_after: Option<Duration>,
 }
 
@@ -138,16 +138,17 @@ impl Default for BackoffConfig {
 pub struct Interface {
     /// The address.
     pub ip: IpAddr,
-    /// Its on-link prefix length, in bits.
+    /// The on-link prefix length, in bits.
     pub prefix_len: u8,
 }
 
-/// Something happened.
+/// An input to [`Agent::handle`](crate::Agent::handle).
 #[derive(Debug)]
 pub enum Input<'a> {
     /// The machine's addresses, and the ports of the main socket by family. At start and whenever they change.
     Interfaces {
-        /// All of them, loopback included. Those that other machines can most likely reach come first, because not all are offered.
+        /// All addresses, loopback included. The ones that other machines can most likely reach come first, because not all are
+        /// offered.
         list: Vec<Interface>,
         /// The main socket's IPv4 port, if it has one.
         port_v4: Option<u16>,
@@ -162,10 +163,10 @@ pub enum Input<'a> {
     },
     /// The result of [`Output::TraceRoute`].
     Route {
-        /// As in the question.
+        /// The number from [`Output::TraceRoute`].
         number: u32,
-        /// What has answered to a time to live of 1, 2 and so on: a router, or at last the server itself; `None`:
-        /// nothing.
+        /// The address that answered to a time to live of 1, 2 and so on: a router, or at last the server itself. `None`: no
+        /// answer.
         hops: Vec<Option<IpAddr>>,
     },
     /// The machine's route to the server has changed: its source address, or the router on it. Told
@@ -174,8 +175,8 @@ pub enum Input<'a> {
         /// The address from which the machine would send to the server now; `None` if it can't.
         source: Option<IpAddr>,
     },
-    /// This machine's wall clock has made a step against its steady one: it was set, or the machine has slept. The server's
-    /// time is asked for, and connection and paths are checked.
+    /// This machine's wall clock has jumped against its monotonic clock: it was set, or the machine has slept. The server's time is
+    /// asked for, and connection and paths are checked.
     ClockSet,
     /// The control connection that [`Output::OpenControl`] asked for is open.
     ControlOpened {
@@ -189,12 +190,12 @@ pub enum Input<'a> {
     ControlClosed,
     /// The control connection did not open: something else has answered in the server's place, as a captive portal does.
     ControlIntercepted,
-    /// There is one more server of the cluster, or what is known of one has changed. While the node is no member it tries a
-    /// new one at once.
+    /// There is one more server of the cluster, or the rank of one has changed. While the node is no member it tries a new one at
+    /// once.
     Server {
-        /// Its number: the next one, or that of a server that was withdrawn, for a new server.
+        /// The server's number. A new server gets the next number, or that of a withdrawn server.
         server: usize,
-        /// Where it stands among the others; `None`: it was withdrawn, and the node does not go there any more.
+        /// The server's priority and weight. `None`: it was withdrawn, and the node does not go there any more.
         rank: Option<ServerRank>,
     },
     /// Whether a server would take a control connection, as [`Output::TryServer`] asked.
@@ -213,7 +214,7 @@ pub enum Input<'a> {
         socket: Socket,
         /// The sender's address.
         source: SocketAddr,
-        /// Its bytes.
+        /// The datagram's content.
         payload: &'a [u8],
     },
     /// The stream that [`Output::OpenStream`] asked for is open; or it could not be opened, or has ended.
@@ -230,15 +231,15 @@ pub enum Input<'a> {
     },
     /// The first `count` of the sockets that [`Output::OpenSockets`] asked for are open.
     SocketsOpened {
-        /// The number of the first.
+        /// The number of the first socket.
         first: u16,
-        /// How many.
+        /// The number of open sockets.
         count: u16,
     },
     /// The application wants a path to a peer, and holds it until [`Input::Release`]. A number that
     /// is in use is replaced.
     Connect {
-        /// Comes back in [`Output::ConnectEnded`].
+        /// The request's number, returned in [`Output::ConnectEnded`].
         request: u32,
         /// Name or id.
         peer: String,
@@ -247,7 +248,7 @@ pub enum Input<'a> {
     },
     /// The application no longer wants the path.
     CancelConnect {
-        /// As in connect.
+        /// The number from [`Input::Connect`].
         request: u32,
     },
     /// Data goes to this peer or comes from it, and not just QUIC's own keepalives: its path is checked more often
@@ -285,15 +286,15 @@ pub enum Input<'a> {
     /// The cluster that the node was in is gone, and the application takes the next one of its name instead. Nothing changes while the node
     /// is at a server.
     ForgetCluster,
-    /// How the members of the application's cluster layer look from here. The server is told now and after each join.
+    /// This node's report on the members of the application's cluster layer. It is sent to the server now and after each join.
     Members(MemberReport),
-    /// What the application offers to other nodes. The server is told of changes, once a second at most, and after each join.
+    /// The application's offers to other nodes. The server is told of changes, once a second at most, and after each join.
     Offers(Vec<Offer>),
-    /// The application wants something of a lease.
+    /// A request of the application about a lease.
     Lease {
-        /// The application's number for it, never used twice.
+        /// The application's number for the lease, never used twice.
         lease: u32,
-        /// What the application wants of it.
+        /// The request.
         wish: LeaseWish,
     },
     /// Paths may lead through other peers, once such a detour has been quicker for so long; `None`, as at the start: they may
@@ -303,12 +304,12 @@ pub enum Input<'a> {
     Leave,
 }
 
-/// Something to be done.
+/// An action that the shell has to carry out.
 #[derive(Debug)]
 pub enum Output {
     /// Open the control connection to a rendezvous (closing any former one).
     OpenControl {
-        /// Which, in the order of [`Agent::with_servers`](crate::Agent::with_servers) and then of [`Input::Server`].
+        /// The server's number, in the order of [`Agent::with_servers`](crate::Agent::with_servers) and then of [`Input::Server`].
         server: usize,
     },
     /// See whether this server would open a control connection, without keeping it; the present one stays.
@@ -328,36 +329,36 @@ pub enum Output {
         to: SocketAddr,
         /// The datagram's content.
         payload: Vec<u8>,
-        /// After so many routers it is to be dropped: it opens this node's NAT and must not reach the peer's. Where
-        /// that can't be done for a single datagram it is not to be sent.
+        /// The time to live of a datagram that opens this node's NAT and must not reach the peer's. If the system can't set it for
+        /// a single datagram, the datagram must not be sent.
         ttl: Option<u8>,
     },
-    /// Open so many sockets on fresh ports, numbered in a row; numbers wrap.
+    /// Open `count` sockets on fresh ports, numbered in a row; numbers wrap.
     OpenSockets {
-        /// The number of the first.
+        /// The number of the first socket.
         first: u16,
-        /// How many.
+        /// The number of sockets.
         count: u16,
         /// IPv6, else IPv4.
         ipv6: bool,
     },
     /// Close all that [`Output::OpenSockets`] ever opened but these.
     CloseSockets {
-        /// Their numbers.
+        /// The numbers of the sockets that stay open.
         keep: Vec<u16>,
     },
-    /// Whether a port of the router that leads to the main socket would be of use; if not, none is to be asked for, and
-    /// one that is there is to be taken back. Not before the first of these, and told when it changes.
+    /// Start or stop asking the router for a port mapping to the main socket; on stop, release an existing one. The shell asks for
+    /// none before the first such output. Sent on each change.
     MapPort {
-        /// Whether a port would be of use.
+        /// Whether a port mapping would be of use.
         wanted: bool,
     },
-    /// See which routers are the first on the route to the server: send this datagram from fresh sockets with a time to
-    /// live of 1, 2 and so on, until [`ends_route`](crate::ends_route) says so of who answers (RFC 792: time exceeded),
-    /// and tell [`Input::Route`]. Nothing waits for it; where the system does not tell who answers there is nothing to
-    /// do.
+    /// Find the first routers on the route to the server: send this datagram from fresh sockets with a time to live of 1, 2 and so
+    /// on, until [`ends_route`](crate::ends_route) is true of the address that answers (RFC 792: time exceeded), and report the
+    /// hops by [`Input::Route`]. Nothing waits for the result; if the system does not tell the sender of such answers, ignore this
+    /// output.
     TraceRoute {
-        /// The question's number, for the answer.
+        /// The number to return in [`Input::Route`].
         number: u32,
         /// The server.
         to: SocketAddr,
@@ -375,7 +376,7 @@ pub enum Output {
     CloseProbe,
     /// Open a connection to the server's relay; answer with [`Input::Stream`].
     OpenStream {
-        /// Its name from now on.
+        /// The id of the new stream.
         stream: StreamId,
         /// The relay's address.
         to: SocketAddr,
@@ -434,22 +435,21 @@ pub enum Output {
     },
     /// A connect request has ended.
     ConnectEnded {
-        /// As in connect.
+        /// The number from [`Input::Connect`].
         request: u32,
         /// The peer, now with a path; or why not.
         result: Result<NodeId, Refusal>,
     },
-    /// The node is a member by this from now on: what it takes along to servers that are not the
-    /// cluster's home.
+    /// The node's new membership certificate, which it shows to servers that are not the cluster's home.
     Membership(Box<MembershipCertificate>),
-    /// What has become of a lease.
+    /// A change of a lease, or the result of a request about it.
     Lease {
-        /// As in the wish.
+        /// The number from [`Input::Lease`].
         lease: u32,
-        /// What has become of it.
+        /// The change or the result.
         news: LeaseNews,
     },
-    /// For the application.
+    /// An event for the application.
     Event(Event),
     /// The agent has ended: it left, or was rejected for good. Nothing follows; connect requests
     /// that wait, and all paths, end with it.
@@ -461,9 +461,9 @@ pub enum Output {
 pub enum Ended {
     /// [`Input::Leave`] is done.
     Left,
-    /// The server refused it, and trying again would not help.
+    /// The server refused the node, and trying again would not help.
     Rejected(Refusal),
-    /// No server took it for so long that it has given up ([`BackoffConfig::give_up_after`]).
+    /// No server has admitted the node within [`BackoffConfig::give_up_after`].
     NoServer,
 }
 
@@ -472,11 +472,11 @@ pub enum Ended {
 pub struct Path {
     /// Where its datagrams go and come from.
     pub pair: CandidatePair,
-    /// Direct or relayed. Of a detour: what it replaces.
+    /// Direct or relayed. For a detour, the kind of the pair that it replaces.
     pub kind: PathKind,
     /// Round trip of the newest check.
     pub rtt: Duration,
-    /// Of a detour: the round trip on the pair that it replaces.
+    /// For a detour, the round trip on the pair that it replaces.
     pub instead_of: Option<Duration>,
     /// From the connect call to the first verified packet; if the call had to wait for the peer to join,
     /// from the peer's arrival, and on the side that did not call from the introduction. Counted anew, from the
@@ -493,34 +493,33 @@ pub enum PathKind {
     Relayed,
 }
 
-/// For the application.
+/// An event for the application.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// The node is a member and present. Its view of the peers starts anew: those who are there
-    /// follow as [`Event::Peer`].
+    /// The node is a member and present. Its view of the peers starts anew: the present peers follow as [`Event::Peer`].
     Joined {
-        /// What the cluster amounts to now.
+        /// The cluster's effective network.
         effective: EffectiveNetwork,
-        /// Its type.
+        /// The cluster's type.
         kind: ClusterNetwork,
-        /// It had been here before in this process's life.
+        /// Whether this process has joined before.
         again: bool,
     },
-    /// The node was judged.
+    /// The server has classified the node.
     Classified {
-        /// As what.
+        /// The node's class.
         class: NetworkClass,
-        /// On what ground.
+        /// The evidence for the class.
         evidence: Evidence,
         /// The mapping that the server observed.
         observed: Option<SocketAddr>,
-        /// It can only be relayed.
+        /// Whether the node can be reached only through a relay.
         relayed: bool,
     },
     /// The cluster's effective network type has changed. The server checks the node again; a node that breaks the rules has one
     /// minute to meet them.
     ClusterChanged {
-        /// What it amounts to now.
+        /// The new effective network.
         effective: EffectiveNetwork,
     },
     /// The node found out what NAT it sits behind.
@@ -529,16 +528,16 @@ pub enum Event {
     Peer(PeerInfo),
     /// A peer went away.
     PeerLeft {
-        /// Who.
+        /// The peer.
         id: NodeId,
-        /// It may only be asleep, or without a network.
+        /// The peer has only fallen silent: it may be asleep, or without a network.
         silent: bool,
     },
     /// An operator has removed a peer from the cluster.
     PeerRemoved(NodeId),
     /// The control connection is lost, or there was none; the agent tries again by itself, maybe elsewhere.
     Disconnected {
-        /// What the server said, if it said anything.
+        /// The server's refusal, if it sent one.
         refusal: Option<Refusal>,
         /// When the next attempt starts.
         retry_in: Duration,

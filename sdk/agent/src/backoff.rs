@@ -1,7 +1,6 @@
-//! Exponential backoff with jitter: the delay is drawn evenly from a quarter of a ceiling up to all of it, and the
-//! ceiling doubles with each failure, so that nodes which lost one server together come back apart. From nothing on,
-//! some of many nodes would use up their quick tries before a server that restarts is there again, and be the last to
-//! come back.
+//! Exponential backoff with jitter: the delay is drawn evenly from a quarter of a ceiling up to all of it, and the ceiling doubles
+//! with each failure, so that nodes which lost one server together come back apart. With delays from zero upwards, some of many
+//! nodes would use up their quick tries before a server that restarts is there again, and be the last to come back.
 
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use crate::api::BackoffConfig;
 /// Doublings beyond this cannot matter: the ceiling is bounded by the configured maximum anyway.
 const MAX_DOUBLINGS: u32 = 16;
 
-/// The shortest delay is this part of the longest.
+/// The shortest delay is the ceiling divided by this.
 const FLOOR_DIVISOR: u32 = 4;
 
 /// Counts failures and draws delays.
@@ -41,7 +40,7 @@ impl Backoff {
     }
 }
 
-/// The part of a duration that a random number stands for.
+/// Scales a duration by a random number, taken as a fraction between 0 and 1.
 pub(crate) fn scale(whole: Duration, random: u32) -> Duration {
     whole.mul_f64(f64::from(random) / f64::from(u32::MAX))
 }

@@ -1,13 +1,12 @@
-//! The control connection: join, stay, come back.
+//! The control connection: joins a server, keeps the presence there, and reconnects.
 //!
 //! The node proves itself by two signatures over the join's transcript, and asks the same of the
 //! server: the welcome must carry the cluster key's signature over that transcript. The key of the
 //! first welcome is pinned for the process's life. A server that shows another one is not joined,
 //! but tried again: an attacker that can only impersonate the server must not be able to end the node.
 //!
-//! Which server comes next is told by [`servers`]. A final refusal of any of them ends the node, but for those
-//! that only say that this server is not one for it (`LOCAL`): of several servers the others are asked then, and the
-//! node ends when all have said so in one round.
+//! [`servers`] chooses the next server. A final refusal from any server ends the node, except for refusals that concern only that
+//! server (`LOCAL_REFUSALS`): then the other servers are tried, and the node ends when all have refused in one round.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -33,25 +32,25 @@ use handshake::Handshake;
 use presence::{Presence, RenewalPlan, tell_membership};
 use servers::Servers;
 
-/// From asking for the connection until it is open: a TCP and a TLS handshake over a bad link.
+/// Timeout for opening the connection: a TCP and a TLS handshake over a bad link.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a server may take to open before the others are tried too (RFC 8305, section 5, has the same for
 /// addresses): more than two lost packets cost.
 const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_secs(3);
-/// From open to welcome; the server gives a handshake 10 s as well.
+/// Timeout from the open connection to the welcome. The server gives a handshake 10 s as well.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(12);
-/// From leave to the server's answer. Not longer: the process wants to exit.
+/// Timeout for the server's answer to `leave`. It is short because the process wants to exit.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// After a presence of this length, the next failure starts the backoff anew.
 const STABLE_AFTER: Duration = Duration::from_secs(30);
-/// Bounds on the server's word about silence.
+/// Bounds on the idle timeout that the server announces.
 const IDLE_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(600));
-/// Delay between two attempts behind a captive portal, which has their load.
+/// Delay between two attempts behind a captive portal. The attempts load the portal, not the server.
 const PORTAL_RETRY_DELAY: Duration = Duration::from_secs(3);
-/// For the user to log in at the portal. A server that was set up anew, with other keys, looks the same to its former nodes, and must not have
-/// so many attempts for ever.
+/// Time for the user to log in at the portal. A server that was set up anew, with other keys, looks the same to its former nodes,
+/// and must not have so many attempts for ever.
 const PORTAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-/// A delay that the server ordered is varied by this part of the first delay of our own.
+/// The jitter on a delay that the server has ordered is the backoff's first delay divided by this.
 const ORDERED_SPREAD: u32 = 4;
 /// Longest delay a server can order.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(600);
@@ -65,21 +64,21 @@ pub(crate) struct Welcomed {
     pub(crate) clock: ServerClock,
     /// The source address the node uses towards the server.
     pub(crate) local: IpAddr,
-    /// Where it reached the server.
+    /// The address at which the node reached the server.
     pub(crate) server: IpAddr,
     /// From hello to challenge: a round trip of the control connection, and what the server took for it.
     pub(crate) round_trip: Option<Duration>,
-    /// From where the server saw it come.
+    /// The node's address as the server observed it.
     pub(crate) observed: IpAddr,
-    /// Never there if the cluster is effectively PRIVATE or the node is sealed.
+    /// `None` if the cluster is effectively PRIVATE or the node is private-only.
     pub(crate) stun: Option<StunAccess>,
-    /// How long its certificate and its STUN credential hold.
+    /// How long the certificate and the STUN credential are valid.
     pub(crate) lifetime: Duration,
-    /// Its certificate.
+    /// The node's certificate.
     pub(crate) certificate: CertificateText,
     /// Nodes that are no members any more; not yet verified.
     pub(crate) revoked: Vec<RevocationText>,
-    /// What the server has heard of the NAT that this node is behind.
+    /// The behavior of this node's NAT, as other nodes behind it have reported it to the server.
     pub(crate) hint: Option<NatBehavior>,
     /// The protocol's revision that the server has.
     pub(crate) revision: u16,
@@ -89,10 +88,10 @@ pub(crate) struct Welcomed {
     pub(crate) again: bool,
 }
 
-/// What the rest of the agent has to know of a step.
+/// The result of a step of the control machine, for the rest of the agent.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// Nothing.
+    /// Nothing to act on.
     Quiet,
     /// The node is a member now.
     Joined(Box<Welcomed>),
@@ -142,7 +141,7 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    /// Asks for the connection.
+    /// Creates the machine, and asks the shell for the first connection.
     pub(crate) fn new(env: &mut Env, ranks: Vec<ServerRank>) -> Self {
         let mut servers = Servers::new(ranks, env.config.backoff);
         let server = servers.begin(None, &mut env.rng);
@@ -176,7 +175,7 @@ impl Control {
         Some(self.give_up_at().map_or(next, |at| at.min(next)))
     }
 
-    /// When the node ends for want of a server.
+    /// When the node gives up because no server admits it.
     fn give_up_at(&self) -> Option<Instant> {
         match self.state {
             State::Opening { .. } | State::Handshake { .. } | State::Waiting { .. } => {
@@ -201,8 +200,7 @@ impl Control {
         }
     }
 
-    /// The agent is made where no time is known: the clock of its first attempt starts with the
-    /// first input.
+    /// Starts the timer of the first attempt at the first input, because the agent is created without a time.
     pub(crate) fn start_clock(&mut self, now: Instant) {
         if let State::Opening { give_up: give_up @ None, race_at } = &mut self.state {
             (*give_up, *race_at) = (Some(now + OPEN_TIMEOUT), Some(now + CONNECTION_ATTEMPT_DELAY));
@@ -243,7 +241,7 @@ impl Control {
         Step::Quiet
     }
 
-    /// An attempt that waits for its turn begins at once.
+    /// Starts a scheduled attempt at once.
     fn retry_now(&mut self, now: Instant) {
         if let State::Waiting { until } = &mut self.state
             && self.servers.is_any_free(now)
@@ -464,8 +462,7 @@ impl Control {
         let ordered = Duration::from_millis(ordered).min(MAX_RETRY_AFTER);
         let base = env.config.backoff.base;
         if ordered >= base {
-            // The server has given this node its turn: that is no failure, and more than a little of our own would
-            // lose it.
+            // The server assigned a time for the retry. This is no failure, and more than a small jitter would miss that time.
             self.servers.order(now + ordered + scale(base / ORDERED_SPREAD, env.rng.next_u32()));
         } else {
             self.servers.note_pause(ordered);
@@ -512,7 +509,8 @@ impl Control {
         }
     }
 
-    /// The home of a visitor is there again, or not; or, while none is there, a server has answered.
+    /// Takes the result of a trial connection: to a visitor's home server, or to another server while the node is connected to
+    /// none.
     pub(crate) fn server_tried(&mut self, env: &mut Env, now: Instant, server: usize, ok: bool) -> Step {
         if matches!(self.state, State::Opening { .. } | State::Waiting { .. }) {
             if ok && self.servers.prefer(now, server) {

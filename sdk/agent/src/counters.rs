@@ -1,6 +1,6 @@
-//! What happened so far, for metrics and explanations.
+//! The agent's counters, for metrics and explanations.
 
-/// Counts since the agent was made. They only grow.
+/// Monotonic counters since the agent was created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counters {
     /// Datagrams that are no Binding message.
@@ -9,7 +9,7 @@ pub struct Counters {
     pub unsolicited: u64,
     /// Checks sent, consent checks included.
     pub checks_sent: u64,
-    /// Of these, guesses at ports where no peer was observed.
+    /// Sent checks that were guesses at ports where no peer was observed.
     pub guesses_sent: u64,
     /// Checks of peers that were answered.
     pub checks_answered: u64,

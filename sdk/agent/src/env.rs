@@ -1,5 +1,4 @@
-//! What every part of the agent acts through: the configuration, the queue of outputs, the
-//! generator, and the counters.
+//! The environment that all parts of the agent share: the configuration, the output queue, the random generator, and the counters.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -34,8 +33,8 @@ pub(crate) struct Env {
     sent: Sent,
 }
 
-/// Where the main socket has sent something lately: what comes from there is not unsolicited. Data needs no entry of its own,
-/// since checks keep its path.
+/// The addresses that the main socket has sent to lately: a packet from one of them is not unsolicited. Data needs no entry of its
+/// own, since checks keep its path.
 #[derive(Debug, Default)]
 struct Sent {
     last: BTreeMap<IpAddr, Instant>,
@@ -149,7 +148,8 @@ pub(crate) struct ServerClock {
     pub(crate) unix_ms: u64,
 }
 
-/// A clock that a certificate's whole seconds contradict by so much was set meanwhile, or this machine has slept.
+/// If a certificate's time differs from the clock by this many seconds, the server's clock was set meanwhile, or this machine has
+/// slept.
 const CLOCK_STEP_S: u64 = 5;
 
 impl ServerClock {

@@ -1,8 +1,8 @@
-//! How often an idle mapping needs a packet so that the NAT keeps it.
+//! Chooses the keepalive interval that keeps an idle mapping of the NAT alive.
 //!
-//! Too seldom, and no peer reaches the node; too often, and an idle node sends for nothing. What is measured
-//! (`nat::lifetime`) decides; until then a guess does, and a mapping that is another one after each silence shows
-//! that the guess was too long. One that has moved once shows nothing: a NAT may have been restarted.
+//! If the interval is too long, no peer reaches the node; if it is too short, an idle node sends needlessly. The measured lifetime
+//! (`nat::lifetime`) decides. Until then a default applies, and a mapping that changes after each silence shows that the default is
+//! too long. A single change shows nothing: the NAT may have been restarted.
 
 use std::time::Duration;
 
@@ -13,17 +13,17 @@ const MIN_INTERVAL: Duration = Duration::from_secs(15);
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(20);
 /// How long the repetitions of an unanswered check take. They are to come before the NAT forgets the mapping.
 const RETRANSMISSION_TIME: Duration = Duration::from_secs(5);
-/// The longest, whatever the NAT remembers: consent ends after 30 s (RFC 7675, section 5.1) and has to be renewed
-/// before, and what the server knows of a node that its NAT has moved should not be older.
+/// The longest interval, whatever the NAT's timeout: consent ends after 30 s (RFC 7675, section 5.1) and has to be renewed before,
+/// and the server should not know an outdated mapping for longer.
 const MAX_INTERVAL: Duration = Duration::from_secs(25);
 
 /// Chooses the interval of keepalives.
 #[derive(Debug, Default)]
 pub(crate) struct Keepalive {
     measured: Option<Duration>,
-    /// After so long a silence the mapping was another one.
+    /// The length of a silence after which the mapping had changed.
     forgotten: Option<Duration>,
-    /// At the last look the mapping was another one.
+    /// The mapping had changed at the last observation.
     has_moved: bool,
 }
 
@@ -47,13 +47,13 @@ impl Keepalive {
         self.forgotten = None;
     }
 
-    /// After so long a silence the mapping was the same.
+    /// Notes that the mapping was unchanged after a silence of this length.
     pub(crate) fn held_for(&mut self, silence: Duration) {
         self.has_moved &= silence < MIN_INTERVAL;
     }
 
-    /// After so long a silence the mapping was another one. A NAT that is known to remember for longer, or has
-    /// remembered the silence before, has been restarted, or does so now and then; that is no reason to talk more.
+    /// Notes that the mapping had changed after a silence of this length. A NAT that is known to remember for longer, or has
+    /// remembered the silence before, has been restarted, or does so now and then; that is no reason to send more often.
     pub(crate) fn moved_after(&mut self, silence: Duration) {
         if silence < MIN_INTERVAL {
             return;
@@ -65,7 +65,7 @@ impl Keepalive {
         }
     }
 
-    /// Another network: nothing is known.
+    /// Forgets everything, after a change of the network.
     pub(crate) fn reset(&mut self) {
         *self = Self::default();
     }
@@ -100,7 +100,7 @@ mod tests {
             (&[MovedAfter(20), MovedAfter(19)], 15),
             // A NAT that remembers for longer has been restarted.
             (&[Measured(29), MovedAfter(24), MovedAfter(24)], 24),
-            // What is contradicted counts no more.
+            // A measurement that is contradicted no longer counts.
             (&[Measured(25), MovedAfter(40), MovedAfter(40)], 25),
             (&[MovedAfter(20), MovedAfter(20), Reset], 20),
         ];
@@ -118,7 +118,7 @@ mod tests {
         }
     }
 
-    /// What moves at once moves for another reason than silence.
+    /// A mapping that changes at once does not change because of silence.
     #[test]
     fn a_short_silence_shows_nothing() {
         let mut keepalive = Keepalive::default();

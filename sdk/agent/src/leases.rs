@@ -3,8 +3,8 @@
 //! A lease counts as lost before the server can end it. The time begins when the last renewal that was answered had been **sent**, since the
 //! server has counted from a later moment; and it ends a tenth of the TTL early, for the application to stop what the lease protects.
 //!
-//! Requests outlive the control connection: what is not answered is sent again after the next welcome, also to another server. A request
-//! that takes a lease keeps its number then, and the server gives it the same grant.
+//! Requests outlive the control connection: unanswered ones are sent again after the next welcome, also to another server. A
+//! request that takes a lease keeps its number then, and the server gives it the same grant.
 
 mod decisions;
 
@@ -20,18 +20,18 @@ use crate::api::{LeaseNews, LeaseWish, Output};
 use crate::env::{Env, millis};
 use decisions::{Decisions, Wanted};
 
-/// A lease is renewed after this part of its TTL, so two renewals may get lost.
+/// A lease is renewed after its TTL divided by this, so two renewals may get lost.
 const RENEW_PART: u32 = 3;
-/// This part of the TTL is the application's to stop in.
+/// The application has the TTL divided by this to stop its work.
 const MARGIN_PART: u32 = 10;
-/// A grant this old, as a part of the TTL, is renewed before the application gets it: the request had to wait.
+/// A grant older than the TTL divided by this is renewed before the application gets it: the request had to wait.
 const STALE_PART: u32 = 2;
-/// Delay after the server could not do what was asked.
+/// Delay before a request is repeated that the server could not carry out.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    /// Renew it, or ask for it again.
+    /// Renew the lease, or ask for it again.
     Ask(u32),
     /// The lease counts as lost.
     Lost(u32),
@@ -44,13 +44,13 @@ struct Lease {
     name: LeaseName,
     ttl: Duration,
     waits: bool,
-    /// The number of the request that takes it.
+    /// The number of the request that takes the lease.
     take: u32,
     grant: Option<Grant>,
     is_writing: bool,
-    /// To be stored after that.
+    /// The state to store after the running write.
     next_write: Option<Vec<u8>>,
-    /// The application has released it.
+    /// The application has released the lease.
     is_ending: bool,
 }
 
@@ -63,7 +63,7 @@ struct Grant {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Standing {
-    /// The application will get it with this state, once it is renewed.
+    /// The application gets the lease with this state, once the grant is renewed.
     Stale(Vec<u8>),
     Held,
     Lost,
@@ -144,7 +144,7 @@ impl Leases {
         self.server = None;
     }
 
-    /// This server keeps no leases. Those that the node holds stay until their time is over: it may come back to its own server.
+    /// This server keeps no leases. Leases that the node holds stay until their time is over: it may come back to its own server.
     fn refuse_all(&mut self, env: &mut Env, now: Instant) {
         let is_for_others = |ask: &LeaseAsk| matches!(ask, LeaseAsk::Renew { .. } | LeaseAsk::End { .. });
         let refused = self.open.extract_if(.., |_, open| !is_for_others(&open.message.ask));

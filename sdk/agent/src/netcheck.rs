@@ -12,12 +12,12 @@ use crate::nat::discovery::Discovery;
 use crate::network::Network;
 use crate::stun::Datagram;
 
-/// What the caller is to do for a [`NatCheck`].
+/// An action that the caller of a [`NatCheck`] has to carry out.
 #[derive(Debug)]
 pub enum NatCheckStep {
     /// Send this from the present socket.
     Send {
-        /// To where.
+        /// The destination.
         to: SocketAddr,
         /// The datagram's content.
         payload: Vec<u8>,
@@ -35,8 +35,7 @@ pub enum NatCheckStep {
     Reopen,
 }
 
-/// Finds out, from fresh sockets, what NAT is in front of it. The same tests as a member's, but nothing is
-/// told to a server.
+/// Discovers the behavior of the local NAT from fresh sockets. It runs the same tests as a member, but reports nothing to a server.
 pub struct NatCheck {
     env: Env,
     network: Network,
@@ -85,7 +84,7 @@ impl NatCheck {
         }
     }
 
-    /// Does what is due.
+    /// Handles expired timers.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.discovery.handle_timeout(&mut self.env, &self.network, now);
     }
@@ -96,7 +95,7 @@ impl NatCheck {
         self.discovery.deadline()
     }
 
-    /// The next thing to do.
+    /// The next action.
     pub fn poll_step(&mut self) -> Option<NatCheckStep> {
         while let Some(output) = self.env.pop() {
             match output {
@@ -106,7 +105,7 @@ impl NatCheck {
                 }
                 Output::OpenProbe { .. } => return Some(NatCheckStep::Reopen),
                 Output::Event(Event::Behavior(behavior)) => self.behavior = Some(behavior),
-                // What a member would tell its server, and the end, which no further timeout shows.
+                // Ignored: the reports that a member would send its server, and the end, which shows in the absence of a timeout.
                 _ => {}
             }
         }

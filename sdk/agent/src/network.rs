@@ -1,4 +1,4 @@
-//! Where this node is: its own addresses, which of them are offered as candidates, and which foreign ones may be sent to.
+//! The node's own addresses, the ones that it offers as candidates, and the remote addresses that it may send to.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -13,7 +13,7 @@ const MAX_INTERFACES: usize = 64;
 /// The machine's addresses, the main socket's ports, and what the cluster allows there.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Network {
-    /// The machine's addresses. Those that other machines can most likely reach come first.
+    /// The machine's addresses. The ones that other machines can most likely reach come first.
     interfaces: Vec<Interface>,
     port_v4: Option<u16>,
     port_v6: Option<u16>,
@@ -112,7 +112,7 @@ impl Network {
         addrs
     }
 
-    /// May a candidate be checked? Whatever kind it is said to be: its address decides.
+    /// Whether a candidate may be checked. Its address decides, not its claimed kind.
     pub(crate) fn may_probe(&self, to: SocketAddr) -> bool {
         let ip = to.ip();
         let is_own = self.has_ip(ip) && self.port(ip.is_ipv6()) == Some(to.port());
@@ -125,7 +125,7 @@ impl Network {
         addr::classify(ip) != AddressClass::Private || is_private_cluster || self.is_on_link(ip)
     }
 
-    /// May an authenticated check from there be answered, and checked back?
+    /// Whether an authenticated check from this source may be answered, and checked back.
     pub(crate) fn may_answer(&self, source: SocketAddr) -> bool {
         self.reach.as_ref().is_some_and(|reach| reach.allows(source))
     }
@@ -134,7 +134,7 @@ impl Network {
 /// Where this node may send checks, as far as its cluster and its server decide.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reach {
-    /// The cluster is effectively PRIVATE, or the node is sealed.
+    /// The cluster is effectively PRIVATE, or the node is private-only.
     pub(crate) private_only: bool,
     /// The node itself reaches the server over loopback.
     pub(crate) loopback: bool,

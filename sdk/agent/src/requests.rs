@@ -35,9 +35,9 @@ pub(crate) struct Request {
     wait: bool,
     /// When the application asked, or when the peer that it waited for came.
     pub(crate) since: Instant,
-    /// The introduction that answers it.
+    /// The introduction that answers the request.
     pub(crate) ticket: Option<TicketId>,
-    /// How often the server put it off.
+    /// How often the server has deferred the request.
     pub(crate) deferrals: u32,
 }
 
@@ -90,7 +90,7 @@ impl Requests {
         self.last
     }
 
-    /// A peer is here now. What was spent waiting for it is not the path's fault.
+    /// Notes that a peer has joined. The time spent waiting for it does not count for the path.
     pub(crate) fn arrived(&mut self, now: Instant, node: &NodeId, name: &NodeName) {
         let waits =
             |request: &&mut Request| request.wait && request.ticket.is_none() && request.means(node, name);
@@ -125,7 +125,7 @@ impl Requests {
         self.numbers(|request| request.ticket.is_none())
     }
 
-    /// Takes back what introductions have answered: their tickets go on without the requests, which are given.
+    /// Detaches the answered requests from their tickets, which go on without them, and returns the requests' numbers.
     pub(crate) fn ask_again(&mut self) -> Vec<u32> {
         let numbers = self.numbers(|request| request.ticket.is_some());
         for request in self.open.values_mut() {
@@ -146,7 +146,7 @@ impl Requests {
         self.numbers(|request| request.means(node, name) && !is_open(request))
     }
 
-    /// The agent's own, for this peer.
+    /// The numbers of the agent's own requests for this peer.
     pub(crate) fn of_agent(&self, peer: NodeId) -> Vec<u32> {
         let own = [Purpose::Repair(peer), Purpose::Roam(peer), Purpose::Upgrade(peer)];
         self.numbers(|request| own.contains(&request.purpose))

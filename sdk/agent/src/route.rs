@@ -1,15 +1,14 @@
-//! How many NATs there are between the node and the internet.
+//! Estimates the number of NATs between the node and the internet by tracing the route.
 //!
-//! A router that has to drop a datagram because its time to live is over says so, and from where (RFC 792). Each says
-//! it from its address on the near side, so the addresses show which network lies before each router: as long as they
-//! are private there may be one more translator, and before the first one with an address of the internet stands the
-//! last. That is an upper bound, and likely: a router with a private address may just route, and a carrier may number
-//! its routers before its own translator from the internet's addresses. One thing is proof: where a router answers from
-//! the very address under which the internet sees the node, it is the last translator. A router that does not
-//! answer may be anything, so where one is silent nothing is told, but for that proof.
+//! A router that drops a datagram because its time to live has expired reports that (RFC 792), from its address on the near side.
+//! So the addresses show which network lies before each router: while they are private there may be one more NAT, and the last NAT
+//! stands before the first router with a public address. The result is a likely upper bound: a router with a private address may
+//! only route, and a carrier may give public addresses to routers before its own NAT. Only one case is proof: a router that answers
+//! from the node's external address is the last NAT. A router that does not answer may be anything, so a silent one leaves no
+//! result, except for that proof.
 //!
-//! The datagrams are Bindings for the server, with which the node has a session; they are sent once in each network,
-//! after all else that the discovery does, and nothing waits for what comes of it.
+//! The datagrams are Bindings for the server, with which the node has a session; they are sent once in each network, after the rest
+//! of the discovery, and nothing waits for the result.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -22,10 +21,10 @@ use crate::stun::{self, TransactionId};
 /// Routers that are asked: a home's own, its provider's, and some of a company or a carrier.
 const MOST_HOPS: u8 = 5;
 
-/// The question and what came of it, in the present network.
+/// The trace of the route in the current network, and its result.
 #[derive(Debug, Default)]
 pub(crate) struct Route {
-    /// The number of the newest question. An answer to an earlier one is about another network.
+    /// The number of the newest trace. An answer to an earlier one is about another network.
     number: u32,
     is_asked: bool,
     /// The address under which the internet sees the node.
@@ -38,7 +37,7 @@ impl Route {
         self.depth
     }
 
-    /// The question to the routers, once in each network, if a NAT of IPv4 is known to stand there.
+    /// The request for a trace, once in each network, if an IPv4 NAT is known to be there.
     pub(crate) fn ask(
         &mut self,
         id: TransactionId,
@@ -52,23 +51,23 @@ impl Route {
         Some(Output::TraceRoute { number: self.number, to, payload: stun::binding(id), most: MOST_HOPS })
     }
 
-    /// The network is another one.
+    /// Forgets the result, after a change of the network.
     pub(crate) fn forget(&mut self) {
         *self = Self { number: self.number.wrapping_add(1), ..Self::default() };
     }
 
-    /// True if this was the newest question.
+    /// True if this was the newest trace.
     pub(crate) fn is_asked_by(&self, number: u32) -> bool {
         self.number == number
     }
 
-    /// The routers that have answered.
+    /// Takes the routers that have answered.
     pub(crate) fn told(&mut self, hops: &[Option<IpAddr>]) {
         self.depth = self.external.and_then(|external| depth(hops, external));
     }
 }
 
-/// True of an answer from the internet: what lies behind it is of no interest.
+/// Whether a trace ends at this hop. It ends at the first public address: the routers beyond are of no interest.
 #[must_use]
 pub fn ends_route(hop: IpAddr) -> bool {
     addr::classify(hop) == AddressClass::Public
@@ -147,7 +146,7 @@ mod tests {
         }
     }
 
-    /// One question in each network, and its answer alone.
+    /// One trace in each network, and only its own answer counts.
     #[test]
     fn once_in_each_network() {
         let mut route = Route { is_asked: true, external: Some(EXTERNAL), ..Route::default() };

@@ -18,7 +18,7 @@ use meetpoint_stun::{
 };
 use rand_chacha::rand_core::Rng;
 
-/// Nothing that a node is sent and reads comes near it; a longer datagram is no STUN of ours.
+/// Longest datagram that is parsed. No STUN message that a node reads comes near this length.
 const MAX_LEN: usize = 1280;
 /// PASSWORD-ALGORITHM naming SHA-256, without parameters (RFC 8489, section 18.5.1.2).
 const SHA256_ALGORITHM: [u8; 4] = [0, 2, 0, 0];
@@ -27,7 +27,7 @@ pub(crate) const MAX_ECHO_LEN: usize = 763;
 /// REQUESTED-TRANSPORT: UDP (RFC 8656, section 18.8).
 const UDP: [u8; 4] = [17, 0, 0, 0];
 
-/// Ties an answer to its question. 96 random bits.
+/// A STUN transaction id: 96 random bits that tie a response to its request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TransactionId(meetpoint_stun::TransactionId);
 
@@ -121,7 +121,7 @@ impl<'a> Datagram<'a> {
         Some(Self { message })
     }
 
-    /// `None`: nothing that a node is told.
+    /// `None` for a method that a node does not expect.
     pub(crate) fn method(&self) -> Option<Method> {
         match (self.message.method(), self.class()) {
             (BINDING, _) => Some(Method::Binding),
@@ -161,7 +161,7 @@ impl<'a> Datagram<'a> {
         Some(u16::from(hundreds & 7) * 100 + u16::from(*rest))
     }
 
-    /// Where a server sends its client on to (RFC 8489, section 14.15).
+    /// The server that the client is redirected to (RFC 8489, section 14.15).
     pub(crate) fn alternate_server(&self) -> Option<SocketAddr> {
         read_address(self.message.attribute(attr::ALTERNATE_SERVER)?)
     }
@@ -199,13 +199,13 @@ impl<'a> Datagram<'a> {
         all.filter_map(|each| read_xor_address(each.value, self.message.transaction_id()))
     }
 
-    /// How long what was asked for holds.
+    /// The granted lifetime.
     pub(crate) fn lifetime(&self) -> Option<Duration> {
         let seconds = self.message.attribute(attr::LIFETIME)?.try_into().ok()?;
         Some(Duration::from_secs(u32::from_be_bytes(seconds).into()))
     }
 
-    /// By what an allocation can be taken along to another address.
+    /// The ticket by which an allocation can move to another address (RFC 8016).
     pub(crate) fn mobility_ticket(&self) -> Option<&'a [u8]> {
         self.echo(attr::MOBILITY_TICKET).filter(|ticket| !ticket.is_empty())
     }
@@ -269,7 +269,7 @@ pub(crate) fn binding_authenticated(id: TransactionId, credential: &Credential) 
     authenticated(start(Class::Request, id), credential)
 }
 
-/// How a check says whose it is.
+/// The USERNAME of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CheckName<'a> {
     /// `to:from`, which every peer reads; it is told besides that shorter ones would do.
@@ -310,13 +310,13 @@ pub(crate) fn check_answer(check: &Datagram<'_>, mapped: SocketAddr, key: &Key) 
 pub(crate) enum Ask {
     /// Relayed addresses: an IPv4 one, and an IPv6 one if the server has any. A mobile allocation comes with a ticket.
     Allocate { is_mobile: bool },
-    /// To keep the allocation for so long; nothing: to end it.
+    /// Keep the allocation for this long. Zero ends it.
     Refresh(Duration),
-    /// To keep it for so long, wherever it was asked for: this is its ticket (RFC 8016).
+    /// Move the allocation with this mobility ticket to the sender's address, and keep it for `lifetime` (RFC 8016).
     Follow { lifetime: Duration, ticket: Vec<u8> },
-    /// To let these addresses in.
+    /// Create permissions for these addresses.
     Permit(Vec<SocketAddr>),
-    /// To have this number stand for a peer.
+    /// Bind this channel number to a peer.
     Bind { number: u16, peer: SocketAddr },
 }
 
@@ -402,7 +402,7 @@ pub(crate) mod testing {
         }
     }
 
-    /// What sends a client on, under a key or under none.
+    /// A redirection, with or without integrity.
     pub(crate) fn redirection(id: TransactionId, to: Option<SocketAddr>, key: Option<&Key>) -> Vec<u8> {
         let mut writer = Writer::new(Class::Error, ALLOCATE, id.0);
         writer.error_code(300);

@@ -1,4 +1,4 @@
-//! The address by which QUIC knows a peer, and the agent one that others carry datagrams to.
+//! Synthetic addresses: QUIC knows a peer by one, and so does the agent for a peer behind a carrier.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
@@ -26,7 +26,7 @@ impl SyntheticAddr {
         Self::from_tail(tail)
     }
 
-    /// As QUIC's interfaces take it.
+    /// The address in the form that QUIC's interfaces take.
     #[must_use]
     pub fn socket_addr(self) -> SocketAddr {
         SocketAddr::new(self.0.into(), SYNTHETIC_PORT)
@@ -43,7 +43,7 @@ impl SyntheticAddr {
         }
     }
 
-    /// What tells it from other synthetic addresses.
+    /// The bytes that distinguish this synthetic address from others.
     #[must_use]
     pub fn tail(self) -> [u8; TAIL_LEN] {
         let [_, tail @ ..] = self.0.octets();

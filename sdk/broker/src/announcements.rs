@@ -1,7 +1,7 @@
-//! Nodes that are present because they say so again and again, without a control connection: storage nodes that speak only HTTP.
+//! Nodes that are present by repeated announcements, without a control connection: storage nodes that speak only HTTP.
 //!
-//! Such a node is no member: nothing is sent to it, and it is not introduced. A node with a control connection can announce itself too. Then its
-//! presence is that of the connection, and only what it says of itself is kept here.
+//! Such a node is no member: nothing is sent to it, and it is not introduced. A node with a control connection can announce itself
+//! too. Then its presence is that of the connection, and only its description of itself is kept here.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -52,7 +52,7 @@ impl Broker {
             _ if self.sources.members(source) >= self.limits.members_per_source => {
                 Err(NotAnnounced::Refused(Code::SourceFull))
             }
-            // Whether strangers reach it by UDP does not matter: it is not introduced.
+            // Whether strangers reach the node by UDP does not matter: it is not introduced.
             Admission::Admit { .. } | Admission::Discover(_) => Ok(()),
         }
     }
@@ -108,7 +108,7 @@ impl Broker {
         }
     }
 
-    /// Forgets what a node has announced, and ends the presence that it had by that.
+    /// Forgets a node's announcement, and ends the presence that it had by that.
     pub(crate) fn drop_announcement(
         &mut self,
         now: Instant,

@@ -1,7 +1,7 @@
 //! The candidates that a node is shown of its peer, and the ports at which it may guess.
 //!
-//! Public addresses are shown only if the server has observed the node at their IP. So no node can have others send to a
-//! victim. What a node says of its own network is shown only to peers at the same site, or in effectively PRIVATE clusters.
+//! Public addresses are shown only if the server has observed the node at their IP. So no node can have others send to a victim. A
+//! node's claimed local addresses are shown only to peers at the same site, or in effectively PRIVATE clusters.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;

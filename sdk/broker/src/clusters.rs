@@ -11,8 +11,8 @@ use crate::api::{ClusterConfig, ConnId, Site};
 use crate::state::{Cluster, Conn, Phase};
 
 impl Broker {
-    /// Adds a cluster or changes one. If its effective network changes all members are judged again, and if only
-    /// `admit_relayed` changes those that it concerns.
+    /// Adds a cluster or changes one. If its effective network changes all members are judged again, and if only `admit_relayed`
+    /// changes, the members that it concerns are.
     pub(crate) fn set_cluster(&mut self, now: Instant, config: ClusterConfig) {
         let Some(cluster) = self.clusters.get_mut(&config.name) else {
             self.clusters.insert(config.name.clone(), Cluster::new(config, Arc::clone(&self.relay)));

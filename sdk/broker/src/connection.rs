@@ -1,4 +1,4 @@
-//! Control connections: which message is due when, the round trip, and the end.
+//! Control connections: the messages allowed in each phase, pings and the round trip, and closing.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use crate::api::{ConnId, Event, Output};
 use crate::state::{Conn, Phase, Presence, Request, Timer};
 use crate::{Broker, millis};
 
-/// A node that finds the server full is asked to wait so long.
+/// The retry delay for a node that finds the server full.
 const FULL_RETRY_MS: u64 = 5_000;
 /// Weight of a new sample in the smoothed round trip, as in RFC 6298: 1/8.
 const RTT_SHIFT: u32 = 3;
-/// The round trip of a member that sends all the time is measured once in so many ping intervals.
+/// The round trip of a member that sends all the time is measured once in this many ping intervals.
 const SAMPLE_INTERVALS: u32 = 6;
 
 /// How a node's connection has ended.
@@ -91,7 +91,7 @@ impl Broker {
         }
     }
 
-    /// A member says what others can use at it. The operator is shown that; nothing is decided by it.
+    /// Stores a member's offers. They are only shown to the operator; nothing is decided by them.
     fn offers_told(&mut self, conn: ConnId, mut offers: Vec<Offer>) {
         Offer::limit(&mut offers);
         if let Some(presence) = self.presence_mut(conn) {
@@ -182,7 +182,7 @@ impl Broker {
         if presence.announced {
             self.broadcast(&presence.cluster, conn, &message);
         } else {
-            // Its connections to others may outlast a silence, but not its end.
+            // The member's connections to others may outlast its silence, but not its departure.
             self.tell_connected(&presence, &message);
         }
         let contenders = std::mem::take(&mut presence.contenders);

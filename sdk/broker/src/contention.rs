@@ -31,7 +31,7 @@ impl Broker {
         }
     }
 
-    /// The member with the key of a joining node, if that is another process, and what the node is told if the member answers.
+    /// The member with the key of a joining node, if that is another process, and the refusal for the node if the member answers.
     pub(crate) fn other_process(&self, conn: ConnId) -> Option<(ConnId, Refusal)> {
         let Phase::Admitting(joining) = &self.conns.get(&conn)?.phase else { return None };
         let member = *self.clusters.get(&joining.cluster)?.members.get(&joining.hello.node_id)?;

@@ -1,8 +1,7 @@
 //! The directory: the present members that all members are told about.
 //!
-//! The directory has a limited size ([`Limits::announced_peers`](crate::Limits::announced_peers)); other members are
-//! found by name or id. So a join costs a bounded number of messages, however large the cluster is. What many members
-//! get is encoded once.
+//! The directory has a limited size ([`Limits::announced_peers`](crate::Limits::announced_peers)); other members are found by name
+//! or id. So a join costs a bounded number of messages, however large the cluster is. A message for many members is encoded once.
 
 use std::sync::Arc;
 
@@ -19,7 +18,7 @@ const PEERS_PER_PAGE: usize = 10;
 const _: () = assert!(PEERS_PER_PAGE <= PEERS_PER_MESSAGE, "a page is a message");
 
 impl Broker {
-    /// Sends a new member the directory, in pages. It may be in the directory itself.
+    /// Sends a new member the directory, in pages. The member may be in the directory itself.
     pub(crate) fn send_directory(&mut self, conn: ConnId) {
         let Some(name) = self.presence(conn).map(|presence| presence.cluster.clone()) else { return };
         let known = self.clusters.get(&name).and_then(|cluster| cluster.directory.clone());

@@ -1,4 +1,4 @@
-//! A member's class by STUN: from its observed address, over dial-backs, to the class.
+//! Classifies a member by STUN: observes its address, sends dial-backs, and derives the class.
 //!
 //! A proof belongs to an address and not to a node. Each dial-back's nonce is kept with the address to which it was sent. If
 //! the address changes, the class falls back at once, and the new address has to be proven.
@@ -95,7 +95,7 @@ impl Broker {
         }
     }
 
-    /// A node that counts as reachable was not reached: its proof is looked at once more, now.
+    /// A node that counts as reachable was not reached: its proof is repeated now.
     pub(crate) fn doubt_proof(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn).filter(|presence| presence.has_proof()) else { return };
         presence.review_at = Some(now);
@@ -178,7 +178,7 @@ impl Broker {
         }
     }
 
-    /// The member's class by what is known at present, and the row that decides.
+    /// The member's class by the current evidence, and the row that decides.
     pub(crate) fn discovered(
         &self,
         conn: ConnId,
@@ -197,7 +197,7 @@ impl Broker {
         (row.name, found)
     }
 
-    /// Sets the class by what was found. A member that fails is refused, or tried again while it is on probation.
+    /// Sets the class by the discovery's result. A member that fails is refused, or tried again while it is on probation.
     fn conclude(&mut self, now: Instant, conn: ConnId) {
         let Some(discovery) = self.presence(conn).and_then(|presence| presence.discovery) else { return };
         match self.discovered(conn, discovery) {

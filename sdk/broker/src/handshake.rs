@@ -1,8 +1,7 @@
 //! A join, from hello to welcome.
 //!
-//! What can be refused without cryptography is refused at hello. The proof is checked as far as that is possible without the
-//! registry, which then checks the node's right to join. One valid right is enough, and a registered node needs none, because it
-//! has signed.
+//! All checks that need no cryptography are made at hello. The proof is checked as far as that is possible without the registry,
+//! which then checks the node's right to join. One valid right is enough, and a registered node needs none, because it has signed.
 //!
 //! A foreign server has only the cluster's public key. It admits a node by the membership certificate that the node shows,
 //! gets neither tokens nor secrets, makes no certificates, and ends the presence with the certificate. Such a node is called a
@@ -74,15 +73,15 @@ impl Broker {
         }
     }
 
-    /// The name, as it is registered, of a cluster that somebody means who writes this; or that text. Nodes sign, and derive secrets from,
-    /// the registered name, so this one does not stand for it.
+    /// The registered name of the cluster that this text means, or else the text. Nodes sign the registered name and derive secrets
+    /// from it, so another spelling can't stand for it.
     fn served_name<'a>(&'a self, text: &'a str) -> &'a str {
         let mut names = self.clusters.keys().map(ClusterName::as_str);
         names.find(|name| is_same_name(name, text)).unwrap_or(text)
     }
 
     fn challenge(&mut self, conn: ConnId, mut hello: Hello, checked: Checked) {
-        // The transcript of revision 0 does not cover it.
+        // The transcript of revision 0 does not cover the instance.
         hello.instance = hello.instance.filter(|_| hello.revision > 0);
         let Checked { cluster, name, capabilities } = checked;
         let Some(ClusterConfig { key, home, .. }) = self.clusters.get(&cluster).map(|known| &known.config)
@@ -321,7 +320,7 @@ struct Checked {
     capabilities: Vec<Capability>,
 }
 
-/// Checks what a hello shows for its node. Without any right it may be of a node that is registered: the registry knows.
+/// Checks the credentials that a hello names. A hello without any may be from a registered node: the registry knows.
 fn check_shown(cluster: &ClusterConfig, hello: &Hello) -> Result<(), Refusal> {
     if hello.secrets.len() > MAX_SECRETS {
         let detail = format!("secrets: at most {MAX_SECRETS}");

@@ -1,8 +1,8 @@
 //! The behavior of NATs, as nodes have reported it, as a hint for the next node behind the same one.
 //!
-//! The welcome of a node contains what the last node of its cluster at the same address has said, so that it measures the
-//! likeliest behavior first. A hint is no evidence: carriers put many customers with different routers behind one address, and
-//! a node may lie. No class and no ticket depends on a hint. A wrong one costs a node a round trip.
+//! The welcome of a node contains the report of the last node of its cluster at the same address, so that it measures the likeliest
+//! behavior first. A hint is no evidence: carriers put many customers with different routers behind one address, and a node may
+//! lie. No class and no ticket depends on a hint. A wrong one costs a node a round trip.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

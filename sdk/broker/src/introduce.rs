@@ -21,7 +21,7 @@ use crate::{Broker, millis};
 pub(crate) enum Cause {
     /// One asked for the other, by this request.
     Asked(u32),
-    /// More is known about their NATs or addresses than at the introduction before.
+    /// More is known about the nodes' NATs or addresses than at the previous introduction.
     Known,
 }
 

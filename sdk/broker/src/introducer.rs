@@ -47,7 +47,7 @@ fn limits() -> Limits {
 /// The cluster's state that an introducer needs.
 #[derive(Debug, Clone)]
 pub struct IntroducerConfig {
-    /// Its cluster, which is effectively PUBLIC.
+    /// The introducer's cluster, which is effectively PUBLIC.
     pub cluster: ClusterName,
     /// The public key that verifies certificates.
     pub cluster_key: PublicKey,
@@ -57,7 +57,7 @@ pub struct IntroducerConfig {
     pub now_unix_ms: u64,
 }
 
-/// An input. A guest is named by the key that its connection has proven.
+/// An input of an [`Introducer`]. A guest is named by the key that its connection has proven.
 #[derive(Debug)]
 pub enum IntroducerInput {
     /// A peer has opened a connection, which replaces its older one.
@@ -81,24 +81,24 @@ pub enum IntroducerInput {
     },
 }
 
-/// An output.
+/// An output of an [`Introducer`].
 #[derive(Debug)]
 pub enum IntroducerOutput {
     /// Send a message to a guest.
     Send {
-        /// To whom.
+        /// The guest.
         peer: NodeId,
         /// The message.
         message: IntroducerMessage,
     },
     /// Close a guest's connection.
     Close {
-        /// Whose.
+        /// The guest.
         peer: NodeId,
     },
 }
 
-/// Counts since the start. They only grow.
+/// Monotonic counters of an [`Introducer`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct IntroducerCounters {
     /// Introductions.
@@ -133,7 +133,7 @@ impl GuestRates {
     };
 }
 
-/// A peer introducer. The module says what it does.
+/// The state machine of a node that introduces its peers to each other while no server can be reached.
 #[derive(Debug)]
 pub struct Introducer {
     config: IntroducerConfig,
@@ -180,7 +180,7 @@ impl Introducer {
         self.drain();
     }
 
-    /// Does what is due.
+    /// Handles expired timers.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.broker.handle_timeout(now);
         self.drain();
@@ -197,7 +197,7 @@ impl Introducer {
         self.outputs.pop_front()
     }
 
-    /// True if it has no guest.
+    /// True if the introducer has no guest.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.guests.is_empty()

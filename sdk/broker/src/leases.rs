@@ -1,8 +1,9 @@
 //! Leases: names that at most one node of a cluster holds at a time.
 //!
-//! The registry says who holds a lease, and this machine for how long: it has the registry free a lease whose holder has not renewed it
-//! within its TTL, and gives it to the next node only when the registry says that it is free. No wall clock takes part. A server that
-//! starts gives each lease in the registry its whole TTL again, so a lease may last longer than its holder expects, and never shorter.
+//! The registry says which node holds a lease, and this machine for how long: it has the registry free a lease whose holder has not
+//! renewed it within its TTL, and gives it to the next node only when the registry says that it is free. No wall clock takes part.
+//! A server that starts gives each lease in the registry its whole TTL again, so a lease may last longer than its holder expects,
+//! and never shorter.
 //!
 //! A lease belongs to the node and not to its connection, so it outlives that.
 
@@ -18,7 +19,7 @@ use crate::Broker;
 use crate::api::{ConnId, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, Output};
 use crate::state::{Standing, Timer, Turn};
 
-/// Delay before the registry is asked again that has not freed a lease which is over.
+/// Delay before the registry is asked again to free an expired lease.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl Broker {
@@ -80,7 +81,7 @@ impl Broker {
         Ok(())
     }
 
-    /// The node no longer wants what the request `take` was for, whatever has become of that.
+    /// Withdraws the request `take`, or releases the lease if that request was granted.
     fn end_lease(
         &mut self,
         conn: ConnId,
@@ -117,7 +118,7 @@ impl Broker {
         self.send(conn, ServerMessage::Lease { request, answer });
     }
 
-    /// Answers those whose requests for this lease can go on.
+    /// Answers the nodes whose requests for this lease can go on.
     fn give_lease(&mut self, now: Instant, cluster: &ClusterName, name: &LeaseName) {
         while let Some(turn) =
             self.clusters.get_mut(cluster).and_then(|cluster| cluster.leases.turn(now, name))
@@ -160,7 +161,7 @@ impl Broker {
         self.timers.set(Timer::Lease(cluster_name, name), until);
     }
 
-    /// The registry has done what it was asked for, or has not.
+    /// Takes the result of a change in the registry.
     pub(crate) fn lease_changed(
         &mut self,
         now: Instant,
@@ -208,8 +209,8 @@ impl Broker {
             Ok(LeaseChanged::Taken { token, state }) if held == Some(token) => {
                 self.send_lease(conn, request, LeaseAnswer::Taken { token, state });
             }
-            // Another node has it after all, the operator has broken the lease at once, or the new holder is not told yet. The registry
-            // knows which, so the node has its turn again.
+            // Another node has the lease after all, the operator has broken the lease at once, or the new holder is not told yet.
+            // The registry knows which, so the node has its turn again.
             Ok(_) if is_wanted => {
                 cluster.leases.ask(name.clone(), taker, true);
                 if let Some(presence) = self.presence_mut(conn) {

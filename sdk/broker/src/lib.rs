@@ -7,9 +7,9 @@
 //!   Each join asks the registry once ([`Output::Admit`]), and the node is welcomed after the registry has stored it.
 //! * A **presence** is a node's stay on one connection. If the node connects again, the newer connection counts. A second process
 //!   with the same key gets in only if the first one no longer answers.
-//! * **Observed, not claimed**: public candidates are addresses from which the STUN server has authenticated a Binding of
-//!   that very presence. A node's own word counts only for addresses in its own network, and only peers at the same site, or
-//!   in an effectively PRIVATE cluster, get them.
+//! * **Observed, not claimed**: public candidates are addresses from which the STUN server has authenticated a Binding of that very
+//!   presence. A node's own claim counts only for addresses in its own network, and only peers at the same site, or in an
+//!   effectively PRIVATE cluster, get them.
 //! * A node without a control connection is present as long as it **announces** itself. It is no member, and is not introduced.
 //! * A **member that no longer passes the rules**, because its cluster or its own network has changed, stays connected and has
 //!   a minute to pass them again.
@@ -76,7 +76,7 @@ use pairs::Pairs;
 use source::Sources;
 use state::{Cluster, Conn, Phase, Presence, Ticket, Timer};
 
-/// The broker. See the [crate] for its model.
+/// The state machine of a rendezvous server. The [crate] documentation describes its model.
 #[derive(Debug)]
 pub struct Broker {
     limits: Limits,
@@ -171,7 +171,7 @@ impl Broker {
         }
     }
 
-    /// Does what is due.
+    /// Handles expired timers.
     pub fn handle_timeout(&mut self, now: Instant) {
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {

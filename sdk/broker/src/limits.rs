@@ -9,23 +9,23 @@ use meetpoint_proto::rules::PROBATION_MS;
 pub struct Limits {
     /// Control connections at once, members or not. About 10 KB each in the whole server.
     pub connections: usize,
-    /// From accept to welcome. Long enough for a slow mobile link, short enough that stalled
-    /// handshakes (attack: slowloris) do not pile up.
+    /// Timeout from accept to welcome. Long enough for a slow mobile link, short enough that stalled handshakes (attack: slowloris)
+    /// do not pile up.
     pub handshake_timeout: Duration,
-    /// A member's connection is closed after so much silence: two pings, which TCP has repeated, were not answered.
+    /// A member's connection is closed after this much silence: two pings, which TCP has repeated, were not answered.
     pub idle_timeout: Duration,
     /// The time between pings, which keep TCP mappings of NATs alive and measure the round trip.
     pub ping_interval: Duration,
-    /// From the welcome until a node counts as not observed. It sends a Binding some thirty times meanwhile, so a quarter of
-    /// all packets may get lost.
+    /// Time from the welcome until a node counts as not observed. The node sends a Binding some thirty times meanwhile, so a
+    /// quarter of all packets may get lost.
     pub observation_timeout: Duration,
-    /// From a dial-back until it counts as lost, besides two round trips of the control channel. It is sent three times within
+    /// Time from a dial-back until it counts as lost, besides two round trips of the control channel. It is sent three times within
     /// 600 ms.
     pub dial_back_timeout: Duration,
     /// The time between two dial-backs for one presence, so that they are no port scanner.
     pub dial_back_interval: Duration,
-    /// From the proof that a node is reachable until it is looked at once more. By then a NAT has forgotten to whom the node's address
-    /// has spoken before the node had it, which may have let the first dial-back in (RFC 4787, REQ-5: 5 minutes).
+    /// Time from the proof that a node is reachable until the proof is repeated. By then a NAT has forgotten the destinations that
+    /// the node's address sent to before the node had it, which may have let the first dial-back in (RFC 4787, REQ-5: 5 minutes).
     pub proof_review: Duration,
     /// How long a member that does not pass the rules may stay.
     pub probation: Duration,

@@ -1,6 +1,7 @@
 //! The last introductions of each pair of nodes and how they ended, to explain why two nodes have no direct path.
 //!
-//! Nothing is decided by it, and all of it is what the nodes say. It is kept in memory, with a limited size, for an hour.
+//! Nothing is decided by this table, and all of it is the nodes' own reports. It is kept in memory, with a limited size, for an
+//! hour.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -104,7 +105,7 @@ impl Pairs {
         }
     }
 
-    /// The ticket has ended. Returns what is known of its sides, which may be nothing.
+    /// The ticket has ended. Returns its sides, if they are known.
     pub(crate) fn ended(
         &mut self,
         cluster: &ClusterName,

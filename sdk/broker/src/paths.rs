@@ -1,7 +1,7 @@
-//! How present members are connected, as they last said, for the operator's graph of a cluster.
+//! The paths between present members, as they last reported them, for the operator's graph of a cluster.
 //!
-//! Nothing is decided by it. A member tells it once for each ticket, and when it gives up the path. If the path changes between,
-//! the server does not learn that until the two are introduced again. It is forgotten when either presence ends.
+//! Nothing is decided by these reports. A member reports once for each ticket, and when it gives up the path. If the path changes
+//! between, the server does not learn that until the two are introduced again. A report is forgotten when either presence ends.
 
 use std::ops::Bound;
 use std::time::{Duration, Instant};
@@ -53,7 +53,7 @@ impl Broker {
         self.outputs.push_back(Output::Event(Event::PathEnded { cluster, nodes }));
     }
 
-    /// Tells those members something that have a path to this one.
+    /// Sends a message to the members that have a path to this one.
     pub(crate) fn tell_connected(&mut self, presence: &Presence, message: &ServerMessage) {
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
         let conns = presence.paths.peers().filter_map(|peer| cluster.members.get(peer).copied());

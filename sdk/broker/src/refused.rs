@@ -32,7 +32,7 @@ impl Broker {
             Phase::Greeting => return,
             // The sender is somebody else.
             Phase::Challenged(_) if refusal.code == Code::BadSignature => return,
-            // The operator knows, who has just removed it.
+            // The operator has just removed the node, and knows.
             Phase::Member(_) if refusal.code == Code::Removed => return,
             Phase::Challenged(joining) | Phase::Admitting(joining) => of_joining(joining),
             Phase::Contending(contender) => of_joining(&contender.joining),
@@ -64,7 +64,7 @@ impl Broker {
         cluster.refused.0.get(node).filter(|_| !cluster.members.contains_key(node))
     }
 
-    /// The one with this name that was refused last.
+    /// The node with this name that was refused last.
     #[must_use]
     pub fn refused_by_name(&self, cluster: &ClusterName, name: &NodeName) -> Option<&RefusedView> {
         let refused = self.refused_after(cluster, None);
@@ -72,7 +72,7 @@ impl Broker {
         refused.filter(is_called).max_by_key(|refused| refused.last)
     }
 
-    /// All with an id above `after`, by id.
+    /// All refused nodes with an id above `after`, by id.
     pub fn refused_after(
         &self,
         cluster: &ClusterName,

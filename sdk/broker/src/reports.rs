@@ -1,6 +1,6 @@
-//! How the members of the cluster layer see each other, as they last said, for the operator.
+//! The reports of the cluster layer's members on each other, merged for the operator.
 //!
-//! Nothing is decided by it. A report is forgotten with the presence of its member. Members also name nodes that are no longer
+//! Nothing is decided by them. A report is forgotten with the presence of its member. Members also name nodes that are no longer
 //! here, by id, so the names of those that were lost last are remembered.
 
 use std::cmp::Reverse;
@@ -14,7 +14,7 @@ use crate::Broker;
 use crate::api::{ConnId, MemberState, MemberView};
 use crate::state::Report;
 
-/// Sides of a partition that are told apart. It bounds the work for reports that contradict each other.
+/// Sides of a partition that are told apart. This bounds the work for reports that contradict each other.
 const MAX_SIDES: usize = 8;
 
 /// How many members say each [`MemberState`] of a node.
@@ -28,7 +28,7 @@ pub struct MemberReports {
 }
 
 impl MemberReports {
-    /// How each node looks that reports or is named in a report, in the order of their ids.
+    /// The state of each node that reports or is named in a report, in the order of their ids.
     #[must_use]
     pub fn merge(&self) -> Vec<MemberView> {
         let sides = self.sides();
@@ -41,7 +41,7 @@ impl MemberReports {
             let reporters = self.reports.len() - usize::from(self.reports.contains_key(&node));
             counts[MemberState::Alive as usize] = reporters - counts.iter().sum::<usize>();
             let said = MemberState::ALL.into_iter().filter(|state| counts[*state as usize] > 0);
-            // Of several that are said equally often this is the last one, the worst.
+            // Among states that are reported equally often this is the last one, the worst.
             let state = said.max_by_key(|state| counts[*state as usize]).unwrap_or(MemberState::Alive);
             let name = self.names.get(&node).cloned();
             let side = sides.get(&node).copied();
@@ -79,7 +79,7 @@ impl MemberReports {
 }
 
 impl Broker {
-    /// A member says how the others look.
+    /// Stores a member's report on the others.
     pub(crate) fn members_told(&mut self, conn: ConnId, said: MemberReport) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.report = Some(Arc::new(Report::new(presence.node, said)));

@@ -1,7 +1,7 @@
 //! Connect requests, from a node's `connect` until the two nodes are introduced or the request fails.
 //!
-//! A request waits for a peer that is not present, if the node wants that, and for a short time until both nodes have an
-//! address at which they can be reached. Whatever may help it (a join, an observed or relayed address) tries it again.
+//! A request waits for a peer that is not present, if the node wants that, and for a short time until both nodes have an address at
+//! which they can be reached. Each event that may help (a join, an observed or relayed address) retries it.
 //!
 //! If the peer is not present and the node does not want to wait, the registry is asked whether there is a node of this name, so
 //! that a typing error is told as such.

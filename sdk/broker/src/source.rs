@@ -1,4 +1,4 @@
-//! How many members come from where.
+//! Counts members by source address.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};

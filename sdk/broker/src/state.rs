@@ -31,7 +31,7 @@ pub(crate) use reports::Report;
 #[derive(Debug)]
 pub(crate) struct Conn {
     pub(crate) source: SocketAddr,
-    /// `None`: this server's own.
+    /// The site of the server through which the node came. `None`: this server's own.
     pub(crate) site: Option<Arc<Site>>,
     pub(crate) last_heard: Instant,
     pub(crate) phase: Phase,
@@ -77,7 +77,7 @@ pub(crate) struct Rights {
 #[derive(Debug)]
 pub(crate) struct Contender {
     pub(crate) joining: Box<Joining>,
-    /// For the node, if the member answers.
+    /// The refusal for the node, if the member answers.
     pub(crate) refusal: Refusal,
 }
 
@@ -87,7 +87,7 @@ pub(crate) struct Ticket {
     pub(crate) cluster: ClusterName,
     pub(crate) asker: ConnId,
     pub(crate) target: ConnId,
-    /// The nodes of both, in this order.
+    /// The nodes of both sides, in this order.
     pub(crate) nodes: [NodeId; 2],
     /// The time after which a direct path was found, as the first side says that has one.
     pub(crate) direct_after: Option<Duration>,

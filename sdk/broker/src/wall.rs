@@ -1,4 +1,4 @@
-//! The wall clock, and what follows when it is set.
+//! Tracks the wall clock, and renews all certificates when it is set.
 //!
 //! Certificates, STUN credentials and resume tokens end by the server's wall clock, and a node judges its peers' certificates
 //! by the time that the server has told it. If the clock is set while nodes are present (a board without a battery gets the
@@ -14,8 +14,8 @@ use meetpoint_proto::wire::Refusal;
 use crate::api::{ConnId, Event, Output};
 use crate::{Broker, millis};
 
-/// The clock was set if it differs by so much from what the steady clock makes of the last known time. NTP corrects less than a
-/// second by slewing, which changes both clocks. It is far less than [`meetpoint_proto::certificate::MAX_SKEW_S`].
+/// The clock was set if it differs by this much from the last known time, advanced by the monotonic clock. NTP corrects less than a
+/// second by slewing, which changes both clocks. The value is far less than [`meetpoint_proto::certificate::MAX_SKEW_S`].
 const STEP_MS: u64 = 10_000;
 
 impl Broker {

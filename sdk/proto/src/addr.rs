@@ -5,7 +5,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// How the rules look at an address.
+/// The class of an address, as the rules use it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AddressClass {
     /// 127.0.0.0/8, `::1`.
@@ -45,7 +45,7 @@ pub fn canonical(ip: IpAddr) -> IpAddr {
 pub fn unmap(addr: SocketAddr) -> SocketAddr {
     match addr.ip().to_canonical() {
         IpAddr::V4(v4) => SocketAddr::from((v4, addr.port())),
-        // As it is: a link-local address means nothing without its scope.
+        // Unchanged: a link-local address means nothing without its scope.
         IpAddr::V6(_) => addr,
     }
 }

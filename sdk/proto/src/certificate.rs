@@ -23,20 +23,20 @@ const REVOCATION_DOMAIN: &[u8] = b"meetpoint/v1/revocation";
 /// A certificate is accepted this long before it begins: clocks differ.
 pub const MAX_SKEW_S: u64 = 300;
 
-/// What a verified certificate says.
+/// The content of a verified certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
-    /// The cluster it is for.
+    /// The cluster that the certificate is for.
     pub cluster: ClusterName,
     /// The member's key.
     pub node: NodeId,
     /// The member's name.
     pub name: NodeName,
-    /// Seconds since 1970; when it was made.
+    /// When the certificate was made, in seconds since 1970.
     pub not_before_unix_s: u64,
-    /// Seconds since 1970; not valid from then on.
+    /// When the certificate expires, in seconds since 1970.
     pub not_after_unix_s: u64,
-    /// What the member says it can do, in order.
+    /// The member's capabilities, as it reports them, in order.
     pub capabilities: Vec<Capability>,
 }
 
@@ -50,7 +50,7 @@ pub enum CertificateError {
     /// Not signed by this cluster.
     #[error("the membership certificate is not signed by this cluster's key")]
     BadSignature,
-    /// It has ended.
+    /// The certificate has expired.
     #[error(
         "the membership certificate expired {ago_s} s ago by this clock: the node was away for too long, or the clock is wrong"
     )]
@@ -58,18 +58,18 @@ pub enum CertificateError {
         /// How long ago, in seconds.
         ago_s: u64,
     },
-    /// It has not begun.
+    /// The certificate is not valid yet.
     #[error(
         "the membership certificate begins in {ahead_s} s by this clock: this clock or the home server's is wrong by at least as much"
     )]
     NotYetValid {
-        /// In how many seconds it would begin.
+        /// The time until it becomes valid, in seconds.
         ahead_s: u64,
     },
 }
 
 impl Certificate {
-    /// Signs it with the cluster's key.
+    /// Signs the certificate with the cluster's key.
     #[must_use]
     pub fn sign(&self, cluster_key: &SigningKey) -> CertificateText {
         let signature = Signature::from_bytes(cluster_key.sign(&self.message()).to_bytes());
@@ -136,17 +136,17 @@ impl Certificate {
     }
 }
 
-/// That a key is no longer a member's, whatever certificate it shows.
+/// The cluster's statement that a key is no longer a member's, whatever certificate it shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Revocation {
     /// The former member's key.
     pub node: NodeId,
-    /// Seconds since 1970: its last certificate has ended by then.
+    /// When the node's last certificate has expired, in seconds since 1970.
     pub until_unix_s: u64,
 }
 
 impl Revocation {
-    /// Signs it with the cluster's key.
+    /// Signs the revocation with the cluster's key.
     #[must_use]
     pub fn sign(&self, cluster: &ClusterName, cluster_key: &SigningKey) -> RevocationText {
         let signature = Signature::from_bytes(cluster_key.sign(&self.message(cluster)).to_bytes());
@@ -170,8 +170,8 @@ impl Revocation {
     }
 }
 
-/// What a member shows to a foreign server: its certificate, and the cluster's key, by which peers' certificates are
-/// checked. Its text form is one line. It contains no secret, and is of use only with the node's key.
+/// A member's credentials for a foreign server: its certificate, and the cluster's key, by which peers' certificates are checked.
+/// Its text form is one line. It contains no secret, and is of use only with the node's key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MembershipCertificate {
     /// The cluster's key.

@@ -1,4 +1,4 @@
-//! Stable reason codes. A code never changes its meaning. Its hint is for people: what is the case, why, and what to do.
+//! Stable reason codes. A code never changes its meaning. Its hint is for people: the fact, its cause, and the remedy.
 
 use std::fmt;
 
@@ -26,7 +26,7 @@ macro_rules! codes {
                 match self { $(Self::$variant => $text,)+ Self::Unknown => "unknown" }
             }
 
-            /// What is the case and what to do, for people. It begins with a small letter and has no full stop at its end.
+            /// The reason and the remedy, for people. The text begins with a small letter and has no full stop at its end.
             #[must_use]
             pub const fn hint(self) -> &'static str {
                 match self {
@@ -35,7 +35,7 @@ macro_rules! codes {
                 }
             }
 
-            /// The hint in two parts: what is the case, and what to do.
+            /// The hint in two parts: the reason, and the remedy.
             #[must_use]
             pub fn reason_and_remedy(self) -> (&'static str, &'static str) {
                 self.hint().split_once("; ").unwrap_or((self.hint(), ""))
@@ -178,7 +178,7 @@ mod tests {
             assert_eq!(serde_json::from_str::<Code>(&json).unwrap(), code);
             let (reason, remedy) = code.reason_and_remedy();
             assert!(!reason.is_empty() && !remedy.is_empty(), "{code}");
-            // Programs without a command line show it too.
+            // Programs without a command line show the hint too.
             assert!(!code.hint().contains("--"), "{code}");
         }
         assert_eq!(serde_json::from_str::<Code>("\"of_the_future\"").unwrap(), Code::Unknown);

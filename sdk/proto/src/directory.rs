@@ -1,9 +1,9 @@
 //! The directory: which node has which block, and how hot each block is.
 //!
-//! A *block* is whatever an application gives an id: a file, a chunk, a model. Its *holders* are the nodes that have it. Nodes report
-//! in [`Batch`]es, signed by [`Signed`] where the connection does not prove who they are. One that was away finds out by [`sync`] what has to be
-//! reported, and who keeps a copy of what the directory knows gets the changes by [`copy`]. What a node says of itself is an
-//! [`Announcement`].
+//! A *block* is anything that an application gives an id: a file, a chunk, a model. Its *holders* are the nodes that have it. Nodes
+//! report in [`Batch`]es, signed by [`Signed`] where the connection does not prove who they are. A node that was away finds the
+//! missing reports by [`sync`], and a program that keeps a copy of the directory gets the changes by [`copy`]. A node describes
+//! itself in an [`Announcement`].
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,13 +27,13 @@ pub mod sync;
 pub use announcement::{Announcement, AnnouncementError, JoinRequest, MAX_ADDRESSES, NodeMetrics, Voucher};
 pub use hash::{BlockHash, BlockHashError, block_key};
 
-/// Bytes of a block's id.
+/// Longest id of a block, in bytes.
 pub const MAX_BLOCK_ID_LEN: usize = 256;
-/// Updates of a batch.
+/// Most updates in a batch.
 pub const MAX_UPDATES: usize = 1_000;
-/// Bytes of a block's free fields, as JSON.
+/// Largest size of a block's free fields as JSON, in bytes.
 pub const MAX_FIELDS_LEN: usize = 8 << 10;
-/// By how much the clock of whoever signs may differ from that of whoever checks.
+/// The allowed difference between the signer's clock and the verifier's.
 pub const MAX_SKEW_MS: u64 = 5 * 60 * 1_000;
 
 /// The id that an application gives a block: text without control characters.
@@ -45,13 +45,13 @@ pub struct BlockId(String);
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BlockIdError {
-    /// Nothing, or more than [`MAX_BLOCK_ID_LEN`].
+    /// Empty, or longer than [`MAX_BLOCK_ID_LEN`].
     #[error("the id of a block has 1 to {MAX_BLOCK_ID_LEN} bytes, this one has {len}")]
     Length {
-        /// Its length in bytes.
+        /// The text's length in bytes.
         len: usize,
     },
-    /// Such text could change how others look.
+    /// The text has control characters, which could change how other text is displayed.
     #[error("the id of a block has no control characters")]
     Control,
 }
@@ -98,29 +98,29 @@ impl fmt::Display for BlockId {
     }
 }
 
-/// What is known of a block, besides who has it. Times are milliseconds since 1970.
+/// The metadata of a block. Times are milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Metadata {
-    /// Bytes.
+    /// The size in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "number::whole")]
     pub size: Option<u64>,
-    /// Of its content: `sha256:` and 64 hexadecimal digits.
+    /// The checksum of the content: `sha256:` and 64 hexadecimal digits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checksum: Option<String>,
-    /// When it was made.
+    /// When the block was made.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "number::whole")]
     pub created: Option<u64>,
-    /// The directory forgets it then.
+    /// When the directory forgets the block.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "number::whole")]
     pub expires: Option<u64>,
-    /// Whose it is, in the application's words.
+    /// The block's owner, in the application's terms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// How many nodes should have it. Without it, as many as the cluster wants of any block.
+    /// The number of nodes that should have the block. If absent, the cluster's default applies.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "number::whole")]
     pub redundancy: Option<u32>,
-    /// The application's own: [`MAX_FIELDS_LEN`] at most.
+    /// The application's own fields: [`MAX_FIELDS_LEN`] bytes at most.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fields: BTreeMap<String, serde_json::Value>,
 }
@@ -132,13 +132,13 @@ pub enum BlockTimeError {
     /// The directory would forget the block at once.
     #[error("expires: {0} is in the past; it is a time in milliseconds since 1970")]
     Expired(u64),
-    /// As milliseconds it is a day of early 1970.
+    /// The creation time seems to be in seconds: as milliseconds it is a day of early 1970.
     #[error("created: {0}")]
     Created(InSeconds),
 }
 
 impl Metadata {
-    /// Checks the times of a block of which this is said at `now_ms`.
+    /// Checks the times of metadata that is reported at `now_ms`.
     ///
     /// # Errors
     /// [`BlockTimeError`] names the member.
@@ -156,28 +156,28 @@ impl Metadata {
 pub enum Update {
     /// The block was used.
     Temperature {
-        /// Which.
+        /// The block.
         block_id: BlockId,
-        /// How often.
+        /// The number of uses.
         data: Heat,
     },
     /// The node has the block, or no longer.
     Location {
-        /// Which.
+        /// The block.
         block_id: BlockId,
-        /// Whether.
+        /// Whether the node has the block.
         data: Held,
     },
-    /// What is known of it. Replaces what was known.
+    /// The block's metadata, which replaces the earlier one.
     Metadata {
-        /// Of which.
+        /// The block.
         block_id: BlockId,
-        /// What.
+        /// The metadata.
         data: Box<Metadata>,
     },
 }
 
-/// See [`Update::Temperature`].
+/// The uses of a block, in an [`Update::Temperature`].
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Heat {
@@ -185,45 +185,45 @@ pub struct Heat {
     pub amount: f64,
 }
 
-/// See [`Update::Location`].
+/// Whether a node has a block, in an [`Update::Location`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Held {
-    /// The node has it.
+    /// Whether the node has the block.
     pub held: bool,
 }
 
-/// Changes that a node reports together. One that is sent twice counts once.
+/// Changes that a node reports together. A batch that is sent twice counts once.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Batch {
     /// Chosen by the node, at random: 1 to 64 visible ASCII characters.
     pub batch_id: String,
-    /// When it was made, in milliseconds since 1970.
+    /// When the batch was made, in milliseconds since 1970.
     #[serde(deserialize_with = "number::required")]
     pub timestamp: u64,
     /// At most [`MAX_UPDATES`].
     pub updates: Vec<Update>,
 }
 
-/// What became of a batch.
+/// The server's answer to a batch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Accepted {
     /// The batch was known already, and nothing has changed.
     pub repeated: bool,
-    /// How many updates count.
+    /// The number of accepted updates.
     pub accepted: usize,
-    /// Those that do not.
+    /// The rejected updates.
     pub rejected: Vec<Rejected>,
 }
 
-/// An update that does not count.
+/// An update that the server has rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejected {
-    /// Its place in the batch, from 0.
+    /// The update's index in the batch, from 0.
     pub index: usize,
-    /// What is wrong.
+    /// The reason for the rejection.
     pub reason: String,
 }
 
@@ -231,12 +231,12 @@ pub struct Rejected {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Signed {
-    /// JSON, as text: what is signed is exactly this.
+    /// JSON, as text. The signature covers exactly this text.
     pub payload: String,
-    /// When it was signed, in milliseconds since 1970.
+    /// When the text was signed, in milliseconds since 1970.
     #[serde(deserialize_with = "number::required")]
     pub timestamp: u64,
-    /// Who has signed it.
+    /// The id of the node that has signed.
     pub node_id: String,
     /// Ed25519, in base64url without padding.
     pub signature: String,
@@ -259,7 +259,7 @@ pub enum SignedError {
         "the time stamp differs from this server's clock by {skew_s} seconds: it is in milliseconds since 1970, by a clock that is set right"
     )]
     Clock {
-        /// By how much, in seconds; negative: the time stamp is in the past.
+        /// The difference in seconds; negative: the time stamp is in the past.
         skew_s: i64,
     },
 }
@@ -274,10 +274,10 @@ impl Signed {
         Self { payload, timestamp, node_id, signature }
     }
 
-    /// The node that has signed it.
+    /// Verifies the signature and the time stamp, and returns the node that has signed.
     ///
     /// # Errors
-    /// If it does not count now.
+    /// [`SignedError`] says which check failed.
     pub fn verify(&self, now_ms: u64) -> Result<NodeId, SignedError> {
         let node: NodeId = self.node_id.parse().map_err(|_| SignedError::NodeId(self.node_id.clone()))?;
         let text = signed_text(self.timestamp, &self.node_id, &self.payload);

@@ -10,7 +10,7 @@ use crate::network::{Allocator, Filtering, Mapping, NatBehavior, NetworkClass};
 /// The facts about one of the two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Party<'a> {
-    /// Its name.
+    /// The node's name.
     pub name: &'a str,
     /// Whether the node is connected to the server.
     pub present: bool,
@@ -60,20 +60,20 @@ pub struct Attempt {
 pub struct CurrentPath<'a> {
     /// The word for its kind, for example `direct`.
     pub kind: &'a str,
-    /// Its round trip, in milliseconds.
+    /// The path's round trip, in milliseconds.
     pub rtt_ms: u64,
     /// On a detour, the peer that forwards the data, and the round trip without it.
     pub detour: Option<(&'a str, u64)>,
 }
 
-/// All that the sentence is made from.
+/// The facts that the sentence is made from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Evidence<'a> {
-    /// The two.
+    /// The two nodes.
     pub parties: [Party<'a>; 2],
     /// Their last introductions, the newest first.
     pub attempts: &'a [Attempt],
-    /// How they are connected now.
+    /// Their current path.
     pub path: Option<CurrentPath<'a>>,
 }
 
@@ -93,11 +93,11 @@ pub enum Prospect {
     Relay,
     /// By a relay over TCP: no UDP gets through on one side.
     NoUdp,
-    /// Not both have found out.
+    /// The NAT behavior of at least one side is unknown.
     Unknown,
 }
 
-/// How two nodes can meet, by what they found out.
+/// How two nodes can meet, by the behavior of their NATs.
 #[must_use]
 pub fn prospect(a: &Party<'_>, b: &Party<'_>) -> Prospect {
     let parties = [a, b];
@@ -142,12 +142,12 @@ const fn is_stable(mapping: Mapping) -> bool {
     }
 }
 
-/// The ports of its NAT follow an order or are few.
+/// The ports of the NAT follow an order or are few.
 const fn is_foreseeable(behavior: &NatBehavior) -> bool {
     matches!(behavior.allocator, Some(Allocator::Sequential { .. } | Allocator::Block { .. }))
 }
 
-/// The common word for what a node sits behind.
+/// The common name of the node's type of NAT.
 #[must_use]
 pub fn nat(behavior: Option<NatBehavior>) -> &'static str {
     let NatBehavior { mapping, filtering, allocator, udp_blocked, .. } = behavior.unwrap_or_default();
@@ -235,7 +235,7 @@ fn side(party: &Party<'_>) -> String {
     format!("{}: {}{away}", party.name, place(party))
 }
 
-/// Why they do not meet directly, or would not.
+/// Why the nodes do not meet directly, or would not.
 fn reason(evidence: &Evidence<'_>, failed: usize) -> Option<&'static str> {
     let [a, b] = &evidence.parties;
     let is_direct = evidence.path.is_some_and(|path| path.kind != "relayed")

@@ -159,7 +159,7 @@ byte_id!(
     AgreementKey, 32, true
 );
 byte_id!(
-    /// What a dial-back carries: a node that can repeat it has received it.
+    /// The content of a dial-back: a node that can repeat it has received it.
     DialBackNonce, 16, false
 );
 

@@ -1,23 +1,24 @@
-//! What Meetpoint servers and nodes share: types, rules and messages.
+//! The types, rules and messages that Meetpoint servers and nodes share.
 //!
 //! Everything here is pure: no clock, no socket, no randomness of its own. Both sides decide by the same tables ([`rules`])
 //! and use the same messages ([`wire`]), so a disagreement between them is a bug of this one crate, and its tests find it.
 //!
-//! * [`id`], [`name`]: validated newtypes. What comes from outside is used only as one of them.
+//! * [`id`], [`name`]: validated newtypes. Input from outside is used only as one of them.
 //! * [`addr`][]: classes of addresses (IANA special-purpose registries).
-//! * [`network`], [`rules`]: cluster network types, node classes and who is admitted as what.
+//! * [`network`], [`rules`]: cluster network types, node classes and the rules of admission.
 //! * [`seed`][]: `name@host:port`; [`srv`][]: the order of a domain's servers.
 //! * [`token`], [`secret`], [`join`], [`certificate`]: how a node proves who it is and that it may join.
-//! * [`vouch`][]: what a seed signs.
+//! * [`vouch`][]: the messages that a seed signs.
 //! * [`meet`][]: how a peer introducer introduces two nodes while no server can be reached.
 //! * [`wire`][]: the control channel's messages; the only types here that derive serde.
 //! * [`directory`][]: which node has which block.
 //! * [`explain`][]: why two nodes are connected as they are, in a sentence.
-//! * [`text`][]: text as people type and save it; [`shown`][]: what messages show of it; [`number`][]: numbers as other languages write them.
+//! * [`text`][]: text as people type and save it; [`shown`][]: secrets hidden in messages; [`number`][]: numbers as other languages
+//!   write them.
 //! * [`timers`][]: deadlines in order, for the pure machines; [`rate`][]: rate limiters.
 //! * [`code`][]: the stable reason codes, each with a hint for people.
 //!
-//! It has no IO, no storage, and no decision that only one side takes.
+//! The crate has no IO, no storage, and no decision that only one side takes.
 
 pub mod addr;
 pub mod certificate;

@@ -57,7 +57,7 @@ pub const MAX_HALF_LIFETIME_MS: u64 = 20_000;
 const DOMAIN: &[u8] = b"meetpoint/v1/half";
 const CHECK_DOMAIN: &[u8] = b"meetpoint/v1/half-check";
 
-/// What a guest says to an introducer.
+/// A message from a guest to an introducer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum GuestMessage {
@@ -78,26 +78,26 @@ pub enum GuestMessage {
         /// As in connect.
         request: u32,
     },
-    /// For the other end of the ticket.
+    /// The guest's half, for the other end of the ticket.
     Half(Box<Half>),
     /// A message of a newer guest. Ignored.
     #[serde(other)]
     Unknown,
 }
 
-/// What an introducer says to a guest.
+/// A message from an introducer to a guest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum IntroducerMessage {
     /// Sign a half for this peer, and wait for the peer's.
     Meeting(Box<Meeting>),
-    /// The other end's.
+    /// The half of the ticket's other end.
     Half(Box<Half>),
     /// Refuses a connect request.
     Refused {
         /// As in connect.
         request: u32,
-        /// Why.
+        /// The reason.
         refusal: Refusal,
     },
     /// A message of a newer introducer. Ignored.
@@ -125,19 +125,19 @@ pub struct Meeting {
 /// One node's half of a ticket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Half {
-    /// Which ticket.
+    /// The ticket.
     pub ticket: TicketId,
-    /// Who introduces the two.
+    /// The node that introduces the two.
     pub introducer: NodeId,
-    /// Whose half it is, and who has signed it.
+    /// The node that has made and signed this half.
     pub from: NodeId,
-    /// For whom it is.
+    /// The node that this half is for.
     pub to: NodeId,
     /// This node has asked for the other one. If neither has, nothing happens.
     pub asks: bool,
-    /// Its X25519 public key, from which the keys of the checks are made; a fresh one for each ticket.
+    /// The sender's X25519 public key, from which the keys of the checks are made; a fresh one for each ticket.
     pub key: AgreementKey,
-    /// The addresses at which it can be reached. At most [`MAX_HALF_CANDIDATES`].
+    /// The addresses at which the sender can be reached. At most [`MAX_HALF_CANDIDATES`].
     pub candidates: Vec<SocketAddr>,
     /// Milliseconds since 1970, by the server's clock; not valid from then on.
     pub not_after_unix_ms: u64,
@@ -146,20 +146,20 @@ pub struct Half {
 }
 
 impl Half {
-    /// The same, signed by the key of the node that it is from.
+    /// This half, signed by its sender's key.
     #[must_use]
     pub fn signed(mut self, cluster: &ClusterName, key: &SigningKey) -> Self {
         self.signature = Signature::from_bytes(key.sign(&self.message(cluster)).to_bytes());
         self
     }
 
-    /// True if the node that it is from has signed it for this cluster.
+    /// Whether the sender has signed this half for this cluster.
     #[must_use]
     pub fn is_signed(&self, cluster: &ClusterName) -> bool {
         verify_strict(&PublicKey::from(self.from), &self.message(cluster), &self.signature)
     }
 
-    /// True if it is valid at this time.
+    /// True if the half is valid at this time.
     #[must_use]
     pub fn is_fresh(&self, now_unix_ms: u64) -> bool {
         let latest = now_unix_ms.saturating_add(MAX_HALF_LIFETIME_MS);

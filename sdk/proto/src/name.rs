@@ -25,7 +25,7 @@ pub enum NameError {
     /// Longer than [`MAX_NAME_LEN`].
     #[error("a name has at most {MAX_NAME_LEN} characters, this one has {len}")]
     TooLong {
-        /// Its length in characters.
+        /// The text's length in characters.
         len: usize,
     },
     /// A character outside letters, digits, `.`, `_` and `-`.
@@ -58,7 +58,7 @@ pub fn means_node(text: &str, id: &NodeId, name: &str) -> bool {
     text.parse::<NodeId>().map_or_else(|_| is_same_name(text, name), |meant| meant == *id)
 }
 
-/// A name like a text that is none, as people call their machines: `Anna's MacBook` becomes `Annas-MacBook`.
+/// Derives a valid name from a text, such as the name that people give their machine: `Anna's MacBook` becomes `Annas-MacBook`.
 #[must_use]
 pub fn name_like(text: &str) -> Option<NodeName> {
     let mut name = String::new();

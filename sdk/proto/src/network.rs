@@ -1,4 +1,4 @@
-//! The words for cluster types, what nodes declare, node classes, and NAT behavior (RFC 4787).
+//! The enums for cluster types, declared network types, node classes, and NAT behavior (RFC 4787).
 
 use std::fmt;
 use std::str::FromStr;
@@ -54,7 +54,7 @@ macro_rules! words {
 }
 
 words!(
-    /// What a cluster is, fixed when it is created.
+    /// A cluster's type, fixed when it is created.
     ClusterNetwork {
         /// Always effectively PRIVATE.
         Private = "PRIVATE",
@@ -74,33 +74,33 @@ words!(
     } allowed "PRIVATE|PUBLIC"
 );
 words!(
-    /// What a node or seed says of itself.
+    /// The network type that a node or seed declares.
     NetworkType {
-        /// It can't be reached from the public network.
+        /// Not reachable from the public network.
         Private = "PRIVATE",
-        /// It can.
+        /// Reachable from the public network.
         Public = "PUBLIC",
     } allowed "PRIVATE|PUBLIC"
 );
 words!(
-    /// What was found out about a node.
+    /// The class that the server has determined for a node.
     NetworkClass {
-        /// It reaches the server over a loopback address.
+        /// The node reaches the server over a loopback address.
         Loopback = "Loopback",
-        /// It has a private address; NAT behaviour says whom it can meet.
+        /// The node has a private address. Its NAT's behavior decides which peers it can meet.
         Private = "Private",
-        /// No STUN answer reached it.
+        /// No STUN answer reached the node.
         Unreachable = "Unreachable",
         /// A public address, reachability not proven.
         PublicUndefined = "PublicUndefined",
-        /// Anybody who knows its mapped address can reach it.
+        /// Anybody who knows the node's mapped address can reach it.
         PublicReachable = "PublicReachable",
         /// PublicReachable, and a peer has met it unsolicited, as both say. Grants nothing beyond PublicReachable.
         PublicOpen = "PublicOpen",
     } allowed "Loopback|Private|Unreachable|PublicUndefined|PublicReachable|PublicOpen"
 );
 impl NetworkClass {
-    /// Anybody who knows its address can reach it.
+    /// Whether anybody who knows the node's address can reach it.
     #[must_use]
     pub const fn is_public_and_reachable(self) -> bool {
         matches!(self, Self::PublicReachable | Self::PublicOpen)
@@ -119,7 +119,7 @@ words!(
     } allowed "declared|observed|proven"
 );
 words!(
-    /// Who named a seed first.
+    /// The origin of a seed's entry.
     SeedOrigin {
         /// The flags of the server.
         Flag = "flag",
@@ -130,15 +130,15 @@ words!(
     } allowed "flag|operator|self"
 );
 words!(
-    /// What was found out about a seed.
+    /// The result of a seed's verification.
     SeedStatus {
-        /// Nothing yet.
+        /// Not verified yet.
         Unverified = "unverified",
-        /// The holder of its key answers at its address.
+        /// The holder of the seed's key answers at its address.
         Up = "up",
-        /// Nobody showed its key there several times in a row.
+        /// Several times in a row nobody has proven the seed's key at its address.
         Down = "down",
-        /// What is there contradicts what was said of it.
+        /// The server at the seed's address contradicts the seed's entry.
         Refused = "refused",
     } allowed "unverified|up|down|refused"
 );
@@ -147,7 +147,7 @@ words!(
     Mapping {
         /// No NAT in between.
         None = "none",
-        /// The same towards every destination.
+        /// One mapping for all destinations.
         EndpointIndependent = "endpoint-independent",
         /// One for each destination address.
         AddressDependent = "address-dependent",
@@ -158,11 +158,11 @@ words!(
 words!(
     /// RFC 4787, section 5: whose packets a NAT lets in.
     Filtering {
-        /// Anybody's.
+        /// Packets from anybody.
         EndpointIndependent = "endpoint-independent",
-        /// Those of addresses that were sent to.
+        /// Packets from addresses that were sent to.
         AddressDependent = "address-dependent",
-        /// Those of addresses and ports that were sent to.
+        /// Packets from addresses and ports that were sent to.
         AddressAndPortDependent = "address-and-port-dependent",
     } allowed "endpoint-independent|address-dependent|address-and-port-dependent"
 );
@@ -175,36 +175,36 @@ pub enum Allocator {
     Preserving,
     /// One after the other.
     Sequential {
-        /// From one to the next; never 0.
+        /// The step from one port to the next; never 0.
         delta: u16,
-        /// The newest that was seen.
+        /// The newest port that was seen.
         newest: u16,
     },
-    /// Any one of a small range, as carriers give a subscriber.
+    /// Any port of a small range, as carriers give a subscriber.
     Block {
-        /// The lowest that was seen.
+        /// The lowest port that was seen.
         first: u16,
-        /// The highest that was seen.
+        /// The highest port that was seen.
         last: u16,
     },
-    /// Any one.
+    /// Any port.
     Random,
 }
 
-/// How many address translators there are between a node and the internet, as the routers on its way to the server tell
-/// it by the addresses that they answer from. A claim of theirs: for explanations, never as proof towards anybody else.
+/// The number of NATs between a node and the internet, derived from the addresses of the routers on the way to the server. It is
+/// the routers' claim: for explanations, never as proof towards anybody else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NatDepth {
-    /// No more than so many translate, and none is more routers away than that. Never 0.
+    /// The upper bound on the number of NATs, and on the distance of any of them in hops. Never 0.
     pub at_most: u8,
-    /// The router so many hops away answers from the address under which the internet sees the node, so nobody behind
-    /// it translates. Else it is concluded from where the first router with an address of the internet stands; and
-    /// those before it need not translate because their addresses are private.
+    /// Whether the router at that distance answers from the node's external address, so that no NAT lies beyond it. Otherwise the
+    /// bound follows from the position of the first router with a public address; the routers before it need not translate just
+    /// because their addresses are private.
     pub proven: bool,
 }
 
 impl fmt::Display for NatDepth {
-    /// What it amounts to, and why, in words for people.
+    /// The number and its reason, for people.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.at_most, self.proven) {
             (1, true) => {
@@ -226,41 +226,41 @@ impl fmt::Display for NatDepth {
     }
 }
 
-/// What a node found out about the NAT in front of it (RFC 5780). Its own claim: used to
-/// order attempts and to explain, never as proof.
+/// The behavior of a node's NAT, as the node has discovered it (RFC 5780). It is the node's own claim: used to order attempts and
+/// to explain, never as proof.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NatBehavior {
-    /// `None`: could not be told (the server has a single address).
+    /// The mapping behavior. `None`: unknown, because the server has a single address.
     pub mapping: Option<Mapping>,
-    /// `None`: could not be told (the server has a single address).
+    /// The filtering behavior. `None`: unknown, because the server has a single address.
     pub filtering: Option<Filtering>,
-    /// `None`: there is no NAT, or it gives each node's port one other, or it could not be told.
+    /// The port allocation. `None`: there is no NAT, or it maps each of the node's ports to one external port, or the allocation is
+    /// unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allocator: Option<Allocator>,
-    /// Nodes behind it reach each other by their external addresses (RFC 4787, section 6). `None`: not told.
+    /// Nodes behind the NAT reach each other by their external addresses (RFC 4787, section 6). `None`: unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hairpin: Option<bool>,
-    /// A packet that comes in before the node has sent to its sender moves the node's mapping towards that
-    /// sender. `None`: not told.
+    /// A packet that comes in before the node has sent to its sender moves the node's mapping towards that sender. `None`: unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub early_inbound: Option<bool>,
-    /// A port of its block serves several destinations at once; if not, the block is soon used up. `None`: there is no
-    /// block, or it was not told.
+    /// A port of the NAT's block serves several destinations at once; if not, the block is soon used up. `None`: there is no block,
+    /// or this is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port_reuse: Option<bool>,
-    /// The longest silence, in seconds, after which it was seen to remember a mapping. `None`: not measured, which
-    /// takes minutes.
+    /// The longest silence, in seconds, after which the NAT was seen to remember a mapping. `None`: not measured, which takes
+    /// minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lifetime_s: Option<u32>,
-    /// There is another NAT behind the first: the nearest router's own external address is not one of the internet's.
-    /// `None`: not told, since that router does not say where it is.
+    /// There is another NAT behind the first: the nearest router's own external address is not one of the internet's. `None`:
+    /// unknown, since that router does not say where it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub double_nat: Option<bool>,
-    /// How many translators there are, as far as the routers on the way tell. `None`: not told, since one of them does
-    /// not answer, or none of the first few is on the internet.
+    /// The number of NATs, as far as the routers on the way tell. `None`: unknown, since one of them does not answer, or none of
+    /// the first few is on the internet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub depth: Option<NatDepth>,
-    /// The server is reached, but by no UDP. Everything else is not told then.
+    /// The server is reached, but by no UDP. Everything else is unknown then.
     #[serde(default, skip_serializing_if = "is_false")]
     pub udp_blocked: bool,
 }

@@ -56,7 +56,7 @@ pub enum ParseSecretError {
 }
 
 impl ClusterSecret {
-    /// Its length in bytes.
+    /// The secret's length in bytes.
     pub const LEN: usize = 32;
 
     /// From random bytes.
@@ -72,13 +72,13 @@ impl ClusterSecret {
         Self(pbkdf2(phrase.as_bytes(), PHRASE_SALT, PHRASE_ROUNDS))
     }
 
-    /// Names it in one cluster, without revealing it.
+    /// Names the secret in one cluster, without revealing it.
     #[must_use]
     pub fn id(&self, cluster: &ClusterName) -> SecretId {
         SecretId::from_bytes(self.derive(b"id", cluster))
     }
 
-    /// What proves and checks joins to one cluster.
+    /// The key that proves and checks joins to one cluster.
     #[must_use]
     pub fn key(&self, cluster: &ClusterName) -> SecretKey {
         SecretKey(self.derive(b"key", cluster))
@@ -103,7 +103,7 @@ impl ClusterSecret {
 }
 
 impl SecretKey {
-    /// From what [`SecretKey::as_bytes`] gave.
+    /// From the bytes of [`SecretKey::as_bytes`].
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)

@@ -39,7 +39,7 @@ pub enum ParseSeedError {
     /// No `name@`.
     #[error("the name is missing: write NAME@{rest}")]
     MissingName {
-        /// What was given.
+        /// The text that was given.
         rest: String,
     },
     /// `name:host:port`: a colon where `@` belongs.
@@ -51,7 +51,7 @@ pub enum ParseSeedError {
     /// No `:port`.
     #[error("the port is missing: write {given}:PORT")]
     MissingPort {
-        /// What was given.
+        /// The text that was given.
         given: String,
     },
     /// Nothing between `@` and `:`.
@@ -60,7 +60,7 @@ pub enum ParseSeedError {
     /// Not a port.
     #[error("the port '{given}' is not a number from 1 to 65535")]
     BadPort {
-        /// What was given.
+        /// The port that was given.
         given: String,
     },
     /// Not a host.
@@ -68,7 +68,7 @@ pub enum ParseSeedError {
         "the host '{given}' is neither an IP address nor a DNS name (IPv6 goes in brackets: NAME@[2001:db8::1]:8080)"
     )]
     BadHost {
-        /// What was given.
+        /// The host that was given.
         given: String,
     },
     /// Not a name.

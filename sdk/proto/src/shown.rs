@@ -1,4 +1,4 @@
-//! What messages show of texts that may be secrets.
+//! Hides secrets in texts that go into messages.
 //!
 //! People put a secret where the name of its file belongs, and passwords into URLs. Messages are kept in logs, which others read.
 

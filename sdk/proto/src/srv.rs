@@ -3,7 +3,7 @@
 /// Scales weights, so that a target of weight 0 is drawn hardly ever beside others, but not never.
 const WEIGHT_SCALE: u64 = 256;
 
-/// Where a target stands among the others.
+/// The priority and weight of a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rank {
     /// Targets of a lower number are tried first.
@@ -13,7 +13,7 @@ pub struct Rank {
 }
 
 impl Default for Rank {
-    /// One among equals.
+    /// The rank of a target among equals.
     fn default() -> Self {
         Self { priority: 0, weight: 1 }
     }

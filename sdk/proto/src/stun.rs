@@ -1,4 +1,4 @@
-//! What server and nodes have to agree on about STUN. The codec is the crate `meetpoint-stun`.
+//! The STUN constants that server and nodes share. The codec is the crate `meetpoint-stun`.
 
 /// The realm of the server's credentials (RFC 8489, section 14.9).
 pub const REALM: &str = "meetpoint";
@@ -7,7 +7,7 @@ pub const REALM: &str = "meetpoint";
 /// both without parameters (RFC 8489, sections 14.11 and 18.5).
 pub const PASSWORD_ALGORITHMS: [u8; 8] = [0, 2, 0, 0, 0, 1, 0, 0];
 
-/// True for what RFC 7983 calls STUN: first two bits zero, the magic cookie, a whole header.
+/// True for a datagram that is STUN by RFC 7983: first two bits zero, the magic cookie, a whole header.
 #[must_use]
 pub fn is_stun(datagram: &[u8]) -> bool {
     datagram.len() >= 20 && datagram[0] < 4 && datagram[4..8] == [0x21, 0x12, 0xA4, 0x42]

@@ -1,8 +1,8 @@
 //! Text that people type or save: tokens, secrets, certificates, configuration.
 //!
-//! Editors and shells change such text: PowerShell writes UTF-16 or a byte order mark, `echo` adds a line feed, and
-//! `$(cat FILE)` keeps the carriage return of a Windows file. Whatever reads text from people uses these functions, so that
-//! all of it accepts the same.
+//! Editors and shells change such text: PowerShell writes UTF-16 or a byte order mark, `echo` adds a line feed, and `$(cat FILE)`
+//! keeps the carriage return of a Windows file. All code that reads text from people uses these functions, so that all of it
+//! accepts the same.
 
 use std::borrow::Cow;
 
@@ -43,7 +43,7 @@ pub fn trim(text: &str) -> &str {
     text.trim_matches(is_blank)
 }
 
-/// White space, and what chats and word processors add: zero-width spaces, soft hyphens and byte order marks.
+/// White space, and the characters that chats and word processors add: zero-width spaces, soft hyphens and byte order marks.
 fn is_blank(c: char) -> bool {
     c.is_whitespace() || matches!(c, '\u{AD}' | '\u{200B}'..='\u{200F}' | '\u{2060}' | BYTE_ORDER_MARK)
 }
@@ -57,14 +57,14 @@ pub fn unquote(text: &str) -> &str {
     inner('"').or_else(|| inner('\'')).map_or(text, trim)
 }
 
-/// True for what Kubernetes and Docker's links put into a variable `NAME_PORT` for a service called NAME, as in
+/// True for the value that Kubernetes and Docker's links put into a variable `NAME_PORT` for a service called NAME, as in
 /// `tcp://10.0.0.1:8080`. No setting is such a URL.
 #[must_use]
 pub fn is_service_link(text: &str) -> bool {
     ["tcp://", "udp://", "sctp://"].iter().any(|scheme| text.starts_with(scheme))
 }
 
-/// True for what people write for true, false for what they write for false.
+/// Parses the words that people write for true and false.
 #[must_use]
 pub fn truth(text: &str) -> Option<bool> {
     let is_one_of = |words: [&str; 4]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
@@ -75,8 +75,8 @@ pub fn truth(text: &str) -> Option<bool> {
     }
 }
 
-/// The sections of a PEM text (RFC 7468), each line of them in a line of its own. Variables and web forms lose line feeds, or have the
-/// two characters `\n` for them. What is around the sections is left out.
+/// The sections of a PEM text (RFC 7468), each line of them in a line of its own. Variables and web forms lose line feeds, or have
+/// the two characters `\n` for them. Text around the sections is left out.
 #[must_use]
 pub fn pem(text: &str) -> String {
     const BEGIN: &str = "-----BEGIN ";

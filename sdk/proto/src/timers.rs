@@ -18,7 +18,7 @@ impl<K: Ord + Clone> Default for Timers<K> {
 }
 
 impl<K: Ord + Clone> Timers<K> {
-    /// None set.
+    /// No deadlines.
     #[must_use]
     pub fn new() -> Self {
         Self { queue: BTreeSet::new(), by_key: BTreeMap::new() }

@@ -1,8 +1,8 @@
 //! Join tokens: the right to become a member.
 //!
-//! A token's secret is the seed of an Ed25519 key. The node signs the join's transcript with it, and the server stores
-//! only the public key. So the secret is never sent, and nobody can join with what the server's database has. (For an HMAC
-//! under the token the server would have to store the key that admits.)
+//! A token's secret is the seed of an Ed25519 key. The node signs the join's transcript with it, and the server stores only the
+//! public key. So the secret is never sent, and nobody can join with the content of the server's database. (For an HMAC under the
+//! token the server would have to store the key that admits.)
 
 use std::fmt;
 use std::str::FromStr;
@@ -23,16 +23,16 @@ const CHECKSUM_LEN: usize = 3;
 const MINTED_LEN: usize = SECRET_LEN + Fingerprint::LEN + CHECKSUM_LEN;
 /// Characters of a minted token, which has 8 bits in each byte and 5 in each character.
 pub const MINTED_TEXT_LEN: usize = PREFIX.len() + (MINTED_LEN * 8).div_ceil(5);
-/// Bytes of a short token that tell the right server. Only who knows the secret can tell which certificates fit, so an attacker has one
-/// guess each time that somebody uses the token.
+/// Bytes of a short token that tell the right server. Only a holder of the secret can tell which certificates fit, so an attacker
+/// has one guess each time that somebody uses the token.
 const MARK_LEN: usize = 4;
 /// The shortest token that an operator may choose; shorter ones could be guessed.
 pub const MIN_GIVEN_LEN: usize = 16;
-/// Bounds what is kept and hashed.
+/// The longest token that an operator may choose. It bounds the text that is kept and hashed.
 pub const MAX_GIVEN_LEN: usize = 256;
 
-/// A join token, either minted by a server (with the server's fingerprint inside) or given by
-/// the operator as a text of his own. Never logged: `Debug` and `Display` hide it.
+/// A join token, either minted by a server (with the server's fingerprint inside) or given by the operator as a free text. Never
+/// logged: `Debug` and `Display` hide it.
 #[derive(Clone)]
 pub struct JoinToken {
     text: String,
@@ -40,7 +40,7 @@ pub struct JoinToken {
     fingerprint: Option<Fingerprint>,
 }
 
-/// What a join token admits.
+/// The kind of member that a join token admits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TokenScope {
     /// Nodes.
@@ -90,19 +90,19 @@ pub enum ParseTokenError {
     /// Too short to be safe.
     #[error("a join token has at least {MIN_GIVEN_LEN} characters, this one has {len}")]
     TooShort {
-        /// Its length in bytes.
+        /// The text's length in bytes.
         len: usize,
     },
     /// Longer than any token.
     #[error("a join token has at most {MAX_GIVEN_LEN} characters, this one has {len}")]
     TooLong {
-        /// Its length in bytes.
+        /// The text's length in bytes.
         len: usize,
     },
     /// White space or control characters.
     #[error("a join token has only visible ASCII characters")]
     BadCharacter,
-    /// It begins like a minted token, and a part is missing or wrong.
+    /// The text begins like a minted token, and a part is missing or wrong.
     #[error("the join token is incomplete or has a typing error; copy all of it again")]
     Damaged,
 }
@@ -157,7 +157,7 @@ impl JoinToken {
         SigningKey::from_bytes(&self.derive(b"key"))
     }
 
-    /// What the server keeps to check joins.
+    /// The public key, which the server keeps to check joins.
     #[must_use]
     pub fn public_key(&self) -> PublicKey {
         PublicKey::from(&self.signing_key())
@@ -224,7 +224,7 @@ pub struct ParseShortTokenError;
 impl FromStr for ShortToken {
     type Err = ParseShortTokenError;
 
-    /// Who types it may leave gaps, and take letters for digits that look alike.
+    /// People who type a token may leave gaps, and confuse letters with digits that look alike.
     fn from_str(text: &str) -> Result<Self, ParseShortTokenError> {
         let seen = text.chars().filter(|c| !c.is_whitespace() && *c != '-');
         let alike = |c| match c {

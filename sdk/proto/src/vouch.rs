@@ -83,16 +83,16 @@ pub struct Registration {
     pub cluster: String,
     /// The seed key of the server that is asked, so that the message says nothing to another one.
     pub audience: PublicKey,
-    /// The name it wants, and its address.
+    /// The name that the seed wants, and its address.
     pub seed: SeedAddr,
     /// The network type that the seed declares.
     pub declared: Option<NetworkType>,
     /// The seed's key.
     pub public_key: PublicKey,
-    /// The join token that lets it register.
+    /// The join token that lets the seed register.
     pub token: TokenId,
-    /// When it was signed, by the clock of the server that is asked, in milliseconds since 1970. A
-    /// later registration has a later time.
+    /// When the request was signed, by the clock of the server that is asked, in milliseconds since 1970. A later registration has
+    /// a later time.
     pub issued_unix_ms: u64,
 }
 

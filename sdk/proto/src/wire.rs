@@ -41,13 +41,13 @@ pub const REVISION: u16 = 1;
 /// The first revision whose servers ignore messages of types that they do not know. Types that the first release does not have
 /// are sent to no older server, which would close the connection.
 pub const IGNORES_NEW_TYPES: u16 = 1;
-/// Where the WebSocket is.
+/// The path of the WebSocket.
 pub const CONTROL_PATH: &str = "/v1/control";
 /// Largest frame either side sends or takes. An introduction is about 2 KiB.
 pub const MAX_FRAME_BYTES: usize = 64 * 1024;
-/// A node offers at most so many host candidates: more would make each introduction a port scan.
+/// A node offers at most this many host candidates: more would make each introduction a port scan.
 pub const MAX_HOST_CANDIDATES: usize = 8;
-/// A node is shown at so many relayed addresses at most: two families, and an allocation that replaces another.
+/// A node is shown at this many relayed addresses at most: two families, and an allocation that replaces another.
 pub const MAX_RELAY_CANDIDATES: usize = 4;
 /// Mapped addresses taken of one node: a router has one for each family.
 pub const MAX_MAPPED_CANDIDATES: usize = 2;
@@ -76,7 +76,7 @@ pub enum ClientMessage {
     Hello(Box<Hello>),
     /// Answers the challenge.
     Proof(Proof),
-    /// The node's own addresses, with its main socket's port. Replaces what was said before.
+    /// The node's own addresses, with its main socket's port. Replaces the earlier list.
     Candidates {
         /// At most [`MAX_HOST_CANDIDATES`].
         host: Vec<SocketAddr>,
@@ -96,7 +96,7 @@ pub enum ClientMessage {
     /// The first check of a ticket arrived from an address that the node had sent nothing to for
     /// [`crate::rules::UNSOLICITED_MS`].
     Unsolicited {
-        /// Whose check it was.
+        /// The ticket of the check.
         ticket: TicketId,
     },
     /// The behavior of the node's NAT.
@@ -120,9 +120,9 @@ pub enum ClientMessage {
     },
     /// How a ticket ended.
     TicketResult {
-        /// Which.
+        /// The ticket.
         ticket: TicketId,
-        /// How.
+        /// The outcome.
         outcome: TicketOutcome,
         /// The round trip by the path that there is, in microseconds, if it was measured.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -130,7 +130,7 @@ pub enum ClientMessage {
     },
     /// The last connection to a peer is closed, and its path given up. Only for servers from [`IGNORES_NEW_TYPES`] on.
     PathEnded {
-        /// To whom.
+        /// The peer.
         peer: NodeId,
     },
     /// Keeps the connection and measures it.
@@ -146,8 +146,8 @@ pub enum ClientMessage {
     /// Asks for a fresh membership certificate, without joining anew. The home server answers
     /// [`ServerMessage::Certificate`], or nothing if it can't now.
     Renew,
-    /// The node is a member of the cluster layer, and the others look so from there. Replaces what was said before. Only for
-    /// servers from [`IGNORES_NEW_TYPES`] on.
+    /// The report of a member of the cluster layer on the other members. Replaces the earlier one. Only for servers from
+    /// [`IGNORES_NEW_TYPES`] on.
     Members(MemberReport),
     /// The services that the node offers to others, for the operator. Replaces the former ones.
     Offers {
@@ -192,7 +192,7 @@ pub enum ServerMessage {
     Classified {
         /// The node's class.
         class: NetworkClass,
-        /// On what ground.
+        /// The evidence for the class.
         evidence: Evidence,
         /// The mapping the server observed.
         observed: Option<SocketAddr>,
@@ -218,27 +218,26 @@ pub enum ServerMessage {
     PeerLeft {
         /// The peer.
         id: NodeId,
-        /// Nothing was heard of it any more, so it may only be asleep, or without a network.
+        /// Nothing was heard of the peer any more, so it may only be asleep, or without a network.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         silent: bool,
     },
-    /// Somebody asks for this node, which can't be met anywhere yet: it may have itself lent an address. The
-    /// introduction follows.
+    /// A peer asks for this node, which has no candidate yet: it should get a relayed address. The introduction follows.
     Wanted,
     /// Meet this peer, now.
     Introduction(Box<Introduction>),
-    /// More places where the peer of a running ticket may be met.
+    /// More candidates of the peer of a running ticket.
     Candidates {
-        /// Which.
+        /// The ticket.
         ticket: TicketId,
-        /// Where to try as well.
+        /// The additional candidates.
         candidates: Vec<Candidate>,
     },
     /// A connect request ended without introduction.
     ConnectFailed {
         /// As in connect.
         request: u32,
-        /// Why.
+        /// The reason.
         refusal: Refusal,
     },
     /// Answers [`ClientMessage::Lease`].
@@ -271,9 +270,9 @@ pub enum ServerMessage {
     Revoked(RevocationText),
     /// Answers leave. The connection closes.
     Left,
-    /// The server will be gone then, and takes nobody new: who knows another server goes there.
+    /// The server will shut down, and admits no new nodes. A node that knows another server goes there.
     Draining {
-        /// Milliseconds until it closes this connection.
+        /// Milliseconds until the server closes this connection.
         in_ms: u64,
     },
     /// The connection closes; the node may come back.
@@ -283,17 +282,17 @@ pub enum ServerMessage {
     Unknown,
 }
 
-/// Why not, and what to do.
+/// The reason for a refusal, and the remedy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
-    /// Stable.
+    /// The stable reason code.
     pub code: Code,
-    /// What to do.
+    /// The remedy, for people.
     pub hint: String,
     /// The particulars.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// Not before.
+    /// The time to wait before the next attempt, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after_ms: Option<u64>,
 }
@@ -321,12 +320,12 @@ impl Refusal {
     }
 }
 
-/// A membership that goes on.
+/// A renewed membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Renewal {
     /// The fresh certificate.
     pub certificate: CertificateText,
-    /// Replaces the welcome's. Absent in effectively PRIVATE clusters.
+    /// Replaces the welcome's STUN access. Absent in effectively PRIVATE clusters.
     #[serde(default)]
     pub stun: Option<StunAccess>,
 }
@@ -336,7 +335,7 @@ pub struct Renewal {
 pub struct RevocationText {
     /// The former member's key.
     pub id: NodeId,
-    /// Seconds since 1970: its last certificate ends by then.
+    /// When the node's last certificate has expired, in seconds since 1970.
     pub until_unix_s: u64,
     /// By the cluster's key.
     pub signature: Signature,
@@ -362,25 +361,25 @@ pub struct CertificateText {
     pub signature: Signature,
 }
 
-/// Where and as whom to send STUN Bindings.
+/// The STUN servers, and the credential for Bindings and allocations.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StunAccess {
     /// One entry an address family.
     pub servers: Vec<StunServer>,
     /// Long-term credential, bound to the session.
     pub username: String,
-    /// Its password.
+    /// The credential's password.
     pub password: String,
-    /// Where these servers relay, for the same credential; nowhere, if there is none.
+    /// The addresses at which these servers relay, under the same credential. Empty if they don't relay.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub relay: Vec<IpAddr>,
-    /// They take it over TCP too, at this port of the address by which the node reached the control channel.
+    /// The relay's port for TCP, at the address by which the node reached the control channel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tcp: Option<u16>,
-    /// And over TLS, at this one, under the identity of the control channel.
+    /// The relay's port for TLS, under the identity of the control channel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<u16>,
-    /// The nonce of the first allocation over either, for a few minutes: who asks with it, in the realm
+    /// The nonce for the first allocation over TCP or TLS, valid for a few minutes. A request with it, in the realm
     /// [`crate::stun::REALM`] and under [`crate::stun::PASSWORD_ALGORITHMS`], is not challenged first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream_nonce: Option<String>,
@@ -409,18 +408,18 @@ pub struct StunServer {
 /// A present member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerInfo {
-    /// Its key.
+    /// The member's key.
     pub id: NodeId,
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Absent while it is being judged.
+    /// The member's class. Absent while it is being determined.
     #[serde(default)]
     pub class: Option<NetworkClass>,
     /// Whether the peer can only be relayed.
     #[serde(default)]
     pub relayed: bool,
-    /// A number of its process. With another one the node has been started anew, and has none of its former connections. Absent for
-    /// nodes of earlier releases.
+    /// Identifies the member's process. If the number changes, the node has been started anew, and has none of its former
+    /// connections. Absent for nodes of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<u32>,
 }
@@ -432,7 +431,7 @@ pub enum DecodeError {
     /// Larger than [`MAX_FRAME_BYTES`].
     #[error("the frame has {len} bytes, more than {MAX_FRAME_BYTES}")]
     TooLarge {
-        /// Its size.
+        /// The frame's size in bytes.
         len: usize,
     },
     /// Not JSON, or not a message.

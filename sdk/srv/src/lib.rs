@@ -1,8 +1,8 @@
 //! Looks up the servers that a domain names by SRV records, `_meetpoint._tcp.DOMAIN` (RFC 2782).
 //!
 //! Nodes and servers share this crate, so that both read the same records in the same way. The order of the targets is
-//! [`meetpoint_proto::srv`]'s. A crate of its own, because the resolver needs tokio and sockets, which
-//! `meetpoint-proto` must not have, and brings some 50 crates, which only who looks up names should get.
+//! [`meetpoint_proto::srv`]'s. A crate of its own, because the resolver needs tokio and sockets, which `meetpoint-proto` must not
+//! have, and brings some 50 crates, which only programs that look up names should need.
 //!
 //! Deliberately absent: trust. DNS proves nothing, so whoever connects to a target has to verify it by other means.
 
@@ -45,11 +45,11 @@ pub enum LookUpError {
 /// A server that a domain names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
-    /// Where it stands among the others.
+    /// The target's priority and weight.
     pub rank: Rank,
-    /// Its host name, in lower case and without a dot at its end.
+    /// The target's host name, in lower case and without a dot at its end.
     pub host: String,
-    /// Its control port.
+    /// The target's control port.
     pub port: u16,
 }
 
@@ -103,7 +103,7 @@ impl Resolver {
     /// A host's addresses, of both families.
     ///
     /// # Errors
-    /// [`LookUpError::Dns`] if it has none.
+    /// [`LookUpError::Dns`] if the host has none.
     pub async fn addresses(&self, host: &str) -> Result<Vec<IpAddr>, LookUpError> {
         Ok(self.0.lookup_ip(format!("{}.", host.trim_end_matches('.'))).await?.iter().collect())
     }

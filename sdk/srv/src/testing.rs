@@ -57,13 +57,13 @@ impl NameServer {
         self.zone.lock().addresses = addresses.to_vec();
     }
 
-    /// How many questions it has got.
+    /// The number of queries received.
     #[must_use]
     pub fn asked(&self) -> usize {
         self.asked.load(Ordering::Relaxed)
     }
 
-    /// A resolver that asks it and caches nothing.
+    /// A resolver that asks this server and caches nothing.
     #[must_use]
     pub fn resolver(&self) -> Resolver {
         self.resolver_searching(&[])

@@ -12,7 +12,7 @@ pub const fn is_channel_data(first: u8) -> bool {
     first & 0xC0 == 0x40
 }
 
-/// A datagram that is ChannelData: the channel's number, and what it carries without the padding.
+/// A datagram that is ChannelData: the channel's number, and its payload without the padding.
 #[must_use]
 #[inline]
 pub fn read_channel_data(datagram: &[u8]) -> Option<(u16, &[u8])> {

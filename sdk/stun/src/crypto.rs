@@ -37,9 +37,8 @@ impl IntegrityKind {
     }
 }
 
-/// A key for one kind of integrity attribute, with its schedule already computed: checking a
-/// question and protecting its answer start from the same prepared state. It does not say what
-/// it is when printed.
+/// A key for one kind of integrity attribute, with its schedule already computed: checking a question and protecting its answer
+/// start from the same prepared state. `Debug` hides the key.
 #[derive(Clone)]
 pub struct IntegrityKey(Keyed);
 
@@ -66,7 +65,7 @@ impl IntegrityKey {
         })
     }
 
-    /// The attribute it is for.
+    /// The attribute that the key is for.
     #[must_use]
     #[inline]
     pub const fn kind(&self) -> IntegrityKind {

@@ -17,7 +17,7 @@ impl Family {
     /// Both families.
     pub const BOTH: [Self; 2] = [Self::V4, Self::V6];
 
-    /// Its number on the wire (RFC 8489, section 14.1).
+    /// The family's number on the wire (RFC 8489, section 14.1).
     #[must_use]
     #[inline]
     pub const fn number(self) -> u8 {
@@ -48,7 +48,7 @@ impl Family {
         }
     }
 
-    /// Its place in [`Family::BOTH`].
+    /// The family's index in [`Family::BOTH`].
     #[must_use]
     #[inline]
     pub const fn index(self) -> usize {

@@ -1,5 +1,4 @@
-//! Where one message ends and the next begins in a stream (RFC 8489, section 6.2.2; RFC 8656,
-//! section 12.5).
+//! Finds the boundaries of messages in a stream (RFC 8489, section 6.2.2; RFC 8656, section 12.5).
 //!
 //! Over TCP and TLS, STUN messages and ChannelData follow one another without anything between
 //! them: the length is in the first bytes of each. A frame is one of them, ChannelData with its
@@ -44,7 +43,7 @@ pub fn frame_len(buffer: &[u8]) -> Result<Option<usize>, FrameError> {
     Ok(body_len(buffer).filter(|_| is_sure).map(|len| HEADER_LEN + len))
 }
 
-/// What the third and fourth byte say, in either kind of frame.
+/// The length field, which is the third and fourth byte in either kind of frame.
 fn body_len(buffer: &[u8]) -> Option<usize> {
     let [_, _, high, low, ..] = buffer else { return None };
     Some(usize::from(u16::from_be_bytes([*high, *low])))

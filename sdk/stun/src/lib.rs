@@ -6,14 +6,14 @@
 //! * [`frame`] tells where a message or ChannelData ends in a stream;
 //! * [`attr`] has the attributes' numbers.
 //!
-//! It is made for a server on a public address: reading copies and allocates nothing, nothing is logged, and what RFC 8489
+//! The codec is made for a server on a public address: reading copies and allocates nothing, nothing is logged, and what RFC 8489
 //! says to ignore is ignored. Functions that run for each packet are marked for inlining, since other crates call them.
 //!
 //! The codec is our own because it parses a Binding in 38 ns instead of 316 ns with `stun-types`, and checks SHA-1 integrity in
 //! about half the time (`cargo bench -p meetpoint-turn`). The fuzz targets compare it with `stun-types` and `stun`
 //! (`tests/fuzz/src/codecs.rs`), which are in no product.
 //!
-//! It is pure and has no state. Its users decide what a message means, who may send it and what is answered.
+//! The crate is pure and has no state. Its users decide on a message's meaning, its permitted senders, and the answer.
 
 pub mod attr;
 mod channel;

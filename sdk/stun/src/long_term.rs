@@ -10,7 +10,7 @@ use crate::crypto::{IntegrityKey, IntegrityKind};
 pub enum PasswordAlgorithm {
     /// `MD5(username ":" realm ":" password)`, what RFC 5389 had.
     Md5,
-    /// The same with SHA-256.
+    /// `SHA-256(username ":" realm ":" password)`.
     Sha256,
 }
 

@@ -1,9 +1,8 @@
 //! Reads a STUN message from borrowed bytes (RFC 8489, section 5). Nothing is copied, nothing is
 //! allocated, and nothing is logged: a stranger must not be able to write our log.
 //!
-//! [`Message::parse`] checks everything that concerns the whole datagram (header, lengths,
-//! FINGERPRINT), and notes where the protected part ends. What an attribute means is decided by
-//! whoever asks for it.
+//! [`Message::parse`] checks everything that concerns the whole datagram (header, lengths, FINGERPRINT), and notes where the
+//! protected part ends. The caller interprets the attributes that it asks for.
 //!
 //! A server on a public address also needs what the available crates do not have: the datagram must end where its header says,
 //! attributes behind MESSAGE-INTEGRITY are not returned, a failed parse writes no log, and a key schedule is computed once and
@@ -42,9 +41,9 @@ pub enum Class {
     Request,
     /// Asks for nothing.
     Indication,
-    /// A good answer.
+    /// A success response.
     Success,
-    /// A bad answer.
+    /// An error response.
     Error,
 }
 
@@ -101,9 +100,9 @@ pub struct Message<'a> {
 /// One attribute as it lies in the message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Attribute<'a> {
-    /// Its number, see [`crate::attr`].
+    /// The attribute's type, see [`crate::attr`].
     pub kind: u16,
-    /// Its value without the padding.
+    /// The attribute's value without the padding.
     pub value: &'a [u8],
 }
 

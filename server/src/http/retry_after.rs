@@ -1,4 +1,4 @@
-//! When a node may try again that was refused because too many join at once.
+//! Chooses the retry delay for a node that was refused because too many join at once.
 //!
 //! After a restart all nodes connect at the same time. With one common delay they would all return together, and nodes that are
 //! refused several times would wait for half a minute by their own backoff. So each gets a time of its own, at the rate at which
@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 
 /// The shortest delay.
 const MIN_DELAY: Duration = Duration::from_secs(1);
-/// Between two nodes: a little faster than the 1,100 joins a second measured on two cores (docs/performance.md), because some
-/// nodes don't return.
+/// The time between two nodes' retries: a little faster than the 1,100 joins a second measured on two cores (docs/performance.md),
+/// because some nodes don't return.
 const RETRY_SPACING: Duration = Duration::from_micros(800);
 /// The longest delay.
 const MAX_DELAY: Duration = Duration::from_secs(30);
@@ -41,7 +41,7 @@ mod tests {
         let first: Vec<Duration> = (0..1000).map(|_| scheduler.next(now)).collect();
         assert_eq!(first[0], MIN_DELAY);
         assert!(first.windows(2).all(|pair| pair[1] - pair[0] == RETRY_SPACING));
-        // Turns that have passed are nobody's; those given are not given again.
+        // Times that were assigned are not assigned again, and times that have passed are not assigned at all.
         assert_eq!(
             scheduler.next(now + Duration::from_millis(500)),
             MIN_DELAY + RETRY_SPACING * 1000 - Duration::from_millis(500)

@@ -16,19 +16,19 @@ const BUCKETS: usize = 2048;
 /// A bucket is read at each event, so it is small enough for a few cache lines.
 const PLACES: usize = 4;
 
-/// What an event meets.
+/// The limiter's decision on an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// It may be.
+    /// The event is allowed.
     Pass {
         /// Further events in this window.
         remaining: u32,
-        /// When the window ends.
+        /// The time until the window ends.
         reset: Duration,
     },
-    /// It may not.
+    /// The event is refused.
     Refuse {
-        /// When to come again.
+        /// The time to wait before the next attempt.
         wait: Duration,
     },
 }
@@ -55,7 +55,7 @@ impl Limiter {
         Self { policy, hasher: RandomState::new(), buckets: vec![[None; PLACES]; BUCKETS] }
     }
 
-    /// How long this key has to wait yet, if it has to. Looking is no event.
+    /// How long this key still has to wait, if it has to. Does not count as an event.
     pub(crate) fn wait(&self, now: Instant, key: Key) -> Option<Duration> {
         let bucket = &self.buckets[self.bucket_of(key)];
         let entry = bucket.iter().flatten().find(|entry| entry.key == key && entry.until > now)?;
@@ -145,7 +145,7 @@ mod tests {
         }
         assert_eq!(limiter.wait(start, key(1)), Some(WINDOW));
         let later = start + WINDOW / 4;
-        // However often it is tried: without a block the window is all there is to wait for.
+        // Further attempts change nothing: without a block the wait ends with the window.
         for _ in 0..100 {
             assert_eq!(refuses(limiter.count(later, key(1))), Some(WINDOW * 3 / 4));
         }

@@ -30,7 +30,7 @@ impl ProbeCooldown {
         Self { interval, asked: BTreeMap::new() }
     }
 
-    /// Notes that this host is asked now at this address. If it may not be asked yet: when it may.
+    /// Notes that this host is asked now at this address. If it may not be asked yet, returns the time from which it may.
     pub(super) fn ask(&mut self, now: Instant, host: &Host, ip: IpAddr) -> Result<(), Instant> {
         let interval = self.interval;
         self.asked.retain(|_, at| now < *at + interval);

@@ -1,4 +1,4 @@
-//! Which peers may carry datagrams to others.
+//! Chooses the peers that may carry datagrams to other peers.
 
 use std::time::{Duration, Instant};
 
@@ -7,19 +7,20 @@ use meetpoint_proto::NodeId;
 use super::{Agent, Timer};
 use crate::path::Input;
 
-/// How often the node looks which paths might be quicker through other peers.
+/// How often the node searches for paths that might be quicker through other peers.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
 /// Peers that are tried in turn for one path.
 const MAX_CARRIERS: usize = 16;
 
 impl Agent {
-    /// Paths may lead through other peers, or no longer.
+    /// Turns detours on or off.
     pub(super) fn set_detours(&mut self, now: Instant, after: Option<Duration>) {
         self.detours = after;
         self.look_for_detours(now);
     }
 
-    /// Tells each path with data who is nearer to this node than its peer: no way through another one can be quicker.
+    /// Gives each busy path the peers that are nearer to this node than the path's peer. A detour through any other can't be
+    /// quicker.
     pub(super) fn look_for_detours(&mut self, now: Instant) {
         self.timers.set(Timer::Detours, self.detours.map(|_| now + SEARCH_INTERVAL));
         let direct = self.peers.iter().filter(|(_, peer)| peer.is_direct());

@@ -12,7 +12,7 @@ use crate::control::Welcomed;
 use crate::network::{Network, Reach};
 use crate::{nat, path, relay};
 
-/// STUN servers taken of a welcome: one an address family is what the protocol has.
+/// STUN servers accepted from a welcome. The protocol has one for each address family.
 const MAX_STUN_SERVERS: usize = 2;
 
 /// The node's own addresses, the relayed, and the mapped ones.
@@ -39,7 +39,7 @@ impl Agent {
         self.replace_relays(now);
     }
 
-    /// Does what the cluster's network allows, and stops what it does not.
+    /// Starts the activities that the cluster's network allows, and stops the others.
     fn settle_in(&mut self, now: Instant, membership: Welcomed) {
         let servers = stun_servers(&membership);
         self.network.set_reach(Reach {
@@ -65,8 +65,8 @@ impl Agent {
         }
     }
 
-    /// The cluster amounts to something else. Only a DYNAMIC one can, and never for a sealed node: it is
-    /// not told so by a server that means well.
+    /// Handles a change of the cluster's effective network. That happens only in a DYNAMIC cluster, and a correct server never
+    /// tells it to a private-only node.
     pub(super) fn cluster_changed(
         &mut self,
         now: Instant,
@@ -76,7 +76,7 @@ impl Agent {
         let Some(mut membership) = self.membership.clone() else { return };
         let is_sealed = self.env.is_private_only() && effective == EffectiveNetwork::Public;
         let is_fixed = membership.kind != ClusterNetwork::Dynamic && membership.effective != effective;
-        // A credential of before is void, and so is what the discovery found of another network.
+        // The earlier credential is void, and the discovery's results belong to another network.
         self.nat.stop(&mut self.env);
         if is_sealed || is_fixed {
             let detail = format!("a {} cluster was said to be effectively {effective}", membership.kind);
@@ -89,8 +89,7 @@ impl Agent {
         let mut again = Vec::new();
         if changed {
             self.env.event(Event::ClusterChanged { effective });
-            // Introductions on their way name the addresses of before; where the peer can be reached now, only another
-            // one can tell.
+            // Pending introductions name the old addresses. Only a new one can tell where the peer is reachable now.
             again = self.requests.ask_again();
         }
         self.settle_in(now, membership);
@@ -162,7 +161,7 @@ impl Agent {
         }
     }
 
-    /// The NAT has given the node another mapping.
+    /// Handles a new mapping from the NAT.
     pub(super) fn rebound(&mut self, now: Instant) {
         self.follow_with_relays(now);
         for peer in self.reached_peers() {
@@ -170,7 +169,7 @@ impl Agent {
         }
     }
 
-    /// Tells the server where this node can be reached, if that is news.
+    /// Sends this node's candidates to the server, if they have changed.
     pub(super) fn tell_candidates(&mut self) {
         let (true, Some(reach)) = (self.control.is_member(), self.network.reach()) else { return };
         let mapped = if reach.private_only { Vec::new() } else { self.nat.mapped().to_vec() };
@@ -182,14 +181,15 @@ impl Agent {
         }
     }
 
-    /// Tells the server how the members of the cluster layer look from here. It forgets that with the presence.
+    /// Sends the server this node's report on the members of the cluster layer. The server forgets the report when the presence
+    /// ends.
     pub(super) fn tell_members(&mut self) {
         if let (true, Some(report)) = (self.reads_new_types(), &self.member_report) {
             self.env.send(ClientMessage::Members(report.clone()));
         }
     }
 
-    /// The node is at a server that takes messages of types that the first release does not have.
+    /// Whether the current server accepts message types that the first release does not have.
     pub(super) fn reads_new_types(&self) -> bool {
         let revision = self.membership.as_ref().map(|server| server.revision);
         self.control.is_member() && revision.is_some_and(|revision| revision >= IGNORES_NEW_TYPES)
@@ -201,7 +201,7 @@ fn nat_servers(membership: &Welcomed) -> Option<nat::Servers> {
     Some(nat::Servers { list: stun_servers(membership), username, password, hint: membership.hint })
 }
 
-/// A relay may be used in an effectively PUBLIC cluster, by a node that is not sealed.
+/// A relay may be used in an effectively PUBLIC cluster, by a node that is not private-only.
 fn relay_server(membership: &Welcomed, is_sealed: bool) -> Option<relay::Server> {
     let is_open = membership.effective == EffectiveNetwork::Public && !is_sealed;
     let access = membership.stun.clone().filter(|access| is_open && !access.relay.is_empty())?;

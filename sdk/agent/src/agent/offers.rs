@@ -1,4 +1,4 @@
-//! What this node offers to others, as it tells the server for the operator.
+//! Reports this node's offers to the server, for the operator.
 
 use std::time::{Duration, Instant};
 
@@ -11,11 +11,11 @@ const MIN_SEND_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Offers {
-    /// As the application said last.
+    /// The application's current offers.
     own: Vec<Offer>,
-    /// As the present server knows them. It forgets them with the presence.
+    /// The offers that the current server knows. It forgets them when the presence ends.
     told: Vec<Offer>,
-    /// No message before then.
+    /// The earliest time for the next message.
     next: Option<Instant>,
 }
 
@@ -26,13 +26,13 @@ impl Agent {
         self.tell_offers(now);
     }
 
-    /// Tells a server that knows of none yet.
+    /// Sends the offers to a server that knows none yet.
     pub(super) fn tell_offers_anew(&mut self, now: Instant) {
         (self.offers.told, self.offers.next) = (Vec::new(), None);
         self.tell_offers(now);
     }
 
-    /// Tells the server if they have changed, now or as soon as it is time.
+    /// Sends the offers if they have changed, now or as soon as the minimum interval allows.
     pub(super) fn tell_offers(&mut self, now: Instant) {
         if self.offers.own == self.offers.told || !self.reads_new_types() {
             return;

@@ -1,4 +1,4 @@
-//! The node's peers: introductions, and what their paths want of the rest of the agent.
+//! The node's peers: handles introductions, and carries out the outputs of their paths.
 //!
 //! Nothing is sent to a peer without a ticket. A ticket counts once, and only with a certificate by the cluster's key.
 
@@ -24,27 +24,27 @@ use crate::stun::{Datagram, Key};
 pub(super) const MAX_PEERS: usize = 1_024;
 /// Tickets at once.
 const MAX_TICKETS: usize = 256;
-/// Tickets remembered as used: whatever is older has expired by far.
+/// Tickets remembered as used. Older ones have long expired.
 const MAX_USED: usize = 4_096;
 /// Removed peers remembered; beyond it the one whose last certificate ends first is forgotten.
 const MAX_REVOKED: usize = 1_024;
 /// Peers that a node asks to be introduced to at once after it has moved; the server limits how many it would grant.
 const MAX_ASKED: usize = 32;
-/// After a certificate that clocks contradict the request is repeated so much later: by then both nodes have new ones.
+/// Delay before a request is repeated whose certificate was expired or not yet valid. By then both nodes have new certificates.
 const RENEWED_IN_MS: u64 = 1_000;
 
 /// A peer that this node was introduced to.
 #[derive(Debug)]
 pub(super) struct Peer {
-    /// By its certificate.
+    /// The name in the peer's certificate.
     pub(super) name: NodeName,
     pub(super) capabilities: Vec<Capability>,
     /// The name still stands for this peer: it has not left since it was introduced. Another node may have taken the name
     /// of one that left.
     pub(super) is_present: bool,
-    /// Its newest certificate ends then, in seconds since 1970.
+    /// When the peer's newest certificate expires, in seconds since 1970.
     member_until_unix_s: u64,
-    /// When it was last introduced without a request of this node.
+    /// When the peer was last introduced without a request of this node.
     pub(super) last_request: Option<Instant>,
     pub(super) path: PathAgent,
 }
@@ -60,7 +60,7 @@ impl Peer {
     }
 }
 
-/// Which tickets there are, and which there have been.
+/// The running tickets, and the ids of used ones.
 #[derive(Debug, Default)]
 pub(super) struct Tickets {
     running: BTreeMap<TicketId, NodeId>,
@@ -76,7 +76,7 @@ impl Tickets {
     /// Marks a ticket as used.
     ///
     /// # Errors
-    /// Why it does not count. Nothing has changed then.
+    /// The reason why the ticket is refused. The state is unchanged then.
     fn take(&mut self, peer: &NodeId, ticket: TicketId) -> Result<(), Refusal> {
         if self.running.len() >= MAX_TICKETS {
             return Err(Refusal::new(Code::TooManyIntroductions));
@@ -150,7 +150,7 @@ impl Agent {
         Ok(peer)
     }
 
-    /// Begins with a ticket that was taken.
+    /// Starts hole punching under an accepted ticket.
     pub(super) fn start_ticket(
         &mut self,
         now: Instant,
@@ -207,7 +207,7 @@ impl Agent {
         self.tell_path(now, peer, Input::Relayed { ticket, remotes: &remotes });
     }
 
-    /// A check: for the path of the peer that has made it, if it is one of this node's.
+    /// Passes a check to the path of the peer that sent it, if this node has such a path.
     pub(super) fn check(&mut self, now: Instant, pair: CandidatePair, check: &Datagram<'_>) {
         let senders = || path::senders(&self.id, check.username()?);
         let of_peer = |(id, peer): (&NodeId, &Peer)| Some((*id, peer.path.authenticate(check)?));
@@ -219,7 +219,7 @@ impl Agent {
         }
     }
 
-    /// An answer to a check: for the path that has sent it.
+    /// Passes the answer to a check to the path that sent the check.
     pub(super) fn check_answered(&mut self, now: Instant, pair: CandidatePair, answer: &Datagram<'_>) {
         let sent = self.budget.sent.get(&answer.id());
         match sent.map(|sent| sent.peer).filter(|peer| self.peers.contains_key(peer)) {
@@ -228,12 +228,12 @@ impl Agent {
         }
     }
 
-    /// Gives a path an input, and does what it says.
+    /// Gives a path an input, and carries out its outputs.
     pub(super) fn tell_path(&mut self, now: Instant, peer: NodeId, input: Input<'_>) {
         self.with_path(now, peer, |path, cx| path.handle(now, cx, input));
     }
 
-    /// Tells all paths.
+    /// Gives all paths an input.
     pub(super) fn tell_paths(&mut self, now: Instant, input: impl Fn() -> Input<'static>) {
         for peer in self.peers.keys().copied().collect::<Vec<NodeId>>() {
             self.tell_path(now, peer, input());
@@ -306,7 +306,7 @@ impl Agent {
             Said::Introduce(Reason::Roam) => self.ask_anew(now, peer),
             Said::Introduce(Reason::Upgrade) => self.upgrade(now, peer),
             Said::Unsolicited { ticket, from } => {
-                // That it had sent nothing there before this ticket either only the node itself can know.
+                // Only the node itself can know that it had sent nothing there before this ticket either.
                 if !self.env.may_have_sent(now, from) {
                     self.env.send(ClientMessage::Unsolicited { ticket });
                 }
@@ -352,7 +352,7 @@ impl Agent {
         }
     }
 
-    /// Ports are guessed from these sockets. The sockets of one ticket at a time are as many as a process may have.
+    /// Opens the sockets from which ports are guessed. A process has enough descriptors for one ticket at a time.
     fn open_sockets(&mut self, first: u16, count: u16, ipv6: bool) {
         let mut used = self.used_sockets();
         used.extend((0..count).map(|number| first.wrapping_add(number)));
@@ -365,7 +365,7 @@ impl Agent {
         }
     }
 
-    /// The shell has opened so many of the sockets it was asked for.
+    /// The shell has opened `count` of the requested sockets.
     pub(super) fn sockets_opened(&mut self, now: Instant, first: u16, count: u16) {
         if let Some((peer, ticket)) = self.budget.sockets.guessing() {
             self.tell_path(now, peer, Input::SocketsOpened { ticket, first, count });
@@ -376,7 +376,7 @@ impl Agent {
         self.timers.set(Timer::Sockets, self.budget.sockets.poll_timeout());
     }
 
-    /// Closes the extra sockets that no path goes by.
+    /// Closes the extra sockets that no path uses.
     pub(super) fn close_sockets(&mut self, now: Instant) {
         if self.budget.sockets.may_close(now) {
             let used = self.used_sockets();
@@ -406,7 +406,7 @@ impl Agent {
         self.close_sockets(now);
     }
 
-    /// The cluster says that a peer is no member any more: what there is of it ends.
+    /// Handles the revocation of a peer's membership: its tickets and its path end.
     pub(super) fn peer_revoked(&mut self, now: Instant, text: &RevocationText) {
         let Some(membership) = &self.membership else { return };
         let verified = Revocation::verify(text, &self.env.config.cluster, &membership.cluster_key);

@@ -13,7 +13,7 @@ use crate::relay::{self, Demand, News, Relays, Use};
 use crate::stun::{Class, Datagram, Method};
 
 impl Agent {
-    /// Has the relays do something, and does what follows.
+    /// Runs `act` on the relay machine, and acts on the results.
     fn relays(&mut self, now: Instant, act: impl FnOnce(&mut Relays, &mut relay::Context<'_>)) {
         let challenged = [false, true].map(|ipv6| self.nat.challenged(ipv6));
         let mut cx = relay::Context { env: &mut self.env, network: &self.network, challenged };
@@ -21,7 +21,7 @@ impl Agent {
         self.hear_relays(now);
     }
 
-    /// Does what follows from what became of allocations.
+    /// Acts on changes of allocations.
     fn hear_relays(&mut self, now: Instant) {
         while let Some(news) = self.relays.poll_news() {
             match news {
@@ -71,7 +71,7 @@ impl Agent {
         !self.requests.is_empty() || self.peers.values().any(|peer| peer.path.needs_allocation())
     }
 
-    /// Something may have to be relayed.
+    /// Asks for an allocation, because a path may have to be relayed.
     pub(super) fn want_relay(&mut self, now: Instant) {
         self.relays(now, |relays, cx| relays.want(now, cx));
     }
@@ -102,7 +102,7 @@ impl Agent {
         self.relays(now, |relays, cx| relays.follow(now, cx, is_relayed));
     }
 
-    /// Gives all allocations back.
+    /// Releases all allocations.
     pub(super) fn end_relays(&mut self, now: Instant) {
         self.relays(now, |relays, cx| relays.end_all(now, cx.env));
     }

@@ -1,8 +1,8 @@
 //! Meeting peers while the server is away, by the introduction of a peer that both have a path to.
 //!
-//! [`meetpoint_proto::meet`] describes the protocol and its trust. Here is the guest's side: it opens a
-//! connection to a few peers that may introduce it, sends them its connect requests, and makes an introduction of two
-//! signed halves. From there on the ticket is like one of the server.
+//! [`meetpoint_proto::meet`] describes the protocol and its trust. This module is the guest's side: it opens a connection to a few
+//! peers that may introduce it, sends them its connect requests, and makes an introduction of two signed halves. From there on the
+//! ticket is like one of the server.
 //!
 //! While the control connection is open none of this happens.
 
@@ -32,7 +32,7 @@ const FIRST_SEARCH_DELAY: Duration = Duration::from_secs(1);
 const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before a peer that does not introduce is asked again.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
-/// Halves given and not answered.
+/// Halves that this node has sent and whose other half has not arrived.
 const MAX_MEETINGS: usize = 32;
 /// Halves that one introducer can have of this node within [`RATE_WINDOW`], and those for one peer. The punch of each is
 /// bounded like any other; this bounds how many there are.
@@ -45,9 +45,9 @@ const MAX_CLASSES: usize = 1_024;
 /// The cluster's state that a node needs to introduce its peers.
 #[derive(Debug, Clone)]
 pub struct Serving {
-    /// Its cluster, which is effectively PUBLIC.
+    /// The node's cluster, which is effectively PUBLIC.
     pub cluster: ClusterName,
-    /// By which certificates are signed.
+    /// The public key that verifies certificates.
     pub cluster_key: PublicKey,
     /// Removed members, and until when their certificates may hold, in seconds since 1970.
     pub revoked: Vec<(NodeId, u64)>,
@@ -62,7 +62,7 @@ enum State {
     Resting { until: Instant },
 }
 
-/// A half that was given and waits for the other.
+/// A half that this node has sent, while it waits for the other half.
 #[derive(Debug)]
 struct Given {
     introducer: NodeId,
@@ -98,7 +98,7 @@ impl Rendezvous {
         self.observed = observed.map(addr::unmap).or(self.observed);
     }
 
-    /// This node is somewhere else: what it was proven to be it was there.
+    /// Forgets the node's class after a move: the proof was for the old network.
     pub(super) fn moved(&mut self) {
         self.own_class = None;
     }
@@ -123,8 +123,8 @@ fn spend(table: &mut BTreeMap<NodeId, FixedWindow>, now: Instant, node: NodeId, 
 }
 
 impl Agent {
-    /// What this node needs to introduce its peers; `None` if it must not: only a node does that was proven to be reachable
-    /// from everywhere, in a cluster that is effectively PUBLIC.
+    /// The state that this node needs to introduce its peers. `None` unless the node was proven to be publicly reachable and the
+    /// cluster is effectively PUBLIC.
     #[must_use]
     pub fn serving(&self, now: Instant) -> Option<Serving> {
         let membership = self.membership.as_ref()?;
@@ -175,7 +175,7 @@ impl Agent {
             .filter(|(peer, state)| is_over(peer, state))
             .map(|(peer, state)| (*peer, *state))
             .collect();
-        // Those whom the server has called reachable first, then those of whom it has said nothing.
+        // Peers that the server has classified as reachable come first, then peers of unknown class.
         let class = |peer: &NodeId| self.rendezvous.classes.get(peer).copied();
         let peers = self.peers.keys().filter(|peer| {
             is_direct(peer) && class(peer) != Some(false) && !self.rendezvous.introducers.contains_key(*peer)
@@ -229,7 +229,7 @@ impl Agent {
         }
     }
 
-    /// Has them forget it.
+    /// Cancels a request at the introducers.
     pub(super) fn withdraw_request(&mut self, number: u32) {
         for introducer in self.rendezvous.open() {
             self.tell_introducer(introducer, GuestMessage::Cancel { request: number });
@@ -299,8 +299,8 @@ impl Agent {
         Some(())
     }
 
-    /// Where this node can be reached: where the introducer sees it, if the server has seen it at that IP or the machine
-    /// itself has it; what its router has mapped there; and its own addresses for a peer that may share its link.
+    /// This node's candidates for a half: the address that the introducer observes, if the server has observed the same IP address
+    /// or the machine itself has it; the router's port mappings there; and the local addresses, for a peer that may share its link.
     fn half_candidates(&self, meeting: &Meeting) -> Option<Vec<SocketAddr>> {
         let observed = addr::unmap(meeting.observed);
         let is_known = self.network.has_ip(observed.ip())

@@ -12,9 +12,9 @@ use crate::backoff::Backoff;
 use crate::path;
 use crate::requests::Purpose;
 
-/// How often the server may put a request off before the application is told.
+/// How often the server may defer a request before the application is told.
 const MAX_DEFERRALS: u32 = 3;
-/// Longest time it may be put off for.
+/// Longest time for which the server may defer a request.
 const MAX_DEFERRAL: Duration = Duration::from_secs(60);
 /// Longest delay before the first attempt to get a lost path back: the application waits.
 const MAX_FIRST_REPAIR_DELAY: Duration = Duration::from_millis(250);
@@ -54,7 +54,7 @@ impl Agent {
         Some(request.purpose)
     }
 
-    /// Has the server, or the peers that were asked instead, forget it.
+    /// Cancels a request at the server, or at the introducers that were asked instead.
     pub(super) fn cancel_request(&mut self, number: u32) {
         if self.control.is_member() {
             self.env.send(ClientMessage::CancelConnect { request: number });
@@ -94,7 +94,7 @@ impl Agent {
                 self.env.push(Output::ConnectEnded { request, result: Err(refusal) });
             }
             Purpose::Repair(peer) => self.schedule_repair(now, peer),
-            // The path may hold all the same; if it is lost, that is repaired.
+            // The path may still work. If it is lost, a repair follows.
             Purpose::Roam(_) => {}
             Purpose::Upgrade(peer) => self.tell_path(now, peer, path::Input::NotIntroduced),
         }
@@ -128,7 +128,7 @@ impl Agent {
         }
     }
 
-    /// Sets the clock for the next attempt to get a lost path back.
+    /// Sets the timer for the next attempt to restore a lost path.
     pub(super) fn schedule_repair(&mut self, now: Instant, peer: NodeId) {
         if self.repairs.len() >= MAX_PEERS && !self.repairs.contains_key(&peer) {
             return;

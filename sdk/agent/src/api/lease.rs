@@ -5,19 +5,19 @@ use std::time::Duration;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{LeaseName, NodeId};
 
-/// What the application wants of a lease.
+/// A request of the application about a lease or a decision.
 #[derive(Debug)]
 pub enum LeaseWish {
-    /// Take it, and hold it until [`LeaseWish::End`]. Under a number that is not in use.
+    /// Take the lease, and hold it until [`LeaseWish::End`]. Needs a number that is not in use.
     Take {
         /// The lease.
         name: LeaseName,
         /// Within [`meetpoint_proto::wire::LEASE_TTL_MS`].
         ttl: Duration,
-        /// Wait until it is free.
+        /// Wait until the lease is free.
         wait: bool,
     },
-    /// Decide this under the name, unless something else is. Under a number that is not in use.
+    /// Decide this value under the name, unless another one is decided already. Needs a number that is not in use.
     Decide {
         /// The decision.
         name: LeaseName,
@@ -26,32 +26,32 @@ pub enum LeaseWish {
         /// Decisions that no node needs any more.
         forget: Vec<LeaseName>,
     },
-    /// Store this with it. Not before the last one has ended, unless nobody waits for that any more.
+    /// Store this state with the lease. Send it only after the previous write has ended, unless nobody waits for that one any more.
     Write(Vec<u8>),
-    /// Release it, or stop waiting for it.
+    /// Release the lease, or stop waiting for it.
     End,
 }
 
-/// What has become of a lease.
+/// A change of a lease, or the result of a request about it.
 #[derive(Debug, PartialEq, Eq)]
 pub enum LeaseNews {
-    /// The node holds it.
+    /// The node holds the lease.
     Taken {
         /// The fencing token.
         token: u64,
         /// The state that the last holder has stored.
         state: Vec<u8>,
     },
-    /// Another node holds it. The number is free.
+    /// Another node holds the lease. The number is free.
     Held {
-        /// Its key.
+        /// The holder's id.
         id: NodeId,
-        /// Its name.
+        /// The holder's name.
         name: String,
     },
     /// The lease is not given to this node. The number is free.
     Refused(Refusal),
-    /// How [`LeaseWish::Write`] has ended.
+    /// The result of [`LeaseWish::Write`].
     Written(Result<(), Refusal>),
     /// The lease is another node's, or will soon be.
     Lost,

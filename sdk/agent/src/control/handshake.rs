@@ -1,4 +1,4 @@
-//! Hello to welcome: what either side shows, and what the node makes of it.
+//! The join handshake from hello to welcome: the node's proofs, and its checks of the server's.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -36,13 +36,13 @@ struct Challenged {
     round_trip: Duration,
     transcript: Transcript,
     cluster_key: PublicKey,
-    /// Who signs the welcome, if the server is not the cluster's home.
+    /// The key that signs the welcome, if the server is not the cluster's home.
     server_key: Option<PublicKey>,
     revision: u16,
 }
 
 impl Handshake {
-    /// Says hello, from this address to that server; shows the session to come back to.
+    /// Sends hello, with the resume token of an earlier presence if there is one.
     pub(super) fn open(
         env: &mut Env,
         now: Instant,
@@ -90,7 +90,7 @@ impl Handshake {
         Ok(())
     }
 
-    /// Everything that the hello has announced.
+    /// The proofs for all credentials that the hello has announced.
     fn prove(&self, env: &Env, transcript: &Transcript) -> Proof {
         let config = &env.config;
         let admission = config.token.as_ref();

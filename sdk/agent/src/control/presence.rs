@@ -14,13 +14,13 @@ use crate::env::Env;
 /// A node asks for a sign of life after half of the allowed silence; a server that lives asks more often. TCP has the
 /// other half to repeat what was lost.
 const PINGS_PER_IDLE: u32 = 2;
-/// A membership is renewed when so much of it is over, varied by a tenth of it so that nodes that joined
+/// The fraction of a certificate's lifetime after which it is renewed. It is varied by [`RENEW_SPREAD`], so that nodes that joined
 /// together do not ask together.
 const RENEW_AFTER: f64 = 0.6;
 const RENEW_SPREAD: f64 = 0.1;
-/// A server that does not answer is asked again after so much of the membership.
+/// The fraction of the lifetime after which an unanswered renewal is repeated.
 const RENEW_RETRY: f64 = 0.05;
-/// By joining anew, if it never answers and so much is over.
+/// The fraction of the lifetime after which the node joins anew, if no renewal was answered.
 const REJOIN_AFTER: f64 = 0.9;
 /// Shortest time between two requests for a new certificate of a node that suspects its clock.
 const MIN_CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -31,9 +31,9 @@ const MIN_RENEWAL_DELAY: Duration = Duration::from_secs(60);
 pub(super) struct Presence {
     pub(super) since: Instant,
     pub(super) renewal: Option<RenewalPlan>,
-    /// When it last asked for a certificate because clocks may be wrong.
+    /// When the node last asked for a certificate because clocks may be wrong.
     pub(super) clock_checked: Option<Instant>,
-    /// When a visitor looks whether its home is there again.
+    /// When a visitor next tries whether its home server is back.
     pub(super) trial_at: Option<Instant>,
     pub(super) heard: Instant,
     pub(super) asked: Instant,
@@ -62,7 +62,7 @@ impl Control {
         }
     }
 
-    /// Takes a fresh certificate, if it is one.
+    /// Takes a renewed certificate, if it is valid.
     pub(super) fn renewed(&mut self, env: &mut Env, now: Instant, renewal: Renewal) -> Step {
         let (State::Member(presence), Some(cluster_key)) = (&mut self.state, self.pinned) else {
             return Step::Quiet;

@@ -1,4 +1,4 @@
-//! What a refusal means for the node: another attempt, another server, or the end.
+//! Classifies refusals: the node tries again, tries another server, or ends.
 
 use std::time::Instant;
 
@@ -65,7 +65,7 @@ impl Control {
         self.lose(env, now, Some(refusal))
     }
 
-    /// The node can't be a member of what its cluster has become.
+    /// Ends the node, because it can't be a member of the cluster after the cluster's change.
     pub(crate) fn quit(&mut self, env: &mut Env, refusal: Refusal) -> Step {
         self.end(env, Ended::Rejected(refusal))
     }

@@ -1,16 +1,15 @@
 //! Chooses the next server.
 //!
-//! A node may know several servers of its cluster. It tries them in **rounds**: first the one that worked last, then
-//! the others by priority and, among equals, drawn by weight (RFC 2782, section on usage rules). One follows the other
-//! at once; if one takes long to open, the others are tried as well, and the node goes to the first that answers. A
-//! round in which none took the node is one failure of the backoff. A server that has ordered the node to wait is left
-//! out until it is its turn.
+//! A node may know several servers of its cluster. It tries them in **rounds**: first the one that worked last, then the others by
+//! priority and, among equals, drawn by weight (RFC 2782, section on usage rules). One follows the other at once; if one takes long
+//! to open, the others are tried as well, and the node goes to the first that answers. A round in which none took the node is one
+//! failure of the backoff. A server that has ordered the node to wait is left out until that time.
 //!
 //! **Home and away.** A server that is not the cluster's home takes the node as a visitor, by the membership
 //! certificate that the home gave it. A visitor goes on to try the servers that may be the home, with a backoff of
 //! its own, and goes there when one opens; if that then does not take it, the server it came from is next.
 //!
-//! What a server gave the node to come back by is shown to that server only.
+//! A resume token is shown only to the server that issued it.
 //!
 //! A domain may withdraw a server that it has named. The node then stays there if it is a member, and does not go there
 //! again. The withdrawn server's number may be given to another one.
@@ -26,17 +25,17 @@ use crate::backoff::Backoff;
 
 /// Servers known at once; the shell knows fewer.
 const MAX_SERVERS: usize = 64;
-/// How long the shell may take to try a server. It gives up before.
+/// How long the shell may take to try a server. The shell's own timeout is shorter.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The state of one server.
 #[derive(Debug)]
 struct Known {
-    /// `None`: it was withdrawn.
+    /// `None`: the server was withdrawn.
     rank: Option<ServerRank>,
     /// The server has ordered the node to wait until then.
     not_before: Option<Instant>,
-    /// Names the session to come back to.
+    /// The token that resumes the last presence at this server.
     resume: Option<ResumeToken>,
     /// The server is not the cluster's home.
     is_foreign: bool,
@@ -60,7 +59,7 @@ pub(crate) struct Servers {
     last_good: Option<usize>,
     /// Still to be tried in this round, the next one at the end.
     left: Vec<usize>,
-    /// How many said in this round that they are not for this node.
+    /// The number of servers that have refused in this round because they can't serve this node.
     unfit: usize,
     /// The longest wait that a server of this round has asked for which is too short to be an order.
     pause: Duration,
@@ -119,8 +118,8 @@ impl Servers {
         &self.left
     }
 
-    /// Goes to a server that has answered before the current one, which is then tried later. False if it is none to go
-    /// to.
+    /// Switches to a server that has answered before the current one, which is then tried later. Returns `false` if that server is
+    /// not eligible.
     pub(crate) fn prefer(&mut self, now: Instant, server: usize) -> bool {
         let is_one = server != self.current && self.known.get(server).is_some_and(|known| known.is_free(now));
         if is_one {
@@ -133,7 +132,7 @@ impl Servers {
         is_one
     }
 
-    /// The server that is tried or stayed at.
+    /// The server that the node is trying, or is connected to.
     pub(crate) fn current(&self) -> usize {
         self.current
     }
@@ -161,7 +160,7 @@ impl Servers {
         self.next().unwrap_or(self.current)
     }
 
-    /// One of those, by its place there.
+    /// Draws one of the waiting servers, and returns its index in `waiting`.
     fn draw(&self, waiting: &[usize], rng: &mut impl Rng) -> usize {
         let ranks: Vec<ServerRank> =
             waiting.iter().map(|at| self.known[*at].rank.unwrap_or_default()).collect();
@@ -202,19 +201,19 @@ impl Servers {
         self.pause = self.pause.max(pause);
     }
 
-    /// The current server is none for this node.
+    /// Notes that the current server can't serve this node.
     pub(crate) fn is_unfit(&mut self) {
         self.unfit += 1;
         self.known[self.current].is_foreign = true;
     }
 
-    /// No server of all is one for this node.
+    /// Whether no server can serve this node.
     pub(crate) fn are_all_unfit(&self) -> bool {
         self.unfit > 0 && self.unfit >= self.present().count()
     }
 
-    /// How long to wait after a round without success, of which the backoff is told if it was a failure. An attempt that got no answer has `spent`
-    /// a part of that.
+    /// The delay after a round without success, which advances the backoff if the round was a failure. `spent` is the part of it
+    /// that an unanswered attempt has taken already.
     pub(crate) fn wait(
         &self,
         now: Instant,
@@ -225,12 +224,12 @@ impl Servers {
         if self.is_any_free(now) || self.present().next().is_none() {
             return self.pause + backoff.next_delay(rng).saturating_sub(spent);
         }
-        // Each has given this node its turn.
+        // Every server has assigned this node a time for its retry.
         let first = self.present().filter_map(|at| self.known[at].not_before).min();
         first.map_or(Duration::ZERO, |at| at.saturating_duration_since(now))
     }
 
-    /// At least one of them has not ordered the node to wait.
+    /// Whether at least one server has not ordered the node to wait.
     pub(crate) fn is_any_free(&self, now: Instant) -> bool {
         self.known.iter().any(|known| known.is_free(now))
     }
@@ -267,7 +266,7 @@ impl Servers {
         at != self.current && !self.is_withdrawn(at) && !self.known[at].is_foreign
     }
 
-    /// The server to try now, and when the answer is overdue. Each has its turn.
+    /// The server to try now, and when the answer is overdue. The servers take turns.
     pub(crate) fn next_to_try(&mut self, now: Instant) -> (Option<usize>, Instant) {
         let count = self.known.len();
         let in_turn = (1..=count).map(|step| (self.last_tried + step) % count);
@@ -276,8 +275,8 @@ impl Servers {
         (at, now + TRIAL_TIMEOUT)
     }
 
-    /// Goes to a server that has opened; the present one is next if that does not take the node. False if it is
-    /// none to go to.
+    /// Goes to a server that has opened; the present one is next if that does not take the node. Returns `false` if that server is
+    /// not eligible.
     pub(crate) fn move_to(&mut self, server: usize) -> bool {
         if server >= self.known.len() || !self.may_be_home(server) {
             return false;

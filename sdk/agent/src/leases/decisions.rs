@@ -1,5 +1,5 @@
-//! Decisions: while the server answers one request, what else is wanted waits, and then goes into the next one. So a node with thousands of
-//! decisions a second sends few messages.
+//! Batches decisions: while the server answers one request, further decisions wait, and then go into the next one. So a node with
+//! thousands of decisions a second sends few messages.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -26,12 +26,12 @@ pub(super) struct Wanted {
 #[derive(Debug, Default)]
 pub(super) struct Decisions {
     pub(super) waiting: VecDeque<Wanted>,
-    /// The request that is not answered, and for whom it is.
+    /// The unanswered request, and the application's numbers for the decisions in it.
     pub(super) open: Option<(LeaseRequest, Vec<u32>)>,
 }
 
 impl Leases {
-    /// Asks for what waits, unless a request is open.
+    /// Sends the waiting decisions, unless a request is open.
     pub(super) fn decide(&mut self, env: &mut Env) {
         if self.server == Some(false) {
             return self.refuse_decisions(env);
@@ -87,7 +87,7 @@ impl Leases {
         self.decide(env);
     }
 
-    /// This server decides nothing.
+    /// Refuses all pending decisions, because this server keeps no leases.
     pub(super) fn refuse_decisions(&mut self, env: &mut Env) {
         let open = self.decisions.open.take().map(|(_, numbers)| numbers).unwrap_or_default();
         let waiting = self.decisions.waiting.drain(..).map(|wanted| wanted.lease);

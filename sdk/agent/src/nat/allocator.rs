@@ -1,8 +1,8 @@
-//! How a NAT chooses ports, told from the ports it gave in a row.
+//! Derives a NAT's port allocation from the ports that it assigned in a row.
 
 use meetpoint_proto::Allocator;
 
-/// Ports from which something can be told: fewer may look like anything.
+/// The fewest ports that allow a conclusion: fewer may look like any allocation.
 const MIN_PORTS: usize = 4;
 /// The largest distance between two ports in a row that still makes a sequence: NATs that skip ports skip few.
 const MAX_DELTA: u16 = 16;

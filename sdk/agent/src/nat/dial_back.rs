@@ -1,7 +1,7 @@
 //! Dial-backs: the proof that this node can be reached unasked.
 //!
-//! The server sends a nonce from an address that the main socket has never sent to. Whatever arrives is passed on to it over
-//! the control connection, once, and it judges.
+//! The server sends a nonce from an address that the main socket has never sent to. The node passes each nonce that arrives on to
+//! the server over the control connection, once, and the server checks it.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

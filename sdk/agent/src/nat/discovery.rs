@@ -1,4 +1,4 @@
-//! Finds out what NAT the node sits behind (RFC 5780), from a socket of its own.
+//! Discovers the behavior of the node's NAT (RFC 5780), from a socket of its own.
 //!
 //! From a fresh port no packet has ever opened the NAT for the server's alternate
 //! address. The filtering tests run first and all at once, since none of them spoils another: each
@@ -19,7 +19,7 @@
 //!
 //! At the end the route is traced ([`crate::route`]).
 //!
-//! Verdicts are only about what the server's addresses allow to tell; the rest stays `None`.
+//! Results cover only the tests that the server's addresses allow; the other fields stay `None`.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -43,15 +43,15 @@ const SILENCE_TIMEOUT_RANGE: (Duration, Duration) =
     (Duration::from_millis(200), Duration::from_millis(1_500));
 /// The round trip that is assumed until one was measured.
 const ASSUMED_RTT: Duration = Duration::from_millis(500);
-/// For the shell to make the socket.
+/// Timeout for the shell to open the socket.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Sockets besides the first that show how ports are chosen: with four destinations sixteen mappings in a row, of
 /// which all but the ends of a block can be told.
 const MORE_SOCKETS: usize = 3;
-/// A block is looked at until so many of its ports should have come twice by chance, if they may: that none has happens
-/// once in 150 times then. For a block of 1,024 ports that takes thirty sockets, and an eighth of the block.
+/// A block is sampled until this many repeated ports are expected, if the NAT reuses ports: seeing none then has a chance of 1 in
+/// 150. For a block of 1,024 ports that takes thirty sockets, and an eighth of the block.
 const EXPECTED_REPEATS: usize = 5;
-/// Sockets for that besides the first. A block that is too large for them is large enough.
+/// Sockets for sampling a block, besides the first. A block that is too large for them is large enough.
 const MOST_SOCKETS: usize = 44;
 /// All mappings of one socket, in the order in which the NAT is asked for them.
 const DESTINATIONS: [Test; 4] = [Test::Baseline, Test::ToOtherIp, Test::ToOtherBoth, Test::ToOtherPort];
@@ -63,7 +63,7 @@ enum Test {
     Baseline,
     /// Does an answer from an address get in to which nothing was sent?
     FromOtherIp,
-    /// And one from another port of the address that was asked?
+    /// Does an answer get in from another port of the address that was asked?
     FromOtherPort,
     /// The mapping towards the alternate address and the main port.
     ToOtherIp,
@@ -117,12 +117,12 @@ enum Phase {
     Done,
 }
 
-/// One discovery.
+/// One run of the NAT behavior discovery.
 #[derive(Debug)]
 pub(crate) struct Discovery {
     server: StunServer,
     phase: Phase,
-    /// The port that the first socket has here.
+    /// The local port of the first socket.
     local_port: Option<u16>,
     /// Further sockets asked for.
     more_sockets: usize,
@@ -137,7 +137,7 @@ pub(crate) struct Discovery {
     ports: Vec<u16>,
     /// Pairs of mappings of two sockets to two destinations.
     pairs: usize,
-    /// The two of some pair had the same port.
+    /// The two mappings of some pair had the same port.
     has_repeats: bool,
     /// The behavior that was reported last.
     told: Option<NatBehavior>,
@@ -188,7 +188,7 @@ impl Discovery {
         mapping.is_some() && (filtering.is_some() || self.server.alternate_port.is_none())
     }
 
-    /// What the first socket has shown of the mapping.
+    /// The mapping behavior that the first socket has shown.
     pub(crate) fn mapping_found(&self) -> Option<Mapping> {
         self.found.mapping
     }
@@ -198,7 +198,7 @@ impl Discovery {
         (self.found, self.server.primary)
     }
 
-    /// At most four tests run at once, so looking at each is no scan to speak of.
+    /// At most four tests run at once, so scanning them is cheap.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         match self.phase {
             Phase::Opening { give_up } => Some(give_up),
@@ -400,7 +400,7 @@ impl Discovery {
         }
     }
 
-    /// Where a socket is mapped to, towards all destinations that it was not asked for yet.
+    /// Starts the mapping tests towards all destinations that this socket has not asked yet.
     fn start_mapping(&mut self, env: &mut Env, now: Instant) {
         let mut tests = self.destinations();
         tests.retain(|test| *test != Test::Baseline);
@@ -415,7 +415,7 @@ impl Discovery {
         self.open(env, now);
     }
 
-    /// The first socket has told what it can.
+    /// Evaluates the tests of the first socket.
     fn judge(&mut self, env: &mut Env, network: &Network, now: Instant) {
         let mapping = self.mapping(network);
         let is_translated = mapping.is_none_or(|mapping| mapping != Mapping::None);
@@ -484,7 +484,7 @@ impl Discovery {
         self.stop(env);
     }
 
-    /// Says what is known by now, if that is news.
+    /// Reports the behavior found so far, if it has changed.
     fn tell(&mut self, env: &mut Env) {
         let allocator = self.allocator();
         let is_block = matches!(allocator, Some(Allocator::Block { .. }));
@@ -503,9 +503,8 @@ impl Discovery {
         if self.ports.is_empty() { self.found.allocator } else { allocator::of(&self.ports) }
     }
 
-    /// Whether a port serves several destinations: of one socket's mappings to several that tells nothing where the
-    /// NAT looks at a part of the destination only, so those of different sockets are compared. Two of them towards one
-    /// destination never share a port.
+    /// Whether a port serves several destinations. One socket's mappings don't show that if the NAT looks at only a part of the
+    /// destination, so the mappings of different sockets are compared. Two mappings towards one destination never share a port.
     fn reuse(&self) -> Option<bool> {
         let (first, last) = (self.ports.iter().min()?, self.ports.iter().max()?);
         let is_enough = self.pairs >= EXPECTED_REPEATS * (usize::from(last - first) + 1);
@@ -550,9 +549,9 @@ impl Discovery {
         }
     }
 
-    /// The filtering tests' answers came from the alternate port of both addresses. If just the mappings
-    /// towards those two are others than the one towards the primary address, and the alternate address with the main
-    /// port sees the same as that, then it is by their coming early.
+    /// The filtering tests' answers came from the alternate port of both addresses. If only the mappings towards those two differ
+    /// from the mapping towards the primary address, and the alternate address with the main port sees the primary's mapping, then
+    /// the early answers have caused the difference.
     fn early_inbound(&self) -> Option<bool> {
         let primary = self.mapped(Test::Baseline)?;
         let moved = |test: Test| Some(self.mapped(test)? != primary);

@@ -4,8 +4,8 @@
 //! mapping's port (RESPONSE-PORT): if the answer arrives, the mapping is still there. A
 //! request at the end of each silence narrows the bounds, until they are close or there have been enough.
 //!
-//! Silence is an answer here, so it has to be trusted: it counts only if the same question is answered just after, with
-//! a fresh mapping. Where the server or the NAT does not play along from the start, nothing is said.
+//! Silence is an answer here, so it has to be trusted: it counts only if the same question is answered just after, with a fresh
+//! mapping. Where the server or the NAT does not support the test from the start, there is no result.
 //!
 //! A NAT that has restarted meanwhile, or gives out other mappings now and then, has forgotten for another reason than
 //! silence: if the main socket's mapping is another one since, the trial is made again.
@@ -22,9 +22,9 @@ use crate::api::Output;
 use crate::env::Env;
 use crate::stun::{self, Class, Datagram, TransactionId};
 
-/// Delay from the end of the discovery to the first question: what else a node does at its start comes first.
+/// Delay from the end of the discovery to the first question: the node's other work at its start comes first.
 const START_DELAY: Duration = Duration::from_secs(30);
-/// For the shell to make the socket.
+/// Timeout for the shell to open the socket.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The bounds at the start. A shorter lifetime can't be kept alive anyway, and a longer one needs no more packets.
 const LIFETIME_RANGE: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(240));
@@ -32,10 +32,10 @@ const LIFETIME_RANGE: (Duration, Duration) = (Duration::from_secs(15), Duration:
 const TARGET_RATIO: f64 = 1.25;
 /// Silences, at most: six halvings of the bounds' logarithms are more than is needed.
 const MAX_TRIALS: u32 = 6;
-/// So often a silence is tried again in which the NAT has moved the node. One that does so more often than this is long
-/// is as good as one that forgets it.
+/// How often a silence is tried again during which the NAT has changed the node's mapping. A NAT that does so this often is as bad
+/// as one that forgets the mapping.
 const MAX_REPEATS: u32 = 2;
-/// Between the two exchanges before a silence; Linux takes a mapping that is in use after 2 s for a lasting one.
+/// Delay between the two exchanges before a silence; Linux takes a mapping that is in use after 2 s for a lasting one.
 const PRIMING_DELAY: Duration = Duration::from_secs(3);
 /// When copies of a question are sent, counted from the first, and until when an answer counts.
 const COPIES_MS: [u64; 3] = [0, 300, 800];
@@ -49,15 +49,15 @@ enum Phase {
     Opening {
         give_up: Instant,
     },
-    /// The silent socket has its mapping made, for the second time if so.
+    /// The silent socket creates its mapping, by the first exchange or the second.
     Priming {
         is_second: bool,
     },
-    /// Until the second exchange.
+    /// Waiting for the second exchange.
     Pausing {
         until: Instant,
     },
-    /// Nothing is said until then.
+    /// The socket sends nothing until then.
     Silent {
         until: Instant,
         port: u16,
@@ -84,7 +84,7 @@ impl Question {
     }
 }
 
-/// One measurement.
+/// One measurement of the mapping's lifetime.
 #[derive(Debug)]
 pub(crate) struct Lifetime {
     server: SocketAddr,
@@ -126,7 +126,7 @@ impl Lifetime {
         }
     }
 
-    /// True, once, when it should be looked whether the NAT has moved the node.
+    /// Returns `true`, once, when the node should check whether the NAT has changed its mapping.
     pub(crate) fn take_suspicion(&mut self) -> bool {
         std::mem::take(&mut self.is_suspicious)
     }
@@ -140,7 +140,7 @@ impl Lifetime {
         self.remembered
     }
 
-    /// The shortest that it has forgotten; `None` if it has forgotten none.
+    /// The shortest silence that the NAT has forgotten; `None` if it has forgotten none.
     pub(crate) fn forgotten(&self) -> Option<Duration> {
         (self.forgotten < LIFETIME_RANGE.1).then_some(self.forgotten)
     }
@@ -258,7 +258,8 @@ impl Lifetime {
         self.next_trial(env, now);
     }
 
-    /// After a silence that means something, if the control is answered; else that there is nothing to be learnt.
+    /// Handles an unanswered request. After a silence that counts only if the control request is answered; in any other case
+    /// nothing can be learnt.
     fn unanswered(&mut self, env: &mut Env, now: Instant) {
         match (self.phase, self.silence.take()) {
             (Phase::Asking { .. }, Some(silence)) => {
@@ -296,7 +297,7 @@ impl Lifetime {
     }
 }
 
-/// Something is in front of the node that lets in what it remembers only.
+/// Whether the node is behind a NAT or firewall that lets packets in only while it has state for them.
 pub(crate) fn can_forget(behavior: &NatBehavior) -> bool {
     match behavior.mapping {
         None => false,

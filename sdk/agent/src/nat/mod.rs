@@ -1,4 +1,4 @@
-//! The network address translators that this node is behind: where they show it, and what they do.
+//! The NATs that this node is behind: the node's mappings, and the NATs' behavior.
 //!
 //! * [`observer`] has the server observe the main socket's mapping, and keeps the mapping alive.
 //! * [`dial_back`] proves that the node can be reached unasked.
@@ -33,25 +33,25 @@ use discovery::Discovery;
 use lifetime::{Lifetime, can_forget};
 use observer::{Observer, Seen};
 
-/// A discovery that packets were lost to, or that nothing answered, is made again so much later, and after twice as long
-/// the next time; so often in all.
+/// Delay before a discovery is repeated that lost packets or got no answer. It doubles each time, up to [`MAX_DISCOVERIES`] runs in
+/// all.
 const REDISCOVERY: Duration = Duration::from_secs(10);
 const MAX_DISCOVERIES: u32 = 4;
 /// Age up to which an observation of the node's mapping is new enough when a peer validates its path: both have the
 /// same cause.
 const MAX_OBSERVATION_AGE: Duration = Duration::from_secs(2);
-/// The part of the keepalive's interval after which the node looks at its mapping when a peer has checked: the next
-/// check comes after nine tenths of it at the earliest.
+/// The fraction of the keepalive interval after which the node observes its mapping when a peer has checked: the next check comes
+/// after nine tenths of it at the earliest.
 const BEFORE_NEXT_CHECK: f64 = 0.85;
 
 /// The STUN servers of the newest welcome.
 #[derive(Debug, Clone)]
 pub(crate) struct Servers {
-    /// With their addresses resolved.
+    /// The servers, with their addresses resolved.
     pub(crate) list: Vec<StunServer>,
     pub(crate) username: String,
     pub(crate) password: String,
-    /// What the server has heard of the NAT that this node is behind.
+    /// The behavior of this node's NAT, as other nodes behind it have reported it to the server.
     pub(crate) hint: Option<NatBehavior>,
 }
 
@@ -68,11 +68,11 @@ pub(crate) enum News {
     Rebound,
     /// The kind of mappings that the NAT makes.
     Mapping(Mapping),
-    /// What is known of the NAT has changed.
+    /// The known behavior of the NAT has changed.
     Behavior(NatBehavior),
 }
 
-/// What the node knows of its NATs, and the tests that are running.
+/// The known behavior of the node's NATs, and the running tests.
 #[derive(Debug, Default)]
 pub(crate) struct Nat {
     /// None while the node is no member, and in a private cluster: nothing is asked then.
@@ -100,12 +100,12 @@ impl Nat {
         observers.chain([discovery, self.discover_at, lifetime]).flatten().min()
     }
 
-    /// What has happened, oldest first.
+    /// The next result, oldest first.
     pub(crate) fn poll_news(&mut self) -> Option<News> {
         self.news.pop_front()
     }
 
-    /// The server's challenge to the main socket; what else is sent from there can use it too.
+    /// The server's challenge to the main socket; other requests from that socket can use it too.
     pub(crate) fn challenged(&self, ipv6: bool) -> Option<&Credential> {
         self.observers.get(&ipv6)?.credential()
     }
@@ -120,7 +120,7 @@ impl Nat {
         &self.mapped
     }
 
-    /// Starts what is not running yet, with these servers: an observation for each family, and the discovery.
+    /// Starts, with these servers, an observation for each family and the discovery, unless they are running.
     pub(crate) fn start_with(&mut self, env: &mut Env, network: &Network, now: Instant, servers: Servers) {
         self.servers = Some(servers);
         self.start(env, network, now);
@@ -179,7 +179,7 @@ impl Nat {
         }
     }
 
-    /// The network is another one: nothing is known of it.
+    /// Forgets all results, after a change of the network.
     pub(crate) fn forget(&mut self, env: &mut Env) {
         self.discoveries = 0;
         self.behavior = None;
@@ -188,7 +188,7 @@ impl Nat {
         env.route.forget();
     }
 
-    /// Does what is due.
+    /// Handles expired timers.
     pub(crate) fn handle_timeout(&mut self, env: &mut Env, network: &Network, now: Instant) {
         for observer in self.observers.values_mut() {
             observer.handle_timeout(env, now);
@@ -276,28 +276,27 @@ impl Nat {
         self.observers.values_mut().for_each(|observer| observer.look_by(now));
     }
 
-    /// Has the mappings observed that were not since then, or shortly before.
+    /// Observes the mappings whose last observation is older than `since`, with a small tolerance.
     pub(crate) fn suspect_unseen(&mut self, now: Instant, since: Instant) {
         if !self.observers.values().all(|observer| observer.has_looked_since(since, MAX_OBSERVATION_AGE)) {
             self.suspect(now);
         }
     }
 
-    /// The network is another one: has the mappings observed now.
+    /// Observes the mappings now, after a change of the network.
     pub(crate) fn refresh(&mut self, now: Instant) {
         self.observers.values_mut().for_each(|observer| observer.refresh(now));
     }
 
-    /// A peer's check has just shown that all is well, and the next one comes when the NATs need it. If this
-    /// node's NAT has moved it by then, it should know first: what follows from that costs less than checks without an
-    /// answer, after which neither side knows whose NAT it was.
+    /// Schedules an observation shortly before a peer's next check. If this node's NAT has changed the mapping by then, the node
+    /// should know first: handling that costs less than unanswered checks, after which neither side knows whose NAT was the cause.
     pub(crate) fn look_before_next_check(&mut self, now: Instant, interval: Duration) {
         for observer in self.observers.values_mut() {
             observer.look_at(now, now + interval.mul_f64(BEFORE_NEXT_CHECK), interval);
         }
     }
 
-    /// Notes what the discovery has found; an incomplete one is made again later.
+    /// Notes the discovery's result; an incomplete one is made again later.
     fn advance(&mut self, now: Instant) {
         if let Some(mapping) = self.discovery.as_ref().and_then(Discovery::mapping_found) {
             self.news.push_back(News::Mapping(mapping));
@@ -322,7 +321,7 @@ impl Nat {
         }
     }
 
-    /// When the measurement is over, notes what it has shown.
+    /// When the measurement is over, notes its result.
     fn end_lifetime(&mut self, env: &mut Env) {
         let Some(done) = self.lifetime.take_if(|lifetime| lifetime.is_done()) else { return };
         match (done.remembered(), done.forgotten()) {
@@ -365,8 +364,8 @@ impl Nat {
         self.compare_mappings(env);
     }
 
-    /// A router that maps a port says where: if that is where the server sees the node, there is no other NAT behind
-    /// it, and if it is no address of the internet, there is.
+    /// Detects a double NAT from the router's port mapping: there is no other NAT if its address is the one that the server
+    /// observes, and there is one if the address is not public.
     fn compare_mappings(&mut self, env: &mut Env) {
         let observed = self.observers.get(&false).and_then(Observer::mapped).map(|mapped| mapped.ip());
         let (Some(observed), Some(router)) = (observed, self.mapped.first().map(SocketAddr::ip)) else {
@@ -386,7 +385,8 @@ impl Nat {
         }
     }
 
-    /// A port of the router is of use where the node can be reached from outside, and is not by itself.
+    /// Decides whether to ask the router for a port mapping: it helps if the cluster allows connections from outside and the node
+    /// is not reachable without it.
     pub(crate) fn review_mapping(&mut self, env: &mut Env, network: &Network) {
         let Some(reach) = network.reach() else { return };
         let wanted = !reach.private_only && !reach.loopback && network.is_behind_nat();

@@ -7,13 +7,12 @@
 //! The first Binding only names the user, and the server challenges it (RFC 8489, section 9.2.4);
 //! all later ones carry the nonce, so the server sees one that was delivered to that very source.
 //!
-//! What only looks whether the mapping is still the same says a fifth of that: a plain Binding, whose answer nothing
-//! protects. If it names another mapping, or does not come, it is asked in the other manner, and only that answer is
-//! believed. A nonce is good for the source that it was made for, so after a move the first of those names only the
-//! user, as the very first one did.
+//! A refresh that only checks whether the mapping is unchanged is a plain Binding, a fifth of the size, with an unprotected answer.
+//! If that answer names another mapping, or does not come, an authenticated Binding follows, and only its answer is believed. A
+//! nonce is valid only for the source that it was made for, so after a move the first Binding again only names the user.
 //!
-//! The answers name the mapping. Another one than before means that the NAT has forgotten the node or was restarted:
-//! no peer reaches it where it used to be.
+//! The answers name the mapping. A changed mapping means that the NAT has forgotten the node or was restarted: no peer reaches it
+//! where it used to be.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -25,12 +24,12 @@ use crate::stun::{self, Class, Credential, Datagram, TransactionId};
 /// First retransmission. RFC 8489, section 6.2.1 suggests 500 ms and allows less; a node that
 /// joins waits for the answer.
 const FIRST_RTO: Duration = Duration::from_millis(200);
-/// Each wait grows up to here. Two exchanges must succeed within the server's patience of 5 s, even
-/// where a quarter of all packets gets lost; a doubling wait fails there for one node in fifty.
+/// Longest retransmission timeout. Two exchanges must succeed within the server's timeout of 5 s, even where a quarter of all
+/// packets gets lost; a doubling wait fails there for one node in fifty.
 const MAX_RTO: Duration = Duration::from_millis(300);
 /// Transmissions of one request (RFC 8489 calls it Rc and has 7): 4.4 s.
 const MAX_SENDS: u32 = 15;
-/// Between two attempts when nothing answers: UDP may be let through later.
+/// Delay between two attempts when nothing answers: UDP may be let through later.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Challenges answered in a row; more means that the credential is not accepted.
 const MAX_CHALLENGES: u32 = 3;
@@ -43,10 +42,10 @@ enum State {
     Asking { id: TransactionId, sent: u32, again_at: Instant, is_plain: bool },
 }
 
-/// How an observation took a datagram.
+/// The result of giving a datagram to an observer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Seen {
-    /// Nothing: it is for another part of the agent.
+    /// The datagram is for another part of the agent.
     Foreign,
     /// The datagram belongs to the observation.
     Taken,
@@ -65,7 +64,7 @@ pub(crate) struct Observer {
     /// The server was seen to give the node another mapping than the one that the challenge came to.
     is_outdated: bool,
     state: State,
-    /// Nothing has answered so many transmissions, and nothing since.
+    /// A request got no answer after all its transmissions, and nothing has answered since.
     is_silent: bool,
     /// The mapping, and when the server last named it.
     mapped: Option<(SocketAddr, Instant)>,
@@ -112,14 +111,15 @@ impl Observer {
         }
     }
 
-    /// Looks by then at the latest.
+    /// Schedules an observation for `at` at the latest.
     pub(crate) fn look_by(&mut self, at: Instant) {
         if let State::Idle { until } = &mut self.state {
             *until = at.min(*until);
         }
     }
 
-    /// Looks then, and before if the mapping would not be seen for longer than it may; at once only if it is about to.
+    /// Schedules an observation for `at`, and an earlier one if the mapping would otherwise go unobserved for longer than
+    /// `longest`; at once only if that is imminent.
     pub(crate) fn look_at(&mut self, now: Instant, at: Instant, longest: Duration) {
         self.before_check = Some(at);
         if let (State::Idle { until }, Some((_, heard))) = (&mut self.state, self.mapped)
@@ -129,7 +129,7 @@ impl Observer {
         }
     }
 
-    /// The server has named the mapping since then, or so little before.
+    /// Whether the server has named the mapping since `then`, or at most `before` earlier.
     pub(crate) fn has_looked_since(&self, then: Instant, before: Duration) -> bool {
         self.mapped.is_some_and(|(_, heard)| heard + before >= then)
     }
@@ -150,7 +150,7 @@ impl Observer {
                 self.is_silent = true;
                 self.rest(env, now, RETRY_DELAY);
             }
-            // Plain questions of too many behind one address are not answered; these are.
+            // The server does not answer plain Bindings if too many come from one address. It does answer authenticated ones.
             State::Asking { again_at, is_plain: true, .. } if again_at <= now => self.ask(env, now, false),
             State::Asking { id, sent, again_at, .. } if again_at <= now => self.transmit(env, now, id, sent),
             State::Idle { .. } | State::Asking { .. } => {}
@@ -243,11 +243,11 @@ impl Observer {
         self.state = State::Asking { id, sent: sent + 1, again_at, is_plain: false };
     }
 
-    /// Up to a tenth earlier, so that nodes which joined together do not ask together for ever.
+    /// Waits for the next refresh, which is up to a tenth early, so that nodes which joined together do not ask together for ever.
     fn rest(&mut self, env: &mut Env, now: Instant, wait: Duration) {
         use rand_chacha::rand_core::Rng;
         let until = now + wait - scale(wait / 10, env.rng.next_u32());
-        // After a look just now this one is not needed: the time of the next check is known soon.
+        // Just after an observation this one is not needed: the time of the next check is known soon.
         let before_check = self.before_check.take().filter(|at| *at > now + wait / 4);
         self.state = State::Idle { until: before_check.map_or(until, |at| until.min(at)) };
     }

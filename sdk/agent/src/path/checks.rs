@@ -1,4 +1,4 @@
-//! Checks: sent, answered, believed. Everything else that arrives is counted and forgotten.
+//! Sends checks, answers the peer's, and verifies answers. Everything else that arrives is counted and dropped.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -15,7 +15,7 @@ use super::{Output, PathAgent, Timer};
 use crate::api::{AllocationId, Base, CandidatePair, PathKind};
 use crate::stun::{self, Class, Datagram, TransactionId};
 
-/// Channels asked for before it is known who answers, for each list of candidates: a peer's mapping, and its relayed
+/// Channels asked for before it is known which candidate answers, for each list of candidates: a peer's mapping, and its relayed
 /// addresses of either family.
 const EARLY_CHANNELS: usize = 3;
 
@@ -23,7 +23,7 @@ impl PathAgent {
     /// Sends a check under a ticket.
     ///
     /// # Errors
-    /// When it may be sent, if not now.
+    /// The earliest time at which the check may be sent.
     pub(super) fn send_check(
         &mut self,
         now: Instant,
@@ -82,7 +82,7 @@ impl PathAgent {
         }
     }
 
-    /// A check of the peer: answers it, and checks back.
+    /// Answers a check of the peer, and checks back.
     pub(super) fn checked(
         &mut self,
         now: Instant,
@@ -93,7 +93,7 @@ impl PathAgent {
     ) {
         self.keys.note_names(check);
         if cx.allocations.is_retiring(pair.base) {
-            // Silence makes the peer leave it.
+            // Without an answer the peer leaves the retiring allocation.
             return;
         }
         if !self.keys.is_new(check.id()) {
@@ -101,7 +101,7 @@ impl PathAgent {
             return;
         }
         if let Base::Carrier(_) = pair.base {
-            // Whether this side takes the same detour it finds out by itself.
+            // This side decides by itself whether it takes the same detour.
             if self.pairs.hear(pair) {
                 self.push(Output::Hear(pair));
             }
@@ -109,7 +109,7 @@ impl PathAgent {
         }
         let punch = self.tickets.get(&ticket);
         let is_named = punch.is_some_and(|punch| punch.is_named(pair.remote));
-        // A passive side has sent nothing under this ticket. Whether it had before is for its owner to know.
+        // A passive side has sent nothing under this ticket. Only the path's owner knows whether it had before.
         let is_passive = punch.is_some_and(Punch::is_passive);
         if pair.base == Base::Main && !is_named && cx.allocations.is_relay(pair.remote) {
             self.pairs.add_relay(pair.remote);
@@ -193,14 +193,14 @@ impl PathAgent {
         self.pair_answered(cx, pair);
         self.push(Output::KeptAlive);
         if is_seen_elsewhere {
-            // This node's NAT has moved it, and the peer's let it in all the same; what else depends on it does not
-            // know yet.
+            // This node's NAT has changed the mapping, and the peer's NAT let the check in anyway. The rest of the agent does not
+            // know that yet.
             self.push(Output::Observe { since: Some(now) });
         }
         self.push(Output::Reached);
     }
 
-    /// Notes a ticket's success, and says from when the application counts.
+    /// Notes a ticket's success, and returns the start of the time that is reported to the application.
     fn ticket_verified(&mut self, now: Instant, cx: &mut Context<'_>, sent: &SentCheck) -> Instant {
         let kind = self.pairs.kind_of(sent.to);
         let Some(punch) = self.tickets.get_mut(&sent.ticket) else { return now };

@@ -16,7 +16,7 @@ use crate::counters::Counters;
 use crate::network::Network;
 use crate::stun::TransactionId;
 
-/// Checks remembered. An answer to one that 8,192 others have followed is of no worth.
+/// Checks remembered. An answer is worthless after 8,192 newer checks.
 const MAX_SENT: usize = 8_192;
 
 /// The environment that the node's paths share.
@@ -24,7 +24,7 @@ pub(crate) struct Context<'a> {
     pub(crate) rng: &'a mut ChaCha20Rng,
     pub(crate) counters: &'a mut Counters,
     pub(crate) budget: &'a mut Budget,
-    /// Where this node is, and where it may send.
+    /// This node's addresses, and where it may send.
     pub(crate) network: &'a Network,
     pub(crate) allocations: &'a Allocations,
     /// The longest silence after which this node's NAT still has a mapping.
@@ -47,7 +47,7 @@ impl Context<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
     pub(super) direct: Pacer,
-    /// As `direct`, for what leaves through a relay, which is another sender to whom it reaches.
+    /// As `direct`, for checks through a relay, which the receiver sees as another sender.
     pub(super) relayed: Pacer,
     pub(crate) sent: SentChecks,
     pub(crate) sockets: Sockets,
@@ -99,14 +99,14 @@ pub(crate) struct Allocations {
     pub(crate) servers: Vec<IpAddr>,
 }
 
-/// One of them.
+/// One allocation, as paths see it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Allocation {
     /// Whether the allocation reaches IPv4 addresses, and IPv6 addresses.
     pub(crate) reaches: [bool; 2],
     /// Whether the allocation follows this node to another mapping.
     pub(crate) is_mobile: bool,
-    /// Another one takes its place: peers are to leave it.
+    /// Another allocation replaces this one: peers have to leave it.
     pub(crate) is_retiring: bool,
 }
 
@@ -116,8 +116,8 @@ impl Allocations {
         !self.servers.is_empty()
     }
 
-    /// True for an address at which the server relays: what comes from there and was not named as the peer's own
-    /// address was relayed for the peer.
+    /// True for an address at which the server relays: a datagram from there, unless the address was named as the peer's own, was
+    /// relayed for the peer.
     pub(super) fn is_relay(&self, remote: SocketAddr) -> bool {
         self.servers.contains(&remote.ip())
     }

@@ -1,8 +1,8 @@
-//! Ways to a peer through other peers, while they are quicker than the path's own pair.
+//! Detours: routes to a peer through other peers, used while they are quicker than the path's own pair.
 //!
 //! Traffic between two places may take a slow route where a third place has quick ones to both. A peer there may carry the
-//! datagrams. Each such way is checked like a pair, and the answer takes the same way back. One that has been quicker for long enough
-//! is taken as a **detour**. It is left as soon as it is silent or no longer quicker, which costs nothing: the path's own
+//! datagrams. Each such route is checked like a pair, and the answer takes the same route back. One that has been quicker for long
+//! enough is taken as a **detour**. It is left as soon as it is silent or no longer quicker, which costs nothing: the path's own
 //! pair is kept all the while.
 
 use std::collections::BTreeMap;
@@ -15,30 +15,30 @@ use crate::api::{Base, CandidatePair, Path};
 use crate::path::Context;
 use crate::synthetic::SyntheticAddr;
 
-/// Ways that are measured at the same time. Others have their turn when one of these is silent.
+/// Carriers that are measured at the same time. Others have their turn when one of these is silent.
 const MAX_MEASURED: usize = 3;
-/// Unanswered checks in a row after which a way is given up for a while: most peers have no path to most others.
+/// Unanswered checks in a row after which a carrier is given up for a while: most peers have no path to most others.
 const MAX_UNANSWERED: u32 = 3;
-/// Delay before a way that was given up is measured again.
+/// Delay before a carrier that was given up is measured again.
 const RETRY_DELAY: Duration = Duration::from_secs(300);
-/// Time between two checks of a way.
+/// Time between two checks through a carrier.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Time between two checks of a detour that carries data, which is lost if the carrier is.
 const ACTIVE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the answer to a check of a detour may take besides two round trips. Then the check is repeated.
 const ANSWER_MARGIN: Duration = Duration::from_millis(100);
-/// Gain for which a way counts as quicker. A tenth of the round trip is enough too.
+/// Gain for which a detour counts as quicker. A tenth of the round trip is enough too.
 const CLEAR_GAIN: Duration = Duration::from_millis(5);
 /// Smallest gain that counts: below it a round trip is mostly chance.
 const MIN_GAIN: Duration = Duration::from_millis(1);
-/// Weight of a new round trip in the usual one, as in RFC 6298.
+/// Weight of a new round trip in the smoothed one, as in RFC 6298.
 const RTT_WEIGHT: u32 = 8;
 
-/// A way through one other peer.
+/// The measurements of the route through one carrier.
 #[derive(Debug)]
 struct Way {
     usual_trip: Option<Duration>,
-    /// When it is checked next.
+    /// When the route is checked next.
     due: Instant,
     unanswered: u32,
     quicker_since: Option<Instant>,
@@ -58,7 +58,7 @@ impl Way {
 /// The detours to one peer, with their round trips.
 #[derive(Debug, Default)]
 pub(super) struct Detours {
-    /// By the peers that may carry.
+    /// The routes, by carrier.
     ways: BTreeMap<NodeId, Way>,
     taken: Option<NodeId>,
     after: Duration,
@@ -91,12 +91,12 @@ impl Detours {
         }
     }
 
-    /// When some way is to be checked.
+    /// When the next check is due.
     fn next(&self) -> Option<Instant> {
         self.ways.values().filter(|way| way.is_measured()).map(|way| way.due).min()
     }
 
-    /// The ways to check now.
+    /// The carriers to check now.
     fn due(&mut self, now: Instant) -> Vec<NodeId> {
         let mut due = Vec::new();
         let is_due = |way: &Way| way.is_measured() && way.due <= now;
@@ -136,14 +136,14 @@ impl Detours {
     }
 }
 
-/// True if a way is quicker by so much that it should be taken, if that lasts.
+/// True if a route is quicker by so much that it should be taken, if that lasts.
 pub(super) fn is_worth_it(trip: Duration, instead_of: Duration) -> bool {
     let gain = instead_of.saturating_sub(trip);
     gain >= MIN_GAIN && gain > CLEAR_GAIN.min(instead_of / 10)
 }
 
 impl PathAgent {
-    /// Where data goes now.
+    /// The path that data takes now.
     pub(super) fn path(&self) -> Option<Path> {
         let own = self.pairs.told()?;
         let Some((carrier, rtt)) = self.detours.taken() else { return Some(own) };
@@ -212,7 +212,8 @@ mod tests {
         NodeId::from_bytes([number; 32])
     }
 
-    /// Measures the ways for some seconds; gives the one that is taken then. `trips` has the round trips by the number of the carrier.
+    /// Measures the routes for some seconds, and returns the one that is taken then. `trips` has the round trips by the number of
+    /// the carrier.
     fn measure(
         detours: &mut Detours,
         now: &mut Instant,

@@ -1,4 +1,4 @@
-//! Carries out what [`super::plan`] found: which socket sends where, and when.
+//! The schedule of port guesses for a [`super::plan`]: which socket sends where, and when.
 //!
 //! A guess is a check like any other, to a port at which no peer was observed. It goes to one IP address that was
 //! observed, into the window of ports that the ticket names, at an even pace. Ports come in a seeded order in
@@ -16,7 +16,7 @@ use rand_chacha::rand_core::Rng;
 use super::plan::{self, PROBES, Plan};
 use crate::api::{Base, CandidatePair};
 
-/// Between two guesses of a node, whatever it guesses: 667 packets of some 200 bytes a second, or 1 Mbit/s.
+/// Time between two guesses of a node, under any plan: 667 packets of some 200 bytes a second, or 1 Mbit/s.
 pub(super) const GUESS_INTERVAL: Duration = Duration::from_micros(1_500);
 /// How far the schedule may be behind before it gives up catching up: ten guesses at once.
 const MAX_LATE: Duration = Duration::from_millis(15);
@@ -28,9 +28,9 @@ const GUESS_ROUNDS: u32 = 2;
 /// early here, this side guesses when all of them are sent.
 const MAX_START_SKEW: Duration = Duration::from_millis(60);
 
-/// How long the side that has opened so many sockets keeps still until the peer has guessed. A kernel's NAT that an
-/// early packet has moved one mapping of goes on with the port it moved to: a single check that comes before the guess
-/// at its source takes all guesses after that elsewhere.
+/// How long the side that has opened this many sockets stays silent while the peer guesses. If an early packet has moved one
+/// mapping of a kernel NAT, the NAT goes on from the new port. So a single check that arrives before the guess at its source moves
+/// all later guesses to other ports.
 pub(super) fn guessed_after(sockets: u16) -> Duration {
     GUESS_INTERVAL * sockets.into() + MAX_START_SKEW * 2
 }
@@ -41,7 +41,7 @@ pub(super) struct Setting<'a> {
     pub(super) own: &'a NatBehavior,
     /// The behavior of the peer's NAT.
     pub(super) peer: &'a NatBehavior,
-    /// Where the ticket allows to guess.
+    /// The ports that the ticket allows to guess.
     pub(super) window: Option<PortWindow>,
     /// Where the peer was observed.
     pub(super) observed: SocketAddr,
@@ -124,7 +124,7 @@ impl Guesses {
         Some(guesses)
     }
 
-    /// At the first ports of the window, of which there may be fewer.
+    /// Restricts the guesses to the first ports of the window, which may have fewer than asked for.
     fn among(self, setting: &Setting<'_>, most: u16) -> Option<Self> {
         let mut window = setting.window?;
         window.first = window.first.max(FIRST_PORT);
@@ -142,7 +142,7 @@ impl Guesses {
         Some(Self { ip: window.ip, first_port: window.first, step, ports, ..self })
     }
 
-    /// Any stride that shares no divisor with the number of ports comes by all of them.
+    /// Any stride that shares no divisor with the number of ports visits all of them.
     fn shuffled(self, rng: &mut impl Rng) -> Self {
         let ports = self.ports;
         let mut stride = rng.next_u32() % ports + 1;
@@ -156,7 +156,7 @@ impl Guesses {
         self.ports.min(PROBES.into()) * u32::from(self.sockets.max(1))
     }
 
-    /// How many extra sockets it needs.
+    /// The number of extra sockets that the schedule needs.
     pub(super) fn sockets(&self) -> u16 {
         self.sockets
     }
@@ -166,7 +166,7 @@ impl Guesses {
         self.first_socket = number;
     }
 
-    /// So many of the sockets are there.
+    /// Notes how many of the sockets are open.
     pub(super) fn opened(&mut self, first: u16, sockets: u16) {
         if first == self.first_socket && sockets < self.sockets {
             let rounds = self.total / self.flows();
@@ -175,7 +175,7 @@ impl Guesses {
         }
     }
 
-    /// No more guesses.
+    /// Stops guessing.
     pub(super) fn stop(&mut self) {
         self.total = 0;
     }

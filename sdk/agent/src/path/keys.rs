@@ -1,8 +1,8 @@
 //! How two nodes recognise each other's checks: by the keys of their tickets, one for each direction.
 //!
-//! A check names both nodes (USERNAME `to:from`), which is more than half of its length. A node that reads the short form
-//! says so in its checks and answers; the other side's checks then carry the beginning of their sender's id only. For whom
-//! they are, and that it is this sender, the key shows. Nodes that do not know short names get the long form.
+//! A check names both nodes (USERNAME `to:from`), which is more than half of its length. A node that reads the short form says so
+//! in its checks and answers; the other side's checks then carry the beginning of their sender's id only. The key identifies the
+//! receiver and authenticates the sender. Nodes that do not know short names get the long form.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
@@ -16,8 +16,7 @@ use crate::stun::{CheckName, Datagram, Key, TransactionId};
 const MAX_KEYS: usize = 4;
 /// Transaction ids remembered to recognise repeated checks.
 const MAX_SEEN: usize = 128;
-/// A short name is the beginning of the sender's id, 40 bits of it: so many characters of its text, which are whole
-/// bytes.
+/// The length of a short name: the first 40 bits of the sender's id, which are whole characters of its text and whole bytes.
 const SHORT_NAME_LEN: usize = 8;
 /// The rest of the least id and of the greatest that begin with a short name. Of 256 bits the last character has one.
 const LEAST_REST: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
@@ -31,7 +30,7 @@ pub(crate) struct TicketKeys {
     pub(crate) recv: Key,
 }
 
-/// What two nodes know each other by.
+/// The ticket keys and the names by which two nodes recognise each other's checks.
 #[derive(Debug)]
 pub(super) struct Keys {
     /// `to:from`, as the peer reads it.

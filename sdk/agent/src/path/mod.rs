@@ -1,8 +1,8 @@
 //! The path to one peer: hole punching, which candidate pair carries data, and how long.
 //!
-//! A [`PathAgent`] is what WebRTC calls an ICE agent, for one peer. It knows nothing of servers, of other peers or of the
-//! rest of the node, and can be read and tested alone (`tests.rs` lets two of them meet through a small NAT). What all paths
-//! share (pacing, extra sockets, this node's addresses and allocations) its owner passes in as a [`Context`].
+//! A [`PathAgent`] is what WebRTC calls an ICE agent, for one peer. It knows nothing of servers, of other peers or of the rest of
+//! the node, and can be read and tested alone (`tests.rs` lets two of them meet through a small NAT). Its owner passes in the state
+//! that all paths share (pacing, extra sockets, this node's addresses and allocations) as a [`Context`].
 //!
 //! # A path's life
 //!
@@ -10,20 +10,20 @@
 //!    all candidates at the same time ([`punch`]), from the main socket and through each allocation. A valid check from an
 //!    address that was not named is answered, and checked at once. Where a symmetric NAT is in the way, the two sides follow
 //!    plans that fit each other ([`plan`]): they predict or guess ports ([`guesses`]).
-//! 2. **A pair is valid** once a check of this node was answered on it. The best valid pair is **selected** ([`pairs`]) and
-//!    told as [`Output::Path`]: a direct one rather than a relayed one, and among its like the quickest.
+//! 2. **A pair is valid** once a check of this node was answered on it. The best valid pair is **selected** ([`pairs`]) and told as
+//!    [`Output::Path`]: a direct one rather than a relayed one, and among pairs of one kind the quickest.
 //! 3. **Consent checks** keep it. When any pair may have broken (an address changed, the peer is heard from
 //!    elsewhere) they are all checked at once ([`validation`]).
 //! 4. A path that is only **relayed** asks now and then for a new ticket, to become direct.
-//! 5. While data flows, ways through other peers are measured. One that stays quicker is taken as a **detour** ([`detours`]).
+//! 5. While data flows, routes through other peers are measured. One that stays quicker is taken as a **detour** ([`detours`]).
 //! 6. When no pair and no ticket is left, the path is over ([`PathAgent::is_over`]). Whether the node asks for the peer again
 //!    is its owner's decision.
 //!
 //! # Invariants
 //!
 //! * A datagram goes to a peer only under a ticket, and not more often to one address than [`pace`] allows.
-//! * Nothing of a peer is answered but a check under a ticket's key, and nothing is believed but the answer to a check of this
-//!   node, on the very pair that it was sent on.
+//! * Only a check under a ticket's key is answered. Only the answer to a check of this node is believed, and only on the pair that
+//!   the check was sent on.
 //! * Ports are guessed only at an address and in a window that the ticket names, and under one ticket of the node at a time.
 
 mod checks;
@@ -61,8 +61,8 @@ pub use plan::{Forbidden, Plan, plan};
 use punch::Punch;
 use validation::{Cause, PathValidation};
 
-/// Between two attempts to reach a relayed peer directly. Each costs a ticket and its checks, and a pair
-/// that its NATs keep apart stays apart until a network changes.
+/// The backoff between two attempts to reach a relayed peer directly. Each costs a ticket and its checks, and a pair that its NATs
+/// keep apart stays apart until a network changes.
 const UPGRADE_BACKOFF: BackoffConfig =
     BackoffConfig { base: Duration::from_secs(15), max: Duration::from_secs(600), give_up_after: None };
 /// Time between two attempts where the NATs keep the two apart, as far as both know them. Whichever side's network
@@ -82,7 +82,7 @@ pub(crate) struct Introduced {
     pub(crate) peer: Option<NatBehavior>,
     /// Ports that the symmetric NAT of the peer may use.
     pub(crate) window: Option<PortWindow>,
-    /// Until the first check, and until the last.
+    /// The time until the first check, and until the last.
     pub(crate) start_in: Duration,
     pub(crate) expires_in: Duration,
     /// `false`: answer checks, and send none first.
@@ -91,11 +91,11 @@ pub(crate) struct Introduced {
     pub(crate) is_probe: bool,
     /// This side has asked.
     pub(crate) is_asked: bool,
-    /// From when the application counts.
+    /// The start of the time that is reported to the application.
     pub(crate) since: Instant,
 }
 
-/// Something happened.
+/// An input to [`PathAgent::handle`].
 pub(crate) enum Input<'a> {
     /// There is a ticket for both.
     Introduced(Box<Introduced>),
@@ -105,7 +105,7 @@ pub(crate) enum Input<'a> {
     Check { pair: CandidatePair, ticket: TicketId, check: &'a Datagram<'a> },
     /// The answer to a check that this path has sent.
     Answer { pair: CandidatePair, answer: &'a Datagram<'a> },
-    /// So many of the sockets that [`Output::OpenSockets`] asked for are there.
+    /// `count` of the sockets that [`Output::OpenSockets`] asked for are there.
     SocketsOpened { ticket: TicketId, first: u16, count: u16 },
     /// There is one more allocation.
     Allocated(AllocationId),
@@ -121,9 +121,9 @@ pub(crate) enum Input<'a> {
     Revalidate,
     /// This node's network has changed, and what was impossible may be possible.
     NewNetwork,
-    /// End what the cluster no longer allows.
+    /// End the pairs and checks that the cluster no longer allows.
     Restrict,
-    /// These peers may carry datagrams to this one, the nearest first, if that has been quicker for so long.
+    /// These peers may carry datagrams to this one, the nearest first, once that has been quicker for `after`.
     Carriers { carriers: &'a [NodeId], after: Duration },
     /// Data flows.
     Busy,
@@ -134,25 +134,25 @@ pub(crate) enum Input<'a> {
     /// The application makes a new connection over the path that there is. Meanwhile the path has to show that it works: a peer that
     /// was killed, and may have started anew elsewhere, has said no goodbye.
     Reused,
-    /// The application no longer uses it.
+    /// The application no longer uses the path.
     Release,
-    /// The introduction that [`Output::Introduce`] asked for an upgrade is not to be had.
+    /// The introduction that [`Output::Introduce`] asked for an upgrade was not granted.
     NotIntroduced,
     /// All tickets end: the peer is no member any more.
     Revoked,
 }
 
-/// Something is to be done.
+/// An action that the path's owner has to carry out.
 #[derive(Debug)]
 pub(crate) enum Output {
     /// Send a check, or the answer to one.
     Transmit { pair: CandidatePair, payload: Vec<u8>, ttl: Option<u8> },
-    /// Have the relay let these in, before anything is sent to them through the allocation.
+    /// Create permissions for these addresses, before anything is sent to them through the allocation.
     Permit { allocation: AllocationId, remotes: Vec<SocketAddr> },
     /// Have a channel made for this pair, if it goes through an allocation.
     Bind(CandidatePair),
-    /// Ports are guessed from now on, from so many extra sockets, or from the main one if there are none. Sockets of
-    /// earlier guesses that no path uses are to be closed first.
+    /// Ports are guessed from now on, from `count` extra sockets, or from the main one if there are none. Sockets of earlier
+    /// guesses that no path uses are to be closed first.
     OpenSockets { first: u16, count: u16, ipv6: bool },
     /// Data goes on this pair from now on; `None`: there is no pair any more.
     Path(Option<Path>),
@@ -167,7 +167,7 @@ pub(crate) enum Output {
     Reached,
     /// A check went by and was answered, so the NATs need the next one after the keepalive's interval only.
     KeptAlive,
-    /// This node's NAT may have moved it. The mapping is to be looked at, unless it was since then.
+    /// Observe the mapping, unless that was done after `since`: this node's NAT may have changed it.
     Observe { since: Option<Instant> },
     /// An allocation may be needed.
     Allocate,
@@ -177,9 +177,9 @@ pub(crate) enum Output {
     Unsolicited { ticket: TicketId, from: IpAddr },
     /// The outcome of a ticket, and the round trip, for the server.
     Outcome { ticket: TicketId, outcome: TicketOutcome, rtt: Option<Duration> },
-    /// A ticket is over. What it was to do, for people.
+    /// A ticket is over. Its plan is for explanations to people.
     Over { ticket: TicketId, plan: Plan },
-    /// This node's NAT gives out ports in a row, and what was known of the newest is outdated.
+    /// This node's NAT assigns ports in sequence, and the last known port is outdated.
     PortsUsed,
     /// The path was made for a server's test, and is not used.
     Unused,
@@ -303,7 +303,7 @@ impl PathAgent {
         self.settle();
     }
 
-    /// Does what is due.
+    /// Handles expired timers.
     pub(crate) fn handle_timeout(&mut self, now: Instant, cx: &mut Context<'_>) {
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
@@ -322,7 +322,7 @@ impl PathAgent {
         self.timers.next()
     }
 
-    /// The next thing to do, oldest first.
+    /// The next output, oldest first.
     pub(crate) fn poll_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }
@@ -347,7 +347,7 @@ impl PathAgent {
         self.keys.authenticate(check)
     }
 
-    /// Data flows on it.
+    /// Whether data flows on the path.
     pub(crate) fn is_busy(&self, now: Instant) -> bool {
         self.pairs.is_busy(now)
     }
@@ -357,7 +357,7 @@ impl PathAgent {
         self.pairs.usual_trip()
     }
 
-    /// Ways through other peers are measured, or one is in use.
+    /// Routes through other peers are measured, or one is in use.
     pub(crate) fn has_detours(&self) -> bool {
         !self.detours.is_empty()
     }
@@ -391,7 +391,7 @@ impl PathAgent {
         self.outputs.push_back(output);
     }
 
-    /// Sets the clock of consent checks. A path that is over takes back what the shell was told.
+    /// Sets the timer of consent checks. If the path is over, withdraws it from the shell.
     fn settle(&mut self) {
         self.timers.set(Timer::Consent, self.pairs.deadline());
         if self.is_over() {
@@ -419,7 +419,7 @@ impl PathAgent {
         self.grown_silent(unanswered, is_alone);
     }
 
-    /// Tells what became of the selected pair.
+    /// Reports a change of the selected pair.
     fn changed(&mut self, cx: &mut Context<'_>, change: Change) {
         match change {
             Change::None => {}
@@ -471,8 +471,8 @@ impl PathAgent {
         }
     }
 
-    /// Sets the clock for the next attempt to make a relayed path direct, if this side has asked for the path: one side's
-    /// attempts are enough.
+    /// Sets the timer for the next attempt to make a relayed path direct, if this side has asked for the path: one side's attempts
+    /// are enough.
     fn schedule_upgrade(&mut self, now: Instant, cx: &mut Context<'_>) {
         if !self.is_held || !self.tickets.is_empty() || self.kind() != Some(PathKind::Relayed) {
             return;
@@ -483,7 +483,7 @@ impl PathAgent {
         self.timers.set(Timer::Upgrade, Some(now + delay));
     }
 
-    /// This node's network has changed, so whichever side it is tries.
+    /// Schedules an early upgrade after a change of this node's network, whichever side has asked for the path.
     fn hasten_upgrade(&mut self, now: Instant) {
         if self.kind() == Some(PathKind::Relayed) {
             self.upgrades = Some(Backoff::new(UPGRADE_BACKOFF));

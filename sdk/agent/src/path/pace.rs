@@ -1,4 +1,4 @@
-//! How often one address may be sent checks, whatever the tickets say.
+//! Limits the rate of checks to each address, over all tickets.
 //!
 //! A ticket bounds its own checks; this table bounds them over all tickets, so that not even a
 //! rendezvous that mints many tickets with one candidate makes its nodes flood that address.
@@ -37,7 +37,7 @@ impl Pacer {
     /// Takes one check out of the address's budget.
     ///
     /// # Errors
-    /// When to ask again.
+    /// The earliest time to try again.
     pub(super) fn take(&mut self, now: Instant, to: SocketAddr) -> Result<(), Instant> {
         if let Some(target) = self.targets.get_mut(&to) {
             target.checks.advance(now);

@@ -4,8 +4,8 @@
 //! to. It stays valid by consent checks (RFC 7675): silence means that the peer is gone or no longer wants this node, and
 //! then the pair must not be used.
 //!
-//! Selected is a pair that answers before one that is silent, a direct one before a relayed one, and among its like the one
-//! with the shortest round trip. A small difference makes the selection change only if it lasts.
+//! The selection prefers a pair that answers to a silent one, a direct pair to a relayed one, and among equals the one with the
+//! shortest round trip. A small difference changes the selection only if it lasts.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -16,23 +16,22 @@ use meetpoint_proto::Timers;
 use super::detours::is_worth_it;
 use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
 
-/// Between two consent checks of a pair that carries data (RFC 7675, section 5.1: 5 s, varied by a fifth). Where none
-/// flows, only the NATs' memory has to be renewed.
+/// Time between two consent checks of a pair that carries data (RFC 7675, section 5.1: 5 s, varied by a fifth). Where none flows,
+/// only the NATs' memory has to be renewed.
 const CONSENT_INTERVAL: Duration = Duration::from_secs(5);
-/// Between consent checks while one is unanswered.
+/// Time between consent checks while one is unanswered.
 const CONSENT_RETRY: Duration = Duration::from_millis(500);
-/// A pair that has left so many checks in a row unanswered is given up: within 5 s at most after the first. At 25 %
-/// loss each way that happens by chance once in some hours.
+/// A pair that has left this many checks in a row unanswered is given up: within 5 s at most after the first. At 25 % loss each way
+/// that happens by chance once in some hours.
 const MAX_UNANSWERED: u32 = 10;
-/// After so many unanswered in a row another pair is selected if there is one, while this one is still checked: within 2 s
+/// After this many unanswered checks in a row another pair is selected if there is one, while this one is still checked: within 2 s
 /// after the first. At 25 % loss each way that happens by chance every few minutes, and is over with the next answer.
 pub(super) const DOUBTFUL_UNANSWERED: u32 = 4;
-/// After so many unanswered in a row the node looks whether its own NAT has moved it.
+/// After this many unanswered checks in a row the node checks whether its own NAT has changed its mapping.
 pub(super) const SUSPICIOUS_UNANSWERED: u32 = 2;
 /// How long data counts as flowing after the shell has said so.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long relayed pairs are kept beside a direct one: most that die do so young, when a NAT forgets what it
-/// was not reminded of.
+/// How long relayed pairs are kept beside a direct one: most direct pairs that die do so early, when a NAT drops an idle mapping.
 const RELAY_STANDBY_TIME: Duration = Duration::from_secs(60);
 /// Valid pairs to one peer, of each kind.
 const MAX_PAIRS: usize = 4;
@@ -53,7 +52,7 @@ const RTT_SHIFT: u32 = 3;
 #[derive(Debug)]
 struct Valid {
     kind: PathKind,
-    /// Relays of both sides carry it: twice the work, and it ends when either node joins anew.
+    /// Relays of both sides carry the pair: twice the work, and it ends when either node joins anew.
     is_double: bool,
     smoothed: Duration,
     newest: Duration,
@@ -76,7 +75,7 @@ impl Valid {
 /// A change of the selected pair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
-    /// Nothing worth telling.
+    /// No change to report.
     None,
     /// Data goes on this pair now.
     Selected(Path),
@@ -112,7 +111,7 @@ pub(super) struct Pairs {
     busy_until: Option<Instant>,
     /// The peer's own relayed addresses.
     relays: BTreeSet<SocketAddr>,
-    /// On which pairs keyed checks of the peer came, the newest first.
+    /// The pairs on which keyed checks of the peer came, the newest first.
     heard: VecDeque<CandidatePair>,
     consent: Timers<CandidatePair>,
 }
@@ -131,7 +130,7 @@ impl Pairs {
         self.selected.and_then(|selected| self.valid.get(&selected)).map(|pair| pair.kind)
     }
 
-    /// The round trip on the selected pair, as it was last worth telling.
+    /// The round trip on the selected pair, as it was last reported.
     pub(super) fn rtt(&self) -> Option<Duration> {
         self.told.map(|path| path.rtt)
     }
@@ -146,7 +145,7 @@ impl Pairs {
         self.selected.and_then(|selected| self.valid.get(&selected)).map(|pair| pair.smoothed)
     }
 
-    /// Relayed is what goes through an allocation of this node, or to one of the peer.
+    /// A pair is relayed if it goes through an allocation of this node, or to one of the peer.
     pub(super) fn kind_of(&self, pair: CandidatePair) -> PathKind {
         match pair.base {
             Base::Main | Base::Extra(_) if !self.relays.contains(&pair.remote) => PathKind::Direct,
@@ -199,7 +198,7 @@ impl Pairs {
         self.heard.contains(&pair)
     }
 
-    /// Takes the peer's data from nowhere any more; true if it was taken from somewhere.
+    /// Stops accepting the peer's data on any pair. Returns `true` if there was such a pair.
     pub(super) fn forget_heard(&mut self) -> bool {
         !std::mem::take(&mut self.heard).is_empty()
     }
@@ -233,7 +232,7 @@ impl Pairs {
         let wait = if self.is_busy(now) {
             CONSENT_INTERVAL.mul_f64(0.8 + 0.4 * part)
         } else {
-            // Never later than the NAT can wait.
+            // Never later than the NAT's timeout allows.
             answer.keepalive.mul_f64(0.9 + 0.1 * part)
         };
         self.consent.set(answer.pair, Some(now + wait));
@@ -359,9 +358,9 @@ impl Pairs {
         None
     }
 
-    /// Not needed: a relayed pair beside a direct one that has lasted; where no data flows, one through two relays beside
-    /// one through one; and of two through one relay that of the node with the lower id, so that both sides keep the same
-    /// one without a message.
+    /// Whether a pair is redundant. That is a relayed pair beside a direct one that has lasted; where no data flows, a pair through
+    /// two relays beside one through one relay; and of two pairs through one relay that of the node with the lower id, so that both
+    /// sides keep the same pair without a message.
     fn is_spare(&self, now: Instant, pair: CandidatePair) -> bool {
         let Some(valid) = self.valid.get(&pair) else { return false };
         if valid.kind == PathKind::Direct || self.has_lasted(now) || self.is_busy(now) {
@@ -409,7 +408,7 @@ impl Pairs {
         Change::Selected(path)
     }
 
-    /// The extra sockets that the valid pairs leave by, or the peer's checks came to.
+    /// The extra sockets that the valid pairs send from, or the peer's checks came to.
     pub(super) fn extra_sockets(&self) -> impl Iterator<Item = u16> + '_ {
         self.valid.keys().chain(&self.heard).filter_map(|pair| match pair.base {
             Base::Extra(number) => Some(number),
@@ -447,7 +446,7 @@ impl Pairs {
     }
 }
 
-/// Whether the one is worth a move away from the other. Round trips count only between pairs of one rank.
+/// Whether one pair is enough better to replace the other. Round trips count only between pairs of one rank.
 fn is_better(
     (best, best_valid): (&CandidatePair, &Valid),
     (current, current_valid): (&CandidatePair, &Valid),
@@ -464,7 +463,7 @@ fn is_clearly_quicker(best: &Valid, current: &Valid) -> bool {
     best.smoothed + CLEAR_RTT_GAIN < current.smoothed && best.smoothed < current.smoothed * 3 / 4
 }
 
-/// Another pair, or a round trip that differs by more than a fifth and a millisecond.
+/// Whether a change is reported: another pair, or a round trip that differs by more than a fifth and a millisecond.
 fn is_worth_telling(told: &Path, path: &Path) -> bool {
     let difference = told.rtt.abs_diff(path.rtt);
     (told.pair, told.kind) != (path.pair, path.kind)

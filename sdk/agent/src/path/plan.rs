@@ -1,12 +1,12 @@
-//! How two nodes can reach each other directly, told from what both found out about their NATs.
+//! Chooses how two nodes can reach each other directly, from the behavior of both NATs.
 //!
-//! A node whose mapping is the same towards everybody is where the server observed it. One whose NAT is
-//! symmetric sends from a port that the server has not seen, and a strict filter on the other side lets it in only
-//! if that port was guessed. What makes guessing feasible is the NAT's way of choosing ports; where it is
-//! feasible for neither, only a relay helps, and no ticket's time is spent on trying.
+//! A node whose mapping is the same towards everybody is where the server observed it. One whose NAT is symmetric sends from a port
+//! that the server has not seen, and a strict filter on the other side lets it in only if that port was guessed. The NAT's port
+//! allocation decides whether guessing is feasible; where it is feasible for neither side, only a relay helps, and no ticket's time
+//! is spent on trying.
 //!
-//! Both sides are shown the same two behaviours and so make plans that fit each other. Only judgement is
-//! here; [`super::guesses`] carries it out.
+//! Both sides are shown the same two behaviours and so make plans that fit each other. This module only chooses the plan;
+//! [`super::guesses`] carries it out.
 
 use std::fmt;
 
@@ -37,29 +37,29 @@ const SOCKETS_BLOCK_TO_SEQUENCE: u16 = 5;
 pub enum Plan {
     /// Nothing: candidates are enough, or too little is known.
     Checks,
-    /// Sends from so many sockets to where the peer was observed; the peer guesses where they come from.
+    /// Sends from several sockets to where the peer was observed; the peer guesses where they come from.
     Spread {
-        /// How many.
+        /// The number of sockets.
         sockets: u16,
     },
-    /// Guesses so many of the ports that the peer's NAT may use.
+    /// Guesses some of the ports that the peer's NAT may use.
     Guess {
-        /// How many.
+        /// The number of ports.
         ports: u16,
     },
-    /// Sends from so many sockets to the one port that the peer's sequence is going to reach.
+    /// Sends from several sockets to the one port that the peer's sequence is going to reach.
     Cross {
-        /// How many; half of them come before the port that the peer sends to.
+        /// The number of sockets. Half of them come before the port that the peer sends to.
         sockets: u16,
     },
-    /// Sends from so many sockets to each of so many ports, as the peer does: two of the flows meet.
+    /// Sends from several sockets to each of several ports, as the peer does: two of the flows meet.
     Grid {
-        /// How many sockets.
+        /// The number of sockets.
         sockets: u16,
-        /// How many ports.
+        /// The number of ports.
         ports: u16,
     },
-    /// Nothing can help.
+    /// No direct path is feasible: only a relay connects the two.
     Relay(Forbidden),
 }
 
@@ -101,16 +101,16 @@ impl fmt::Display for Plan {
     }
 }
 
-/// How a NAT's external ports look to a peer.
+/// A NAT's external ports, as a peer sees them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Face {
-    /// Where the server observed it.
+    /// The port that the server observed.
     Fixed,
-    /// The next of a sequence.
+    /// The next port of a sequence.
     Sequence,
-    /// One of a block.
+    /// A port within a block.
     Block,
-    /// Any.
+    /// Any port.
     Random,
 }
 

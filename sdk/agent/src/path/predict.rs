@@ -1,5 +1,4 @@
-//! By what plan a ticket is carried out: which candidates are checked, which NAT is opened first, and where ports are
-//! guessed.
+//! Applies the plan to a ticket: which candidates are checked, which NAT is opened first, and where ports are guessed.
 
 use std::time::{Duration, Instant};
 

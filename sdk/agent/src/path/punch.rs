@@ -19,13 +19,13 @@ use super::guesses::{Flow, Guesses};
 use super::plan::Plan;
 use crate::api::{CandidatePair, PathKind};
 
-/// Distances between the checks to one target: quick while both sides open their NATs, then as
-/// often as a lossy link needs; the last one repeats until the ticket expires.
+/// Intervals between the checks to one target: quick while both sides open their NATs, then as often as a lossy link needs; the
+/// last one repeats until the ticket expires.
 const GAPS_MS: [u64; 7] = [20, 30, 50, 100, 200, 400, 800];
-/// Distances between the checks to a relayed address. The packet with which its owner opens it leaves at the same
-/// moment and arrives there about when the first check does, so the second check follows as soon as that may be over.
+/// Intervals between the checks to a relayed address. The packet with which its owner opens it leaves at the same moment and
+/// arrives there about when the first check does, so the second check follows as soon as that may be over.
 const RELAY_GAPS_MS: [u64; 8] = [5, 15, 30, 50, 100, 200, 400, 800];
-/// The first of them are left out where no data waits.
+/// The number of initial intervals that are skipped where no data waits.
 const QUICK_GAPS: usize = 3;
 /// Time between the first checks to two candidates of one ticket (RFC 8445, section 14.2 allows 5 ms).
 const CANDIDATE_INTERVAL: Duration = Duration::from_millis(5);
@@ -34,7 +34,7 @@ pub(super) const MAX_CANDIDATES: usize = 16;
 /// Sources of checks that were not named, and that become targets. One is what a symmetric NAT
 /// makes; two such NATs with open filters would make new ones for each other for ever.
 const MAX_UNNAMED: usize = 4;
-/// Such sources where ports are guessed: many flows meet, the peer keeps one of them, and it is not known which.
+/// The limit of unnamed sources where ports are guessed: many flows meet, the peer keeps one of them, and it is not known which.
 const MAX_UNNAMED_GUESSED: usize = 128;
 /// Checks to one target within one ticket: its schedule over ten seconds, and triggered ones.
 const MAX_CHECKS_PER_TARGET: u32 = 32;
@@ -44,19 +44,19 @@ const UNHURRIED_CHECKS: u32 = 6;
 const MAX_CHECKS: u32 = 128;
 /// Checks of one ticket where ports are guessed: some for each of the flows that meet.
 const MAX_CHECKS_GUESSED: u32 = 512;
-/// Places that the peer is said to be at, over all that is told in the course of one ticket.
+/// Named addresses of the peer, over all messages of one ticket.
 const MAX_NAMED: usize = MAX_CANDIDATES + 8;
 /// How long checks go on after the first path works: time for a better one (the same link instead of the NAT's
 /// hairpin).
 const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long they go on if a relayed path is the best there can be: the peer's own relay may be known a little later.
+/// How long checks go on if a relayed path is the best there can be: the peer's own relay may be known a little later.
 const RELAYED_SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 struct Target {
     sent: u32,
     verified: bool,
-    /// The peer was allocated it by a relay.
+    /// The address is one that a relay has allocated to the peer.
     is_relay: bool,
     /// The NATs let nothing through there, as far as both nodes know them.
     is_hopeless: bool,
@@ -67,11 +67,11 @@ struct Target {
 pub(super) struct Punch {
     /// When the introduction arrived.
     pub(super) introduced: Instant,
-    /// From when the application counts: its connect call, or the introduction.
+    /// The start of the time that is reported to the application: its connect call, or the introduction.
     pub(super) since: Instant,
     /// This side sends first. A passive one only answers and checks back.
     pub(super) is_active: bool,
-    /// Nobody has asked for it.
+    /// Neither side has asked for the ticket.
     pub(super) probe: bool,
     /// The two have a path, or had one a moment ago, and no data waits for another.
     pub(super) is_unhurried: bool,
@@ -84,21 +84,21 @@ pub(super) struct Punch {
     direct: Option<Instant>,
     sent: u32,
     unnamed: usize,
-    /// Where the peer is said to be.
+    /// The addresses that were named for the peer.
     named: Vec<SocketAddr>,
     targets: BTreeMap<CandidatePair, Target>,
     due: Timers<CandidatePair>,
     /// How the two sides reach each other.
     pub(super) plan: Plan,
-    /// This node's NAT gives out ports in a row: what was known of the newest is outdated by this ticket.
+    /// This node's NAT assigns ports in sequence, so this ticket outdates the last known port.
     pub(super) counts_on: bool,
     guesses: Option<Guesses>,
-    /// Only a relayed path can come of it.
+    /// The ticket can lead only to a relayed path.
     pub(super) settles_for_relay: bool,
     /// Checks that open this node's NAT and do not reach the peer's.
     openers: VecDeque<CandidatePair>,
     opens_at: Instant,
-    /// They are checked as soon as the peer is heard from, whose NAT is open then, or else later.
+    /// Pairs that are checked as soon as the peer is heard from, whose NAT is open then, or else later.
     held: Vec<CandidatePair>,
 }
 
@@ -140,9 +140,8 @@ impl Punch {
         }
     }
 
-    /// Only a relay connects the two, as far as both know their NATs. These of the targets, which are
-    /// none of a relay's, get one check each, in case that was wrong; and when a relayed pair works the ticket soon
-    /// ends.
+    /// Only a relay connects the two, as far as both know their NATs. The `hopeless` targets, which are not relayed, get one check
+    /// each, in case that was wrong; and when a relayed pair works the ticket soon ends.
     pub(super) fn settle_for_relay(&mut self, hopeless: &[CandidatePair]) {
         self.settles_for_relay = true;
         for pair in hopeless {
@@ -152,7 +151,7 @@ impl Punch {
         }
     }
 
-    /// This node's NAT is opened for these at first. Checks to them follow when the peer is heard from, and else at `late`.
+    /// Opens this node's NAT for these targets first. Checks to them follow when the peer is heard from, and else at `late`.
     pub(super) fn open_first(&mut self, targets: &[CandidatePair], opens_at: Instant, late: Instant) {
         let mut at = late;
         for &target in targets {
@@ -169,12 +168,12 @@ impl Punch {
         self.held.clear();
     }
 
-    /// These are checked only if the peer's own checks come from there.
+    /// These targets are checked only if the peer's own checks come from there.
     pub(super) fn only_answer(&mut self, targets: &[CandidatePair]) {
         targets.iter().for_each(|target| self.due.set(*target, None));
     }
 
-    /// Checks nothing any more but what the peer's own checks ask for.
+    /// Stops all checks but those that the peer's own checks trigger.
     pub(super) fn fall_silent(&mut self) {
         self.due = Timers::new();
         self.is_told_elsewhere = true;
@@ -194,7 +193,7 @@ impl Punch {
         self.guesses = Some(guesses);
     }
 
-    /// So many of the sockets that guesses are made from are there.
+    /// Notes how many of the sockets for guesses are open.
     pub(super) fn sockets_opened(&mut self, first: u16, count: u16) {
         if let Some(guesses) = &mut self.guesses {
             guesses.opened(first, count);
@@ -216,7 +215,7 @@ impl Punch {
         self.guesses.as_mut()?.next_due(now)
     }
 
-    /// The peer is said to be there too: it is checked from every base.
+    /// Adds a named address of the peer, which is checked from every base.
     pub(super) fn name(&mut self, remote: SocketAddr) {
         if self.named.len() < MAX_NAMED && !self.named.contains(&remote) {
             self.named.push(remote);
@@ -227,7 +226,7 @@ impl Punch {
         self.named.contains(&remote)
     }
 
-    /// Where the peer is said to be.
+    /// The addresses that were named for the peer.
     pub(super) fn named(&self) -> Vec<SocketAddr> {
         self.named.clone()
     }
@@ -246,8 +245,8 @@ impl Punch {
         }
     }
 
-    /// Where the peer was allocated an address by a relay, which is no place that its own packets come from: a side
-    /// that is to send nothing to the peer may send there.
+    /// Adds a relayed address of the peer. The peer's own packets don't come from there, so even a side that must send nothing to
+    /// the peer may send there.
     pub(super) fn add_relayed(&mut self, now: Instant, pair: CandidatePair) {
         self.add_late(now, &[pair]);
         if let Some(target) = self.targets.get_mut(&pair) {
@@ -255,7 +254,7 @@ impl Punch {
         }
     }
 
-    /// True while nothing was sent under the ticket to where the peer itself is, and no such place was named.
+    /// True while nothing was sent under the ticket to where the peer itself is, and no such address was named.
     pub(super) fn is_passive(&self) -> bool {
         !self.is_active && self.targets.values().all(|target| target.is_relay)
     }
@@ -284,7 +283,7 @@ impl Punch {
         self.due.pop_due(now)
     }
 
-    /// A due check may be sent only then.
+    /// Postpones a due check until `until`.
     pub(super) fn postpone(&mut self, to: CandidatePair, until: Instant) {
         self.due.set(to, Some(until));
     }

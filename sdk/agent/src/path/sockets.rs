@@ -35,7 +35,7 @@ impl Sockets {
         self.guessing
     }
 
-    /// A ticket begins to guess, from so many sockets. Gives the number of the first.
+    /// A ticket begins to guess, from `count` sockets. Returns the number of the first.
     pub(super) fn begin(&mut self, peer: NodeId, ticket: TicketId, count: u16) -> u16 {
         self.guessing = Some((peer, ticket));
         self.stay_open = None;
@@ -86,7 +86,7 @@ impl Sockets {
         !is_needed && !self.open.is_empty()
     }
 
-    /// Closes all but these. Gives what stays open, if that is news.
+    /// Closes all sockets but the used ones. Returns the sockets that stay open, if that has changed.
     pub(crate) fn close_others(&mut self, used: &BTreeSet<u16>) -> Option<Vec<u16>> {
         self.stay_open = None;
         if self.open.is_subset(used) {
@@ -96,7 +96,7 @@ impl Sockets {
         Some(self.open.iter().copied().collect())
     }
 
-    /// Numbers for so many sockets, none of which is in use.
+    /// Numbers for `count` sockets, none of which is in use.
     fn take(&mut self, count: u16) -> u16 {
         let is_free = |first: u16| !(0..count).any(|n| self.open.contains(&first.wrapping_add(n)));
         let mut first = self.next;

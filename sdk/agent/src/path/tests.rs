@@ -12,7 +12,7 @@ use crate::network::{Network, Reach};
 use crate::stun::{Class, Key};
 use crate::testing::start_of_time;
 
-/// From one node to the other.
+/// The delay from one node to the other.
 const TRIP: Duration = Duration::from_millis(20);
 const ALLOCATION: AllocationId = AllocationId(1);
 
@@ -76,12 +76,12 @@ impl Node {
         SocketAddr::from(([20, 9, 0, 1], 9000 + u16::from(self.number)))
     }
 
-    /// Where a server would see it.
+    /// The address that a server would observe.
     fn observed(&self) -> SocketAddr {
         SocketAddr::from(([20, 0, 0, self.number], 4000 + self.restarts))
     }
 
-    /// Where the NAT has a packet to this address come from.
+    /// The source address that the NAT gives a packet to this destination.
     fn leave(&mut self, to: SocketAddr) -> SocketAddr {
         let known = self.sent.iter().position(|(_, remote)| *remote == to);
         let port = match (self.nat, known) {

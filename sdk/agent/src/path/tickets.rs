@@ -60,8 +60,8 @@ impl PathAgent {
         }
     }
 
-    /// Where no data waits, tickets of before a new one only answer: they name where the peer has been, and the new one
-    /// names where it is.
+    /// Where no data waits, a new ticket makes the older ones passive: they name the peer's old addresses, and the new one names
+    /// its current ones.
     pub(super) fn supersede(&mut self) {
         for (ticket, punch) in self.tickets.iter_mut().filter(|(_, punch)| punch.is_unhurried) {
             punch.fall_silent();
@@ -98,7 +98,7 @@ impl PathAgent {
         }
     }
 
-    /// Sends what is due of a ticket, or ends it.
+    /// Sends the due checks of a ticket, or ends it.
     pub(super) fn run_ticket(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId) {
         let Some(punch) = self.tickets.get_mut(&ticket) else { return };
         if punch.is_over(now) {
@@ -143,7 +143,7 @@ impl PathAgent {
         if punch.counts_on {
             self.push(Output::PortsUsed);
         }
-        // What an older server wanted to see was seen, and a path that is not used costs a check every few seconds.
+        // An older server's test is done, and an unused path costs a check every few seconds.
         if punch.probe && !self.is_held && self.keys.len() <= 1 {
             return self.push(Output::Unused);
         }
@@ -169,7 +169,7 @@ impl PathAgent {
             punch.add_late(now + PEER_FIRST, &waiting);
             self.run_ticket(now, cx, ticket);
         }
-        // Behind the checks, so that the channel is there when the first of them is answered.
+        // After the checks, so that the channel is there when the first of them is answered.
         self.bind_early(&pairs);
     }
 }

@@ -60,15 +60,15 @@ pub(super) struct PathValidation {
 /// Why the pairs are validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// This node's NAT has moved it.
+    /// This node's NAT has changed its mapping.
     Moved,
-    /// The peer was introduced anew; that ticket checks all places where it is said to be.
+    /// The peer was introduced anew; that ticket checks all its named addresses.
     Introduced,
     /// The peer's keyed check came on this pair, which was not valid.
     Heard(CandidatePair),
     /// The application waits for a new connection.
     Reused,
-    /// Something else.
+    /// Any other cause.
     Other,
 }
 
@@ -90,8 +90,8 @@ impl PathAgent {
         selected.is_some_and(|pair| cx.allocations.outlives_mapping(pair.base))
     }
 
-    /// The selected pair has left so many checks unanswered: first the node looks whether its own NAT has moved it,
-    /// then, if there is no other pair, it has the peer look too, by being introduced anew. Either side does, for either
+    /// Handles unanswered checks on the selected pair. First the node checks whether its own NAT has changed the mapping. Then, if
+    /// there is no other pair, it asks for a new introduction, which makes the peer check too. Either side does so, because either
     /// side's NAT may be the cause, and an introduction costs less than further checks.
     pub(super) fn grown_silent(&mut self, unanswered: u32, is_alone: bool) {
         if unanswered == SUSPICIOUS_UNANSWERED {
@@ -134,8 +134,7 @@ impl PathAgent {
         let mut silent: BTreeSet<CandidatePair> = self.pairs.valid().collect();
         let is_busy = self.pairs.is_busy(now);
         if let (Cause::Heard(heard), false) = (cause, is_busy) {
-            // If the peer has moved, these are dead; those from another base are what they were, and no data waits for
-            // them.
+            // If the peer has moved, these are dead; pairs from another base are unaffected, and no data waits for them.
             silent.retain(|pair| pair.base == heard.base && *pair != heard);
         }
         if silent.is_empty() {
@@ -172,7 +171,7 @@ impl PathAgent {
         }
     }
 
-    /// Checks what is silent, or passes the verdict.
+    /// Checks the silent pairs, or ends the validation.
     fn continue_validation(&mut self, now: Instant, cx: &mut Context<'_>) {
         let Some(validation) = &mut self.validation else { return };
         if validation.is_over {
@@ -214,7 +213,8 @@ impl PathAgent {
         self.timers.set(Timer::Validation, self.validation.is_some().then_some(now + wait));
     }
 
-    /// False for a pair on which no answer is to come, whatever has become of it: see the module.
+    /// Returns `false` for a pair on which no answer can come whether it works or not, for example from a new mapping through a
+    /// strict filter.
     fn is_worth_checking(&self, now: Instant, pair: CandidatePair, cause: Cause) -> bool {
         let is_direct = pair.base == Base::Main && self.pairs.kind_of(pair) == PathKind::Direct;
         match cause {

@@ -1,8 +1,8 @@
 //! One allocation on a server (RFC 8656): asking for it, keeping it, and its permissions and channels.
 //!
-//! Each request is a transaction of its own with its own clock, so one that is lost delays no other. An answer
-//! counts only from the server, on the socket that was used, and under our key; without a key only a challenge
-//! does (RFC 8489, section 9.2.5), and few of those in a row. What follows from answers is in [`answers`].
+//! Each request is a transaction of its own with its own clock, so one that is lost delays no other. An answer counts only from the
+//! server, on the socket that was used, and under our key; without a key only a challenge does (RFC 8489, section 9.2.5), and few
+//! of those in a row. [`answers`] handles the responses.
 //!
 //! The allocation follows its client to another address, if the server gives tickets for that (RFC 8016): peers,
 //! permissions and channels stay. A server that gives none tells that there is no allocation here, and another one is
@@ -28,12 +28,12 @@ use peers::{FIRST_CHANNEL, Peer};
 
 /// First retransmission, as for the observation: a node that connects waits for the answer.
 const FIRST_RTO: Duration = Duration::from_millis(200);
-/// Each wait is twice the one before (RFC 8489, section 6.2.1), up to here.
+/// Longest retransmission timeout. Each wait is twice the one before (RFC 8489, section 6.2.1).
 const MAX_RTO: Duration = Duration::from_millis(1600);
 /// Transmissions of one request (RFC 8489 calls it Rc): the last wait ends after 7.8 s.
 const MAX_SENDS: u32 = 7;
-/// A stream repeats by itself; what it has not answered by then it does not (RFC 8489, section 6.2.2 has 39.5 s
-/// for a stream that is still being opened, ours is open).
+/// Timeout for a request on a stream, which retransmits by itself (RFC 8489, section 6.2.2 has 39.5 s for a stream that is still
+/// being opened; ours is open).
 const STREAM_TIMEOUT: Duration = Duration::from_secs(8);
 /// The lifetime that is asked for. The server may grant more.
 const REQUESTED_LIFETIME: Duration = Duration::from_secs(600);
@@ -55,7 +55,7 @@ pub(crate) enum News {
     Bound { remote: SocketAddr },
     /// This peer has been forgotten, and its channel with it.
     Forgotten { remote: SocketAddr },
-    /// The allocation is over: it was never granted, or the server no longer has it. Another may be tried after so long.
+    /// The allocation is over: it was never granted, or the server no longer has it. Another may be tried after `retry`.
     Over { retry: Duration },
 }
 
@@ -91,7 +91,7 @@ pub(crate) struct Access {
     pub(crate) server: SocketAddr,
     pub(crate) username: String,
     pub(crate) password: String,
-    /// Where it may be sent on to.
+    /// The addresses that the server may redirect the client to.
     pub(crate) others: Vec<IpAddr>,
 }
 
@@ -107,7 +107,7 @@ pub(crate) struct Client {
     has_cleared: bool,
     /// The mobility ticket (RFC 8016).
     ticket: Option<Vec<u8>>,
-    /// Servers that have sent it on.
+    /// Servers that have redirected the client.
     left: Vec<SocketAddr>,
     transactions: BTreeMap<TransactionId, Transaction>,
     peers: BTreeMap<SocketAddr, Peer>,
@@ -150,7 +150,7 @@ impl Client {
         client
     }
 
-    /// What a stream carries ends with it: nothing of that can be taken along.
+    /// Sends Allocate. An allocation on a stream ends with the stream, so it can't be mobile.
     fn allocate(&mut self, env: &mut Env, now: Instant) {
         let is_mobile = !self.is_stream();
         self.ask(env, now, Ask::Allocate { is_mobile }, 0);
@@ -189,7 +189,7 @@ impl Client {
         self.relayed.map(|relayed| self.is_granted() && relayed.is_some())
     }
 
-    /// True if it can send to this address.
+    /// True if the allocation can send to this address.
     pub(crate) fn reaches_to(&self, remote: SocketAddr) -> bool {
         self.reaches()[usize::from(remote.is_ipv6())]
     }
@@ -215,7 +215,7 @@ impl Client {
         password.clone_into(&mut self.access.password);
     }
 
-    /// Ends it, and tells the server if possible.
+    /// Ends the allocation, and tells the server if possible.
     pub(crate) fn end(&mut self, env: &mut Env, now: Instant) {
         if self.is_ending() {
             return;
@@ -229,7 +229,7 @@ impl Client {
         }
     }
 
-    /// The stream below it is gone.
+    /// Handles the loss of the allocation's stream.
     pub(crate) fn broke(&mut self) {
         self.over(RETRY_DELAY);
     }
@@ -245,8 +245,8 @@ impl Client {
         }
     }
 
-    /// The node's NAT shows it at another address, to which the server has given this challenge. What no path depends on
-    /// does not follow: it would cost an idle node more than it is worth.
+    /// The node's NAT shows it at another address, to which the server has given this challenge. An allocation that no path depends
+    /// on does not follow: it would cost an idle node more than it is worth.
     pub(crate) fn moved(
         &mut self,
         env: &mut Env,
@@ -288,7 +288,7 @@ impl Client {
         }
     }
 
-    /// Half of a lifetime is left for what goes wrong.
+    /// Schedules the refresh after half of the lifetime, which leaves the other half for failures.
     fn refresh_in(&mut self, now: Instant, lifetime: Option<Duration>) {
         let lifetime =
             lifetime.unwrap_or(REQUESTED_LIFETIME).clamp(REQUESTED_LIFETIME / 10, 6 * REQUESTED_LIFETIME);

@@ -1,4 +1,4 @@
-//! The node's allocations on the server's relay: when there is one, over which socket, and what goes through it.
+//! The node's allocations on the server's relay: when one is made, over which transport, and the data that goes through it.
 //!
 //! A node that is likely to be relayed has an allocation before it connects to anybody, and keeps it: a node behind a symmetric
 //! NAT, one that UDP does not reach, one without IPv4. A pair with one such node has relayed addresses in its very
@@ -12,8 +12,8 @@
 //! known, or hears that a peer wants it, does not wait for it: the stream is opened as well, and closed again if UDP
 //! answers.
 //!
-//! An allocation outlives the control connection: it ends with its own credential, not with the presence. A
-//! fresh credential of the same presence goes on with it. One of another presence does not: see [`replace`].
+//! An allocation outlives the control connection: it ends with its own credential, not with the presence. A fresh credential of the
+//! same presence continues the allocation. A credential of another presence can't: see [`replace`].
 //!
 //! Deliberately absent: which path is used ([`crate::path`]), and the bytes of QUIC, which the shell puts into channels
 //! by itself.
@@ -40,7 +40,7 @@ use streams::Opening;
 
 /// Allocations at once: one in use, and those that are ending.
 const MAX_ALLOCATIONS: usize = 4;
-/// Addresses to which a relay may send this node on.
+/// Addresses to which a relay may redirect this node.
 const MAX_ALTERNATES: usize = 8;
 /// How long an allocation is kept after it was last needed: the next connect call finds it there.
 const UNUSED_LIFETIME: Duration = Duration::from_secs(60);
@@ -83,14 +83,14 @@ pub(crate) enum News {
     Channel { pair: CandidatePair, channel: Option<Channel> },
     /// The relayed addresses to offer may be other ones.
     Candidates,
-    /// Peers that are reached through this allocation should be introduced anew: all, or those that no other pair reaches.
+    /// Peers that are reached through this allocation should be introduced anew: all, or the ones that no other pair reaches.
     Leave { id: AllocationId, all: bool },
 }
 
-/// What is known of UDP towards the server.
+/// The known state of UDP towards the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Udp {
-    /// Nothing yet.
+    /// Not tried yet.
     #[default]
     Unknown,
     /// UDP counts as blocked if nothing comes by then.
@@ -112,7 +112,7 @@ pub(crate) struct Relays {
     allocations: Allocations,
     /// While there is an allocation: when to see whether anything still needs it.
     review: Option<Instant>,
-    /// An allocation is wanted, not before then.
+    /// An allocation is wanted, and is requested again at this time.
     retry: Option<Instant>,
     udp: Udp,
     opening: Vec<Opening>,
@@ -148,7 +148,7 @@ impl Relays {
         clients.chain(own).chain(opening).flatten().min()
     }
 
-    /// What has happened, oldest first.
+    /// The next change, oldest first.
     pub(crate) fn poll_news(&mut self) -> Option<News> {
         self.news.pop_front()
     }
@@ -245,7 +245,7 @@ impl Relays {
         }
     }
 
-    /// Does what is due.
+    /// Handles expired timers.
     pub(crate) fn handle_timeout(&mut self, now: Instant, cx: &mut Context<'_>, demand: &Demand) {
         for client in self.clients.values_mut() {
             client.handle_timeout(cx.env, now);
@@ -288,7 +288,7 @@ impl Relays {
         self.udp == Udp::Blocked || self.is_symmetric || !network.has_uplink(false)
     }
 
-    /// Gives all allocations back.
+    /// Releases all allocations.
     pub(crate) fn end_all(&mut self, now: Instant, env: &mut Env) {
         for client in self.clients.values_mut() {
             client.end(env, now);
@@ -324,7 +324,7 @@ impl Relays {
         self.settle();
     }
 
-    /// A fresh credential of the same presence goes on with the allocation.
+    /// A fresh credential of the same presence continues the allocation.
     pub(crate) fn renew(&mut self) {
         let Some(Server { access, .. }) = &self.server else { return };
         for client in self.clients.values_mut() {
@@ -347,14 +347,15 @@ impl Relays {
         frame: &'a [u8],
     ) -> Option<(CandidatePair, &'a [u8])> {
         self.find(socket, source).into_iter().find_map(|id| {
-            // Another one has begun to number its channels anew.
+            // A newer allocation numbers its channels from the start again.
             let client = self.clients.get(&id).filter(|client| !client.is_ending())?;
             let (remote, data) = client.read_channel(frame)?;
             Some((CandidatePair { base: Base::Relay(id), remote }, data))
         })
     }
 
-    /// Takes a relay's answer or indication; gives what a peer has sent in it, and on which pair. Others' are ignored.
+    /// Takes a relay's response or indication, and returns the peer's data in it, with its pair. Messages from other senders are
+    /// ignored.
     pub(crate) fn handle<'a>(
         &mut self,
         now: Instant,
@@ -407,7 +408,7 @@ impl Relays {
         }
     }
 
-    /// Takes what the clients have to tell, and forgets those that are over.
+    /// Takes the clients' changes, and drops the clients that have ended.
     fn take_news(&mut self, now: Instant, env: &mut Env) {
         for id in self.ids().collect::<Vec<AllocationId>>() {
             while let Some(news) = self.clients.get_mut(&id).and_then(Client::poll_news) {
@@ -448,7 +449,7 @@ impl Relays {
         self.settle();
     }
 
-    /// Brings what paths know of the allocations up to date.
+    /// Updates the paths' view of the allocations.
     fn settle(&mut self) {
         let allocation = |client: &Client| Allocation {
             reaches: client.reaches(),
@@ -488,8 +489,8 @@ impl Relays {
     }
 }
 
-/// Where a relay may send this node on to: addresses at which its servers answer and relay. Not those from which they
-/// prove that a mapping is reachable: the main socket sends nothing there.
+/// The addresses to which a relay may redirect this node: those at which its servers answer and relay. Addresses from which they
+/// send dial-backs are excluded, because the main socket must send nothing there.
 fn alternates(access: &StunAccess, servers: &[StunServer]) -> Vec<IpAddr> {
     let relays = access.relay.iter().map(|ip| ip.to_canonical());
     let known = relays.chain(servers.iter().map(|server| server.primary.ip()));

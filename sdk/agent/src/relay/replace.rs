@@ -1,4 +1,4 @@
-//! One allocation in the place of another, without a gap.
+//! Replaces one allocation by another without a gap.
 //!
 //! An allocation belongs to the presence that it was made in: to the server each presence of a node is another user,
 //! whose Refresh is refused (RFC 8656, section 8.2: 441), and nodes are introduced to each other by their presences. So
@@ -6,11 +6,11 @@
 //! the allocation ends with its old credential at the latest. The same socket can't have a second one before the
 //! first has ended (section 7.2: 437).
 //!
-//! An old allocation that no path uses is ended, and another is made from the same socket. Where paths use it, a second
-//! one is made over a stream. The peers are introduced anew and reach the node there as well. When no path depends on the
-//! old one any more, this side sends through others and answers no checks through it, so that a peer that is introduced once
-//! more leaves it too; what still arrives through it is taken until it is ended. An allocation that is on a stream only because
-//! the socket was taken moves back to it in the same manner.
+//! An old allocation that no path uses is ended, and another is made from the same socket. Where paths use it, a second one is made
+//! over a stream. The peers are introduced anew and reach the node there as well. When no path depends on the old one any more,
+//! this side sends through others and answers no checks through it, so that a peer that is introduced once more leaves it too; data
+//! that still arrives through it is accepted until it is ended. An allocation that is on a stream only because the socket was taken
+//! moves back to it in the same manner.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -29,8 +29,8 @@ const REINTRODUCE_INTERVAL: Duration = Duration::from_secs(10);
 /// Time after an introduction in which no peer is asked to leave. Peers validate all pairs to the node for a third of
 /// a second, and begin no second validation meanwhile: until that is over, silence would tell them nothing.
 const VALIDATION_TIME: Duration = Duration::from_secs(1);
-/// How long the old allocation takes what comes after the peers were asked to leave it: an introduction, and the
-/// third of a second after which a silent pair is given up.
+/// How long the old allocation accepts data after the peers were asked to leave it: an introduction, and the third of a second
+/// after which a silent pair is given up.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How a node's paths and requests depend on allocations.
@@ -38,14 +38,14 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct Demand {
     /// A path or a request needs one, or may soon.
     pub(crate) is_any: bool,
-    /// Which ones paths use.
+    /// The allocations that paths use.
     pub(crate) uses: BTreeMap<AllocationId, Use>,
 }
 
 /// How paths use an allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Use {
-    /// All of them could go on without it.
+    /// All paths could go on without the allocation.
     Replaceable,
     /// For some path no other pair could take its place.
     Needed,
@@ -75,12 +75,12 @@ impl Relays {
         self.server.as_ref().is_some_and(|server| !client.is_of(&server.access.username))
     }
 
-    /// A stream carries it, and need not.
+    /// Whether the allocation is on a stream, although the main socket could carry it.
     fn is_substitute(&self, client: &Client) -> bool {
         matches!(client.access().socket, Socket::Stream(_)) && self.udp == Udp::Works
     }
 
-    /// Allocations in whose place there is to be another.
+    /// The allocations that are to be replaced.
     pub(super) fn outgoing(&self) -> Vec<AllocationId> {
         let is_good = |client: &Client| {
             client.access().socket == Socket::Main && client.is_granted() && !self.is_outdated(client)
@@ -92,7 +92,7 @@ impl Relays {
         outgoing.map(|client| client.id).collect()
     }
 
-    /// Goes on with what is to be replaced.
+    /// Advances the replacement of allocations.
     pub(crate) fn replace(&mut self, now: Instant, cx: &mut Context<'_>, demand: &Demand) {
         let outgoing = self.outgoing();
         let stays = |client: &Client| client.is_granted() && !outgoing.contains(&client.id);
@@ -115,7 +115,7 @@ impl Relays {
         self.replace_at = (!is_over).then(|| now + look);
     }
 
-    /// True if no path needs it any more; else does what makes that so.
+    /// Returns `true` if no path needs the allocation any more. Otherwise moves the paths off it.
     fn is_left(&mut self, now: Instant, id: AllocationId, used: Option<Use>, has_other: bool) -> bool {
         if let Some(&until) = self.retiring.get(&id) {
             return until <= now;

@@ -1,4 +1,4 @@
-//! Streams to the relay: when one is opened, over TCP or TLS, and what comes of it.
+//! Streams to the relay over TCP or TLS: when one is opened, and the allocation on it.
 //!
 //! The first request on a stream is not challenged: the welcome brings a nonce for it. So where UDP is blocked a
 //! node has a relayed address two round trips after it has begun to open a stream over TCP, and three over TLS.
@@ -12,11 +12,11 @@ use crate::api::{Output, Socket, StreamId};
 use crate::env::Env;
 use crate::stun::{Credential, MAX_ECHO_LEN};
 
-/// TLS starts so much later than TCP, which is cheaper and almost always there.
+/// TLS starts this much later than TCP, which is cheaper and almost always there.
 const TLS_DELAY: Duration = Duration::from_millis(250);
-/// A stream that is not open by then will not be.
+/// Timeout for opening a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// After streams that could not be opened.
+/// Retry delay after no stream could be opened.
 const RETRY_STREAMS: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Clone, Copy)]
@@ -47,7 +47,7 @@ impl Relays {
         env.push(Output::OpenStream { stream, to, tls });
     }
 
-    /// Tries TLS, and gives up what does not open.
+    /// Tries TLS, and gives up streams that don't open in time.
     pub(super) fn run_streams(&mut self, now: Instant, env: &mut Env) {
         let tls = self.server.as_ref().and_then(|server| server.access.tls);
         if self.tls_at.take_if(|at| *at <= now).is_some()
@@ -63,7 +63,7 @@ impl Relays {
         }
     }
 
-    /// No stream that is being opened is needed.
+    /// Closes all streams that are being opened.
     pub(super) fn close_opening(&mut self, env: &mut Env) {
         for opening in std::mem::take(&mut self.opening) {
             env.push(Output::CloseStream { stream: opening.stream });

@@ -1,4 +1,4 @@
-//! Whatever arrives, in whatever order: no panic, no datagram without a cause, no endless work.
+//! Arbitrary inputs in arbitrary order cause no panic, no datagram without a cause, and no endless work.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -69,7 +69,7 @@ fn socket_addr() -> impl Strategy<Value = SocketAddr> {
     ]
 }
 
-/// Bytes that look like STUN for as long as luck holds.
+/// Bytes that begin like a STUN message.
 fn stun_like() -> impl Strategy<Value = Vec<u8>> {
     let attribute = (any::<u16>(), vec(any::<u8>(), 0..40)).prop_map(|(kind, value)| {
         let known = [0x0001, 0x0006, 0x0008, 0x0009, 0x0014, 0x0015, 0x001C, 0x0020, 0x8002, 0x8028, 0xC0F1];
@@ -250,7 +250,7 @@ fn nth(rig: &Rig, which: usize) -> Option<Vec<u8>> {
     rig.sent.get(which % count).map(|(_, _, payload)| payload.clone())
 }
 
-/// A whole join, if the node is in the mood for one.
+/// A whole join, if the node is trying to join.
 fn join(rig: &mut Rig, stun: bool, allowed: &mut Vec<SocketAddr>) {
     rig.take();
     rig.input(Input::ControlOpened { local: rig.local, remote: rig.server });
@@ -271,7 +271,7 @@ proptest! {
         let mut play = Play::new();
         for step in steps {
             play.take(step);
-            // What is due now is due whatever the order of things.
+            // Timers that are due now fire, whatever the order of the inputs.
             play.rig.advance(Duration::ZERO);
             play.judge();
         }

@@ -10,13 +10,13 @@ use meetpoint_proto::wire::{ClientMessage, Renewal, ServerMessage};
 const HOUR_S: u64 = 3_600;
 const YEAR_S: u64 = 365 * 24 * HOUR_S;
 
-/// What becomes of a node.
+/// The outcome for a node.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Fate {
     joined: bool,
     /// A member is introduced, and checks go out to it.
     meets_a_member: bool,
-    /// So is somebody whose membership ended an hour ago.
+    /// A node whose membership ended an hour ago is introduced, and checks go out to it.
     meets_a_former_member: bool,
 }
 

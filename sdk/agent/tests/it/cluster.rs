@@ -1,4 +1,4 @@
-//! The cluster comes to amount to something else while the node is a member.
+//! The cluster's effective network changes while the node is a member.
 
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ fn a_lifted_cluster_starts_what_a_private_one_forbids() {
     assert!(rig.sent.is_empty(), "the mapping is no longer kept alive");
 }
 
-/// An introduction of before names addresses that do not count any more.
+/// An earlier introduction names addresses that do not count any more.
 #[test]
 fn what_was_asked_for_before_a_lift_is_asked_again() {
     let mut rig = Rig::new(1);
@@ -81,7 +81,7 @@ fn what_was_asked_for_before_a_lift_is_asked_again() {
     assert!(!rig.log.iter().any(has_ended), "the end of the old introduction is not that of the request");
 }
 
-/// A credential of a server's making is no leave to speak with the outside.
+/// A credential from the server does not permit sending to the outside.
 #[test]
 fn a_credential_in_a_private_cluster_is_not_used() {
     let mut rig = Rig::new(1);
@@ -112,7 +112,7 @@ fn public_paths_end_with_the_public_cluster() {
     }
 }
 
-/// Neither a sealed node nor the member of a cluster whose type is fixed takes such a change.
+/// Neither a private-only node nor the member of a cluster whose type is fixed takes such a change.
 #[test]
 fn what_can_not_change_is_an_error() {
     let cases = [

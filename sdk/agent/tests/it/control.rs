@@ -136,7 +136,7 @@ fn refusals_table() {
     }
 }
 
-/// What a welcome must not be. None of them ends the node but a verdict about itself.
+/// Invalid welcomes. None of them ends the node, except for a verdict about the node itself.
 #[test]
 fn forged_welcomes_table() {
     type Change = fn(&Rig, &mut Welcome);
@@ -247,8 +247,8 @@ fn rig_config(expect: Option<ClusterNetwork>) -> meetpoint_agent::Config {
     meetpoint_agent::Config { expect, ..config(1) }
 }
 
-/// Whatever the server says, a sealed node and a node of an effectively PRIVATE cluster ask no STUN
-/// server and offer no public address.
+/// Whatever the server says, a private-only node and a node of an effectively PRIVATE cluster ask no STUN server and offer no
+/// public address.
 #[test]
 fn private_nodes_stay_inside() {
     let cases = [
@@ -368,7 +368,7 @@ fn behind_a_captive_portal_a_node_tries_often() {
     }
 }
 
-/// What answers like a portal for long may be a server with other keys.
+/// A host that answers like a portal for a long time may be a server with other keys.
 #[test]
 fn after_a_quarter_of_an_hour_behind_a_portal_a_node_tries_less_often() {
     let mut rig = Rig::new(1);
@@ -446,7 +446,7 @@ fn a_discovery_that_is_lost_is_made_again() {
     }
     let pauses: Vec<u64> = begun.windows(2).map(|pair| (pair[1] - pair[0]).as_secs()).collect();
     assert_eq!(pauses.len(), 3, "{pauses:?}");
-    // With what it takes to find out that nobody answers.
+    // Each pause includes the time until the discovery gives up.
     for (pause, least) in pauses.iter().zip([10, 20, 40]) {
         assert!((least..least + 10).contains(pause), "{pauses:?}");
     }

@@ -1,4 +1,4 @@
-//! Guessing ports: how much, how fast, where to, and what becomes of the sockets.
+//! Guessing ports: how many, how fast, at which address, and which sockets stay open.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -75,7 +75,7 @@ fn guesses_are_capped() {
     assert_eq!(rig.agent.counters().guesses_sent, 2_400);
 }
 
-/// What the server says is not enough: an address nobody was observed at, and ports that no NAT gives out.
+/// The server's word is not enough: no guesses go to an address that nobody was observed at, or to ports that no NAT assigns.
 #[test]
 fn a_window_counts_where_the_peer_was_observed() {
     let cases = [

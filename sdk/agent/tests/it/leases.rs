@@ -1,4 +1,4 @@
-//! The application's leases: until when it has them, and what becomes of them without a server.
+//! The application's leases: how long they are held, with and without a server.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::time::Duration;
@@ -30,7 +30,7 @@ fn take(rig: &mut Rig) -> LeaseRequest {
     asked(rig).pop().expect("it asks")
 }
 
-/// What the server was asked since the last call.
+/// The requests to the server since the last call.
 fn asked(rig: &mut Rig) -> Vec<LeaseRequest> {
     let sent =
         rig.log.extract_if(.., |output| matches!(output, Output::SendControl(ClientMessage::Lease(_))));
@@ -49,7 +49,7 @@ fn grant(rig: &mut Rig, request: u32) {
     answer(rig, request, LeaseAnswer::Taken { token: 7, state: LeaseState(vec![1]) });
 }
 
-/// What the application was told since the last call.
+/// The results for the application since the last call.
 fn told(rig: &mut Rig) -> Vec<LeaseNews> {
     let told = rig.log.extract_if(.., |output| matches!(output, Output::Lease { .. }));
     told.filter_map(|output| if let Output::Lease { news, .. } = output { Some(news) } else { None })

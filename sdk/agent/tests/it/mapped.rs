@@ -1,4 +1,4 @@
-//! When a router is asked for a port, and who is told of it.
+//! When a router is asked for a port mapping, and whether the server is told of it.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -44,7 +44,7 @@ fn when_a_router_is_asked() {
         (None, Dynamic, EffectiveNetwork::Private, vec![]),
         (None, Private, EffectiveNetwork::Private, vec![]),
         (Some(Private), Private, EffectiveNetwork::Private, vec![]),
-        // A liar: a sealed node is told of an open cluster.
+        // A lying server tells a private-only node of a public cluster.
         (Some(Private), Dynamic, EffectiveNetwork::Public, vec![]),
     ];
     for (expect, kind, effective, wanted) in cases {
@@ -52,7 +52,7 @@ fn when_a_router_is_asked() {
         join(&mut rig, kind, effective);
         assert_eq!(asked(&rig.take()), wanted, "{expect:?} {kind} {effective}");
     }
-    // Who has a public address needs no port of a router's.
+    // A node with a public address needs no port mapping.
     let mut rig = Rig::new(1);
     join(&mut rig, Dynamic, EffectiveNetwork::Public);
     assert!(asked(&rig.take()).is_empty());

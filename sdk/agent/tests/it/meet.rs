@@ -76,8 +76,8 @@ fn two_nodes_meet() {
     assert_eq!(ended(&a.take()), [(6, Ok(b.id()))], "there is a path already");
 }
 
-/// A side may be sure of its way before the other is of its own: what comes from there is accepted
-/// from the first valid check on, and no longer than there is a ticket or a path.
+/// One side may have a valid pair before the other: its data is accepted from the first valid check on, and only while there is a
+/// ticket or a path.
 #[test]
 fn a_peer_is_heard_before_there_is_a_path() {
     let (mut a, mut b) = pair();
@@ -225,8 +225,7 @@ fn the_silent_side_answers_and_probes_back() {
     assert!(matches!(a.paths()[..], [Some(_), ..]) && matches!(b.paths()[..], [Some(_), ..]));
 }
 
-/// Where the server only wanted to see whether there is a way, it goes with the ticket; unless somebody wants it by
-/// then.
+/// A path that the server only wanted to test ends with its ticket, unless the application wants it by then.
 #[test]
 fn a_probed_way_is_not_kept_for_nothing() {
     for wanted in [false, true] {
@@ -258,7 +257,7 @@ fn bare(datagram: &[u8]) -> Vec<u8> {
     bare
 }
 
-/// Everything a stranger can do with what he has seen on the wire.
+/// Everything a stranger can do with the packets seen on the wire.
 #[test]
 fn forged_checks_table() {
     type Forge = fn(&[u8]) -> Vec<u8>;

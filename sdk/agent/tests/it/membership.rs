@@ -50,11 +50,11 @@ fn a_membership_is_renewed_well_before_it_ends() {
     let mut rig = Rig::new(1);
     rig.join_with(|welcome| welcome.stun = Some(Rig::stun_access()));
     assert_eq!(memberships(&rig.take()).len(), 1);
-    // The rig's certificates hold an hour.
+    // The rig's certificates are valid for an hour.
     let (stayed, log) = stay_until(&mut rig, asks_to_renew);
     assert!((2160..=2550).contains(&stayed.as_secs()), "{stayed:?}");
     assert!(!log.iter().any(opens_control), "without joining anew");
-    // What is not this node's certificate is not taken.
+    // A certificate that is not this node's is refused.
     let renewed = |rig: &mut Rig, change: &dyn Fn(&mut Certificate), key: &SigningKey| {
         let mut certificate = rig.own_certificate();
         certificate.not_before_unix_s = UNIX_S + 2400;
@@ -181,7 +181,7 @@ fn a_visitor_shows_its_certificate_and_no_right_to_join() {
         rig.challenge();
         Welcome { signature, certificate, ..rig.welcome() }
     };
-    // The welcome is the server's word, and only its.
+    // Only the server's own key may sign the welcome.
     rig.tell(ServerMessage::Welcome(Box::new(welcome(&home))));
     assert!(rig.take().iter().any(|output| matches!(output, Output::Event(Event::Disconnected { .. }))));
 
@@ -191,7 +191,7 @@ fn a_visitor_shows_its_certificate_and_no_right_to_join() {
     rig.tell(ServerMessage::Challenge(challenge(&home, &server)));
     rig.tell(ServerMessage::Welcome(Box::new(welcome(&server))));
     assert!(rig.take().iter().any(|output| matches!(output, Output::Event(Event::Joined { .. }))));
-    // It asks for no renewal, up to the end of its certificate.
+    // The visitor asks for no renewal, up to the end of its certificate.
     for _ in 0..(3500 / (IDLE / 4).as_secs()) {
         rig.advance(IDLE / 4);
         rig.tell(ServerMessage::Ping { seq: 1 });
@@ -272,7 +272,7 @@ fn a_removed_peer_is_dropped_and_refused() {
     let mut late = Rig::new(1);
     late.join_with(|welcome| welcome.revoked = vec![text]);
     assert_eq!(meet(&mut late, &mut b, 3), []);
-    // It was taken back: its newer certificate says so.
+    // The removal was taken back: the peer's newer certificate shows that.
     let mut introduction = a.introduction(4, 2, &["20.0.0.2:4000"]);
     let newer = Certificate { not_after_unix_s: until + 1, ..a.certificate(2) };
     introduction.certificate = a.resign(&newer);

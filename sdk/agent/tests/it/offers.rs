@@ -1,4 +1,4 @@
-//! What the server is told of a node's offers, and when.
+//! When the server is told of a node's offers.
 
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ fn changes_are_told_once_a_second_at_most() {
     assert_eq!(told(&mut rig), [""]);
 }
 
-/// The server forgets them with the presence, and one of the first release would close the connection.
+/// The server forgets offers with the presence, and one of the first release would close the connection.
 #[test]
 fn they_are_told_again_after_a_reconnect() {
     let mut rig = Rig::new(1);

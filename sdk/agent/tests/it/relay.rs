@@ -1,4 +1,4 @@
-//! When a node asks for an allocation, and by which way.
+//! When a node asks for an allocation, and over which transport.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::time::Duration;
@@ -75,8 +75,8 @@ fn without_udp_the_first_stream_carries_the_allocation() {
     assert!(!streams(&rig.take()).is_empty());
 }
 
-/// Who is wanted before it knows whether UDP gets through opens a stream at once, and only one; it goes again when UDP
-/// answers. Whoever knows need not.
+/// A node that a peer asks for before it knows whether UDP gets through opens one stream at once, and closes it when UDP answers. A
+/// node that knows opens none.
 #[test]
 fn who_is_wanted_opens_a_stream_beside() {
     let mut rig = Rig::new(1);

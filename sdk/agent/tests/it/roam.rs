@@ -1,4 +1,4 @@
-//! Roaming: what a node does when it, or its peer, sends from elsewhere.
+//! Roaming: a node or its peer sends from another address.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use meetpoint_proto::wire::{ClientMessage, Introduction};
 
 /// Where node 1 is after it has moved.
 const ELSEWHERE: &str = "20.0.0.77:5000";
-/// The silence that would pass until consent gives a way up.
+/// The silence that would pass until consent gives a pair up.
 const CONSENT: Duration = Duration::from_secs(5);
 
 /// Two nodes with a path, and nothing under way.
@@ -42,7 +42,7 @@ fn asked(rig: &mut Rig) -> Vec<u32> {
     rig.messages().into_iter().filter_map(number).collect()
 }
 
-/// Carries datagrams: what each sends comes from its place in `from`, and arrives if it goes to the other's place in
+/// Carries datagrams: each node sends from its address in `from`, and a datagram arrives if it goes to the other node's address in
 /// `to`.
 fn carry(a: &mut Rig, b: &mut Rig, from: [SocketAddr; 2], to: [SocketAddr; 2]) {
     loop {
@@ -59,7 +59,7 @@ fn carry(a: &mut Rig, b: &mut Rig, from: [SocketAddr; 2], to: [SocketAddr; 2]) {
     }
 }
 
-/// Lets both go on for so long.
+/// Runs both nodes for `time`.
 fn go_on(a: &mut Rig, b: &mut Rig, places: [SocketAddr; 2], time: Duration) {
     let end = a.now + time;
     while a.now < end {
@@ -129,13 +129,13 @@ fn doubt_alone_breaks_nothing() {
     let (mut a, mut b) = met();
     let places = [a.main(), b.main()];
     let source = Some(a.local.ip());
-    // The same source by another router: the ways answer, and that is all.
+    // The same source by another router: the pairs answer, and nothing else happens.
     a.take();
     a.input(Input::Rerouted { source });
     assert!(a.take().iter().any(|output| matches!(output, Output::SendControl(ClientMessage::Ping { .. }))));
     go_on(&mut a, &mut b, places, CONSENT);
     assert!(!a.paths().contains(&None) && !b.paths().contains(&None));
-    // Nobody answers: there is nothing better, so the way stays until consent has decided.
+    // Nobody answers: there is nothing better, so the pair stays until consent has decided.
     a.input(Input::Rerouted { source });
     a.sent.clear();
     a.advance(2 * CONSENT / 3);
@@ -146,7 +146,7 @@ fn doubt_alone_breaks_nothing() {
     assert_eq!(a.paths(), [None]);
 }
 
-/// Whoever replays a peer's check from elsewhere moves no path: the doubted way answers.
+/// A peer's check that is replayed from elsewhere moves no path: the selected pair answers its validation.
 #[test]
 fn a_check_from_elsewhere_moves_nothing_that_answers() {
     let (mut a, mut b) = met();
@@ -172,7 +172,7 @@ fn what_was_asked_for_ends_with_the_link() {
     a.take();
     a.tell(meetpoint_proto::wire::ServerMessage::Welcome(Box::new(welcome)));
     let number = asked(&mut a).pop().expect("it asks for its peer");
-    // It is held, so that losing it begins a repair; released, nothing is left of it.
+    // The path is held, so that losing it begins a repair; released, nothing is left of it.
     let peer = NodeId::from(&crate::rig::config(2).key);
     a.input(Input::Release { peer });
     let cancelled =
@@ -200,7 +200,7 @@ fn a_peer_that_started_anew_elsewhere_is_found_when_it_is_wanted() {
     assert_eq!(remotes(&a.paths()), [Some(places[1])]);
 }
 
-/// Its last answer, which another connection has asked for, does not count for this one.
+/// The peer's last answer, which another connection has asked for, does not count for this one.
 #[test]
 fn a_peer_that_was_killed_after_its_last_answer_is_found_when_it_is_wanted() {
     let (mut a, mut killed) = met();
@@ -213,7 +213,7 @@ fn a_peer_that_was_killed_after_its_last_answer_is_found_when_it_is_wanted() {
     assert_eq!(asked(&mut a).len(), 1, "it asks for its peer");
 }
 
-/// One that is there costs a check, and no introduction.
+/// A peer that is there costs a check, and no introduction.
 #[test]
 fn a_path_that_is_wanted_again_shows_that_it_works() {
     let (mut a, mut b) = met();

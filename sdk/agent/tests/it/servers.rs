@@ -161,7 +161,7 @@ fn refusals_that_concern_one_server() {
         assert_eq!(ended(&mut other), None, "{code}");
         until_it_goes(&mut other);
     }
-    // A verdict on the node is one, whoever says it.
+    // A verdict on the node is final, whichever server gives it.
     let mut rig = rig(&equals(2));
     rig.open();
     rig.tell(ServerMessage::Rejected(Refusal::new(Code::BadToken)));
@@ -276,7 +276,7 @@ fn a_visitor_goes_home_when_its_home_is_there() {
     let welcome = rig.welcome();
     rig.tell(ServerMessage::Welcome(Box::new(welcome)));
     rig.take();
-    // At home it tries no other server.
+    // At home the node tries no other server.
     for _ in 0..60 {
         rig.advance(IDLE / 4);
         rig.tell(ServerMessage::Ping { seq: 1 });
@@ -339,7 +339,7 @@ fn the_first_to_answer_wins() {
     rig.open();
     rig.input(Input::ServerTried { server: others[0], ok: true });
     assert!(gone_to(&mut rig).0.is_empty());
-    // It does not take the node after all.
+    // That server does not take the node after all.
     let left = [others[0], first[0]];
     for expect in left {
         rig.input(Input::ControlClosed);
@@ -386,8 +386,8 @@ fn a_server_that_is_heard_of_is_tried_while_there_is_none() {
     assert_eq!(gone_to(&mut rig).1.len(), 60);
 }
 
-/// A withdrawn server keeps the members it has, and is tried no more. Its number is free for another server, which does
-/// not get what the first one gave the node to come back by.
+/// A withdrawn server keeps the members it has, and is tried no more. Its number is free for another server, which does not get the
+/// first one's resume token.
 #[test]
 fn a_withdrawn_server_is_not_tried_again() {
     let mut rig = rig(&equals(3));

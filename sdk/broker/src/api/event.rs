@@ -10,7 +10,7 @@ use meetpoint_proto::{
 
 use super::PathView;
 
-/// Something that has happened.
+/// An event of the broker.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
     /// A node has joined.
@@ -28,7 +28,7 @@ pub enum Event {
     ClockSet {
         /// The time that the clock would have shown, in milliseconds since 1970.
         from_ms: u64,
-        /// The time that it shows.
+        /// The time that the clock shows.
         to_ms: u64,
     },
     /// A node's presence has ended.
@@ -46,7 +46,7 @@ pub enum Event {
     Rejected {
         /// The source address of the connection.
         source: SocketAddr,
-        /// Why.
+        /// The reason.
         code: Code,
         /// The cluster and the node, if it was a member.
         member: Option<(ClusterName, NodeId)>,
@@ -57,7 +57,7 @@ pub enum Event {
         cluster: ClusterName,
         /// The node.
         node: NodeId,
-        /// With what it will be rejected.
+        /// The code with which the member will be rejected.
         code: Code,
         /// The row of the rules that decides.
         row: &'static str,
@@ -81,29 +81,29 @@ pub enum Event {
     },
     /// Two nodes were introduced.
     Introduced {
-        /// Their cluster.
+        /// The nodes' cluster.
         cluster: ClusterName,
         /// The ticket.
         ticket: TicketId,
         /// The node that asked.
         from: NodeId,
-        /// The other one.
+        /// The node that was asked for.
         to: NodeId,
-        /// Their presences, in this order.
+        /// The presences of `from` and `to`.
         presences: [PresenceId; 2],
     },
-    /// A member has said how it is connected with another one, and that is news.
+    /// A member has reported a change of its path to another member.
     Path {
-        /// Their cluster.
+        /// The members' cluster.
         cluster: ClusterName,
         /// The path as it is known now.
         path: PathView,
     },
     /// Two members have given up their path.
     PathEnded {
-        /// Their cluster.
+        /// The members' cluster.
         cluster: ClusterName,
-        /// Both; the lower id first.
+        /// Both members, the lower id first.
         nodes: [NodeId; 2],
     },
     /// A ticket has ended.

@@ -37,7 +37,7 @@ pub enum Input {
     Site {
         /// The connection.
         conn: ConnId,
-        /// That server's.
+        /// The other server's STUN servers and relay.
         site: Arc<Site>,
     },
     /// A control message arrived.
@@ -51,7 +51,7 @@ pub enum Input {
     Malformed {
         /// The connection.
         conn: ConnId,
-        /// What is wrong with the frame.
+        /// The decoding error.
         error: DecodeError,
     },
     /// A connection has ended.
@@ -74,7 +74,7 @@ pub enum Input {
     Refused {
         /// The connection.
         conn: ConnId,
-        /// Why.
+        /// The reason.
         code: Code,
         /// The particulars, for the node.
         detail: Option<String>,
@@ -83,7 +83,7 @@ pub enum Input {
     Held {
         /// The connection.
         conn: ConnId,
-        /// For how long.
+        /// The time to wait.
         wait: Duration,
     },
     /// Answers [`Output::Mint`].
@@ -160,7 +160,7 @@ pub enum Input {
     NotRenewed {
         /// The connection.
         conn: ConnId,
-        /// Why. [`Code::Removed`] ends the presence; after any other code the node asks again.
+        /// The reason. [`Code::Removed`] ends the presence; after any other code the node asks again.
         code: Code,
     },
     /// The operator has removed a node, now or before this start. It is refused, and members are told, until its last
@@ -202,7 +202,7 @@ pub enum Input {
         cluster: ClusterName,
         /// The node.
         node: NodeId,
-        /// When it signed this. `None`: somebody else speaks for it.
+        /// When the node signed the message. `None`: somebody else speaks for the node.
         stamp: Option<Stamp>,
     },
     /// The holder of a lease, as the registry has it: at the start, and whenever that changes. The lease gets its whole
@@ -212,7 +212,7 @@ pub enum Input {
         cluster: ClusterName,
         /// The lease.
         name: LeaseName,
-        /// `None`: it is free.
+        /// `None`: the lease is free.
         holder: Option<LeaseHolder>,
     },
     /// Answers [`Output::Lease`]. If the holder has changed, [`Input::Lease`] comes before or soon after.
@@ -224,7 +224,7 @@ pub enum Input {
     },
     /// The server will shut down. All members are told, so that they can go to another server.
     Drain {
-        /// When.
+        /// The time of the shutdown.
         until: Instant,
     },
     /// The server shuts down now. All connections are told.
@@ -234,17 +234,18 @@ pub enum Input {
 /// A node that announces itself.
 #[derive(Debug)]
 pub struct AnnouncedNode {
-    /// Its cluster.
+    /// The node's cluster.
     pub cluster: ClusterName,
     /// The node.
     pub node: NodeId,
-    /// The name by which it is registered.
+    /// The node's registered name.
     pub name: NodeName,
     /// The presence that this begins, unless the node is present already.
     pub presence: PresenceId,
-    /// Where the message comes from.
+    /// The message's source address.
     pub source: IpAddr,
-    /// When the node signed it: an earlier message has no effect after it. `None`: somebody else speaks for the node, by another clock.
+    /// When the node signed the message: an earlier message has no effect after it. `None`: somebody else speaks for the node, by
+    /// another clock.
     pub stamp: Option<Stamp>,
     /// The node's description of itself, within its bounds.
     pub said: Announcement,
@@ -270,11 +271,11 @@ impl std::fmt::Debug for StunCredential {
 /// A cluster as the broker needs it.
 #[derive(Clone)]
 pub struct ClusterConfig {
-    /// Its name.
+    /// The cluster's name.
     pub name: ClusterName,
-    /// Its type.
+    /// The cluster's type.
     pub kind: ClusterNetwork,
-    /// Its effective network.
+    /// The cluster's effective network.
     pub effective: EffectiveNetwork,
     /// Signs certificates and welcomes; welcomes only, if `home` is given.
     pub key: SigningKey,
@@ -310,7 +311,7 @@ pub struct RelayAccess {
     pub tls: Option<u16>,
 }
 
-/// Where nodes have their addresses observed, and are relayed.
+/// A server's STUN servers and relay: where nodes have their addresses observed, and are relayed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Site {
     /// One entry for each address family.
@@ -322,9 +323,9 @@ pub struct Site {
 /// When a message was signed and when it arrived, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
-    /// By the clock of the node.
+    /// The time of signing, by the node's clock.
     pub signed_ms: u64,
-    /// By the clock of whoever has verified the signature.
+    /// The time of arrival, by the clock of the server that has verified the signature.
     pub arrived_ms: u64,
 }
 

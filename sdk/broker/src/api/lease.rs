@@ -12,7 +12,7 @@ use super::ConnId;
 pub struct LeaseHolder {
     /// The node.
     pub node: NodeId,
-    /// Its name when it took the lease.
+    /// The node's name when it took the lease.
     pub name: NodeName,
     /// The number of the request by which it took the lease.
     pub request: u32,
@@ -38,7 +38,7 @@ pub struct LeaseChange {
 /// A change of a lease.
 #[derive(Debug, Clone)]
 pub enum LeaseAct {
-    /// Give it to this node, if the registry says that it is free, or that the same request has taken it.
+    /// Give the lease to this node, if the registry says that it is free, or that the same request has taken it.
     Take(LeaseTaker),
     /// Note a renewal. It has to change the registry, so that a server without a majority can't confirm it.
     Renew {
@@ -59,7 +59,7 @@ pub enum LeaseAct {
         /// Decisions to be forgotten.
         forget: Vec<LeaseName>,
     },
-    /// Free it.
+    /// Free the lease.
     End {
         /// The token of the present grant.
         token: u64,
@@ -69,17 +69,17 @@ pub enum LeaseAct {
 /// A node that wants a lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseTaker {
-    /// Its connection.
+    /// The node's connection.
     pub conn: ConnId,
-    /// The number of its request.
+    /// The number of the node's request.
     pub request: u32,
     /// The node.
     pub node: NodeId,
-    /// Its name.
+    /// The node's name.
     pub name: NodeName,
-    /// How long the lease is to hold.
+    /// The lease's time to live.
     pub ttl: Duration,
-    /// Whether it waits until the lease is free.
+    /// Whether the node waits until the lease is free.
     pub waits: bool,
 }
 
@@ -93,7 +93,7 @@ pub enum LeaseChanged {
         /// The state that the last holder has stored.
         state: LeaseState,
     },
-    /// Another node holds it, as [`Input::Lease`](super::Input::Lease) has told.
+    /// Another node holds the lease, as [`Input::Lease`](super::Input::Lease) has told.
     Held,
     /// The change is done.
     Done,

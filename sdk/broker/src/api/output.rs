@@ -1,4 +1,4 @@
-//! The broker's outputs: what the shell has to do.
+//! The broker's outputs: the actions that the shell has to carry out.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -59,7 +59,7 @@ pub enum Output {
     },
     /// Have the STUN server send a dial-back.
     DialBack {
-        /// Whose: the node's own STUN server sends it.
+        /// The node's connection. The STUN server that this node uses sends the dial-back.
         conn: ConnId,
         /// An observed or mapped address of a node.
         to: SocketAddr,
@@ -87,7 +87,7 @@ pub enum Output {
         /// The name or id, as the member has written it.
         peer: String,
     },
-    /// For the log, the registry and the event stream.
+    /// An event for the log, the registry and the event stream.
     Event(Event),
 }
 
@@ -102,7 +102,7 @@ pub struct AdmitRequest {
     pub cluster: ClusterName,
     /// The node.
     pub node: NodeId,
-    /// Its name.
+    /// The node's name.
     pub name: NodeName,
     /// The registry deletes the node when its presence has ended.
     pub ephemeral: bool,

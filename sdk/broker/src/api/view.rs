@@ -12,11 +12,11 @@ use meetpoint_proto::{ClusterName, Code, Evidence, NatBehavior, NetworkClass, No
 /// An introduction of two nodes. In each pair of values the node that asked comes first.
 #[derive(Debug, Clone)]
 pub struct PairAttempt {
-    /// How long ago it was.
+    /// The time since the introduction.
     pub ago: Duration,
     /// The nodes.
     pub nodes: [NodeId; 2],
-    /// Their classes then.
+    /// The nodes' classes at that time.
     pub classes: [Option<NetworkClass>; 2],
     /// The behavior of both sides' NATs, as they reported it then.
     pub behaviors: [Option<NatBehavior>; 2],
@@ -33,15 +33,15 @@ pub struct PairAttempt {
 pub struct PathView {
     /// The nodes; the lower id first.
     pub nodes: [NodeId; 2],
-    /// How their last ticket ended.
+    /// The outcome of the nodes' last ticket.
     pub outcome: TicketOutcome,
     /// The round trip that was measured then.
     pub rtt: Option<Duration>,
-    /// How long ago they said it.
+    /// The time since the report.
     pub ago: Duration,
 }
 
-/// How a member of the cluster layer is, as other members say. A later one is worse.
+/// The state of a member of the cluster layer, as other members report it. Later variants are worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemberState {
     /// The member answers.
@@ -55,10 +55,10 @@ pub enum MemberState {
 }
 
 impl MemberState {
-    /// All of them, in their order.
+    /// All states, from best to worst.
     pub const ALL: [Self; 4] = [Self::Alive, Self::Suspect, Self::Parted, Self::Dead];
 
-    /// The word for it.
+    /// The state's name.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -75,15 +75,15 @@ impl MemberState {
 pub struct MemberView {
     /// The node.
     pub node: NodeId,
-    /// Its name; `None` if this server has not seen the node, or not lately.
+    /// The node's name; `None` if this server has not seen the node, or not lately.
     pub name: Option<NodeName>,
     /// The member's state, as most of the others report it.
     pub state: MemberState,
-    /// How many of them say so.
+    /// The number of members that report this state.
     pub reported_by: usize,
-    /// How many of them say anything.
+    /// The number of other members that report at all.
     pub reporters: usize,
-    /// Its side of a partition; the largest side is 1. `None` if there is no partition, or if the node does not report.
+    /// The node's side of a partition; the largest side is 1. `None` if there is no partition, or if the node does not report.
     pub side: Option<usize>,
     /// The member's work for the others, as it reports it.
     pub work: Option<MemberWork>,
@@ -94,21 +94,21 @@ pub struct MemberView {
 pub struct PresenceView {
     /// The id of its presence.
     pub id: PresenceId,
-    /// Its cluster.
+    /// The node's cluster.
     pub cluster: ClusterName,
     /// The node.
     pub node: NodeId,
-    /// Its name.
+    /// The node's name.
     pub name: NodeName,
     /// The source address of its control connection.
     pub source: SocketAddr,
-    /// Its class; `None` until that is determined.
+    /// The node's class; `None` until that is determined.
     pub class: Option<(NetworkClass, Evidence)>,
     /// Whether the node can only be relayed.
     pub relayed: bool,
     /// Whether the node breaks the rules at present. It is rejected unless that changes.
     pub on_probation: bool,
-    /// Its observed addresses, the newest first.
+    /// The node's observed addresses, the newest first.
     pub observed: Vec<SocketAddr>,
     /// The behavior of the node's NAT, as it reports it.
     pub behavior: Option<NatBehavior>,
@@ -116,7 +116,7 @@ pub struct PresenceView {
     pub rtt: Option<Duration>,
     /// The services that the node offers to others, and their users, as it reports them.
     pub offers: Arc<[Offer]>,
-    /// When it joined.
+    /// When the node joined.
     pub since: Instant,
 }
 
@@ -125,17 +125,17 @@ pub struct PresenceView {
 pub struct RefusedView {
     /// The node.
     pub node: NodeId,
-    /// The name that it wants to have.
+    /// The name that the node asked for.
     pub name: NodeName,
-    /// Why.
+    /// The reason.
     pub code: Code,
     /// The particulars, if any.
     pub detail: Option<String>,
-    /// Where it came from.
+    /// The node's source address.
     pub source: IpAddr,
-    /// When it was first refused for this reason.
+    /// When the node was first refused for this reason.
     pub since: Instant,
-    /// When it was last refused.
+    /// When the node was last refused.
     pub last: Instant,
 }
 
@@ -144,24 +144,24 @@ pub struct RefusedView {
 pub struct PeerView {
     /// The node.
     pub node: NodeId,
-    /// Its name.
+    /// The node's name.
     pub name: NodeName,
-    /// Where it comes from.
+    /// The node's source address.
     pub source: IpAddr,
     /// Whether the node has a control connection, so that others can be introduced to it.
     pub is_connected: bool,
     /// The smoothed round trip of the control channel.
     pub rtt: Option<Duration>,
-    /// Since when it is present.
+    /// The start of the node's presence.
     pub since: Instant,
-    /// When it last said anything.
+    /// When the node was last heard from.
     pub heard: Instant,
     /// The node's announcement of itself, if there is one.
     pub said: Option<Arc<Announcement>>,
 }
 
 impl PeerView {
-    /// Where it says that it is.
+    /// The region that the node has announced.
     #[must_use]
     pub fn region(&self) -> Option<&str> {
         self.said.as_ref()?.region.as_deref()
@@ -171,9 +171,9 @@ impl PeerView {
 /// The present nodes of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Census {
-    /// How many there are.
+    /// The number of present nodes.
     pub present: usize,
-    /// How many are in each region, of those that say where they are.
+    /// The number of nodes in each region, counting only nodes that announce one.
     pub regions: BTreeMap<String, usize>,
 }
 

@@ -15,7 +15,7 @@ use crate::api::Stamp;
 pub(crate) struct Announced {
     /// The time stamps of the messages that the node has signed.
     pub(crate) stamps: Stamps,
-    /// `None`: it has left, or was silent for too long.
+    /// `None`: the node has left, or was silent for too long.
     pub(crate) current: Option<Current>,
 }
 
@@ -34,12 +34,12 @@ pub(crate) struct Current {
 pub(crate) struct Stay {
     pub(crate) id: PresenceId,
     pub(crate) since: Instant,
-    /// Where it began, and is counted.
+    /// The source address at which the presence began, and is counted.
     pub(crate) source: IpAddr,
 }
 
 impl Announced {
-    /// The node is present by what it says, and not by a control connection.
+    /// The node is present by its announcements, and not by a control connection.
     pub(crate) fn is_present(&self) -> bool {
         self.current.as_ref().is_some_and(|current| current.stay.is_some())
     }

@@ -14,9 +14,9 @@ pub(crate) struct Leases(BTreeMap<LeaseName, Lease>);
 #[derive(Debug, Default)]
 struct Lease {
     held: Option<Held>,
-    /// The registry is asked to give it to the node whose turn it was.
+    /// The registry is asked to give the lease to the node whose turn it was.
     is_being_given: bool,
-    /// The one that has waited longest comes first.
+    /// The node that has waited longest comes first.
     waiting: VecDeque<LeaseTaker>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) enum Turn {
     Held(LeaseTaker, LeaseHolder),
 }
 
-/// How a lease stands when its time may be over.
+/// The state of a lease whose TTL may have expired.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
     /// The lease was renewed.
@@ -53,7 +53,7 @@ pub(crate) enum Standing {
 }
 
 impl Leases {
-    /// The registry has this holder. Gives the one that has lost the lease.
+    /// Notes the holder that the registry has. Returns the holder that has lost the lease.
     pub(crate) fn told(
         &mut self,
         now: Instant,
@@ -187,7 +187,7 @@ mod tests {
         }
         assert_eq!(leases.turn(now, &name()), Some(Turn::Held(taker(3, false), holder(1, 1))));
         assert_eq!(leases.turn(now, &name()), None);
-        // Its time alone frees nothing: the registry comes first.
+        // Expiry alone frees nothing: the registry comes first.
         assert_eq!(leases.standing(now + TTL, &name()), Some(Standing::Over { token: 1 }));
         assert_eq!(leases.turn(now, &name()), None);
         assert_eq!(leases.told(now + TTL, name(), None), Some(holder(1, 1)));

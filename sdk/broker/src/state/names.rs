@@ -1,4 +1,4 @@
-//! Which member has which name.
+//! The index of a cluster's members by name.
 //!
 //! Names that differ only in case are one, and the registry gives each to one node. A registry of an earlier release may have two
 //! nodes with such names. Both stay members, and each is found by the name as it is written.

@@ -25,13 +25,13 @@ pub(crate) struct Presence {
     pub(crate) node: NodeId,
     pub(crate) name: NodeName,
     pub(crate) ephemeral: bool,
-    /// Names its process. `None`: it is of an earlier release.
+    /// Identifies the member's process. `None`: the node is of an earlier release.
     pub(crate) instance: Option<InstanceId>,
-    /// With this its process comes back.
+    /// The token with which the member's process resumes.
     pub(crate) resume: Option<ResumeToken>,
-    /// Joining nodes that wait for its sign of life.
+    /// Joining nodes that wait for the member's sign of life.
     pub(crate) contenders: Vec<ConnId>,
-    /// The network type that it declares.
+    /// The network type that the node declares.
     pub(crate) declared: Option<NetworkType>,
     pub(crate) node_addr: Option<SocketAddr>,
     pub(crate) capabilities: Vec<Capability>,
@@ -39,7 +39,7 @@ pub(crate) struct Presence {
     pub(crate) certificate: CertificateText,
     /// The registry is asked for a new certificate.
     pub(crate) renewing: bool,
-    /// The clock was set since its certificate was made.
+    /// The clock was set since the node's certificate was made.
     pub(crate) is_outdated: bool,
     /// Whether the node takes the server's time from a renewed certificate: since revision 1.
     pub(crate) learns_time: bool,
@@ -49,15 +49,15 @@ pub(crate) struct Presence {
     pub(crate) class: Option<Found>,
     pub(crate) discovery: Option<Discovery>,
     pub(crate) probation: Option<Probation>,
-    /// Both sides of a ticket have said that an unsolicited check reached it at its present address.
+    /// Both sides of a ticket have said that an unsolicited check reached the node at its present address.
     pub(crate) is_open: bool,
     /// The last ticket whose first check came unsolicited, as the node says.
     pub(crate) unsolicited: Option<TicketId>,
-    /// The last ticket in which it only answered, and by which the peer says that there is a direct path.
+    /// The last ticket in which the node only answered, and by which the peer says that there is a direct path.
     pub(crate) reached_by: Option<TicketId>,
     pub(crate) dial_back: Option<DialBackRun>,
     pub(crate) last_dial_back: Option<Instant>,
-    /// When its proof is looked at once more.
+    /// When the node's proof is repeated.
     pub(crate) review_at: Option<Instant>,
     /// A mapped address has had a dial-back before the interval was over.
     pub(crate) has_hurried: bool,
@@ -68,9 +68,9 @@ pub(crate) struct Presence {
     pub(crate) relays: Vec<SocketAddr>,
     /// The node's newest allocation, as the relay says, until the node can have reported it.
     pub(crate) relay_allocation: Option<RelayAllocation>,
-    /// When it was last told that a peer asks for it.
+    /// When the node was last told that a peer asks for it.
     pub(crate) wanted_at: Option<Instant>,
-    /// Addresses that a router has mapped, as it says.
+    /// Addresses that a router has mapped, as the node reports them.
     pub(crate) mapped: Vec<Mapping>,
     pub(crate) behavior: Option<NatBehavior>,
     pub(crate) ping: PingState,
@@ -80,17 +80,17 @@ pub(crate) struct Presence {
     pub(crate) asked: BTreeSet<TicketId>,
     pub(crate) targeted: BTreeSet<TicketId>,
     pub(crate) paths: PathReports,
-    /// How the other members look from it, if it runs the cluster layer.
+    /// The node's report on the other members, if it runs the cluster layer.
     pub(crate) report: Option<Arc<Report>>,
     /// The services that the node offers to others, as it reports them.
     pub(crate) offers: Arc<[Offer]>,
 }
 
-/// A member is rejected then unless it passes the rules.
+/// The time in which a member has to pass the rules again, or be rejected.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Probation {
     pub(crate) until: Instant,
-    /// Why it does not pass; `None` until that is known.
+    /// Why the member does not pass; `None` until that is known.
     pub(crate) failing: Option<Code>,
 }
 
@@ -123,9 +123,9 @@ pub(crate) struct DialBackRun {
 #[derive(Debug, Default)]
 pub(crate) struct PingState {
     pub(crate) seq: u64,
-    /// The one that is not answered yet.
+    /// When the unanswered ping was sent.
     pub(crate) sent: Option<Instant>,
-    /// When the last one was sent.
+    /// When the last ping was sent.
     pub(crate) asked: Option<Instant>,
     pub(crate) rtt: Option<Duration>,
 }
@@ -238,13 +238,13 @@ impl Presence {
         is_news
     }
 
-    /// Another address of it may be in use now: whether strangers reach that is not known.
+    /// Forgets that the node is open: another of its addresses may be in use now, and whether strangers reach that is not known.
     pub(crate) fn forget_openness(&mut self) {
         self.is_open = false;
         self.reached_by = None;
     }
 
-    /// Forgets the proofs of mapped addresses at IPs at which it is not observed. Another node may get them.
+    /// Forgets the proofs of mapped addresses at IPs at which the node is not observed. Another node may get them.
     pub(crate) fn forget_elsewhere(&mut self) {
         let observed: Vec<IpAddr> = self.mappings().map(|addr| addr.ip()).collect();
         for mapping in self.mapped.iter_mut().filter(|mapping| !observed.contains(&mapping.addr.ip())) {
@@ -252,12 +252,12 @@ impl Presence {
         }
     }
 
-    /// The addresses at which anybody may reach it: the observed ones, then the mapped ones that count.
+    /// The addresses at which anybody may reach the node: the observed ones, then the mapped ones that count.
     pub(crate) fn reachable_at(&self) -> impl Iterator<Item = &Mapping> {
         self.observed.iter().chain(self.mapped())
     }
 
-    /// One of its present addresses is proven to be reachable.
+    /// One of the node's present addresses is proven to be reachable.
     pub(crate) fn has_proof(&self) -> bool {
         self.reachable_at().any(|mapping| mapping.proof == Proof::Given)
     }
@@ -270,7 +270,7 @@ impl Presence {
         self.relays.iter().chain(fresh).copied().take(MAX_RELAY_CANDIDATES).collect()
     }
 
-    /// Anybody who knows its address can reach it, by proof.
+    /// Whether the node is proven to be reachable by anybody who knows its address.
     pub(crate) fn proven_reachable(&self) -> bool {
         self.class.is_some_and(|found| found.evidence == Evidence::Proven)
     }

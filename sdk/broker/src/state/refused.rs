@@ -18,7 +18,7 @@ impl RefusedNodes {
     pub(crate) fn add(&mut self, refused: RefusedView) {
         match self.0.entry(refused.node) {
             Entry::Occupied(mut known) => {
-                // One that is refused for the same reason again and again has been so since the first time.
+                // A node that is refused for the same reason again and again has been so since the first time.
                 let since = if known.get().code == refused.code { known.get().since } else { refused.since };
                 known.insert(RefusedView { since, ..refused });
             }

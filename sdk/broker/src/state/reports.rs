@@ -10,7 +10,7 @@ use crate::api::MemberState;
 /// Lost members of a cluster whose names are remembered: as many as a report can name. Some 25 KB.
 const MAX_LOST: usize = MAX_REPORTED_NODES;
 
-/// How other nodes look from one member. Those that are not in it are alive.
+/// One member's report on the other nodes. Nodes that it does not name are alive.
 #[derive(Debug)]
 pub(crate) struct Report {
     pub(crate) others: BTreeMap<NodeId, MemberState>,

@@ -1,20 +1,21 @@
-//! Which of a node's signed messages count: each once, and none after a newer one.
+//! Replay protection for a node's signed messages: each counts once, and none after a newer one.
 //!
-//! Clocks are set. The time at which a message was signed counts for no later than its arrival, so a node whose clock was ahead is heard again as soon
-//! as it is right. A recorded message could use that, so the messages that have counted are remembered by their time stamps.
+//! Clocks may be wrong, and be corrected. The time at which a message was signed counts for no later than its arrival, so a node
+//! whose clock was ahead is heard again as soon as it is right. A recorded message could use that, so the messages that have
+//! counted are remembered by their time stamps.
 
 use crate::api::Stamp;
 
-/// Time stamps that are remembered of a node. With a message each ten seconds they span the ten minutes in which a signature counts. Of a node that
-/// says more, older messages than these no longer count.
+/// Time stamps that are remembered of a node. With a message each ten seconds they span the ten minutes in which a signature
+/// counts. If a node sends more, its messages that are older than these no longer count.
 const MAX_REMEMBERED: usize = 60;
 
 /// The messages of a node that have counted.
 #[derive(Debug, Default)]
 pub(crate) struct Stamps {
-    /// For when the last one counts.
+    /// The time for which the last message counts.
     last_ms: u64,
-    /// When they were signed, in the order of their arrival.
+    /// When the messages were signed, in the order of their arrival.
     signed_ms: Vec<u64>,
 }
 
@@ -33,7 +34,7 @@ impl Stamps {
         is_older || is_forgotten || self.signed_ms.contains(&stamp.signed_ms)
     }
 
-    /// The message counts.
+    /// Notes a message that counts.
     pub(crate) fn note(&mut self, stamp: Stamp) {
         if self.is_last(stamp) {
             return;

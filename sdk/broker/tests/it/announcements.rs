@@ -1,4 +1,4 @@
-//! Nodes that are present by what they say, without a control connection.
+//! Nodes that are present by their announcements, without a control connection.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ fn cluster() -> ClusterName {
     "default".parse().expect("a name")
 }
 
-/// Of a message that arrives after all of them were signed.
+/// The stamp of a message that arrives after all messages of the test were signed.
 fn signed(at_ms: u64) -> Stamp {
     Stamp { signed_ms: at_ms, arrived_ms: 10_000 }
 }
@@ -58,7 +58,7 @@ impl Rig {
         self.broker.peer(&cluster(), &id(n)).is_some()
     }
 
-    /// Who has come and gone since the last call.
+    /// The nodes that have joined and left since the last call.
     fn turns(&mut self) -> Vec<String> {
         let turns = std::mem::take(&mut self.log).into_iter().filter_map(|output| match output {
             Output::Event(Event::Joined { name, .. }) => Some(format!("{name} joined")),

@@ -1,4 +1,4 @@
-//! The broker from outside: what it is told, what it says.
+//! The broker as a black box: inputs and the outputs that they cause.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::net::SocketAddr;
@@ -302,7 +302,8 @@ fn is_wanted(rig: &Rig, conn: ConnId) -> usize {
     rig.sent(conn).filter(|message| matches!(message, ServerMessage::Wanted)).count()
 }
 
-/// Who is asked for and can't be met anywhere yet hears of it, now and then: not who can be met, and not whoever asks.
+/// A node that is asked for and has no candidate yet is told so, at a limited rate. A node with candidates is not told, nor is the
+/// one that asks.
 #[test]
 fn who_is_nowhere_hears_that_it_is_wanted() {
     let config = ClusterConfig { admit_relayed: true, ..config(EffectiveNetwork::Public) };
@@ -330,8 +331,8 @@ fn who_is_nowhere_hears_that_it_is_wanted() {
     assert_eq!(is_wanted(&rig, b), 0);
 }
 
-/// What the relay has lent a node is shown before the node has said so, for as long as its word may take; and is no
-/// news when it comes.
+/// A new allocation is shown to peers before the node has reported it, for as long as the report may take. The report then causes
+/// no second message.
 #[test]
 fn what_is_lent_is_shown_at_once() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
@@ -347,7 +348,7 @@ fn what_is_lent_is_shown_at_once() {
     assert!(rig.introductions(a).is_empty(), "that is not this server's");
     rig.lend(b, "20.0.0.1:50000");
     assert_eq!(rig.introductions(a).len(), 1);
-    // What it said before it knew takes nothing back; what it says then is known; what is never said is forgotten.
+    // An earlier report withdraws nothing; a later report is known already; an allocation that is never reported is forgotten.
     say(&mut rig, b, &[]);
     say(&mut rig, b, &["20.0.0.1:50000"]);
     rig.lend(b, "20.0.0.1:50001");
@@ -430,7 +431,7 @@ fn requests_wait_or_fail_with_a_reason() {
     assert!(rig.introductions(c).is_empty());
 }
 
-/// The relay lets the two meet by this, and parts them by that.
+/// The relay lets two nodes meet by the presences in an introduction, and parts them when a presence ends.
 #[test]
 fn introductions_and_ends_name_the_sessions() {
     let (mut rig, a, b) = two_behind_nats();

@@ -10,7 +10,7 @@ use meetpoint_proto::{Code, EffectiveNetwork};
 
 use crate::rig::{Rig, hello, key, token};
 
-/// What a member may take to answer.
+/// The time that a member has to answer.
 const TEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 fn process(instance: Option<u8>) -> Hello {
@@ -53,7 +53,7 @@ fn a_copy_is_refused_while_the_first_one_answers() {
 
 #[test]
 fn a_machine_that_starts_again_gets_in() {
-    // Its first connection is closed, or nobody answers on it.
+    // The node's first connection is closed, or nobody answers on it.
     for is_closed in [true, false] {
         let mut rig = Rig::new(EffectiveNetwork::Public);
         let first = start(&mut rig, &process(Some(1)));
@@ -94,7 +94,7 @@ fn of_two_copies_that_start_together_one_gets_in() {
     assert_eq!(copies.map(|conn| rig.refusal(conn)), [None, Some(Code::KeyInUse)]);
 }
 
-/// Only the registry knows whose a name is. So it is asked again when the holder is gone.
+/// Only the registry knows which node has a name. So it is asked again when the holder is gone.
 #[test]
 fn an_ephemeral_node_has_its_name_while_it_answers() {
     for is_alive in [true, false] {

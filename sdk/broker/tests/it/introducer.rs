@@ -1,4 +1,4 @@
-//! A node that introduces its peers: whom it hears, what it passes on, and how often.
+//! The peer introducer: which guests it accepts, which messages it passes on, and how often.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "tests")]
 
 use std::net::SocketAddr;
@@ -233,7 +233,7 @@ fn halves_belong_to_the_ends_of_their_ticket() {
     let mut rig = Rig::with(&[1, 2, 3]);
     rig.connect(0, 1, 7, "node-2");
     let meeting = rig.meeting(1).unwrap();
-    // Of a third, towards a third, in another's name, and to itself.
+    // Halves from a third node, to a third node, in another node's name, and to the sender itself.
     for (sender, from, to) in [(3, 3, 2), (1, 1, 3), (3, 1, 2), (1, 1, 1)] {
         rig.say(0, sender, half(from, to, &meeting, vec![addr(from)]));
     }

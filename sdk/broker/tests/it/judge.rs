@@ -98,7 +98,7 @@ fn who_fails_has_a_minute_to_pass() {
         assert_eq!(rig.refusal(conn), Some(code));
         assert!(rig.closed(conn));
 
-        // The same, but the cluster changes back in time.
+        // As above, but the cluster changes back in time.
         let mut rig = Rig::new(starts);
         let conn = rig.join(1, source, local);
         rig.live(S / 2);
@@ -134,7 +134,7 @@ fn a_credential_that_comes_too_late_is_not_handed_out() {
     rig.feed(Input::Credential { conn, credential: None });
     assert_eq!(rig.clusters(conn), [(EffectiveNetwork::Private, false)]);
     assert_eq!(rig.refusal(conn), None);
-    // An old credential is no way into the picture either.
+    // An old credential does not get an address observed either.
     rig.observe(conn, "20.0.0.11:7000");
     assert_eq!(rig.class(conn), Some((NetworkClass::Private, Evidence::Observed)));
     assert!(rig.dial_back().is_none());
@@ -164,7 +164,7 @@ fn a_public_cluster_wants_proof_within_a_minute() {
     assert_eq!(rig.class(conn), Some((NetworkClass::PublicReachable, Evidence::Proven)));
     rig.live(100 * S);
     assert_eq!(rig.refusal(conn), None);
-    // It moves to a port that nobody has proven: the clock runs again.
+    // The node moves to a port that nobody has proven: the probation begins again.
     rig.observe(conn, "20.0.0.11:7001");
     assert_eq!(rig.class(conn), undefined);
     rig.live(61 * S);
@@ -197,7 +197,7 @@ fn a_proof_is_good_for_its_mapping_alone() {
 #[test]
 fn a_node_that_moves_is_judged_where_it_is() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
-    // Its own address is public; then packets come from elsewhere: there is a NAT by now.
+    // The node's own address is public; then packets come from elsewhere: there is a NAT by now.
     let conn = rig.join(1, "20.0.0.11:5000", "20.0.0.11");
     rig.observe(conn, "20.0.0.11:7000");
     rig.live(2 * S);
@@ -314,7 +314,7 @@ fn a_member_is_open_if_both_sides_say_so() {
     }
 }
 
-/// A lie, told by a pair that helps each other; what it must not bring.
+/// Two nodes that lie for each other gain nothing.
 #[test]
 fn a_colluding_pair_proves_nothing() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
@@ -353,7 +353,7 @@ fn what_a_node_says_of_itself_gains_nothing() {
             Err(Code::NodeAddrMismatch),
         ),
         (|h| h.declared = Some(NetworkType::Public), Err(Code::DeclaredPublicButPrivate)),
-        // The source it is seen at as its own address: it counts as public and undefined, not as reachable.
+        // The node names its observed source as its own address: it counts as public and undefined, not as reachable.
         (nat, Ok(NetworkClass::PublicUndefined)),
         (|h| h.node_addr = Some(addr("20.0.0.11:9")), Ok(NetworkClass::PublicUndefined)),
     ];
@@ -421,7 +421,7 @@ fn a_proof_is_looked_at_once_more() {
     rig.live(310 * S);
     assert_eq!(rig.class(conn), Some((NetworkClass::Private, Evidence::Observed)));
 
-    // A peer that can't reach it is a reason to look at once.
+    // A peer that can't reach the node is a reason to repeat the proof at once.
     let mut rig = Rig::new(EffectiveNetwork::Public);
     let conn = proven(&mut rig);
     let peer = rig.join(2, "20.0.0.12:5000", "10.0.1.2");

@@ -1,4 +1,4 @@
-//! Black-box tests of the broker: what nodes say and times in, what they are told out.
+//! Black-box tests of the broker: messages of nodes and times in, outputs out.
 
 mod announcements;
 mod broker;

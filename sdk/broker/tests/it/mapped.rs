@@ -45,7 +45,7 @@ fn a_mapped_port_is_proven_like_any_other_place() {
     assert_eq!(to, addr("20.0.0.11:4000"));
     rig.say(conn, ClientMessage::DialBackSeen { nonce });
     assert_eq!(rig.class(conn), REACHABLE);
-    // Said again it changes nothing; gone it takes the class along.
+    // A repeated claim changes nothing; a withdrawn one takes the class along.
     rig.log.clear();
     claim(&mut rig, conn, &["20.0.0.11:4000"]);
     assert_eq!(dialled(&mut rig), Vec::<String>::new());
@@ -94,7 +94,7 @@ fn a_claim_counts_from_the_observation_on_and_is_shown_as_mapped() {
     assert_eq!(shown, [(CandidateKind::Srflx, observed), (CandidateKind::Mapped, mapped)]);
 }
 
-/// A node that moves leaves its router's port behind; who comes next to that address has it then.
+/// A node that moves leaves its router's port behind, which the next node at that address may get.
 #[test]
 fn a_proof_does_not_move_along() {
     let (mut rig, conn) = behind_a_nat();

@@ -18,7 +18,7 @@ fn one_source_has_so_many_members() {
     let conns = [1, 2, 3].map(|n| rig.join(n, "20.0.0.11:5000", "10.0.1.2"));
     let refused = rig.handshake("20.0.0.11:5000", &hello(4, "10.0.1.2"), &key(4), &token());
     assert_eq!(rig.refusal(refused), Some(Code::SourceFull));
-    // Others are not affected, a member may come back, and a place that is left is free again.
+    // Others are not affected, a member may come back, and the slot of a member that left is free again.
     rig.join(20, "20.0.0.12:5000", "10.0.1.2");
     rig.join(1, "20.0.0.11:6000", "10.0.1.2");
     rig.say(conns[1], ClientMessage::Leave);
@@ -89,7 +89,7 @@ fn a_member_is_one_as_long_as_its_certificate_holds() {
     assert_eq!(rig.refusal(conn), Some(Code::CertificateExpired));
 }
 
-/// Whoever speaks is there; once in a while its round trip is measured all the same.
+/// A member that sends needs no ping, except now and then to measure its round trip.
 #[test]
 fn who_was_just_heard_is_not_pinged() {
     let mut rig = Rig::new(EffectiveNetwork::Public);

@@ -36,7 +36,7 @@ fn a_request_waits_for_any_spelling() {
     assert_eq!([a, b].map(|conn| rig.introductions(conn).len()), [1, 1]);
 }
 
-/// It would take the peer for another one.
+/// A node of an earlier release would take the peer for another one.
 #[test]
 fn a_node_of_an_earlier_release_is_told_that_nobody_is_there() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
@@ -50,7 +50,7 @@ fn a_node_of_an_earlier_release_is_told_that_nobody_is_there() {
     assert_eq!([a, b].map(|conn| rig.introductions(conn).len()), [1, 1]);
 }
 
-/// Their registry is of an earlier release.
+/// The two nodes' registry is of an earlier release.
 #[test]
 fn two_nodes_may_have_one_name_in_other_letters() {
     let mut rig = Rig::new(EffectiveNetwork::Public);

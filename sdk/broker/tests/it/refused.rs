@@ -1,4 +1,4 @@
-//! What an operator can learn of nodes that were refused.
+//! The operator's view of refused nodes.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ fn a_refused_node_is_known_until_it_joins() {
     rig.handshake(SOURCE, &hello(2, "10.0.1.2"), &key(2), &other);
     let refused = rig.broker.refused_by_name(&cluster(), &name).unwrap();
     assert_eq!((refused.node, refused.code, refused.since), (bob, Code::BadToken, rig.now));
-    // Who signs with another key is not the node that the hello names.
+    // A sender that signs with another key is not the node that the hello names.
     rig.handshake(SOURCE, &hello(3, "10.0.1.2"), &key(4), &token());
     assert_eq!(rig.broker.refused_after(&cluster(), None).count(), 1);
 

@@ -1,4 +1,4 @@
-//! What the members of the cluster layer report about each other, and what follows from all reports.
+//! The reports of the cluster layer's members on each other, and the view merged from them.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use meetpoint_broker::{ConnId, Input};
@@ -7,7 +7,7 @@ use meetpoint_proto::{EffectiveNetwork, NodeId};
 
 use crate::rig::{Rig, key};
 
-/// A member, and whom it reports as suspect, as parted and as dead.
+/// A member, and the nodes that it reports as suspect, as parted and as dead.
 type Said<'a> = (u8, &'a [u8], &'a [u8], &'a [u8]);
 
 fn ids(numbers: &[u8]) -> Vec<NodeId> {

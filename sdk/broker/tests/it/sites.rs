@@ -28,7 +28,7 @@ fn a_node_uses_the_server_by_which_it_has_come() {
     let told = access(&rig, other);
     assert_eq!((told.servers, told.relay), (vec![stun], vec![[20, 0, 0, 2].into()]));
 
-    // That server has no second address to prove with that the node can be reached.
+    // The other server has no second address for dial-backs.
     rig.observe(own, "20.0.0.11:7000");
     rig.observe(other, "20.0.0.12:7000");
     let dialled = rig.log.iter().filter_map(|output| match output {
@@ -49,7 +49,7 @@ fn a_node_uses_the_server_by_which_it_has_come() {
     assert_eq!(relayed, Some(vec![addr("20.0.0.2:50001")]));
 }
 
-/// Who uses this server's STUN server and relay learns their new addresses by joining anew. Nobody else is disturbed.
+/// Members that use this server's STUN server and relay learn their new addresses by joining anew. Nobody else is disturbed.
 #[test]
 fn members_join_anew_when_the_server_has_moved() {
     let mut rig = Rig::new(EffectiveNetwork::Public);

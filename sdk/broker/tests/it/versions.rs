@@ -37,7 +37,7 @@ fn is_welcome(rig: &Rig, conn: ConnId) -> bool {
     rig.sent(conn).any(|message| matches!(message, ServerMessage::Welcome(_)))
 }
 
-/// It tells no revision, and signs the members of its hello, written anew.
+/// A node of the first release tells no revision, and signs the members of its hello, written anew.
 #[test]
 fn an_old_node_joins() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
@@ -51,8 +51,8 @@ fn an_old_node_joins() {
     assert!(is_welcome(&rig, conn), "{:?}", rig.refusal(conn));
 }
 
-/// It sends types and members that this server does not know, and signs the frames. What somebody else has changed in
-/// them is noticed, although it is not understood.
+/// A newer node sends types and members that this server does not know, and signs the frames. Tampering with them is noticed,
+/// although they are not understood.
 #[test]
 fn a_newer_node_joins() {
     for (is_changed, refusal) in [(false, None), (true, Some(Code::BadSignature))] {

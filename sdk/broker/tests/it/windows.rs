@@ -1,4 +1,4 @@
-//! What an introduction says of the peers' NATs: both behaviours, and where ports may be guessed.
+//! The NAT information in an introduction: both behaviours, and the ports that may be guessed.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use meetpoint_broker::ConnId;
@@ -86,9 +86,8 @@ fn a_blind_ticket_is_followed_by_one_that_sees() {
     }
 }
 
-/// Two who can be met by a relay are introduced before anybody has seen where they are. When that is known they are
-/// introduced once more, unless they have met, or the other one has no such address; and so they are where who has
-/// asked turns out to be elsewhere by then.
+/// Two nodes that can meet by a relay are introduced before they are observed. After an observation they are introduced once more,
+/// unless they have met or the peer has no address of that family. They also are if the asker turns out to have moved.
 #[test]
 fn who_is_seen_later_is_introduced_once_more() {
     let cases: [(bool, &[&str], &[usize]); 3] = [

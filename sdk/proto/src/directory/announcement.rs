@@ -1,4 +1,4 @@
-//! What a node says of itself, besides its blocks: that it is there, where others reach it, and what it has done so far.
+//! A node's description of itself, besides its blocks: its presence, its addresses, and its metrics.
 //!
 //! A node that speaks only HTTP is present by its announcements, and may join by the first one, with a [`Voucher`].
 
@@ -17,64 +17,64 @@ use crate::seed::is_host_and_port;
 use crate::token::JoinToken;
 use crate::wire::{MAX_CAPABILITIES, MAX_TEXT_LEN};
 
-/// Addresses of a node.
+/// Most addresses of a node.
 pub const MAX_ADDRESSES: usize = 8;
 
-/// What a node says of itself.
+/// A node's description of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Announcement {
-    /// Where others reach it: `host:port`, at most [`MAX_ADDRESSES`].
+    /// The addresses at which others reach the node: `host:port`, at most [`MAX_ADDRESSES`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<String>,
-    /// Where it is, in the operator's words: printable, at most [`MAX_TEXT_LEN`] bytes.
+    /// The node's region, in the operator's terms: printable, at most [`MAX_TEXT_LEN`] bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    /// Its software version, as short.
+    /// The node's software version, with the same bounds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// What it can do: names, at most [`MAX_CAPABILITIES`].
+    /// The node's capabilities: names, at most [`MAX_CAPABILITIES`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub capabilities: Vec<String>,
-    /// What it has done so far.
+    /// The node's counters since its start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metrics: Option<NodeMetrics>,
-    /// It has a control connection, which alone says whether it is present.
+    /// Whether the node has a control connection, which then alone decides whether it is present.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub connected: bool,
-    /// How it joins, unless it is registered.
+    /// The request to join, for a node that is not registered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub join: Option<JoinRequest>,
 }
 
-/// How a node joins by its announcement.
+/// A node's request to join, in its announcement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct JoinRequest {
-    /// The name that it wants.
+    /// The name that the node wants.
     pub name: String,
-    /// Its right to join. An open cluster needs none.
+    /// The node's right to join. An open cluster needs none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub voucher: Option<Voucher>,
 }
 
-/// What a node has done since its start.
+/// A node's counters since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct NodeMetrics {
-    /// Since its start, in milliseconds.
+    /// The time since the node's start, in milliseconds.
     #[serde(deserialize_with = "number::required")]
     pub uptime_ms: u64,
-    /// Nodes to which it is connected.
+    /// The number of connected peers.
     #[serde(deserialize_with = "number::required")]
     pub peers: u64,
-    /// Bytes of blocks that it has received.
+    /// Bytes of blocks received.
     #[serde(deserialize_with = "number::required")]
     pub bytes_in: u64,
-    /// Bytes of blocks that it has sent.
+    /// Bytes of blocks sent.
     #[serde(deserialize_with = "number::required")]
     pub bytes_out: u64,
-    /// Storage operations that it has done.
+    /// Storage operations completed.
     #[serde(deserialize_with = "number::required")]
     pub operations_done: u64,
     /// Storage operations that have failed.
@@ -86,10 +86,10 @@ pub struct NodeMetrics {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum AnnouncementError {
-    /// Too many.
+    /// Too many addresses.
     #[error("addresses: at most {MAX_ADDRESSES}, these are {0}")]
     Addresses(usize),
-    /// No `host:port`.
+    /// An address is not `host:port`.
     #[error(
         "addresses: {0:?} is not HOST:PORT, as in 192.0.2.1:9000, [2001:db8::1]:9000 or store.example:9000"
     )]
@@ -97,7 +97,7 @@ pub enum AnnouncementError {
     /// Empty, too long, or with control characters.
     #[error("{0}: 1 to {MAX_TEXT_LEN} bytes without control characters")]
     Text(&'static str),
-    /// Too many, the same one twice, or one that is no name.
+    /// Too many capabilities, a duplicate, or one that is no name.
     #[error("capabilities: at most {MAX_CAPABILITIES} different names of letters, digits, '.', '_' or '-'")]
     Capabilities,
 }
@@ -130,8 +130,8 @@ impl Announcement {
     }
 }
 
-/// Lets one node join a cluster under one name, as long as the join token is valid. Who has the token signs it, so the token itself is never
-/// sent.
+/// Lets one node join a cluster under one name, as long as the join token is valid. The token's holder signs the voucher, so the
+/// token itself is never sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Voucher {

@@ -1,8 +1,8 @@
-//! How a program keeps a copy of what a directory knows: of all metadata, and of all temperatures.
+//! Replicates a directory's metadata and temperatures to a program that keeps a copy.
 //!
-//! Each change of a block's metadata has a [`Version`], which is larger than all before. A program asks for the changes after the version that
-//! it had last. If the server can't tell these any more, both compare digests of ranges of hashes, and only what differs is sent.
-//! [`MetadataCopy`] and [`TemperatureCopy`] are the program's side.
+//! Each change of a block's metadata has a [`Version`], which is larger than all before. A program asks for the changes after the
+//! version that it had last. If the server can't tell these any more, both compare digests of ranges of hashes, and only the
+//! differences are sent. [`MetadataCopy`] and [`TemperatureCopy`] are the program's side.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,14 +16,15 @@ use thiserror::Error;
 
 use super::{BlockHash, BlockId, Metadata};
 
-/// Ranges of a question.
+/// Most ranges in a question.
 pub const MAX_RANGES: usize = 1_000;
-/// After so many half-lives without use less than a millionth of a temperature is left, and a block is as if it had never been used.
+/// After this many half-lives without use less than a millionth of a temperature is left, and a block is as if it had never been
+/// used.
 pub const HALF_LIVES: u32 = 20;
 /// Digits of a hash.
 const MAX_DIGITS: u8 = 16;
 
-/// The place of a change among all changes of metadata. As text 16 hexadecimal digits.
+/// The position of a change among all changes of metadata. As text 16 hexadecimal digits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Version(pub u64);
@@ -51,7 +52,7 @@ impl TryFrom<String> for Version {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct HashPrefix {
-    /// The first hash that begins so.
+    /// The first hash with this prefix.
     first: u64,
     digits: u8,
 }
@@ -62,7 +63,7 @@ pub struct HashPrefix {
 pub struct HashPrefixError;
 
 impl HashPrefix {
-    /// All hashes that begin so.
+    /// All hashes with this prefix.
     #[must_use]
     pub fn range(self) -> RangeInclusive<u64> {
         let rest = u64::MAX.checked_shr(4 * u32::from(self.digits)).unwrap_or(0);
@@ -108,18 +109,18 @@ impl TryFrom<String> for HashPrefix {
     }
 }
 
-/// What a program has in a range.
+/// The digest of a program's copy in one range of hashes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RangeDigest {
-    /// Which hashes.
+    /// The range of hashes.
     pub range: HashPrefix,
-    /// See [`VersionDigest`].
+    /// The range's [`VersionDigest`].
     pub digest: String,
 }
 
-/// The digest of a range: the first 16 hexadecimal digits of the SHA-256 of its blocks' versions, as texts behind each other in the order of the
-/// blocks' hashes.
+/// The digest of a range: the first 16 hexadecimal digits of the SHA-256 of its blocks' versions, concatenated as texts in the
+/// order of the blocks' hashes.
 #[derive(Debug, Clone, Default)]
 pub struct VersionDigest(Sha256);
 
@@ -129,21 +130,22 @@ impl VersionDigest {
         self.0.update(String::from(version));
     }
 
-    /// The digest of all that were added.
+    /// The digest of all versions that were added.
     #[must_use]
     pub fn finish(self) -> String {
         HEXLOWER.encode(&self.0.finalize()[..8])
     }
 }
 
-/// What a program asks of the metadata: the changes after a version, or what differs in ranges.
+/// A program's request for metadata: the changes after a version, or the differences in ranges.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MetadataQuestion {
-    /// [`MetadataAnswer::next`] of the last answer. `None`: it has nothing yet.
+    /// [`MetadataAnswer::next`] of the last answer. `None`: the program has nothing yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<Version>,
-    /// If there are any, the answer is about these, and `after` does not count. [`MAX_RANGES`] at most, none of them within another one.
+    /// Ranges to compare. If there are any, the answer is about these, and `after` does not count. [`MAX_RANGES`] at most, none of
+    /// them within another one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ranges: Vec<RangeDigest>,
 }
@@ -171,15 +173,15 @@ pub struct MetadataAnswer {
 pub struct VersionedMetadata {
     /// The hash of the block.
     pub hash: BlockHash,
-    /// Of its metadata.
+    /// The version of the block's metadata.
     pub version: Version,
-    /// Its id. `None`: the directory has forgotten it.
+    /// The block's id. `None`: the directory has forgotten the block.
     pub block_id: Option<BlockId>,
-    /// `None`: likewise.
+    /// The metadata. `None`: the directory has forgotten the block.
     pub metadata: Option<Metadata>,
 }
 
-/// What a program asks of the temperatures.
+/// A program's request for temperatures.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TemperatureQuestion {
@@ -197,31 +199,31 @@ pub struct TemperatureQuestion {
 pub struct TemperatureAnswer {
     /// Blocks that were used. All others only cool.
     pub items: Vec<BlockHeat>,
-    /// Ask for what is after this next.
+    /// The cursor for the next request.
     pub next: HeatPlace,
     /// There is more now.
     pub more: bool,
-    /// After so many milliseconds without use a block is half as hot.
+    /// After this many milliseconds without use a block is half as hot.
     pub half_life_ms: u64,
 }
 
-/// How hot a block was when it was used last.
+/// A block's temperature at its last use.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockHeat {
-    /// Which.
+    /// The block.
     pub block_id: BlockId,
     /// Uses, of which older ones count less.
     pub temperature: f64,
-    /// When it was that, in milliseconds since 1970.
+    /// The time of this temperature, in milliseconds since 1970.
     pub at: u64,
 }
 
-/// A place in the list of blocks by the minute of their last use. As text 40 hexadecimal digits.
+/// A cursor in the list of blocks by the minute of their last use. As text 40 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct HeatPlace {
-    /// Since 1970.
+    /// Minutes since 1970.
     pub minute: u32,
     /// The [key](super::block_key) of the last block.
     pub block: [u8; 16],
@@ -259,7 +261,7 @@ impl MetadataCopy {
         self.blocks.values().map(|(_, id, metadata)| (id, metadata))
     }
 
-    /// What to ask next.
+    /// The next request.
     #[must_use]
     pub fn question(&self) -> MetadataQuestion {
         let ranges = self.open.iter().rev().take(MAX_RANGES);
@@ -294,7 +296,7 @@ impl MetadataCopy {
             }
         }
         self.open.extend(split.into_iter().filter_map(HashPrefix::parts).flatten());
-        // What changes during a comparison comes again after it.
+        // Changes during a comparison are sent again after it.
         if !was_comparing {
             self.next = Some(next);
         }
@@ -309,14 +311,14 @@ impl MetadataCopy {
 /// stored.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct TemperatureCopy {
-    /// How hot each was, and when.
+    /// Each block's temperature, and its time.
     blocks: BTreeMap<BlockId, (f64, u64)>,
     half_life_ms: u64,
     next: Option<HeatPlace>,
 }
 
 impl TemperatureCopy {
-    /// What to ask next.
+    /// The next request.
     #[must_use]
     pub fn question(&self) -> TemperatureQuestion {
         TemperatureQuestion { after: self.next, since: None }
@@ -334,7 +336,7 @@ impl TemperatureCopy {
         more
     }
 
-    /// How hot a block is at a time, in milliseconds since 1970: 0 if it was not used for long.
+    /// A block's temperature at a time, in milliseconds since 1970: 0 if it was not used for long.
     #[must_use]
     pub fn temperature(&self, id: &BlockId, now_ms: u64) -> f64 {
         let cooled = |(temperature, at_ms): &(f64, u64)| {

@@ -1,6 +1,7 @@
-//! Which blocks too few present nodes have, as that changes.
+//! Changes of the list of under-replicated ("rare") blocks, which too few present nodes have.
 //!
-//! Who watches reads the server's list regularly, and [`changes`] tells what differs from the list before. The order of the list never changes.
+//! A watcher reads the server's list regularly, and [`changes`] returns the differences from the previous list. The order of the
+//! list never changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,11 +14,11 @@ use super::BlockId;
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct RareBlock {
-    /// Its id.
+    /// The block's id.
     pub block_id: BlockId,
-    /// How many present nodes have it. If there are none, it can't be fetched now.
+    /// The number of present nodes that have the block. If there are none, it can't be fetched now.
     pub active_holders: usize,
-    /// How many nodes should have it.
+    /// The number of nodes that should have the block.
     pub redundancy: u32,
 }
 
@@ -29,7 +30,7 @@ impl RareBlock {
     }
 }
 
-/// What differs between two lists of rare blocks.
+/// The differences between two lists of rare blocks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Changes {
     /// Blocks that are not rare any more: enough present nodes have them, or they are no longer in the directory.
@@ -38,8 +39,8 @@ pub struct Changes {
     pub rare: Vec<RareBlock>,
 }
 
-/// What is to be told after `told`, if the blocks of `rare` are rare now. If that list is not whole, blocks behind its end are neither rare nor
-/// well: they are told again when they are in the list.
+/// The changes from the list `told` to the list `rare`. If that list is not whole, blocks behind its end count as neither rare nor
+/// well: they are reported again when they are in the list.
 #[must_use]
 pub fn changes(told: &[RareBlock], rare: &[RareBlock], is_whole: bool) -> Changes {
     let listed: BTreeSet<&BlockId> = rare.iter().map(|block| &block.block_id).collect();

@@ -1,8 +1,8 @@
 //! A sketch of a set of blocks, from which the differences to another set can be read.
 //!
-//! It is an invertible Bloom lookup table (Goodrich and Mitzenmacher, 2011). Each block is in three cells, and a cell has the sum of its
-//! blocks. When one sketch is subtracted from another one of the same size, what both sets have is gone. So the size depends on the number
-//! of differences and not on that of the blocks.
+//! The sketch is an invertible Bloom lookup table (Goodrich and Mitzenmacher, 2011). Each block is in three cells, and a cell has
+//! the sum of its blocks. When one sketch is subtracted from another one of the same size, the common blocks cancel out. So the
+//! size depends on the number of differences and not on that of the blocks.
 
 use super::BlockHash;
 
@@ -17,10 +17,10 @@ const CELLS_PER_DIFFERENCE: f64 = 1.4;
 /// Cells beyond that, for the chance in small tables.
 const SPARE_CELLS: usize = 36;
 
-/// See the module.
+/// An invertible Bloom lookup table of block hashes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sketch {
-    /// A multiple of three.
+    /// The cells. Their number is a multiple of three.
     cells: Vec<Cell>,
 }
 
@@ -28,43 +28,43 @@ pub struct Sketch {
 struct Cell {
     /// The exclusive or of all hashes.
     hashes: u64,
-    /// The same of their checks, which tell a single hash from several.
+    /// The exclusive or of the hashes' checks, which tell a single hash from several.
     checks: u32,
-    /// How many there are.
+    /// The number of hashes.
     count: i32,
 }
 
-/// What two sets do not have in common.
+/// The symmetric difference of two sets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Difference {
-    /// Only in the first one.
+    /// The hashes that only the first set has.
     pub first: Vec<BlockHash>,
-    /// Only in the second one.
+    /// The hashes that only the second set has.
     pub second: Vec<BlockHash>,
 }
 
 /// The sketches have too few cells for their differences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TooSmall {
-    /// About how many differences there are.
+    /// The estimated number of differences.
     pub differences: usize,
 }
 
 impl Sketch {
-    /// An empty one, of at most [`MAX_CELLS`].
+    /// An empty sketch, of at most [`MAX_CELLS`] cells.
     #[must_use]
     pub fn new(cells: usize) -> Self {
         let cells = cells.clamp(PLACES, MAX_CELLS).next_multiple_of(PLACES);
         Self { cells: vec![Cell::default(); cells] }
     }
 
-    /// The cells that so many differences need.
+    /// The cells that this many differences need.
     #[must_use]
     pub fn cells_for(differences: usize) -> usize {
         ((differences as f64 * CELLS_PER_DIFFERENCE) as usize).saturating_add(SPARE_CELLS)
     }
 
-    /// How many cells it has.
+    /// The number of cells.
     #[must_use]
     pub fn cells(&self) -> usize {
         self.cells.len()
@@ -102,7 +102,7 @@ impl Sketch {
         if is_solved { Ok(difference) } else { Err(too_small) }
     }
 
-    /// Adds a block so many times to its cells, and tells which these are.
+    /// Adds a block `count` times to its cells, and returns their indices.
     fn change(&mut self, hash: BlockHash, count: i32) -> [usize; PLACES] {
         let third = self.cells.len() / PLACES;
         let places = std::array::from_fn(|place| {
@@ -113,14 +113,14 @@ impl Sketch {
         places
     }
 
-    /// About how many blocks there are in a difference. Each adds one to the variance of the counts in each third.
+    /// Estimates the number of blocks in a difference. Each adds one to the variance of the counts in each third.
     fn estimate(&self) -> usize {
         let counts = || self.cells.iter().map(|cell| f64::from(cell.count));
         let mean = counts().sum::<f64>() / self.cells.len() as f64;
         (counts().map(|count| (count - mean).powi(2)).sum::<f64>() / PLACES as f64) as usize
     }
 
-    /// Its cells one after the other, each with its hashes, checks and count; all big-endian.
+    /// The cells one after the other, each with its hashes, checks and count; all big-endian.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let cells = self.cells.iter().flat_map(|cell| {
@@ -187,7 +187,7 @@ mod tests {
         sketch
     }
 
-    /// The constants hold what they say: at most one in twenty sketches of the right size fails.
+    /// The constants are right: at most one in twenty sketches of the right size fails.
     #[test]
     fn a_sketch_of_the_right_size_is_solved() {
         for (differences, attempts) in [(0, 10), (1, 500), (10, 2_000), (100, 1_000), (5_000, 20)] {
@@ -212,7 +212,7 @@ mod tests {
         }
     }
 
-    /// Whoever sends a sketch may have made it up.
+    /// The sender of a sketch may have made it up.
     #[test]
     fn a_sketch_of_no_set_comes_to_an_end() {
         let cell = |hash: BlockHash| Cell { hashes: hash.0, checks: check(hash), count: 1 };

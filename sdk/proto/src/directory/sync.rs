@@ -1,4 +1,4 @@
-//! How a node and the server find out what differs between the blocks that the node has and those that the directory knows of it.
+//! Set reconciliation between the blocks that a node has and the blocks that the directory lists for it.
 //!
 //! The node asks [`Question`]s, each about a range of hashes, and the server answers by the differences. If there are more than the
 //! question's sketch has room for, it says about how many, and the node asks again with a larger sketch, or in parts.
@@ -12,24 +12,24 @@ use thiserror::Error;
 use super::sketch::{Difference, MAX_CELLS, Sketch, TooSmall};
 use super::{BlockHash, BlockId};
 
-/// Bytes of a question at most.
+/// Longest question, in bytes.
 pub const MAX_QUESTION_LEN: usize = RANGE_LEN + 16 * MAX_CELLS;
 const RANGE_LEN: usize = 16;
 /// Blocks that a range has at most, so that the server reads them in about a second.
 const MAX_BLOCKS: usize = 1_000_000;
 /// Differences of a question, so that its sketch has not more than [`MAX_CELLS`].
 const MAX_DIFFERENCES: usize = 11_000;
-/// Cells of the first question about a range: one for so many blocks, which suffices if 2 % differ...
+/// Cells of the first question about a range: one for this many blocks, which suffices if 2 % differ...
 const BLOCKS_PER_CELL: usize = 32;
 /// ...but not more than an estimate needs to be right within some percent.
 const ESTIMATE_CELLS: usize = 2_048;
 /// Questions of a comparison: enough for twenty million differences.
 const MAX_QUESTIONS: usize = 4_096;
 
-/// What a node has in a range of hashes.
+/// A sketch of a node's blocks in a range of hashes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
-    /// Which hashes it is about.
+    /// The range of hashes.
     pub range: RangeInclusive<u64>,
     /// The node's blocks among them.
     pub sketch: Sketch,
@@ -52,7 +52,8 @@ impl Question {
         (!range.is_empty()).then_some(Self { range, sketch: Sketch::decode(sketch)? })
     }
 
-    /// Compares the node's blocks with what is known of them. `first` of the difference is what only the node has.
+    /// Compares the node's blocks with those that the directory lists. `first` of the difference has the blocks that only the node
+    /// has.
     ///
     /// # Errors
     /// [`TooSmall`] if the sketch has no room for the differences.
@@ -63,13 +64,13 @@ impl Question {
     }
 }
 
-/// What the server answers.
+/// The server's answer to a [`Question`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Answer {
     /// How many blocks the directory knows of the node in the range. If none, all are to be announced.
     pub known: usize,
-    /// There are more differences than the sketch has room for: about so many. The lists are empty then.
+    /// The estimated number of differences, if the sketch has no room for them. The lists are empty then.
     pub too_many: Option<usize>,
     /// Blocks that the directory does not know of the node.
     pub announce: Vec<BlockHash>,
@@ -87,10 +88,10 @@ pub struct Endless;
 pub struct Comparison {
     /// The node's blocks, in order.
     hashes: Vec<BlockHash>,
-    /// What is to be asked, and with how many cells.
+    /// The ranges that are still to be compared, each with its number of cells.
     open: Vec<(RangeInclusive<u64>, usize)>,
     questions: usize,
-    /// What was found so far.
+    /// The blocks to announce that were found so far.
     announce: Vec<BlockHash>,
     withdraw: Vec<BlockId>,
 }
@@ -154,7 +155,7 @@ impl Comparison {
         Ok(())
     }
 
-    /// What to announce, in order, and what to withdraw.
+    /// The blocks to announce, in order, and the blocks to withdraw.
     #[must_use]
     pub fn found(mut self) -> (Vec<BlockHash>, Vec<BlockId>) {
         self.announce.sort_unstable();

@@ -6,10 +6,10 @@ use super::fits;
 use crate::addr::{self, AddressClass};
 use crate::code::Code;
 
-/// What the user says of the node's address (`--node-addr`).
+/// The address that the user has given for the node (`--node-addr`), compared with the one that the server sees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Named {
-    /// Nothing.
+    /// The user has given none.
     No,
     /// The address that the server sees.
     AsSeen,
@@ -31,15 +31,15 @@ pub enum AddressOutcome {
 /// One row of [`ADDRESS`]. An empty list means "any".
 #[derive(Debug)]
 pub struct AddressRow {
-    /// Stable.
+    /// The row's stable name.
     pub name: &'static str,
-    /// What the user says.
+    /// The address that the user has given.
     pub named: &'static [Named],
     /// The class of the address that the server sees.
     pub seen: &'static [AddressClass],
     /// Whether the node itself uses that address; `None`: either way.
     pub own: Option<bool>,
-    /// What follows.
+    /// The outcome.
     pub outcome: AddressOutcome,
 }
 

@@ -5,7 +5,7 @@ use crate::addr::AddressClass;
 use crate::code::Code;
 use crate::network::{ClusterNetwork, EffectiveNetwork, Evidence, NetworkClass, NetworkType};
 
-/// What the admission table looks at.
+/// The inputs of the admission table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeFacts {
     /// The cluster's effective network at this moment.
@@ -15,18 +15,18 @@ pub struct NodeFacts {
     /// The class of the node's address. In an effectively PRIVATE cluster this is the class of the address that the server
     /// sees, because a public one is refused there even if a private node is behind it; else [`super::node_address`] has it.
     pub address: AddressClass,
-    /// What the node says of itself.
+    /// The network type that the node declares.
     pub declared: Option<NetworkType>,
 }
 
-/// What the admission table answers.
+/// The verdict of the admission table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Admission {
     /// Admitted, without STUN.
     Admit {
         /// The class.
         class: NetworkClass,
-        /// Its evidence.
+        /// The evidence for the class.
         evidence: Evidence,
     },
     /// Admitted for now; STUN decides ([`super::DISCOVERY`]).
@@ -38,7 +38,7 @@ pub enum Admission {
 /// One row of [`ADMISSION`]. An empty list means "any".
 #[derive(Debug)]
 pub struct AdmissionRow {
-    /// Stable.
+    /// The row's stable name.
     pub name: &'static str,
     /// Effective network.
     pub effective: EffectiveNetwork,
@@ -46,7 +46,7 @@ pub struct AdmissionRow {
     pub kinds: &'static [ClusterNetwork],
     /// Address classes; special-purpose addresses count as private.
     pub addresses: &'static [AddressClass],
-    /// What the node declares.
+    /// The network types that the node may declare.
     pub declared: &'static [Option<NetworkType>],
     /// The answer.
     pub verdict: Admission,
@@ -60,7 +60,7 @@ const DECLARED_PUBLIC: &[Option<NetworkType>] = &[Some(NetworkType::Public)];
 const DECLARED_PRIVATE: &[Option<NetworkType>] = &[Some(NetworkType::Private)];
 const NOT_DECLARED_PUBLIC: &[Option<NetworkType>] = &[None, Some(NetworkType::Private)];
 
-/// The table without the words of Rust that each row would repeat.
+/// Builds a row, so that the table need not repeat the fields' names.
 const fn row(
     name: &'static str,
     (effective, kinds): (EffectiveNetwork, &'static [ClusterNetwork]),

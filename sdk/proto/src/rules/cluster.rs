@@ -3,17 +3,17 @@
 use crate::code::Code;
 use crate::network::{ClusterNetwork, EffectiveNetwork};
 
-/// What the rules know of a seed. Whether it is up is not among it, since that changes nothing.
+/// The facts about a seed that the rules use. Whether it is up is not among them, since that changes nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SeedFacts {
-    /// It is public and reachable: the operator says so and nothing contradicts, or it is proven.
+    /// The seed is public and reachable: the operator says so and nothing contradicts, or it is proven.
     pub public: bool,
 }
 
-/// What a row demands of a cluster's seeds.
+/// A row's condition on a cluster's seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Seeds {
-    /// Nothing.
+    /// No condition.
     Any,
     /// There is none.
     None,
@@ -26,11 +26,11 @@ pub enum Seeds {
 /// One row of [`CLUSTER`].
 #[derive(Debug)]
 pub struct ClusterRow {
-    /// Stable.
+    /// The row's stable name.
     pub name: &'static str,
     /// The cluster's type.
     pub kind: ClusterNetwork,
-    /// Its seeds.
+    /// The condition on the cluster's seeds.
     pub seeds: Seeds,
     /// The effective network, or why there can't be such a cluster.
     pub outcome: Result<EffectiveNetwork, Code>,

@@ -1,4 +1,4 @@
-//! The class that follows from the STUN discovery, and what a mapping tells about a NAT.
+//! The class that follows from the STUN discovery, and the meaning of a mapping for the NAT's behavior.
 
 use crate::code::Code;
 use crate::network::{Evidence, Mapping, NetworkClass};
@@ -8,11 +8,11 @@ use crate::network::{Evidence, Mapping, NetworkClass};
 pub struct Discovery {
     /// The class as long as the node is observed but not proven to be reachable.
     pub answered: NetworkClass,
-    /// It must be proven to be reachable within [`super::PROBATION_MS`].
+    /// The node must be proven to be reachable within [`super::PROBATION_MS`].
     pub must_prove: bool,
 }
 
-/// What STUN found.
+/// The result of the STUN discovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StunOutcome {
     /// Nothing was observed in time.
@@ -44,9 +44,9 @@ pub enum Becomes {
 /// One row of [`DISCOVERY`]; `None` means "either way".
 #[derive(Debug)]
 pub struct DiscoveryRow {
-    /// Stable.
+    /// The row's stable name.
     pub name: &'static str,
-    /// What was found.
+    /// The result of the discovery.
     pub outcome: StunOutcome,
     /// The node has to prove that it is reachable.
     pub must_prove: Option<bool>,
@@ -107,9 +107,9 @@ pub const DISCOVERY: &[DiscoveryRow] = &[
 pub struct Found {
     /// The class.
     pub class: NetworkClass,
-    /// Its evidence.
+    /// The evidence for the class.
     pub evidence: Evidence,
-    /// It can only be relayed.
+    /// Whether the node can only be relayed.
     pub relayed: bool,
 }
 
@@ -175,19 +175,19 @@ pub enum Punchable {
 /// One row of [`EVIDENCE`].
 #[derive(Debug)]
 pub struct EvidenceRow {
-    /// Stable.
+    /// The row's stable name.
     pub name: &'static str,
-    /// What was seen.
+    /// The mapped addresses that were seen.
     pub mapped: Mapped,
-    /// What it is called (RFC 4787).
+    /// The names of this mapping behavior (RFC 4787).
     pub mapping: &'static [Mapping],
-    /// With which peers it connects.
+    /// The peers that hole punching connects the node with.
     pub punchable: Punchable,
-    /// In words.
+    /// The meaning, for people.
     pub meaning: &'static str,
 }
 
-/// What a mapping tells about a node's NAT.
+/// The NAT behavior that follows from a node's mapped addresses.
 pub const EVIDENCE: &[EvidenceRow] = &[
     EvidenceRow {
         name: "mapping/own",
@@ -219,7 +219,7 @@ pub const EVIDENCE: &[EvidenceRow] = &[
     },
 ];
 
-/// The row of [`EVIDENCE`] for what was seen.
+/// The row of [`EVIDENCE`] for these mapped addresses.
 #[must_use]
 pub fn evidence(mapped: Mapped) -> Option<&'static EvidenceRow> {
     EVIDENCE.iter().find(|row| row.mapped == mapped)

@@ -5,11 +5,11 @@
 //! contain it.
 //!
 //! * [`CLUSTER`]: a cluster's effective network, by its type and its seeds.
-//! * [`SEED`]: a seed's class, by what the user says and by its address.
+//! * [`SEED`]: a seed's class, by the user's declaration and by its address.
 //! * [`ADDRESS`]: the address from which a node's class comes.
 //! * [`ADMISSION`]: which nodes are admitted, and with which class.
 //! * [`DISCOVERY`]: the class that follows from the STUN discovery.
-//! * [`EVIDENCE`]: what a mapping tells about a node's NAT.
+//! * [`EVIDENCE`]: the NAT behavior that follows from a node's mapped addresses.
 //!
 //! How the facts are found is not decided here, and neither is time measured: the broker counts [`PROBATION_MS`].
 
@@ -33,8 +33,8 @@ pub use seed::{SEED, SeedOutcome, SeedRow, SeedWord, seed, seed_check};
 /// at its new address in far less.
 pub const PROBATION_MS: u64 = 60_000;
 
-/// A packet is unsolicited if the node has sent nothing to its source for so long: five times as long as a NAT should
-/// remember a packet (RFC 4787, REQ-5).
+/// A packet is unsolicited if the node has sent nothing to its source for this long: five times as long as a NAT should remember a
+/// packet (RFC 4787, REQ-5).
 pub const UNSOLICITED_MS: u64 = 600_000;
 
 /// True if the row's list is empty, which means "any", or has the value.

@@ -1,20 +1,20 @@
-//! A seed's class: what the user says counts unless its address contradicts.
+//! A seed's class: the user's declaration counts unless the seed's address contradicts it.
 
 use super::{SeedFacts, fits};
 use crate::addr::AddressClass;
 use crate::code::Code;
 use crate::network::{Evidence, NetworkClass, NetworkType};
 
-/// What the user says of a seed.
+/// The user's declaration of a seed's network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeedWord {
-    /// It was declared PUBLIC.
+    /// The seed was declared PUBLIC.
     Public,
-    /// It was declared PRIVATE.
+    /// The seed was declared PRIVATE.
     Private,
-    /// The operator lists it among the cluster's seeds and does not declare its network.
+    /// The operator lists the seed among the cluster's seeds and does not declare its network.
     Listed,
-    /// It registered itself, and the operator has not approved it.
+    /// The seed has registered itself, and the operator has not approved it.
     None,
 }
 
@@ -23,25 +23,25 @@ pub enum SeedWord {
 pub enum SeedOutcome {
     /// The declaration contradicts the address.
     Mismatch(Code),
-    /// It has this class.
+    /// The seed has this class.
     Counts {
         /// The class.
         class: NetworkClass,
-        /// Its evidence.
+        /// The evidence for the class.
         evidence: Evidence,
     },
-    /// It is not public until it is proven to be.
+    /// The seed is not public until it is proven to be.
     Discover,
 }
 
 /// One row of [`SEED`]. An empty list means "any".
 #[derive(Debug)]
 pub struct SeedRow {
-    /// Stable.
+    /// The row's stable name.
     pub name: &'static str,
-    /// What the user says of it.
+    /// The user's declaration.
     pub words: &'static [SeedWord],
-    /// What its address is; special-purpose addresses count as private.
+    /// The class of the seed's address; special-purpose addresses count as private.
     pub addresses: &'static [AddressClass],
     /// The outcome.
     pub outcome: SeedOutcome,

@@ -1,16 +1,16 @@
 //! Proves a cluster secret over a TLS channel whose certificate nobody has verified.
 //!
-//! TLS derives 32 bytes from the keys of each channel that only its two ends can know (`tls-exporter`, RFC 9266). Each side sends an
-//! HMAC of them under the cluster secret: the node in a header of its request for the control channel, the server in the same
-//! header of its answer. Somebody between them has one channel to the node and another one to the server, so what he passes
-//! on fits neither.
+//! TLS derives 32 bytes from the keys of each channel that only its two ends can know (`tls-exporter`, RFC 9266). Each side sends
+//! an HMAC of them under the cluster secret: the node in a header of its request for the control channel, the server in the same
+//! header of its answer. Somebody between them has one channel to the node and another one to the server, so a proof passed on from
+//! one channel does not fit the other.
 //!
 //! * Each direction has a label of its own, so a proof can't be sent back to the side that made it.
 //! * The HMAC's key is derived from the secret and the cluster's name, so both sides also mean the same cluster. Neither name
 //!   nor key of the node is sent before the server has proven itself.
 //! * The server answers only a valid proof, so a stranger learns nothing from it. A node shows its proof to any server that it
-//!   connects to. Who answers in place of the server can then test guesses of the secret without asking anybody. That is of no use
-//!   against 256 random bits, but it is against a secret that a person has thought up.
+//!   connects to. An impostor that answers in place of the server can then test guesses of the secret without asking anybody. That
+//!   is of no use against 256 random bits, but it is against a secret that a person has thought up.
 //!
 //! Only channels of TLS 1.3 count: in older versions two channels can have the same keys.
 
@@ -54,7 +54,7 @@ impl Side {
 }
 
 impl ChannelBinding {
-    /// Its length in bytes.
+    /// The binding's length in bytes.
     pub const LEN: usize = 32;
 
     /// From the bytes that TLS exports.
@@ -143,7 +143,7 @@ mod tests {
             let is_answered = answer.is_some_and(|proof| channel.is_answered(&proof.to_string(), node));
             assert_eq!(is_answered, expect, "{number}");
         }
-        // What the node has sent does not prove the server.
+        // The node's own header does not prove the server.
         assert!(!channel.is_answered(&channel.request(&old), &old));
         for hostile in ["", ",", "differs", "é", &"a,".repeat(10_000)] {
             assert_eq!(channel.answer(hostile, &old), None);

@@ -7,7 +7,7 @@ use super::{Challenge, ClientMessage, Hello, ServerMessage, encode};
 /// SHA-256 of the frame in which a hello or a challenge came. Only its receiver has it; the sender knows the frame, which
 /// is the message as [`encode`] writes it.
 ///
-/// It is no part of what a message says, so all of them are equal.
+/// The digest is no part of a message's content, so all digests compare as equal.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct FrameDigest(Option<[u8; 32]>);
 

@@ -27,20 +27,20 @@ pub struct Hello {
     pub name: String,
     /// The node's key.
     pub node_id: NodeId,
-    /// Fresh.
+    /// A fresh nonce.
     pub nonce: Nonce,
-    /// The join token it means to use.
+    /// The join token that the node means to use.
     #[serde(default)]
     pub token: Option<TokenId>,
-    /// What it says of itself.
+    /// The network type that the node declares.
     #[serde(default)]
     pub declared: Option<NetworkType>,
     /// `--node-addr`.
     #[serde(default)]
     pub node_addr: Option<SocketAddr>,
-    /// The source address it uses towards the server.
+    /// The source address that the node uses towards the server.
     pub local_ip: IpAddr,
-    /// The cluster type it insists on.
+    /// The cluster type that the node insists on.
     #[serde(default)]
     pub expect: Option<ClusterNetwork>,
     /// The key lives only as long as the process: the registry may forget it with the session.
@@ -48,7 +48,7 @@ pub struct Hello {
     pub ephemeral: bool,
     /// The node's software version.
     pub version: String,
-    /// The cluster secrets it holds, the newest first. At most [`MAX_SECRETS`](super::MAX_SECRETS).
+    /// The cluster secrets that the node holds, the newest first. At most [`MAX_SECRETS`](super::MAX_SECRETS).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<SecretId>,
     /// The session to resume: it admits as the join token did, without a use of one.
@@ -57,7 +57,7 @@ pub struct Hello {
     /// A membership certificate of the cluster's home server, for servers that are not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<Box<CertificateText>>,
-    /// What it says of itself, for people and programs.
+    /// The node's description of itself, for people and programs.
     #[serde(default, skip_serializing_if = "Profile::is_empty")]
     pub profile: Profile,
     /// The node's [`REVISION`].
@@ -66,21 +66,21 @@ pub struct Hello {
     /// Tells a node that comes back from another process with the same key. Servers ignore it in a hello of revision 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<InstanceId>,
-    /// Of the frame that this came in.
+    /// The digest of the frame that this message came in.
     #[serde(skip)]
     pub digest: FrameDigest,
 }
 
-/// What a node says of itself, beyond the network.
+/// A node's description of itself, apart from its network.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Profile {
-    /// What it can do; names of at most 63 characters. At most [`MAX_CAPABILITIES`].
+    /// The node's capabilities: names of at most 63 characters. At most [`MAX_CAPABILITIES`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub capabilities: Vec<String>,
-    /// Where it runs: a name.
+    /// The name of the node's data centre.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub datacenter: Option<String>,
-    /// And where there: a name.
+    /// The name of the node's rack.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<String>,
     /// Anything else: names, and values without control characters. At most [`MAX_METADATA`] of
@@ -109,7 +109,7 @@ pub enum ProfileError {
 }
 
 impl Profile {
-    /// Nothing is said.
+    /// Whether no field is set.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -157,10 +157,10 @@ pub struct Proof {
     pub secrets: Vec<Mac>,
 }
 
-/// What the node has to sign, with its hello.
+/// The server's answer to hello. The node signs it together with its hello.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Challenge {
-    /// Fresh.
+    /// A fresh nonce.
     pub nonce: Nonce,
     /// The cluster's key.
     pub cluster_key: PublicKey,
@@ -170,13 +170,13 @@ pub struct Challenge {
     /// The server's [`REVISION`].
     #[serde(default, skip_serializing_if = "is_zero")]
     pub revision: u16,
-    /// Of the frame that this came in.
+    /// The digest of the frame that this message came in.
     #[serde(skip)]
     pub digest: FrameDigest,
 }
 
 impl Challenge {
-    /// One of this software's revision.
+    /// A challenge of this software's revision.
     #[must_use]
     pub fn new(nonce: Nonce, cluster_key: PublicKey, server_key: Option<PublicKey>) -> Self {
         Self { nonce, cluster_key, server_key, revision: REVISION, digest: FrameDigest::default() }
@@ -188,16 +188,16 @@ fn is_zero(number: &u16) -> bool {
     *number == 0
 }
 
-/// The node is a member.
+/// The server's last message of the handshake: the node is a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     /// By the cluster's key, [`crate::join::Domain::Welcome`]; or the server's, if the challenge named one.
     pub signature: Signature,
-    /// This stay.
+    /// The presence that begins.
     pub session: PresenceId,
     /// The cluster's type.
     pub kind: ClusterNetwork,
-    /// What it amounts to now.
+    /// The cluster's effective network.
     pub effective: EffectiveNetwork,
     /// The source address of this control connection, as the server sees it.
     pub observed: SocketAddr,
@@ -210,15 +210,15 @@ pub struct Welcome {
     pub stun: Option<StunAccess>,
     /// Silence after which either side gives the connection up.
     pub idle_timeout_ms: u32,
-    /// Names this membership when the node comes back. Absent: the one it came with goes on to.
+    /// Names this membership when the node comes back. Absent: the token that it came with stays valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: Option<ResumeToken>,
-    /// Who is no member any more although its certificate may say so. At most [`MAX_REVOCATIONS`](super::MAX_REVOCATIONS), the
-    /// newest; the server itself refuses all of them.
+    /// Removed nodes, whose certificates may not have expired yet. At most [`MAX_REVOCATIONS`](super::MAX_REVOCATIONS), the newest;
+    /// the server itself refuses all of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revoked: Vec<RevocationText>,
-    /// What another member found out about the NAT at the same address. It may be wrong, and is good for nothing but
-    /// the order of the node's own questions.
+    /// The behavior that another member has found for the NAT at the same address. It may be wrong, and only decides the order of
+    /// the node's own tests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<NatBehavior>,
     /// The server keeps leases. Servers of earlier releases and foreign servers do not.

@@ -1,4 +1,4 @@
-//! What two nodes are told of each other.
+//! The introduction that each of two nodes gets of the other.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -18,33 +18,33 @@ pub struct Introduction {
     pub ticket: TicketId,
     /// The peer's membership.
     pub certificate: CertificateText,
-    /// Where to try.
+    /// The peer's candidates.
     pub candidates: Vec<Candidate>,
     /// Keys the checks this side sends.
     pub send_key: TicketKey,
     /// Keys the checks this side receives.
     pub recv_key: TicketKey,
-    /// When to start, after arrival: the side with the shorter way waits for the other.
+    /// When to start, after arrival: the side with the shorter round trip waits for the other.
     pub start_in_ms: u32,
     /// How long checks may be sent, after arrival.
     pub expires_in_ms: u32,
     /// `false`: answer checks, but send none first (the other side is enough).
     pub active: bool,
-    /// What this side has told the server of its NAT.
+    /// The behavior of this side's NAT, as it has reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own: Option<NatBehavior>,
-    /// What the peer has.
+    /// The behavior of the peer's NAT, as the peer has reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<NatBehavior>,
-    /// Where the peer's NAT may let it come from, if that is not where it was observed. Checks may go there too, to
-    /// at most [`MAX_GUESSED_PORTS`](super::MAX_GUESSED_PORTS) of the ports.
+    /// The ports that the peer's NAT may use, if the peer will not send from its observed one. Checks may go there too, to at most
+    /// [`MAX_GUESSED_PORTS`](super::MAX_GUESSED_PORTS) of the ports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<PortWindow>,
     /// The peer's round trip to the server, in milliseconds, as far as it was measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_rtt_ms: Option<u32>,
-    /// Neither side has asked: the server sees whether the one can be reached by the other, and the way goes with
-    /// the ticket unless somebody uses it by then.
+    /// Neither side has asked: the server tests whether one can reach the other. The path ends with the ticket unless it is in use
+    /// by then.
     #[serde(default)]
     pub probe: bool,
 }
@@ -60,16 +60,16 @@ pub struct PortWindow {
     pub last: u16,
 }
 
-/// A place where a peer may be met.
+/// An address at which a peer may be reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Candidate {
-    /// What it is.
+    /// The candidate's type.
     pub kind: CandidateKind,
-    /// Where it is.
+    /// The candidate's address.
     pub addr: SocketAddr,
 }
 
-/// RFC 8445, section 5.1.1, in our words.
+/// The type of a candidate, after RFC 8445, section 5.1.1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CandidateKind {
@@ -79,7 +79,7 @@ pub enum CandidateKind {
     Srflx,
     /// An address that the user named or a router has mapped, with an IP that the server observed.
     Mapped,
-    /// One that the server relays for the node. Shown in [`ServerMessage::Candidates`](super::ServerMessage::Candidates) only, which nodes that do
-    /// not know it ignore.
+    /// An address that the server relays for the node. Shown in [`ServerMessage::Candidates`](super::ServerMessage::Candidates)
+    /// only, which nodes that do not know it ignore.
     Relay,
 }

@@ -21,7 +21,7 @@ pub const MAX_DECISION_BYTES: usize = 255;
 pub const MAX_DECISIONS_AT_ONCE: usize = 64;
 /// Decisions that one request can have forgotten.
 pub const MAX_FORGOTTEN: usize = 64;
-/// Decisions are remembered for so long, in milliseconds.
+/// Decisions are remembered for this long, in milliseconds.
 pub const DECISION_LIFE_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 /// Requests about leases that one node may have open.
 pub const MAX_LEASE_REQUESTS: usize = 128;
@@ -33,50 +33,50 @@ pub struct LeaseRequest {
     pub request: u32,
     /// The lease.
     pub name: String,
-    /// What is wanted.
+    /// The operation.
     pub ask: LeaseAsk,
 }
 
-/// What a node wants of a lease.
+/// An operation on a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum LeaseAsk {
-    /// Take it. If the same request was granted before, the answer is the same.
+    /// Take the lease. If the same request was granted before, the answer is the same.
     Take {
         /// Within [`LEASE_TTL_MS`].
         ttl_ms: u64,
-        /// Wait until it is free, rather than get [`LeaseAnswer::Held`].
+        /// Wait until the lease is free, rather than get [`LeaseAnswer::Held`].
         wait: bool,
     },
-    /// Hold it for another TTL.
+    /// Hold the lease for another TTL.
     Renew {
-        /// Of the grant.
+        /// The token of the grant.
         token: u64,
     },
-    /// Store this with it.
+    /// Store this state with the lease.
     Write {
-        /// Of the grant.
+        /// The token of the grant.
         token: u64,
         /// At most [`MAX_LEASE_STATE_BYTES`].
         state: LeaseState,
     },
-    /// Release it, or stop waiting for it.
+    /// Release the lease, or stop waiting for it.
     End {
-        /// The number of the request that took it.
+        /// The number of the request that took the lease.
         take: u32,
     },
-    /// Decide this, unless something else is decided under the name. Names of decisions have nothing to do with those of leases.
+    /// Decide this value, unless another one is decided under the name. Names of decisions have nothing to do with those of leases.
     Decide {
         /// At most [`MAX_DECISION_BYTES`].
         value: LeaseState,
-        /// The same for other names: [`MAX_DECISIONS_AT_ONCE`] in all.
+        /// Further names with their values: [`MAX_DECISIONS_AT_ONCE`] in all.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         more: Vec<(String, LeaseState)>,
         /// Decisions that no node needs any more: [`MAX_FORGOTTEN`] at most.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         forget: Vec<String>,
     },
-    /// A wish of a newer node. Refused.
+    /// An operation of a newer node. Refused.
     #[serde(other)]
     Unknown,
 }
@@ -89,31 +89,31 @@ pub enum LeaseAnswer {
     Taken {
         /// Larger than that of every earlier holder.
         token: u64,
-        /// What the last holder has stored.
+        /// The state that the last holder has stored.
         state: LeaseState,
     },
-    /// Another node holds it.
+    /// Another node holds the lease.
     Held {
-        /// Its key.
+        /// The holder's key.
         id: NodeId,
-        /// Its name.
+        /// The holder's name.
         name: String,
     },
-    /// It is renewed, stored or ended.
+    /// The lease is renewed, written to or released.
     Done,
-    /// What is decided.
+    /// The decided values.
     Decided {
         /// The first value that was written under each name, in the order of the request.
         values: Vec<LeaseState>,
     },
-    /// It is not.
+    /// The request is refused.
     Refused(Refusal),
     /// An answer of a newer server.
     #[serde(other)]
     Unknown,
 }
 
-/// What a holder has stored with its lease. Base32 on the wire.
+/// The state that a holder has stored with its lease. Base32 on the wire.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct LeaseState(pub Vec<u8>);
 

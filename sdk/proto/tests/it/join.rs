@@ -1,4 +1,4 @@
-//! Signatures: each binds what it says, stands for one thing only, and has one form only.
+//! Signatures: each binds its content, has one purpose only, and has one form only.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use ed25519_dalek::{Signer, SigningKey, Verifier};
@@ -97,7 +97,7 @@ fn a_signature_binds_every_word_and_both_nonces_and_keys() {
     }
 }
 
-/// What software without a revision sent, and the signatures that it made over both.
+/// The frames that software without a revision sent, and the signatures that it made over both.
 const OLD_HELLO: &str = r#"{"type":"hello","protocol":1,"cluster":"default","name":"alice","node_id":"rkeohxlubhyzl7ks3mwtzos5olfgocn7dwkbeg7toseadnapn5oa","nonce":"aucqkbifaucqkbifaucqkbifaucqkbifaucqkbifaucqkbifaucq","token":"qisbzyjxjnsk4hip","declared":null,"node_addr":null,"local_ip":"192.168.1.5","expect":null,"ephemeral":true,"version":"0.1.0","secrets":["ahy6oot7scifhbsn"]}"#;
 const OLD_CHALLENGE: &str = r#"{"type":"challenge","nonce":"aydambqgaydambqgaydambqgaydambqgaydambqgaydambqgayda","cluster_key":"5jfgyy7ctrjavpxvkb5rglwf7gkuo5vox27hxescd3vgsfcg2iwa"}"#;
 const OLD_NODE_SIGNATURE: &str =

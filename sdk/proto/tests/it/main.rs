@@ -1,4 +1,4 @@
-//! Black-box tests of the words that servers and nodes share.
+//! Black-box tests of the types that servers and nodes share.
 
 mod join;
 mod rules;

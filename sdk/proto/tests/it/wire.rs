@@ -1,4 +1,4 @@
-//! Frames from outside: anything may come, nothing panics, and what is refused says why.
+//! Frames from outside: anything may come, nothing panics, and each refusal has a reason.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use meetpoint_proto::name::MAX_NAME_LEN;
@@ -93,7 +93,7 @@ fn the_handshake_member_of_older_versions_is_ignored() {
         r#""recv_key":"aucqkbifaucqkbifaucqkbifaucqkbifaucqkbifaucqkbifaucq","start_in_ms":0,"#,
         r#""expires_in_ms":10000,"active":true,"peer_rtt_ms":40,"probe":false,"handshake":HANDSHAKE}"#,
     );
-    // What they wrote, 1,200 bytes; and what no version would.
+    // The 1,200 bytes that those versions wrote, and values that no version would write.
     for handshake in [format!(r#""{}""#, "x8fH".repeat(400)), r#""""#.into(), "null".into(), "[7, {}]".into()]
     {
         let decoded = decode_client(&connect.replace("HANDSHAKE", &handshake));

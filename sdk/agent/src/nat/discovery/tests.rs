@@ -1,4 +1,4 @@
-//! What the answers of a NAT amount to.
+//! Tests of how a NAT's behavior is derived from the answers.
 
 use super::*;
 
@@ -47,7 +47,7 @@ fn filtering_table() {
     }
 }
 
-/// RFC 5780, section 4.3; the ports are those of the mapping towards each place.
+/// RFC 5780, section 4.3; the ports are those of the mapping towards each destination.
 #[test]
 fn mapping_table() {
     use Mapping as M;

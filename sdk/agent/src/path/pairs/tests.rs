@@ -1,4 +1,4 @@
-//! The pairs to one peer.
+//! Tests of the selection and the consent of the pairs to one peer.
 
 use super::*;
 use crate::testing::start_of_time;
@@ -37,7 +37,7 @@ fn the_quicker_way_wins_but_only_clearly() {
     }
 }
 
-/// As another relay may be.
+/// A pair through another relay may be such a pair.
 #[test]
 fn a_way_that_is_a_little_quicker_wins_in_time() {
     for (rtt_ms, expect) in [(34, 2), (37, 1)] {
@@ -144,7 +144,7 @@ fn direct_beats_relayed_and_ipv6_beats_ipv4_at_equal_cost() {
     }
 }
 
-/// What is met at the peer's own relay is relayed too, whichever socket it leaves by.
+/// A pair to the peer's own relay is relayed too, whichever socket it uses.
 #[test]
 fn a_relay_of_the_peer_is_no_direct_way() {
     let (mut pairs, now) = (pairs(), start_of_time());
@@ -213,7 +213,7 @@ fn small_changes_of_the_round_trip_are_not_told() {
     assert!(matches!(pairs.answered(now, &answer(1, 90), MS), Change::Selected(_)));
 }
 
-/// Neither the number of ways nor their age keeps a way out that has just proven itself.
+/// Neither the number of pairs nor their age keeps out a pair that has just proven itself.
 #[test]
 fn a_silent_way_makes_room_for_one_that_answers() {
     let (mut pairs, start) = (pairs(), start_of_time());
@@ -238,7 +238,7 @@ fn a_silent_way_makes_room_for_one_that_answers() {
     assert!(now - start <= KEEPALIVE, "{:?}", now - start);
 }
 
-/// Where data goes and none comes back the way in use is asked at once, and once.
+/// Where data goes and none comes back the selected pair is checked at once, and once.
 #[test]
 fn who_is_not_heard_is_asked_at_once() {
     let (mut pairs, start) = (pairs(), start_of_time());

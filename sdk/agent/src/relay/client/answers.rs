@@ -1,8 +1,8 @@
-//! What a client does with what its server answers, or does not.
+//! Handles the server's responses to a TURN client, and their absence.
 //!
-//! A server may send the client on to another one (300, Try Alternate; RFC 8489, section 10). That is followed if it is
-//! said under our key, to places that the welcome names, and to each once. On a stream it is not: the shell
-//! opens streams, and checks the server's identity there.
+//! A server may redirect the client to another one (300, Try Alternate; RFC 8489, section 10). The client follows if the response
+//! is authenticated with its key, only to addresses that the welcome names, and to each once. On a stream it does not follow: the
+//! shell opens streams, and checks the server's identity there.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -18,9 +18,9 @@ use crate::stun::{Ask, Class, Datagram, TransactionId};
 const MAX_CHALLENGES: u32 = 3;
 /// Alternate servers that are followed for one allocation.
 pub(super) const MAX_REDIRECTIONS: usize = 2;
-/// After an allocation that another session's user has by the same socket (441).
+/// Retry delay after 441: the user of another presence has an allocation on the same socket.
 pub(super) const RETRY_MISMATCH: Duration = Duration::from_secs(2);
-/// After a quota (486): other allocations of this user have to end first.
+/// Retry delay after a quota was reached (486): other allocations of this user have to end first.
 pub(super) const RETRY_QUOTA: Duration = Duration::from_secs(60);
 
 impl Client {
@@ -39,7 +39,7 @@ impl Client {
                 let known = self.credential.as_ref();
                 let fresh = answer.challenge(&self.access.username, &self.access.password);
                 let Some(fresh) = fresh.filter(|_| challenges < MAX_CHALLENGES) else {
-                    // Without a key anybody who saw the question could say so: with one, the next try will tell.
+                    // An unauthenticated error may come from anybody who saw the request. With a key, the next attempt will tell.
                     if known.is_none() || challenges >= MAX_CHALLENGES {
                         self.refused(env, now, answer.id(), 401);
                     }
@@ -94,7 +94,7 @@ impl Client {
         }
     }
 
-    /// The server names another one. That one challenges anew: our nonce is this one's.
+    /// Follows a redirection. The other server challenges anew, because the nonce belongs to this one.
     fn sent_on(&mut self, env: &mut Env, now: Instant, answer: &Datagram<'_>) {
         let to = answer.alternate_server().map(addr::unmap).filter(|to| self.may_follow(*to));
         let is_allocate = self
@@ -118,7 +118,7 @@ impl Client {
         is_named && is_new && is_like && self.left.len() < MAX_REDIRECTIONS
     }
 
-    /// The server says no, or nothing at all (code 0).
+    /// Handles an error response, or a timeout (code 0).
     pub(super) fn refused(&mut self, env: &mut Env, now: Instant, id: TransactionId, code: u16) {
         let Some(Transaction { ask, .. }) = self.take(id) else { return };
         match (ask, code) {
@@ -127,16 +127,16 @@ impl Client {
                 self.phase = Phase::Clearing;
                 self.ask(env, now, Ask::Refresh(Duration::ZERO), 0);
             }
-            // It was not there any more, which is what was wanted.
+            // The allocation was gone already, which was the aim.
             (Ask::Refresh(_), 437) if self.phase == Phase::Clearing => {
                 self.phase = Phase::Asking;
                 self.allocate(env, now);
             }
-            // A server that has tickets and gives this client none.
+            // The server supports mobility tickets, but refuses this client one.
             (Ask::Allocate { is_mobile: true }, 405) => {
                 self.ask(env, now, Ask::Allocate { is_mobile: false }, 0);
             }
-            // It is not here, and may be where this node was.
+            // The server has no allocation for this address. It may be at the node's previous one.
             (Ask::Refresh(_), 437) if self.phase == Phase::Granted && self.follow(env, now) => {}
             (Ask::Permit(peers), 437) if self.phase == Phase::Granted && self.ticket.is_some() => {
                 peers.iter().for_each(|peer| self.peer_asked(*peer, now + FIRST_RTO));
@@ -147,14 +147,14 @@ impl Client {
                 self.probe(env, now);
             }
             (Ask::Refresh(_), _) if self.phase == Phase::Ending => self.phase = Phase::Over,
-            // It is gone, and another one can be had.
+            // The allocation is gone, and a new one can be requested at once.
             (Ask::Follow { .. }, 405 | 437) => self.over(Duration::ZERO),
             (Ask::Allocate { .. } | Ask::Refresh(_) | Ask::Follow { .. }, code) => {
                 self.over(retry_after(code));
             }
             // The allocation is gone, whichever request tells.
             (Ask::Permit(_) | Ask::Bind { .. }, 437) => self.over(Duration::ZERO),
-            // Another peer of the same request may be the one it is about.
+            // The error may concern another peer of the same request.
             (Ask::Permit(peers), _) if peers.len() > 1 => {
                 for peer in peers {
                     self.ask(env, now, Ask::Permit(vec![peer]), 0);
@@ -166,7 +166,7 @@ impl Client {
     }
 }
 
-/// When a server that said this may be asked again; 0: it said nothing.
+/// The delay before a server that answered with this code is asked again. Code 0 stands for a timeout.
 const fn retry_after(code: u16) -> Duration {
     match code {
         0 | 437 | 508 => RETRY_DELAY,

@@ -1,4 +1,4 @@
-//! The peers of an allocation: permissions, channels, and what goes through them.
+//! The peers of an allocation: permissions, channels, and the data sent through them.
 //!
 //! Before a peer's packets are let in, the node names it: that is a permission. A pair that carries more than checks gets a
 //! channel, which renews the permission as well (section 12). Peers that nothing was sent to for a while are
@@ -13,15 +13,15 @@ use super::{Client, Due, News};
 use crate::env::Env;
 use crate::stun::{self, Ask};
 
-/// Between two renewals of a permission, which lasts 300 s (RFC 8656, section 9); a channel lasts longer.
+/// Time between two renewals of a permission, which lasts 300 s (RFC 8656, section 9); a channel lasts longer.
 pub(super) const PEER_REFRESH: Duration = Duration::from_secs(200);
-/// Peers that nothing was sent to for so long are not renewed but forgotten: a pair that is in use has a check on it more often
+/// Peers that nothing was sent to for this long are not renewed but forgotten: a pair that is in use has a check on it more often
 /// than three times in that time.
 const PEER_IDLE: Duration = Duration::from_secs(80);
 /// Forgotten peers whose channel numbers are known: the server keeps a peer's channel for ten minutes, and in that time
 /// gives the peer no other number.
 const MAX_PAST: usize = 64;
-/// Before a permission or a channel that was not granted is asked for again.
+/// Delay before a permission or a channel that was not granted is asked for again.
 pub(super) const PEER_RETRY: Duration = Duration::from_secs(10);
 /// Peers of one allocation; a server gives 128 permissions.
 pub(super) const MAX_PEERS: usize = 96;
@@ -31,9 +31,9 @@ const CHANNELS: std::ops::RangeInclusive<u16> = FIRST_CHANNEL..=0x4FFF;
 
 #[derive(Debug)]
 pub(super) struct Peer {
-    /// Something was sent to it last.
+    /// When something was last sent to the peer.
     used: Instant,
-    /// A request about it is under way.
+    /// A request about the peer is under way.
     asking: bool,
     channel: Option<Channel>,
 }
@@ -45,7 +45,8 @@ struct Channel {
 }
 
 impl Client {
-    /// Lets peers in, all by one request. What does not fit the tables is left out: its checks stay unanswered.
+    /// Creates permissions for peers, all by one request. Peers that don't fit into the table are left out: their checks stay
+    /// unanswered.
     pub(crate) fn permit(&mut self, env: &mut Env, now: Instant, remotes: &[SocketAddr]) {
         let mut fresh = Vec::new();
         for &remote in remotes {
@@ -97,8 +98,8 @@ impl Client {
         (!self.numbers.contains_key(&number)).then_some(number)
     }
 
-    /// Numbers go round, so that one comes back only after thousands of others: a server keeps the one it stood for
-    /// for ten minutes, and another five (RFC 8656, section 12).
+    /// Numbers go round, so that one comes back only after thousands of others: a server keeps the peer that a number stood for for
+    /// ten minutes, and another five (RFC 8656, section 12).
     fn free_number(&mut self) -> Option<u16> {
         for _ in CHANNELS {
             let number = self.next_number;
@@ -129,7 +130,7 @@ impl Client {
         self.transmit(env, now, payload);
     }
 
-    /// What ChannelData of the server brings, and from whom.
+    /// The sender and the payload of a ChannelData message from the server.
     pub(crate) fn read_channel<'a>(&self, frame: &'a [u8]) -> Option<(SocketAddr, &'a [u8])> {
         let (number, data) = read_channel_data(frame)?;
         Some((*self.numbers.get(&number)?, data))
@@ -150,7 +151,7 @@ impl Client {
         }
     }
 
-    /// Renews what a peer has, or forgets a peer that nothing was sent to since the last time.
+    /// Renews a peer's permission or channel, or forgets a peer that nothing was sent to since the last time.
     pub(super) fn refresh_peer(&mut self, env: &mut Env, now: Instant, remote: SocketAddr) {
         let Some(peer) = self.peers.get_mut(&remote) else { return };
         if now >= peer.used + PEER_IDLE {

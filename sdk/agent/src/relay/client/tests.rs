@@ -66,7 +66,7 @@ fn env() -> Env {
     Env::new(config, [3; 32])
 }
 
-/// Credentials of a session, that expire so many seconds after the beginning.
+/// Credentials of a session, that expire `life_s` seconds after the beginning.
 fn access(session: u8, life_s: u64) -> Access {
     let user = node_user(&PresenceId::from_bytes([session; 16]));
     let (username, password) = secrets().mint(&user, UNIX_S + life_s);
@@ -86,7 +86,7 @@ struct Rig {
     lose_about: Option<SocketAddr>,
     /// The server's newest datagram.
     newest: Vec<u8>,
-    /// What peers were sent.
+    /// The datagrams that were relayed to peers.
     relayed: Vec<(SocketAddr, Vec<u8>)>,
 }
 
@@ -249,7 +249,7 @@ fn a_lost_request_delays_no_other_peer() {
     assert_eq!(rig.pass(&mut client, 200 * MS), [News::Bound { remote: slow }]);
 }
 
-/// Only who holds the key can answer, but for a challenge; and nobody can answer twice.
+/// Only the key's holder can answer, except with a challenge; and nobody can answer twice.
 #[test]
 fn forged_repeated_and_late_answers_change_nothing() {
     let mut rig = Rig::new(RelayLimits::default());
@@ -285,7 +285,7 @@ fn an_old_allocation_of_ones_own_is_cleared_away() {
     let mut client = rig.client(access(1, 4600));
     assert_eq!(rig.carry(&mut client), [News::Granted]);
     assert_eq!(rig.allocations(), 1);
-    // One of another session is not ours to end.
+    // An allocation of another session is not ours to end.
     let mut other = rig.client(access(2, 3600));
     assert_eq!(rig.carry(&mut other), [News::Over { retry: RETRY_MISMATCH }]);
     assert_eq!(rig.allocations(), 1);
@@ -366,7 +366,7 @@ fn an_allocation_follows_the_node() {
         rig.carry(&mut client);
         assert_eq!(rig.relayed.pop(), Some((peer, b"data".to_vec())));
     }
-    // Whichever request tells.
+    // Any request can reveal the move.
     rig.source.set_port(40_004);
     client.bind(&mut rig.env, rig.now, other);
     assert_eq!(rig.carry(&mut client), [News::Followed]);
@@ -380,13 +380,13 @@ fn an_allocation_follows_the_node() {
     assert!(news.contains(&News::Followed), "a Refresh");
     assert_eq!((rig.allocations(), client.relayed().collect::<Vec<_>>()), (1, relayed));
     assert_eq!(client.channel(peer), channel);
-    // What is not needed stays where it was, and so it does with a server that gives no tickets.
+    // An allocation that is not needed stays where it was, as does one on a server that gives no tickets.
     rig.source.set_port(40_006);
     client.moved(&mut rig.env, rig.now, None, false);
     assert_eq!(rig.carry(&mut client), [News::Over { retry: RETRY_DELAY }]);
 }
 
-/// What is asked for over a stream asks for no ticket.
+/// An allocation over a stream asks for no mobility ticket.
 #[test]
 fn a_stream_has_no_ticket() {
     let mut rig = Rig::new(RelayLimits::default());
@@ -434,17 +434,17 @@ impl Rig {
     }
 }
 
-/// Only to where the welcome allows, and only under our key.
+/// A redirection is followed only to addresses that the welcome allows, and only if it is authenticated.
 #[test]
 fn whoever_is_sent_on_goes_where_he_may() {
     const OTHER: &str = "20.0.0.9:3479";
     let named = || vec![addr(OTHER).ip(), addr(SERVER).ip(), addr("[2a00::1]:1").ip()];
     for (to, others, signed, expect) in [
         (Some(OTHER), named(), true, Some(OTHER)),
-        // The same address, another port.
+        // Another port of the same address.
         (Some("20.0.0.1:3479"), named(), true, Some("20.0.0.1:3479")),
         (Some("[::ffff:20.0.0.9]:3479"), named(), true, Some(OTHER)),
-        // Nobody who lacks the key sends a client anywhere, nor does he end what it asks for.
+        // Without the key nobody can redirect a client, or end its request.
         (Some(OTHER), named(), false, None),
         (None, named(), true, None),
         (Some(OTHER), vec![], true, None),
@@ -452,7 +452,7 @@ fn whoever_is_sent_on_goes_where_he_may() {
         (Some("127.0.0.1:3478"), named(), true, None),
         (Some("20.0.0.9:0"), named(), true, None),
         (Some("[2a00::1]:3478"), named(), true, None),
-        // Round in a circle.
+        // A redirection to the server itself.
         (Some(SERVER), named(), true, None),
     ] {
         let mut rig = Rig::new(RelayLimits::default());
@@ -476,7 +476,7 @@ fn whoever_is_sent_on_goes_where_he_may() {
     }
 }
 
-/// Servers that send a client round end it soon, and it stays away for as long as the RFC says.
+/// A loop of redirections ends soon, and the client stays away for as long as the RFC says.
 #[test]
 fn nobody_is_sent_on_for_ever() {
     let servers = ["20.0.0.2:3478", "20.0.0.3:3478", "20.0.0.4:3478"].map(addr);
@@ -501,8 +501,7 @@ fn nobody_is_sent_on_for_ever() {
     assert_eq!((client.poll_news(), rig.unsent()), (Some(News::Over { retry: REFUSED_RETRY_DELAY }), 0));
 }
 
-/// The other server grants what was asked, and from then on it is the one. One that is silent is not gone to again
-/// soon.
+/// The alternate server grants the allocation, and is the client's server from then on. A silent one is not tried again soon.
 #[test]
 fn the_other_server_is_the_one_from_then_on() {
     const OTHER: &str = "20.0.0.9:3478";

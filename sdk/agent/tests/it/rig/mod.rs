@@ -1,4 +1,4 @@
-//! An agent and the hands around it: the test plays the server and the network.
+//! The test rig: an agent, with the test as its server and its network.
 
 #![allow(dead_code, unreachable_pub, reason = "each test file uses a part")]
 #![allow(clippy::unwrap_used, reason = "a test may")]
@@ -23,7 +23,7 @@ pub const MS: Duration = Duration::from_millis(1);
 pub const UNIX_S: u64 = 1_790_000_000;
 pub const IDLE: Duration = Duration::from_secs(45);
 
-/// See the module.
+/// An agent with a virtual clock, and a log of its outputs.
 pub struct Rig {
     pub agent: Agent,
     pub key: SigningKey,
@@ -32,7 +32,7 @@ pub struct Rig {
     pub local: SocketAddr,
     pub server: SocketAddr,
     pub cluster_key: SigningKey,
-    /// The server's.
+    /// The server's protocol revision.
     pub revision: u16,
     /// Everything the agent ever gave out, except datagrams.
     pub log: Vec<Output>,
@@ -144,12 +144,12 @@ impl Rig {
         }
     }
 
-    /// What the agent gave out since the last call, except datagrams.
+    /// The agent's outputs since the last call, except datagrams.
     pub fn take(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.log)
     }
 
-    /// Its control messages since the last call; all else is forgotten.
+    /// The agent's control messages since the last call; all else is forgotten.
     pub fn messages(&mut self) -> Vec<ClientMessage> {
         let said = self.take().into_iter();
         said.filter_map(|output| match output {
@@ -159,7 +159,7 @@ impl Rig {
         .collect()
     }
 
-    /// Its events since the last call; all else is forgotten.
+    /// The agent's events since the last call; all else is forgotten.
     pub fn events(&mut self) -> Vec<Event> {
         let said = self.take().into_iter();
         said.filter_map(|output| match output {
@@ -169,7 +169,7 @@ impl Rig {
         .collect()
     }
 
-    /// Its paths since the last call; all else is forgotten.
+    /// The agent's paths since the last call; all else is forgotten.
     pub fn paths(&mut self) -> Vec<Option<Path>> {
         let said = self.take().into_iter();
         said.filter_map(|output| match output {

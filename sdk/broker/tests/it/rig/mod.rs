@@ -32,9 +32,9 @@ pub(crate) struct Rig {
     pub(crate) next_conn: u64,
     pub(crate) log: Vec<Output>,
     pub(crate) presences: Vec<(ConnId, PresenceId)>,
-    /// It answers the question for a credential.
+    /// The rig answers requests for a credential.
     pub(crate) mints: bool,
-    /// It answers joins at once.
+    /// The rig answers joins at once.
     pub(crate) admits: bool,
 }
 
@@ -129,7 +129,7 @@ impl Rig {
         }
     }
 
-    /// Feeds one input, answers what the registry is asked, keeps the rest.
+    /// Feeds one input, answers the requests to the registry, keeps the rest.
     pub(crate) fn feed(&mut self, input: Input) {
         self.broker.handle(self.now, input);
         self.drain();
@@ -273,7 +273,7 @@ impl Rig {
             .last()
     }
 
-    /// What the member was told its cluster has become, each time, and whether with a credential.
+    /// Each effective network that the member was told, and whether a credential came with it.
     pub(crate) fn clusters(&self, conn: ConnId) -> Vec<(EffectiveNetwork, bool)> {
         self.sent(conn)
             .filter_map(|message| match message {

@@ -20,7 +20,7 @@ fn hash(id: &BlockId) -> BlockHash {
 fn report_len(id: &BlockId) -> usize {
     let update = Update::Location { block_id: id.clone(), data: Held { held: true } };
     let update = serde_json::to_string(&update).expect("JSON");
-    // It is a text within the JSON that is sent.
+    // The update is a text within the JSON that is sent.
     serde_json::to_string(&update).expect("JSON").len() - 1
 }
 
@@ -38,7 +38,7 @@ fn answer(question: Question, known: &[(BlockHash, BlockId)]) -> Answer {
     }
 }
 
-/// Compares what a node has with what is known of it. Gives the bytes that were sent in both directions.
+/// Compares a node's blocks with the known ones. Returns the bytes that were sent in both directions.
 fn compare(node: &Ids, known: &Ids) -> usize {
     let known_ids: Vec<_> = known.iter().map(|number| (hash(&id(*number)), id(*number))).collect();
     let mut comparison = Comparison::new(node.iter().map(|number| hash(&id(*number))).collect());
@@ -61,7 +61,7 @@ fn compare(node: &Ids, known: &Ids) -> usize {
 }
 
 proptest! {
-    /// Whatever two sets there are, the comparison tells exactly what plain sets tell.
+    /// For any two sets, the comparison finds exactly their set difference.
     #[test]
     fn it_finds_what_sets_find(
         common in btree_set(0..1_000_000_u32, 0..500),
@@ -78,13 +78,14 @@ fn many_differences_are_found_in_parts() {
     compare(&(0..20_000).collect(), &(16_000..32_000).collect());
 }
 
-/// Nodes tell again what a server has lost, without a comparison of each block.
+/// Nodes report again the blocks that a server has lost, without a comparison of each block.
 #[test]
 fn a_server_that_knows_nothing_costs_one_question() {
     assert!(compare(&(0..50_000).collect(), &Ids::new()) < 40_000);
 }
 
-/// A node with so many blocks, of which one in a hundred was replaced, sends and receives at most 2 % of what reporting all would take.
+/// A node with many blocks, of which one in a hundred was replaced, sends and receives at most 2 % of what reporting all would
+/// take.
 #[test]
 fn differences_take_few_bytes() {
     let (blocks, changed) = (100_000, 500);
