@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn the_interval_follows_what_is_known() {
+    fn interval_follows_the_measured_lifetime() {
         use Told::{HeldFor, Measured, MovedAfter, Reset};
         let cases: [(&[Told], u32); 12] = [
             (&[], 20),
@@ -120,7 +120,7 @@ mod tests {
 
     /// A mapping that changes at once does not change because of silence.
     #[test]
-    fn a_short_silence_shows_nothing() {
+    fn change_after_a_short_silence_does_not_shorten_the_interval() {
         let mut keepalive = Keepalive::default();
         keepalive.moved_after(S * 3);
         keepalive.moved_after(S * 3);

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_internet_ends_the_way() {
+    fn trace_ends_at_the_first_public_router() {
         let cases = [
             ("10.0.0.1", false),
             ("100.64.0.1", false),
@@ -148,7 +148,7 @@ mod tests {
 
     /// One trace in each network, and only its own answer counts.
     #[test]
-    fn once_in_each_network() {
+    fn route_is_traced_once_in_each_network() {
         let mut route = Route { is_asked: true, external: Some(EXTERNAL), ..Route::default() };
         let hops = [Some([10, 0, 0, 1].into()), Some([20, 0, 0, 1].into())];
         route.told(&hops);

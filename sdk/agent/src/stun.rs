@@ -522,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn change_request_flags() {
+    fn change_request_carries_the_requested_flags() {
         for (ip, port, flags) in [(true, true, 6), (true, false, 4), (false, true, 2)] {
             let bytes = binding_changed(id(), ip, port);
             assert_eq!(bytes[20..], [0, 3, 0, 4, 0, 0, 0, flags]);

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_told_what() {
+    fn hint_goes_to_nodes_of_the_same_cluster_and_site() {
         let symmetric = Mapping::AddressAndPortDependent;
         let cases = [
             // By cluster, and by address or prefix.
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_noted() {
+    fn hint_keeps_only_what_holds_for_other_nodes() {
         let (mut hints, now, name) = (Hints::default(), start(), cluster("a"));
         let source = IpAddr::from([20, 0, 0, 1]);
         hints.note(now, &name, source, NatBehavior::default());

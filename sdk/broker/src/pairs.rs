@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     #[allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test starts its own clock")]
-    fn what_is_remembered_is_bounded() {
+    fn history_of_pairs_is_bounded() {
         let (start, cluster) = (Instant::now(), "default".parse::<ClusterName>().unwrap());
         let mut pairs = Pairs::default();
         for number in 0..MAX_PAIRS + 10 {

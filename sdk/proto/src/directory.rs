@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_signed_now_counts() {
+    fn only_a_fresh_and_valid_signature_counts() {
         let key = SigningKey::from_bytes(&[7; 32]);
         let signed = Signed::new(&key, 1_000_000_000, "{}".to_owned());
         assert_eq!(signed.verify(1_000_000_000 + MAX_SKEW_MS), Ok(NodeId::from(&key)));

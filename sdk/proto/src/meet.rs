@@ -326,7 +326,7 @@ mod tests {
 
     /// Points of small order give the same secret whatever the other end's is.
     #[test]
-    fn nobody_decides_alone() {
+    fn small_order_agreement_key_is_refused() {
         let a = AgreementSecret::from_random([3; 32]);
         let own = half(1, 2, &a);
         for small in [[0; 32], std::array::from_fn(|at| u8::from(at == 0))] {
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_come_back() {
+    fn messages_round_trip() {
         let half = Box::new(half(1, 2, &AgreementSecret::from_random([3; 32])));
         let message = GuestMessage::Half(half);
         let frame = encode(&message);

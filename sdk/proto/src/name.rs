@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns() {
+    fn stars_in_patterns_match_any_characters() {
         let cases = [
             ("web-1", "web-1", true),
             ("web-1", "web-2", false),
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_machines() {
+    fn machine_names_become_valid_node_names() {
         for (text, expect) in [
             ("Anna's MacBook Pro", Some("Annas-MacBook-Pro")),
             ("living\u{2011}pc", Some("living-pc")),
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn same_names() {
+    fn case_and_final_dot_do_not_distinguish_names() {
         let cases = [
             ("Living-PC", "living-pc", true),
             ("living-pc.", "LIVING-PC", true),
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn table() {
+    fn valid_texts_parse_and_others_are_refused() {
         let long = "a".repeat(64);
         let cases: &[(&str, Result<(), NameError>)] = &[
             ("alice", Ok(())),

@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_texts() {
+    fn malformed_texts_are_refused() {
         let good = ClusterSecret::from_bytes([3; 32]).reveal();
         let cases = [
             ("", ParseSecretError::NotASecret),

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn table() {
+    fn valid_texts_parse_and_others_are_refused() {
         check("seed1@192.168.1.10:4369", Ok("seed1@192.168.1.10:4369"));
         check("a@Example.ORG:80", Ok("a@example.org:80"));
         check("a@[2001:db8::1]:80", Ok("a@[2001:db8::1]:80"));

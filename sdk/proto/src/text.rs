@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_surrounds_a_word_is_removed() {
+    fn trims_whitespace_and_invisible_characters() {
         for text in ["word", "word\n", "word\r\n", " \tword \n\n", "\u{FEFF}word\u{A0}", "\n\u{FEFF} word"] {
             assert_eq!(trim(text), "word", "{text:?}");
         }

@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "a test starts its own clock")]
-    fn one_deadline_a_key_in_order() {
+    fn each_key_has_one_deadline_and_the_earliest_comes_first() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let mut timers = Timers::new();

@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_texts() {
+    fn malformed_texts_are_refused() {
         let good = JoinToken::mint([3; 16], Fingerprint::from_bytes([9; 32]));
         let damaged = good.reveal().replace("mpj1a", "mpj1b");
         let cases = [

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registration_is_signed_word_by_word() {
+    fn every_field_of_a_registration_is_signed() {
         let good = Registration {
             cluster: "default".to_owned(),
             audience: PublicKey::from(&key(9)),

@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn addresses_of_a_host() {
+    async fn host_resolves_to_its_addresses() {
         let names = NameServer::start(&[]).await;
         names.set_addresses(&[("one.example.net.", [20, 0, 0, 1])]);
         let resolver = names.resolver();

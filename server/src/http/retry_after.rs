@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_crowd_comes_back_one_by_one() {
+    fn refused_nodes_get_staggered_delays() {
         let (scheduler, now) = (RetryScheduler::default(), Instant::now());
         let first: Vec<Duration> = (0..1000).map(|_| scheduler.next(now)).collect();
         assert_eq!(first[0], MIN_DELAY);

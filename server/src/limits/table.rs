@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_goes_on_is_blocked_and_let_in_again() {
+    fn repeated_refusals_cause_a_temporary_block() {
         let mut limiter = limiter("3/60s", "2/300s");
         let start = Instant::now();
         for _ in 0..3 {
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_blocked_stays_so_among_others_who_come_often() {
+    fn blocked_key_is_not_evicted_by_busy_ones() {
         let mut limiter = limiter("20/60s", "1/300s");
         let now = Instant::now();
         for _ in 0..21 {
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn principals_and_sources_are_apart() {
+    fn principals_and_sources_are_counted_separately() {
         let mut limiter = limiter("1/60s", "off");
         let now = Instant::now();
         let keys = [

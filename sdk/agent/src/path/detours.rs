@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_is_taken_once_it_was_quicker_for_long_enough() {
+    fn detour_is_taken_once_it_was_quicker_for_long_enough() {
         for (trip_ms, expect) in [(40, true), (89, true), (94, true), (95, false), (100, false), (150, false)]
         {
             let (mut detours, mut now) = (Detours::default(), start_of_time());
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_much_quicker_way_takes_the_place_of_a_detour() {
+    fn much_quicker_carrier_replaces_the_current_one() {
         let (mut detours, mut now) = (Detours::default(), start_of_time());
         detours.set_carriers(now, &[peer(1), peer(2)], AFTER);
         assert_eq!(measure(&mut detours, &mut now, 70, &[(1, 60), (2, 95)]), Some(peer(1)));
@@ -270,7 +270,7 @@ mod tests {
 
     /// Few are measured at a time, and all have their turn.
     #[test]
-    fn silent_ways_make_room_for_others() {
+    fn silent_carriers_make_room_for_others() {
         let (mut detours, mut now) = (Detours::default(), start_of_time());
         let carriers: Vec<NodeId> = (1..=9).map(peer).collect();
         let mut taken = None;

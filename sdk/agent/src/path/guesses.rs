@@ -301,7 +301,7 @@ mod tests {
 
     /// A shell that is late does not send all at once what it has missed.
     #[test]
-    fn lateness_makes_no_burst() {
+    fn late_wakeup_causes_no_burst() {
         let behavior = NatBehavior { allocator: Some(Allocator::Random), ..NatBehavior::default() };
         let ip: IpAddr = [20, 0, 0, 7].into();
         let setting =

@@ -194,7 +194,7 @@ mod tests {
 
     /// A node that knows no short names never sees one.
     #[test]
-    fn a_peer_is_called_by_a_short_name_once_it_has_said_so() {
+    fn short_names_are_used_once_the_peer_supports_them() {
         let mut known = known();
         let (own, peer) = (NodeId::from_bytes([1; 32]).to_string(), NodeId::from_bytes([2; 32]).to_string());
         assert_eq!(known.check_name(), CheckName::Long(&format!("{peer}:{own}")));

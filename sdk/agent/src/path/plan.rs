@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_tried() {
+    fn unknown_nat_behavior_leads_to_plain_checks() {
         let port = behavior("port");
         for pair in [(None, None), (Some(&port), None), (None, Some(&port))] {
             assert_eq!(plan(pair.0, pair.1), Plan::Checks);

@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_do_not_grow_the_table() {
+    fn unnamed_sources_do_not_grow_the_table() {
         let start = start_of_time();
         let mut punch = punch(start);
         for n in 0..=255 {

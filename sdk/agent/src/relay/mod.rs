@@ -503,7 +503,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn where_a_relay_may_send_a_node_on_to() {
+    fn alternate_servers_exclude_dial_back_addresses() {
         let ip = |text: &str| text.parse::<IpAddr>().unwrap();
         let server = |primary: &str, alternate: Option<&str>| StunServer {
             primary: primary.parse().unwrap(),

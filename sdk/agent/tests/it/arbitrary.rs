@@ -267,7 +267,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn anything_may_happen(steps in vec(step(), 1..60)) {
+    fn invariants_hold_for_arbitrary_inputs(steps in vec(step(), 1..60)) {
         let mut play = Play::new();
         for step in steps {
             play.take(step);

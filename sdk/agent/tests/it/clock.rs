@@ -73,7 +73,7 @@ fn a_wrong_clock_keeps_nobody_out_and_lets_nobody_in() {
 
 /// Whatever year the server lives in: the node joins, meets peers, and has its membership renewed in time.
 #[test]
-fn a_node_lives_in_the_servers_year() {
+fn node_works_at_any_server_time() {
     for year in [1, 30, 56, 57, 58, 130] {
         let now_s = year * YEAR_S;
         let mut rig = Rig::new(1);

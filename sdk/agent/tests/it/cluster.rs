@@ -33,7 +33,7 @@ fn hosts(rig: &Rig) -> Option<usize> {
 }
 
 #[test]
-fn a_lifted_cluster_starts_what_a_private_one_forbids() {
+fn stun_starts_when_the_cluster_becomes_public() {
     let mut rig = Rig::new(1);
     rig.join_with(|welcome| welcome.effective = Private);
     assert_eq!(hosts(&rig), Some(1), "the public address is not offered");
@@ -57,7 +57,7 @@ fn a_lifted_cluster_starts_what_a_private_one_forbids() {
 
 /// An earlier introduction names addresses that do not count any more.
 #[test]
-fn what_was_asked_for_before_a_lift_is_asked_again() {
+fn requests_are_repeated_when_the_cluster_becomes_public() {
     let mut rig = Rig::new(1);
     rig.join_with(|welcome| welcome.effective = Private);
     rig.input(Input::Connect { request: 5, peer: "node-2".to_owned(), wait: true });
@@ -114,7 +114,7 @@ fn public_paths_end_with_the_public_cluster() {
 
 /// Neither a private-only node nor the member of a cluster whose type is fixed takes such a change.
 #[test]
-fn what_can_not_change_is_an_error() {
+fn impossible_change_of_the_cluster_is_an_error() {
     let cases = [
         (Some(ClusterNetwork::Private), ClusterNetwork::Private, Private, Public),
         (None, ClusterNetwork::Private, Private, Public),

@@ -277,7 +277,7 @@ fn private_nodes_stay_inside() {
 
 /// The main socket asks the primary address only; the probe socket both.
 #[test]
-fn stun_goes_where_it_may() {
+fn main_socket_asks_only_the_primary_stun_address() {
     let mut rig = Rig::new(1);
     rig.join_with(|welcome| welcome.stun = Some(Rig::stun_access()));
     rig.input(Input::ProbeOpened { port: Some(5000) });
@@ -300,7 +300,7 @@ fn stun_goes_where_it_may() {
 }
 
 #[test]
-fn silence_is_asked_about_then_given_up() {
+fn silent_server_is_pinged_and_then_given_up() {
     let mut rig = Rig::new(1);
     rig.join();
     rig.advance(IDLE / 2 - MS);
@@ -328,7 +328,7 @@ fn a_stalled_server_is_given_up() {
 }
 
 #[test]
-fn delays_grow_until_a_stay_was_stable() {
+fn backoff_grows_until_a_presence_was_stable() {
     let mut rig = Rig::new(1);
     rig.take();
     let mut longest = Duration::ZERO;
@@ -388,7 +388,7 @@ fn after_a_quarter_of_an_hour_behind_a_portal_a_node_tries_less_often() {
 }
 
 #[test]
-fn leaving() {
+fn leave_ends_the_agent() {
     let mut rig = Rig::new(1);
     rig.join();
     rig.input(Input::Leave);

@@ -117,7 +117,7 @@ fn one_ticket_guesses_at_a_time() {
 
 /// The peer guessed the port of one of the sockets: the path goes by that one, and the others are closed.
 #[test]
-fn the_socket_that_is_met_stays() {
+fn only_the_guessed_socket_stays_open() {
     let mut a = introduced(random(), fixed(), None);
     let first = a.take().into_iter().find_map(|output| match output {
         Output::OpenSockets { first, count, .. } => {
@@ -165,7 +165,7 @@ fn the_socket_that_is_met_stays() {
 
 /// Two random NATs: the request ends within a second, and says why.
 #[test]
-fn what_physics_forbids_is_not_tried_for_long() {
+fn two_random_nats_fail_within_a_second() {
     let mut rig = Rig::new(1);
     rig.join();
     rig.input(Input::Connect { request: 5, peer: "node-2".into(), wait: false });

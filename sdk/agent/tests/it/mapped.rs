@@ -36,7 +36,7 @@ fn told(log: &[Output]) -> Option<Vec<SocketAddr>> {
 }
 
 #[test]
-fn when_a_router_is_asked() {
+fn port_mapping_is_requested_only_behind_a_nat_in_a_public_cluster() {
     use ClusterNetwork::{Dynamic, Private, Public};
     let cases = [
         (None, Dynamic, EffectiveNetwork::Public, vec![true]),
@@ -59,7 +59,7 @@ fn when_a_router_is_asked() {
 }
 
 #[test]
-fn a_port_goes_with_the_open_cluster_and_the_nat() {
+fn port_mapping_ends_with_the_public_cluster_or_the_nat() {
     let mut rig = behind_a_nat(None);
     join(&mut rig, ClusterNetwork::Dynamic, EffectiveNetwork::Private);
     for (effective, expect) in [(EffectiveNetwork::Public, true), (EffectiveNetwork::Private, false)] {
@@ -75,7 +75,7 @@ fn a_port_goes_with_the_open_cluster_and_the_nat() {
 }
 
 #[test]
-fn the_server_is_told_in_the_open_only() {
+fn mapped_ports_are_reported_only_in_a_public_cluster() {
     let mapped = vec![addr("20.0.0.9:4000")];
     let mut rig = behind_a_nat(None);
     rig.input(Input::Mapped { addrs: mapped.clone() });

@@ -227,7 +227,7 @@ fn the_silent_side_answers_and_probes_back() {
 
 /// A path that the server only wanted to test ends with its ticket, unless the application wants it by then.
 #[test]
-fn a_probed_way_is_not_kept_for_nothing() {
+fn unused_path_of_a_probe_ends_with_its_ticket() {
     for wanted in [false, true] {
         let (mut a, mut b) = pair();
         a.introduce(Introduction { probe: true, ..a.introduction(1, 2, &["20.0.0.2:4000"]) });
@@ -345,7 +345,7 @@ fn without_a_ticket_nothing_is_answered() {
 }
 
 #[test]
-fn candidates_that_are_not_probed() {
+fn forbidden_candidates_are_not_probed() {
     let mut rig = Rig::new(1);
     rig.join_with(|welcome| welcome.stun = Some(Rig::stun_access()));
     rig.sent.clear();
@@ -491,7 +491,7 @@ fn a_cluster_that_turns_private_ends_public_paths() {
 
 /// Another node may take the name of one that left; the name then means that one.
 #[test]
-fn a_name_that_was_left_is_asked_for_anew() {
+fn name_of_a_departed_peer_is_resolved_anew() {
     let (mut a, mut b) = pair();
     introduce(&mut a, &mut b, 1);
     carry(&mut a, &mut b);
@@ -530,7 +530,7 @@ fn dial_backs_are_passed_on_once_and_not_without_bound() {
 }
 
 #[test]
-fn the_shape_of_a_check() {
+fn check_has_the_expected_length() {
     // The forged checks above cut integrity and fingerprint off by their lengths.
     let (mut a, mut b) = pair();
     introduce(&mut a, &mut b, 1);

@@ -95,7 +95,7 @@ fn a_server_that_does_not_renew_is_joined_anew() {
 }
 
 #[test]
-fn a_session_is_come_back_to_until_it_is_revoked() {
+fn presence_is_resumed_until_it_is_revoked() {
     let token = |n| ResumeToken::from_bytes([n; 32]);
     let mut rig = Rig::new(1);
     assert_eq!(rig.open().resume, None);

@@ -25,7 +25,7 @@ fn told(rig: &mut Rig) -> Vec<String> {
 }
 
 #[test]
-fn changes_are_told_once_a_second_at_most() {
+fn offers_are_reported_once_a_second_at_most() {
     let mut rig = Rig::new(1);
     offer(&mut rig, &["ssh"]);
     assert_eq!(told(&mut rig), [""; 0], "it is no member yet");
@@ -47,7 +47,7 @@ fn changes_are_told_once_a_second_at_most() {
 
 /// The server forgets offers with the presence, and one of the first release would close the connection.
 #[test]
-fn they_are_told_again_after_a_reconnect() {
+fn offers_are_reported_again_after_a_reconnect() {
     let mut rig = Rig::new(1);
     offer(&mut rig, &["ssh"]);
     rig.join_with(|_| {});

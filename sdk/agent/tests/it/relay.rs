@@ -34,7 +34,7 @@ fn streams(log: &[Output]) -> Vec<(StreamId, bool)> {
 
 /// Servers lend ports, so nodes that can be met directly hold none; and nothing is relayed for a PRIVATE cluster.
 #[test]
-fn an_allocation_is_made_when_somebody_is_to_be_met() {
+fn allocation_is_made_on_the_first_connect() {
     let public = EffectiveNetwork::Public;
     for (effective, relays, expect) in
         [(public, true, 1), (public, false, 0), (EffectiveNetwork::Private, true, 0)]
@@ -78,7 +78,7 @@ fn without_udp_the_first_stream_carries_the_allocation() {
 /// A node that a peer asks for before it knows whether UDP gets through opens one stream at once, and closes it when UDP answers. A
 /// node that knows opens none.
 #[test]
-fn who_is_wanted_opens_a_stream_beside() {
+fn wanted_node_opens_a_stream_while_udp_is_unknown() {
     let mut rig = Rig::new(1);
     rig.join_with(|welcome| welcome.stun = Some(access(true)));
     rig.advance(MS);

@@ -125,7 +125,7 @@ fn a_node_that_moved_joins_from_there_and_asks_for_its_peers() {
 }
 
 #[test]
-fn doubt_alone_breaks_nothing() {
+fn validation_alone_breaks_no_path() {
     let (mut a, mut b) = met();
     let places = [a.main(), b.main()];
     let source = Some(a.local.ip());
@@ -161,7 +161,7 @@ fn a_check_from_elsewhere_moves_nothing_that_answers() {
 
 /// A peer that is gone for good is asked for no longer than its path lasts.
 #[test]
-fn what_was_asked_for_ends_with_the_link() {
+fn requests_for_a_peer_end_with_its_path() {
     let (mut a, _) = met();
     let source = a.local.ip();
     a.take();

@@ -87,7 +87,7 @@ fn a_round_is_every_server_once_and_then_one_failure() {
 }
 
 #[test]
-fn the_last_good_one_is_first() {
+fn last_working_server_is_tried_first() {
     for good in 0..3 {
         let mut rig = rig(&equals(3));
         while gone_to(&mut rig).0 != [good] {
@@ -106,7 +106,7 @@ fn the_last_good_one_is_first() {
 }
 
 #[test]
-fn priorities_and_weights() {
+fn servers_are_ordered_by_priority_and_weight() {
     let rank = |priority, weight| ServerRank { priority, weight };
     let ranks = [rank(20, 1), rank(10, 0), rank(10, 90), rank(10, 10), rank(5, 0)];
     let mut first_of_equals = [0; 5];
@@ -121,7 +121,7 @@ fn priorities_and_weights() {
 }
 
 #[test]
-fn a_server_that_orders_patience_is_left_out() {
+fn server_that_orders_a_delay_is_skipped() {
     let mut rig = rig(&equals(2));
     let first = gone_to(&mut rig).0[0];
     rig.open();
@@ -141,7 +141,7 @@ fn a_server_that_orders_patience_is_left_out() {
 }
 
 #[test]
-fn refusals_that_concern_one_server() {
+fn local_refusal_ends_the_node_only_if_all_servers_give_it() {
     for code in [Code::NotHome, Code::UnknownCluster, Code::ProtocolVersion] {
         let refuse = |rig: &mut Rig| {
             rig.open();
@@ -169,7 +169,7 @@ fn refusals_that_concern_one_server() {
 }
 
 #[test]
-fn it_gives_up_when_told_to() {
+fn node_gives_up_after_the_configured_time() {
     let backoff = BackoffConfig { give_up_after: Some(60 * S), ..BackoffConfig::default() };
     let mut rig = rig_with(1, &equals(2), backoff);
     let start = rig.now;
@@ -285,7 +285,7 @@ fn a_visitor_goes_home_when_its_home_is_there() {
 }
 
 #[test]
-fn a_home_that_opens_but_does_not_take_it_costs_a_moment() {
+fn visitor_returns_if_its_home_opens_but_does_not_admit_it() {
     let (mut rig, home) = away_from_home();
     assert_eq!(until_it_tries(&mut rig), home);
     rig.input(Input::ServerTried { server: home, ok: true });
@@ -300,7 +300,7 @@ fn a_home_that_opens_but_does_not_take_it_costs_a_moment() {
 }
 
 #[test]
-fn nobody_else_moves_a_member() {
+fn unrequested_trial_result_moves_no_member() {
     let mut rig = rig(&equals(2));
     let home = gone_to(&mut rig).0[0];
     rig.join();
@@ -321,7 +321,7 @@ fn nobody_else_moves_a_member() {
 /// If a server takes long to open, the others of the round are tried too; the node goes to the first that answers, and the
 /// slow one comes after it.
 #[test]
-fn the_first_to_answer_wins() {
+fn first_server_to_answer_is_chosen() {
     let mut rig = rig(&equals(3));
     let (first, _) = gone_to(&mut rig);
     rig.advance(4 * S);
@@ -348,7 +348,7 @@ fn the_first_to_answer_wins() {
 }
 
 #[test]
-fn a_server_that_is_heard_of_is_tried_while_there_is_none() {
+fn new_server_is_tried_while_the_node_has_none() {
     let mut rig = rig(&equals(1));
     let mut known = 1;
     let mut server = || {
@@ -419,7 +419,7 @@ fn a_withdrawn_server_is_not_tried_again() {
 }
 
 #[test]
-fn who_is_told_that_the_server_drains_goes_elsewhere_if_there_is_an_elsewhere() {
+fn node_leaves_draining_server_if_another_is_known() {
     let draining = || ServerMessage::Draining { in_ms: 10_000 };
     let mut alone = rig(&equals(1));
     alone.join();

@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "a test starts its own clock")]
-    fn what_is_remembered_is_bounded_and_the_better_word_counts() {
+    fn path_reports_are_bounded_and_the_better_outcome_counts() {
         let start = Instant::now();
         let node = |number: usize| {
             let mut bytes = [0; 32];

@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_ahead_silences_nobody_and_its_messages_count_once() {
+    fn node_whose_clock_was_ahead_is_heard_and_not_replayed() {
         let mut stamps = Stamps::default();
         let early = stamp(NOON_MS + 4 * MINUTE_MS, NOON_MS);
         stamps.note(early);
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_here_may_be_set_back_too() {
+    fn messages_count_after_the_servers_clock_is_set_back() {
         let mut stamps = Stamps::default();
         let early = stamp(NOON_MS + 4 * MINUTE_MS, NOON_MS + 4 * MINUTE_MS);
         stamps.note(early);
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_no_longer_counts() {
+    fn messages_older_than_the_remembered_ones_are_refused() {
         let mut stamps = Stamps::default();
         // Ahead, and so often that not all of them are remembered.
         for second in 0..100 {

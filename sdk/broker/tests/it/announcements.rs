@@ -73,7 +73,7 @@ impl Rig {
 }
 
 #[test]
-fn a_node_is_present_as_long_as_it_says_so() {
+fn node_is_present_as_long_as_it_announces_itself() {
     let mut rig = Rig::new(EffectiveNetwork::Private);
     rig.announce(1, 1_000, "eu");
     assert_eq!(rig.turns(), ["node-1 joined"]);
@@ -94,7 +94,7 @@ fn a_node_is_present_as_long_as_it_says_so() {
 }
 
 #[test]
-fn a_recorded_message_brings_nobody_back() {
+fn replayed_announcement_is_ignored() {
     let mut rig = Rig::new(EffectiveNetwork::Private);
     rig.announce(1, 1_000, "eu");
     assert_eq!(rig.check(1, HERE, 1_000), Ok(()), "it may ask again if the answer is lost");
@@ -123,7 +123,7 @@ fn a_recorded_message_brings_nobody_back() {
 }
 
 #[test]
-fn with_a_control_connection_that_alone_counts() {
+fn control_connection_overrides_announcements() {
     let mut rig = Rig::new(EffectiveNetwork::Private);
     rig.announce(1, 1_000, "eu");
     let conn = rig.join(1, "10.0.1.2:5000", HERE);
@@ -142,7 +142,7 @@ fn with_a_control_connection_that_alone_counts() {
 }
 
 #[test]
-fn the_rules_hold_for_who_announces_itself() {
+fn admission_rules_apply_to_announcements() {
     let mut rig = Rig::new(EffectiveNetwork::Private);
     let refused = NotAnnounced::Refused(Code::PublicNodeInPrivateCluster);
     assert_eq!(rig.check(1, "20.0.0.7", 1), Err(refused));

@@ -305,7 +305,7 @@ fn is_wanted(rig: &Rig, conn: ConnId) -> usize {
 /// A node that is asked for and has no candidate yet is told so, at a limited rate. A node with candidates is not told, nor is the
 /// one that asks.
 #[test]
-fn who_is_nowhere_hears_that_it_is_wanted() {
+fn node_without_candidates_is_told_that_it_is_wanted() {
     let config = ClusterConfig { admit_relayed: true, ..config(EffectiveNetwork::Public) };
     let mut rig = Rig::with(Limits::default(), config);
     let a = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
@@ -334,7 +334,7 @@ fn who_is_nowhere_hears_that_it_is_wanted() {
 /// A new allocation is shown to peers before the node has reported it, for as long as the report may take. The report then causes
 /// no second message.
 #[test]
-fn what_is_lent_is_shown_at_once() {
+fn new_allocation_is_shown_to_peers_at_once() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
     let a = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
     let b = rig.join(2, "20.0.0.12:5000", "10.0.2.2");
@@ -499,7 +499,7 @@ fn towards_a_proven_node_only_the_other_side_sends() {
 }
 
 #[test]
-fn the_side_with_the_shorter_way_waits() {
+fn side_with_the_shorter_round_trip_waits() {
     let (mut rig, a, b) = two_behind_nats();
     rig.pass(Duration::from_millis(20));
     rig.say(a, ClientMessage::Pong { seq: 1 });

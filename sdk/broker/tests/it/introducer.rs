@@ -129,7 +129,7 @@ fn half(from: u8, to: u8, meeting: &Meeting, candidates: Vec<SocketAddr>) -> Gue
 }
 
 #[test]
-fn two_guests_are_told_of_each_other_and_not_where() {
+fn guests_are_introduced_without_each_others_addresses() {
     for wanted in ["node-2".to_owned(), id(2).to_string()] {
         let mut rig = Rig::with(&[1, 2]);
         rig.connect(0, 1, 7, &wanted);
@@ -146,7 +146,7 @@ fn two_guests_are_told_of_each_other_and_not_where() {
 }
 
 #[test]
-fn whoever_is_not_there_is_waited_for() {
+fn request_waits_for_an_absent_guest() {
     let mut rig = Rig::with(&[1]);
     rig.connect(0, 1, 7, "node-2");
     rig.connect(0, 1, 8, "node-3");
@@ -161,7 +161,7 @@ fn whoever_is_not_there_is_waited_for() {
 
 /// A guest whose certificate does not count is closed and counted.
 #[test]
-fn strangers_table() {
+fn guest_with_invalid_certificate_is_closed() {
     type Spoil = fn(&mut Certificate) -> SigningKey;
     let cases: [(&str, u8, Spoil); 6] = [
         ("of another cluster's key", 1, |_| key(201)),
@@ -201,7 +201,7 @@ fn strangers_table() {
 
 /// A guest asks to be met somewhere else than it is.
 #[test]
-fn addresses_table() {
+fn half_with_foreign_addresses_is_refused() {
     let victim: SocketAddr = "20.0.99.99:443".parse().unwrap();
     let own_other_port = SocketAddr::new(addr(1).ip(), 9);
     let cases = [
@@ -243,7 +243,7 @@ fn halves_belong_to_the_ends_of_their_ticket() {
 }
 
 #[test]
-fn a_guest_asks_only_so_often() {
+fn requests_of_a_guest_are_rate_limited() {
     let mut rig = Rig::with(&[1, 2]);
     for request in 0..16 {
         rig.connect(0, 1, request, "node-9");

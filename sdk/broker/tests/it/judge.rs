@@ -43,7 +43,7 @@ fn prove(rig: &mut Rig, conn: ConnId) {
 }
 
 #[test]
-fn a_lifted_cluster_checks_its_members_where_they_are() {
+fn members_are_checked_without_rejoining_when_the_cluster_becomes_public() {
     let mut rig = Rig::new(EffectiveNetwork::Private);
     let conn = rig.join(1, "10.0.1.2:5000", "10.0.1.2");
     become_(&mut rig, EffectiveNetwork::Private);
@@ -60,7 +60,7 @@ fn a_lifted_cluster_checks_its_members_where_they_are() {
 }
 
 #[test]
-fn who_fails_has_a_minute_to_pass() {
+fn failing_member_has_a_minute_to_pass() {
     type Case = (&'static str, &'static str, EffectiveNetwork, Code, &'static str);
     let cases: [Case; 3] = [
         (
@@ -339,7 +339,7 @@ fn a_colluding_pair_proves_nothing() {
 }
 
 #[test]
-fn what_a_node_says_of_itself_gains_nothing() {
+fn claims_of_a_node_do_not_improve_its_class() {
     type Change = fn(&mut Hello);
     let nat = |h: &mut Hello| h.local_ip = "20.0.0.11".parse().unwrap();
     let cases: &[(Change, Result<NetworkClass, Code>)] = &[
@@ -396,7 +396,7 @@ fn what_a_node_says_of_itself_gains_nothing() {
 
 /// A NAT may have let a dial-back in because it remembers another node that had the port before.
 #[test]
-fn a_proof_is_looked_at_once_more() {
+fn proof_of_reachability_is_repeated() {
     let proven = |rig: &mut Rig| {
         let conn = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
         rig.observe(conn, "20.0.0.11:7000");

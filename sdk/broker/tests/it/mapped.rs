@@ -37,7 +37,7 @@ fn dialled(rig: &mut Rig) -> Vec<String> {
 }
 
 #[test]
-fn a_mapped_port_is_proven_like_any_other_place() {
+fn mapped_port_is_proven_like_an_observed_address() {
     let (mut rig, conn) = behind_a_nat();
     dialled(&mut rig);
     claim(&mut rig, conn, &["20.0.0.11:4000"]);
@@ -55,7 +55,7 @@ fn a_mapped_port_is_proven_like_any_other_place() {
 
 /// Each row claims something that nobody may be sent to.
 #[test]
-fn claims_elsewhere_count_for_nothing() {
+fn mapped_ports_at_unobserved_addresses_are_ignored() {
     for claimed in [
         &["20.66.66.66:53"][..],
         &["10.0.1.2:4000"],
@@ -96,7 +96,7 @@ fn a_claim_counts_from_the_observation_on_and_is_shown_as_mapped() {
 
 /// A node that moves leaves its router's port behind, which the next node at that address may get.
 #[test]
-fn a_proof_does_not_move_along() {
+fn proof_of_a_mapped_port_ends_when_the_node_moves() {
     let (mut rig, conn) = behind_a_nat();
     rig.log.clear();
     claim(&mut rig, conn, &["20.0.0.11:4000"]);

@@ -12,7 +12,7 @@ use crate::rig::{Rig, cluster_key, config, hello, key, token};
 
 /// Attack: one machine as a thousand nodes.
 #[test]
-fn one_source_has_so_many_members() {
+fn members_per_source_are_limited() {
     let limits = Limits { members_per_source: 3, ..Limits::default() };
     let mut rig = Rig::with(limits, config(EffectiveNetwork::Public));
     let conns = [1, 2, 3].map(|n| rig.join(n, "20.0.0.11:5000", "10.0.1.2"));
@@ -26,7 +26,7 @@ fn one_source_has_so_many_members() {
 }
 
 #[test]
-fn a_cluster_that_is_gone_has_nobody_left() {
+fn removed_cluster_loses_all_members() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
     let member = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
     let [coming, stranger] = ["20.0.0.12:5000", "20.0.0.13:5000"].map(|source| rig.open(source));
@@ -48,7 +48,7 @@ fn a_cluster_that_is_gone_has_nobody_left() {
 
 /// Attack: a stranger says goodbye in a member's name. It can say hello as anybody, but prove nothing.
 #[test]
-fn nobody_leaves_for_another() {
+fn stranger_cannot_leave_in_a_members_name() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
     let victim = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
     let stranger = rig.open("20.0.0.66:5000");
@@ -61,7 +61,7 @@ fn nobody_leaves_for_another() {
 }
 
 #[test]
-fn a_member_is_one_as_long_as_its_certificate_holds() {
+fn presence_ends_with_the_certificate() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
     let conn = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
     rig.observe(conn, "20.0.0.11:7000");
@@ -91,7 +91,7 @@ fn a_member_is_one_as_long_as_its_certificate_holds() {
 
 /// A member that sends needs no ping, except now and then to measure its round trip.
 #[test]
-fn who_was_just_heard_is_not_pinged() {
+fn recently_heard_member_is_not_pinged() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
     let conn = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
     rig.observe(conn, "20.0.0.11:7000");
@@ -113,7 +113,7 @@ fn who_was_just_heard_is_not_pinged() {
 }
 
 #[test]
-fn a_renewal_that_is_refused() {
+fn refused_renewal_ends_the_presence_only_after_removal() {
     for (code, expect) in [(Code::Storage, None), (Code::Removed, Some(Code::Removed))] {
         let mut rig = Rig::new(EffectiveNetwork::Public);
         let conn = rig.join(1, "20.0.0.11:5000", "10.0.1.2");
@@ -200,7 +200,7 @@ fn visitors_bring_their_membership() {
 
 /// A member gets a new certificate when the clock is set. One that would not learn the time from it joins anew.
 #[test]
-fn the_clock_is_set() {
+fn members_renew_when_the_clock_is_set() {
     const SECOND_MS: u64 = 1_000;
     const DAY_MS: u64 = 86_400 * SECOND_MS;
     let at_ms = 1_800_000_000_000;
@@ -236,7 +236,7 @@ fn the_clock_is_set() {
 
 /// Steps that are small one by one add up.
 #[test]
-fn the_clock_is_set_little_by_little() {
+fn small_steps_of_the_clock_add_up() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
     rig.join(1, "20.0.0.11:5000", "10.0.1.2");
     for step in 1..=12 {

@@ -52,7 +52,7 @@ fn a_node_of_an_earlier_release_is_told_that_nobody_is_there() {
 
 /// The two nodes' registry is of an earlier release.
 #[test]
-fn two_nodes_may_have_one_name_in_other_letters() {
+fn names_that_differ_only_in_case_can_both_be_present() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
     let (a, small, large) = (join(&mut rig, 1, "laptop"), join(&mut rig, 2, "web"), join(&mut rig, 3, "WEB"));
     assert_eq!((rig.refusal(small), rig.refusal(large)), (None, None));

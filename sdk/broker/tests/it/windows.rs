@@ -63,7 +63,7 @@ fn a_window_is_on_the_observed_address() {
 /// Nobody waits for a NAT to be known; once it is, a ticket that needed it is followed by one that has it, and by no
 /// more.
 #[test]
-fn a_blind_ticket_is_followed_by_one_that_sees() {
+fn ticket_is_repeated_once_the_nat_behavior_is_known() {
     let symmetric = behavior(Mapping::AddressAndPortDependent, Some(Allocator::Random));
     let fixed = behavior(Mapping::EndpointIndependent, None);
     for (told, is_direct, expect) in [(symmetric, false, 2), (fixed, false, 1), (symmetric, true, 1)] {
@@ -89,7 +89,7 @@ fn a_blind_ticket_is_followed_by_one_that_sees() {
 /// Two nodes that can meet by a relay are introduced before they are observed. After an observation they are introduced once more,
 /// unless they have met or the peer has no address of that family. They also are if the asker turns out to have moved.
 #[test]
-fn who_is_seen_later_is_introduced_once_more() {
+fn late_observation_causes_another_introduction() {
     let cases: [(bool, &[&str], &[usize]); 3] = [
         (false, &["20.0.0.11:7000", "20.0.0.11:7001", "[2a00::11]:7000"], &[2, 3, 3]),
         (true, &["20.0.0.11:7000", "20.0.0.11:7001"], &[1, 1]),

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_node_may_say() {
+    fn announcement_is_checked_against_its_bounds() {
         let check = |json: &str, expect: Result<(), &str>| {
             let said: Announcement = serde_json::from_str(json).expect(json);
             let found = said.check().map_err(|error| error.to_string());

@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_texts() {
+    fn cursors_round_trip_as_text() {
         let place = HeatPlace { minute: 30_000_000, block: [7; 16] };
         assert_eq!(HeatPlace::try_from(String::from(place)), Ok(place));
         assert_eq!(HeatPlace::try_from("00".to_owned()), Err(NotFromServer));

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_changes_are_told() {
+    fn only_changes_are_reported() {
         let check = |told: &[(&str, usize)], rare: &[(&str, usize)], is_whole, expect: &[&str]| {
             let block = |(id, holders): &(&str, usize)| RareBlock::new(id.parse().unwrap(), *holders, 3);
             let [told, rare] = [told, rare].map(|list| list.iter().map(block).collect::<Vec<_>>());

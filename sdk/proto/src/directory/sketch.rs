@@ -214,7 +214,7 @@ mod tests {
 
     /// The sender of a sketch may have made it up.
     #[test]
-    fn a_sketch_of_no_set_comes_to_an_end() {
+    fn decoding_of_a_forged_sketch_terminates() {
         let cell = |hash: BlockHash| Cell { hashes: hash.0, checks: check(hash), count: 1 };
         let made_up = Sketch { cells: hashes(1, 300).map(cell).collect() };
         assert!(made_up.clone().compare(&Sketch::new(300)).is_err());

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn no_row_is_out_of_reach() {
+    fn every_row_decides_some_combination() {
         for row in ADMISSION {
             assert!(
                 all_facts().any(|facts| admission(&facts).name == row.name),

@@ -49,7 +49,7 @@ fn transcript(hello: &Hello) -> Transcript {
 
 /// In both forms: with this software's revision, and with the one that had none.
 #[test]
-fn a_signature_binds_every_word_and_both_nonces_and_keys() {
+fn signature_binds_every_field_and_both_nonces_and_keys() {
     type Change = fn(&mut Hello);
     type Other = fn(&mut Challenge);
     let signer = PublicKey::from(&key(1));
@@ -128,7 +128,7 @@ fn a_side_without_a_revision_is_understood() {
 
 /// Members that the receiver does not know are signed too, and so is the text in which all of them were written.
 #[test]
-fn a_signature_binds_what_is_not_understood() {
+fn signature_binds_unknown_members() {
     let later = |text: &str, member: &str| format!("{} ,{member}}}", text.strip_suffix('}').unwrap());
     let hello = later(OLD_HELLO, r#""revision":2,"later":{"x":[1, 2]}"#);
     let challenge = later(OLD_CHALLENGE, r#""revision":3,"later":"y""#);
@@ -227,7 +227,7 @@ fn a_skewed_clock_is_told_by_how_much() {
 }
 
 #[test]
-fn a_revocation_is_the_clusters_word_about_one_node() {
+fn revocation_is_bound_to_its_cluster_and_node() {
     let (name, cluster) = ("default".parse().unwrap(), PublicKey::from(&key(9)));
     let revocation = Revocation { node: NodeId::from(&key(1)), until_unix_s: 100 };
     let text = revocation.sign(&name, &key(9));

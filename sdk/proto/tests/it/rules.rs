@@ -209,7 +209,7 @@ fn page() -> String {
 }
 
 #[test]
-fn the_document_says_what_the_tables_say() {
+fn rules_page_matches_the_tables() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/rules.md");
     if std::env::var_os(UPDATE).is_some() {
         std::fs::write(&path, page()).unwrap();

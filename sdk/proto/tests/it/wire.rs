@@ -10,7 +10,7 @@ use meetpoint_proto::{Code, JoinToken, NodeId, SeedAddr};
 use proptest::prelude::*;
 
 #[test]
-fn refused_frames() {
+fn malformed_frames_are_refused() {
     let deep = format!(r#"{{"type":"connect","request":1,"peer":{}"#, "[".repeat(10_000));
     let big = format!(r#"{{"type":"leave","x":"{}"}}"#, "a".repeat(MAX_FRAME_BYTES));
     let cases: &[(&str, Code)] = &[
@@ -39,7 +39,7 @@ fn details_are_fit_to_be_shown() {
 
 /// Each side skips types and members that it does not know.
 #[test]
-fn what_later_versions_add_is_ignored() {
+fn unknown_types_and_members_are_ignored() {
     let later = r#"{"type":"of_the_future","x":1}"#;
     assert_eq!(decode_server(later), Ok(ServerMessage::Unknown));
     assert_eq!(decode_client(later), Ok(ClientMessage::Unknown));

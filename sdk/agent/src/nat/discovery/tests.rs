@@ -75,7 +75,7 @@ fn mapping_table() {
 }
 
 #[test]
-fn the_own_address_is_no_nat() {
+fn mapping_to_the_own_address_means_no_nat() {
     let inside: SocketAddr = INSIDE.parse().unwrap();
     let interface = crate::api::Interface { ip: inside.ip(), prefix_len: 24 };
     let network = Network::new(vec![interface], Some(1), None);

@@ -19,7 +19,7 @@ fn answer(n: u8, rtt_ms: u32) -> Answer {
 }
 
 #[test]
-fn the_quicker_way_wins_but_only_clearly() {
+fn only_a_clearly_quicker_pair_is_selected_at_once() {
     let cases: &[(&[(u8, u32)], u8)] = &[
         (&[(1, 40)], 1),
         (&[(1, 40), (2, 39)], 1),
@@ -39,7 +39,7 @@ fn the_quicker_way_wins_but_only_clearly() {
 
 /// A pair through another relay may be such a pair.
 #[test]
-fn a_way_that_is_a_little_quicker_wins_in_time() {
+fn slightly_quicker_pair_is_selected_after_a_while() {
     for (rtt_ms, expect) in [(34, 2), (37, 1)] {
         let (mut pairs, start) = (pairs(), start_of_time());
         pairs.answered(start, &by(relayed(1), 40), MS);
@@ -53,7 +53,7 @@ fn a_way_that_is_a_little_quicker_wins_in_time() {
 
 /// Within ten seconds where data flows; elsewhere within a keepalive and the five seconds of repetitions.
 #[test]
-fn a_silent_way_dies_and_another_takes_over() {
+fn silent_pair_is_dropped_and_another_takes_over() {
     dies_within(true, Duration::from_secs(10));
     dies_within(false, KEEPALIVE + Duration::from_secs(5));
 }
@@ -97,7 +97,7 @@ fn by(pair: CandidatePair, rtt_ms: u32) -> Answer {
 
 /// By the own relay to the peer, and from here to the peer's: both nodes let go of the same one, unless data flows.
 #[test]
-fn of_two_relayed_ways_an_idle_pair_keeps_one() {
+fn idle_nodes_keep_the_same_one_of_two_relayed_pairs() {
     for (own, peer, is_busy) in [(0, 1, false), (1, 0, false), (0, 1, true)] {
         let mut pairs = Pairs::new(own < peer);
         let (by_own, by_peers) = (relayed(1), pair(9));
@@ -146,7 +146,7 @@ fn direct_beats_relayed_and_ipv6_beats_ipv4_at_equal_cost() {
 
 /// A pair to the peer's own relay is relayed too, whichever socket it uses.
 #[test]
-fn a_relay_of_the_peer_is_no_direct_way() {
+fn pair_to_the_peers_relay_counts_as_relayed() {
     let (mut pairs, now) = (pairs(), start_of_time());
     pairs.add_relay(pair(1).remote);
     let change = pairs.answered(now, &by(pair(1), 5), MS);
@@ -157,7 +157,7 @@ fn a_relay_of_the_peer_is_no_direct_way() {
 }
 
 #[test]
-fn a_relayed_way_is_used_once_it_has_a_channel() {
+fn relayed_pair_is_used_once_it_has_a_channel() {
     let (mut pairs, now) = (pairs(), start_of_time());
     let unready = Answer { is_ready: false, ..by(relayed(1), 5) };
     assert_eq!((pairs.answered(now, &unready, MS), pairs.selected().is_some()), (Change::None, false));
@@ -167,7 +167,7 @@ fn a_relayed_way_is_used_once_it_has_a_channel() {
 
 /// The relay takes over within two seconds of the first unanswered check, and gives way to the next answer.
 #[test]
-fn a_doubtful_way_is_left_while_it_is_asked() {
+fn relay_takes_over_while_the_direct_pair_is_silent() {
     let (mut pairs, start) = (pairs(), start_of_time());
     pairs.answered(start, &by(relayed(1), 50), MS);
     pairs.answered(start, &by(pair(2), 20), MS);
@@ -190,7 +190,7 @@ fn a_doubtful_way_is_left_while_it_is_asked() {
 }
 
 #[test]
-fn relayed_ways_end_when_a_direct_one_has_lasted() {
+fn relayed_pairs_end_when_a_direct_one_has_lasted() {
     let (mut pairs, start) = (pairs(), start_of_time());
     pairs.answered(start, &by(relayed(1), 50), MS);
     pairs.answered(start, &by(pair(2), 20), MS);
@@ -206,7 +206,7 @@ fn relayed_ways_end_when_a_direct_one_has_lasted() {
 }
 
 #[test]
-fn small_changes_of_the_round_trip_are_not_told() {
+fn small_changes_of_the_round_trip_are_not_reported() {
     let (mut pairs, now) = (pairs(), start_of_time());
     assert!(matches!(pairs.answered(now, &answer(1, 20), MS), Change::Selected(_)));
     assert_eq!(pairs.answered(now, &answer(1, 21), MS), Change::None);
@@ -215,7 +215,7 @@ fn small_changes_of_the_round_trip_are_not_told() {
 
 /// Neither the number of pairs nor their age keeps out a pair that has just proven itself.
 #[test]
-fn a_silent_way_makes_room_for_one_that_answers() {
+fn silent_pair_makes_room_for_one_that_answers() {
     let (mut pairs, start) = (pairs(), start_of_time());
     for n in 1..=4 {
         pairs.answered(start, &answer(n, 20), MS);
@@ -240,7 +240,7 @@ fn a_silent_way_makes_room_for_one_that_answers() {
 
 /// Where data goes and none comes back the selected pair is checked at once, and once.
 #[test]
-fn who_is_not_heard_is_asked_at_once() {
+fn unanswered_data_triggers_a_check_at_once() {
     let (mut pairs, start) = (pairs(), start_of_time());
     pairs.answered(start, &answer(1, 20), MS);
     let now = start + Duration::from_secs(1);

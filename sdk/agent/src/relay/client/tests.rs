@@ -214,7 +214,7 @@ fn an_allocation_costs_two_round_trips_and_one_with_a_known_nonce() {
 }
 
 #[test]
-fn what_is_lost_is_asked_again_and_in_the_end_given_up() {
+fn lost_request_is_retransmitted_and_then_given_up() {
     for lose in 0..MAX_SENDS as usize {
         let mut rig = Rig::new(RelayLimits::default());
         rig.lose = lose;
@@ -278,7 +278,7 @@ fn forged_repeated_and_late_answers_change_nothing() {
 }
 
 #[test]
-fn an_old_allocation_of_ones_own_is_cleared_away() {
+fn own_stale_allocation_is_deleted_and_replaced() {
     let mut rig = Rig::new(RelayLimits::default());
     let mut old = rig.client(access(1, 3600));
     rig.carry(&mut old);
@@ -292,7 +292,7 @@ fn an_old_allocation_of_ones_own_is_cleared_away() {
 }
 
 #[test]
-fn what_the_server_refuses_is_tried_later() {
+fn refused_request_is_retried_later() {
     let quota = RelayLimits { allocations_per_user: 1, ..RelayLimits::default() };
     let full = RelayLimits { allocations: 1, ..RelayLimits::default() };
     for (limits, second_session, retry) in [(quota, 1, RETRY_QUOTA), (full, 2, RETRY_DELAY)] {
@@ -308,7 +308,7 @@ fn what_the_server_refuses_is_tried_later() {
 
 /// Hours: nonces, permissions, channels and the allocation itself run out and are renewed, and so is the credential.
 #[test]
-fn it_lasts_for_as_long_as_it_is_used() {
+fn allocation_is_refreshed_as_long_as_it_is_used() {
     let mut rig = Rig::new(RelayLimits::default());
     let mut client = rig.client(access(1, 86_400));
     rig.carry(&mut client);
@@ -436,7 +436,7 @@ impl Rig {
 
 /// A redirection is followed only to addresses that the welcome allows, and only if it is authenticated.
 #[test]
-fn whoever_is_sent_on_goes_where_he_may() {
+fn redirection_is_followed_only_if_authenticated_and_allowed() {
     const OTHER: &str = "20.0.0.9:3479";
     let named = || vec![addr(OTHER).ip(), addr(SERVER).ip(), addr("[2a00::1]:1").ip()];
     for (to, others, signed, expect) in [
@@ -478,7 +478,7 @@ fn whoever_is_sent_on_goes_where_he_may() {
 
 /// A loop of redirections ends soon, and the client stays away for as long as the RFC says.
 #[test]
-fn nobody_is_sent_on_for_ever() {
+fn redirection_loop_ends() {
     let servers = ["20.0.0.2:3478", "20.0.0.3:3478", "20.0.0.4:3478"].map(addr);
     let others: Vec<_> = servers.iter().map(SocketAddr::ip).collect();
     let mut rig = Rig::new(RelayLimits::default());
@@ -503,7 +503,7 @@ fn nobody_is_sent_on_for_ever() {
 
 /// The alternate server grants the allocation, and is the client's server from then on. A silent one is not tried again soon.
 #[test]
-fn the_other_server_is_the_one_from_then_on() {
+fn client_stays_with_the_alternate_server() {
     const OTHER: &str = "20.0.0.9:3478";
     for is_there in [true, false] {
         let mut rig = Rig::new(RelayLimits::default());

@@ -63,7 +63,7 @@ fn compare(node: &Ids, known: &Ids) -> usize {
 proptest! {
     /// For any two sets, the comparison finds exactly their set difference.
     #[test]
-    fn it_finds_what_sets_find(
+    fn comparison_finds_the_set_difference(
         common in btree_set(0..1_000_000_u32, 0..500),
         node in btree_set(1_000_000..2_000_000_u32, 0..300),
         known in btree_set(2_000_000..3_000_000_u32, 0..300),
@@ -100,7 +100,7 @@ fn differences_take_few_bytes() {
 }
 
 #[test]
-fn questions_that_nobody_asks_are_refused() {
+fn malformed_questions_are_refused() {
     let question = Question { range: 3..=7, sketch: Sketch::new(30) };
     let bytes = question.encode();
     assert_eq!(Question::decode(&bytes), Some(question));
