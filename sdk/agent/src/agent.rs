@@ -46,7 +46,7 @@ use rendezvous::Rendezvous;
 pub use rendezvous::Serving;
 
 /// Announced peers whose arrival is noticed; a server announces 100.
-const MAX_PRESENT: usize = 1_024;
+const MAX_PRESENT_PEERS: usize = 1_024;
 
 /// The agent's timers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -365,7 +365,7 @@ impl Agent {
             return;
         };
         if peer.id != self.id {
-            if self.present.len() < MAX_PRESENT && self.present.insert(peer.id) {
+            if self.present.len() < MAX_PRESENT_PEERS && self.present.insert(peer.id) {
                 self.requests.arrived(now, &peer.id, &name);
             }
             self.rendezvous.peer_classified(peer.id, peer.class);

@@ -42,16 +42,16 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(12);
 /// Timeout for the server's answer to `leave`. It is short because the process wants to exit.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// After a presence of this length, the next failure starts the backoff anew.
-const STABLE_AFTER: Duration = Duration::from_secs(30);
+const STABLE_PRESENCE_TIME: Duration = Duration::from_secs(30);
 /// Bounds on the idle timeout that the server announces.
-const IDLE_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(600));
+const IDLE_TIMEOUT_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(600));
 /// Delay between two attempts behind a captive portal. The attempts load the portal, not the server.
 const PORTAL_RETRY_DELAY: Duration = Duration::from_secs(3);
 /// Time for the user to log in at the portal. A server that was set up anew, with other keys, looks the same to its former nodes,
 /// and must not have so many attempts for ever.
 const PORTAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The jitter on a delay that the server has ordered is the backoff's first delay divided by this.
-const ORDERED_SPREAD: u32 = 4;
+const ORDERED_JITTER_DIVISOR: u32 = 4;
 /// Longest delay a server can order.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(600);
 
@@ -278,8 +278,8 @@ impl Control {
         }
     }
 
-    /// The connection did not open, since something else has answered in the server's place. If that has been this node's server before, it is a
-    /// captive portal, behind which the server is there as soon as the user has logged in.
+    /// The connection did not open, since something else has answered in the server's place. If that has been this node's server
+    /// before, it is a captive portal, behind which the server is there as soon as the user has logged in.
     pub(crate) fn intercepted(&mut self, env: &mut Env, now: Instant) -> Step {
         self.is_intercepted = self.was_member;
         self.closed(env, now)
@@ -451,7 +451,7 @@ impl Control {
         };
         let was_member = match &self.state {
             State::Member(presence) => {
-                if now.saturating_duration_since(presence.since) >= STABLE_AFTER {
+                if now.saturating_duration_since(presence.since) >= STABLE_PRESENCE_TIME {
                     self.backoff.reset();
                 }
                 true
@@ -463,7 +463,7 @@ impl Control {
         let base = env.config.backoff.base;
         if ordered >= base {
             // The server assigned a time for the retry. This is no failure, and more than a small jitter would miss that time.
-            self.servers.order(now + ordered + scale(base / ORDERED_SPREAD, env.rng.next_u32()));
+            self.servers.order(now + ordered + scale(base / ORDERED_JITTER_DIVISOR, env.rng.next_u32()));
         } else {
             self.servers.note_pause(ordered);
         }

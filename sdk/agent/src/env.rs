@@ -30,29 +30,29 @@ pub(crate) struct Env {
     /// The routers between the node and the internet.
     pub(crate) route: Route,
     outputs: VecDeque<Output>,
-    sent: Sent,
+    sent: RecentDestinations,
 }
 
 /// The addresses that the main socket has sent to lately: a packet from one of them is not unsolicited. Data needs no entry of its
 /// own, since checks keep its path.
 #[derive(Debug, Default)]
-struct Sent {
+struct RecentDestinations {
     last: BTreeMap<IpAddr, Instant>,
     /// Some addresses had to be forgotten; until then nothing is known.
     lost_until: Option<Instant>,
 }
 
 /// Addresses remembered. A node sends to its servers and its peers.
-const MAX_SENT: usize = 1_024;
-const SENT_LIFETIME: Duration = Duration::from_millis(UNSOLICITED_MS);
+const MAX_DESTINATIONS: usize = 1_024;
+const DESTINATION_LIFETIME: Duration = Duration::from_millis(UNSOLICITED_MS);
 
-impl Sent {
+impl RecentDestinations {
     fn note(&mut self, now: Instant, ip: IpAddr) {
-        if self.last.len() >= MAX_SENT && !self.last.contains_key(&ip) {
-            self.last.retain(|_, at| now < *at + SENT_LIFETIME);
+        if self.last.len() >= MAX_DESTINATIONS && !self.last.contains_key(&ip) {
+            self.last.retain(|_, at| now < *at + DESTINATION_LIFETIME);
         }
-        if self.last.len() >= MAX_SENT && !self.last.contains_key(&ip) {
-            self.lost_until = Some(now + SENT_LIFETIME);
+        if self.last.len() >= MAX_DESTINATIONS && !self.last.contains_key(&ip) {
+            self.lost_until = Some(now + DESTINATION_LIFETIME);
         } else {
             self.last.insert(ip, now);
         }
@@ -60,7 +60,7 @@ impl Sent {
 
     fn contains(&self, now: Instant, ip: IpAddr) -> bool {
         self.lost_until.is_some_and(|until| now < until)
-            || self.last.get(&ip).is_some_and(|at| now < *at + SENT_LIFETIME)
+            || self.last.get(&ip).is_some_and(|at| now < *at + DESTINATION_LIFETIME)
     }
 }
 
@@ -76,7 +76,7 @@ impl Env {
             double_nat: None,
             route: Route::default(),
             outputs: VecDeque::new(),
-            sent: Sent::default(),
+            sent: RecentDestinations::default(),
         }
     }
 

@@ -77,7 +77,7 @@ mod tests {
 
     const S: Duration = Duration::from_secs(1);
 
-    enum Told {
+    enum Observation {
         Measured(u32),
         MovedAfter(u32),
         HeldFor(u32),
@@ -86,8 +86,8 @@ mod tests {
 
     #[test]
     fn interval_follows_the_measured_lifetime() {
-        use Told::{HeldFor, Measured, MovedAfter, Reset};
-        let cases: [(&[Told], u32); 12] = [
+        use Observation::{HeldFor, Measured, MovedAfter, Reset};
+        let cases: [(&[Observation], u32); 12] = [
             (&[], 20),
             (&[Measured(25)], 20),
             (&[Measured(18)], 15),

@@ -1,7 +1,8 @@
 //! The application's leases: taken, renewed, written to and released at the server. `decisions` are asked for in the same way.
 //!
-//! A lease counts as lost before the server can end it. The time begins when the last renewal that was answered had been **sent**, since the
-//! server has counted from a later moment; and it ends a tenth of the TTL early, for the application to stop what the lease protects.
+//! A lease counts as lost before the server can end it. The time begins when the last renewal that was answered had been **sent**,
+//! since the server has counted from a later moment; and it ends a tenth of the TTL early, for the application to stop what the
+//! lease protects.
 //!
 //! Requests outlive the control connection: unanswered ones are sent again after the next welcome, also to another server. A
 //! request that takes a lease keeps its number then, and the server gives it the same grant.
@@ -21,11 +22,11 @@ use crate::env::{Env, millis};
 use decisions::{Decisions, Wanted};
 
 /// A lease is renewed after its TTL divided by this, so two renewals may get lost.
-const RENEW_PART: u32 = 3;
+const RENEW_TTL_DIVISOR: u32 = 3;
 /// The application has the TTL divided by this to stop its work.
-const MARGIN_PART: u32 = 10;
+const MARGIN_TTL_DIVISOR: u32 = 10;
 /// A grant older than the TTL divided by this is renewed before the application gets it: the request had to wait.
-const STALE_PART: u32 = 2;
+const STALE_TTL_DIVISOR: u32 = 2;
 /// Delay before a request is repeated that the server could not carry out.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -57,12 +58,12 @@ struct Lease {
 #[derive(Debug)]
 struct Grant {
     token: u64,
-    standing: Standing,
+    standing: GrantState,
     is_renewing: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Standing {
+enum GrantState {
     /// The application gets the lease with this state, once the grant is renewed.
     Stale(Vec<u8>),
     Held,
@@ -158,7 +159,7 @@ impl Leases {
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
                 Timer::Ask(lease) => match self.leases.get_mut(&lease).map(|known| &mut known.grant) {
-                    Some(Some(grant)) if !grant.is_renewing && grant.standing != Standing::Lost => {
+                    Some(Some(grant)) if !grant.is_renewing && grant.standing != GrantState::Lost => {
                         grant.is_renewing = true;
                         let token = grant.token;
                         self.ask(env, now, lease, LeaseAsk::Renew { token });
@@ -275,9 +276,9 @@ impl Leases {
 
     fn granted(&mut self, env: &mut Env, now: Instant, open: &Open, token: u64, state: LeaseState) {
         let Some(lease) = self.leases.get_mut(&open.lease) else { return };
-        lease.grant = Some(Grant { token, standing: Standing::Stale(state.0), is_renewing: false });
+        lease.grant = Some(Grant { token, standing: GrantState::Stale(state.0), is_renewing: false });
         self.timers.set(Timer::Lost(open.lease), Some(now + lease.ttl));
-        if now < open.sent + lease.ttl / STALE_PART {
+        if now < open.sent + lease.ttl / STALE_TTL_DIVISOR {
             self.hold(env, open.lease, open.sent);
         } else {
             self.timers.set(Timer::Ask(open.lease), Some(now));
@@ -287,13 +288,13 @@ impl Leases {
     /// The server has counted the TTL from a moment after `sent`.
     fn hold(&mut self, env: &mut Env, lease: u32, sent: Instant) {
         let Some(Lease { ttl, grant: Some(grant), .. }) = self.leases.get_mut(&lease) else { return };
-        if grant.standing == Standing::Lost {
+        if grant.standing == GrantState::Lost {
             return;
         }
         grant.is_renewing = false;
-        self.timers.set(Timer::Ask(lease), Some(sent + *ttl / RENEW_PART));
-        self.timers.set(Timer::Lost(lease), Some(sent + *ttl - *ttl / MARGIN_PART));
-        if let Standing::Stale(state) = std::mem::replace(&mut grant.standing, Standing::Held) {
+        self.timers.set(Timer::Ask(lease), Some(sent + *ttl / RENEW_TTL_DIVISOR));
+        self.timers.set(Timer::Lost(lease), Some(sent + *ttl - *ttl / MARGIN_TTL_DIVISOR));
+        if let GrantState::Stale(state) = std::mem::replace(&mut grant.standing, GrantState::Held) {
             tell(env, lease, LeaseNews::Taken { token: grant.token, state });
         }
     }
@@ -311,7 +312,8 @@ impl Leases {
                 if let Some(grant) = &mut known.grant {
                     grant.is_renewing = false;
                 }
-                self.timers.set(Timer::Ask(lease), Some(now + RETRY_DELAY.min(known.ttl / MARGIN_PART)));
+                self.timers
+                    .set(Timer::Ask(lease), Some(now + RETRY_DELAY.min(known.ttl / MARGIN_TTL_DIVISOR)));
             }
             (LeaseAsk::Write { .. }, result) => {
                 known.is_writing = false;
@@ -346,16 +348,16 @@ impl Leases {
             return tell(env, lease, LeaseNews::Ended);
         }
         let Some(grant) = &mut known.grant else { return };
-        match std::mem::replace(&mut grant.standing, Standing::Lost) {
+        match std::mem::replace(&mut grant.standing, GrantState::Lost) {
             // The server answers too slowly for this TTL.
-            Standing::Stale(_) => {
+            GrantState::Stale(_) => {
                 let take = known.take;
                 self.ask(env, now, lease, LeaseAsk::End { take });
                 self.forget(lease);
                 tell(env, lease, LeaseNews::Refused(Refusal::new(Code::LeaseLost)));
             }
-            Standing::Held => tell(env, lease, LeaseNews::Lost),
-            Standing::Lost => {}
+            GrantState::Held => tell(env, lease, LeaseNews::Lost),
+            GrantState::Lost => {}
         }
     }
 

@@ -19,7 +19,7 @@ use crate::api::Output;
 use crate::stun::{self, TransactionId};
 
 /// Routers that are asked: a home's own, its provider's, and some of a company or a carrier.
-const MOST_HOPS: u8 = 5;
+const MAX_HOPS: u8 = 5;
 
 /// The trace of the route in the current network, and its result.
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ impl Route {
             return None;
         }
         (self.is_asked, self.external) = (true, external);
-        Some(Output::TraceRoute { number: self.number, to, payload: stun::binding(id), most: MOST_HOPS })
+        Some(Output::TraceRoute { number: self.number, to, payload: stun::binding(id), most: MAX_HOPS })
     }
 
     /// Forgets the result, after a change of the network.

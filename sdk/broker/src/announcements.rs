@@ -16,13 +16,13 @@ use meetpoint_proto::{ClusterName, Code, NodeId};
 use crate::Broker;
 use crate::api::{AnnouncedNode, Census, Event, NotAnnounced, Output, PeerView, Stamp};
 use crate::judge::{Claims, Ruling};
-use crate::state::{Current, Stay, Timer};
+use crate::state::{AnnouncedPresence, LatestAnnouncement, Timer};
 
 /// How long an announcement counts. A node that repeats it every half minute may lose two.
 pub const ANNOUNCED_FOR: Duration = Duration::from_secs(90);
-/// How long the time stamps of a silent node's messages are remembered. Until then an earlier message, which somebody may have recorded, could still
-/// pass for a new one.
-const REMEMBERED_FOR: Duration = Duration::from_millis(2 * MAX_SKEW_MS);
+/// How long the time stamps of a silent node's messages are remembered. Until then an earlier message, which somebody may have
+/// recorded, could still pass for a new one.
+const STAMP_RETENTION: Duration = Duration::from_millis(2 * MAX_SKEW_MS);
 
 impl Broker {
     /// Whether a node may announce itself, with a message that it has signed. No `stamp`: somebody else speaks for it.
@@ -71,15 +71,15 @@ impl Broker {
         let is_alone = !said.connected && !cluster.members.contains_key(&node);
         let known = last.and_then(|last| last.current.as_ref()?.stay);
         if !is_alone {
-            self.end_stay(&of, &node, true);
+            self.end_announced_presence(&of, &node, true);
         }
-        let stay = is_alone.then(|| known.unwrap_or(Stay { id: presence, since: now, source }));
+        let stay = is_alone.then(|| known.unwrap_or(AnnouncedPresence { id: presence, since: now, source }));
         if is_alone && known.is_none() {
             self.sources.enter(source);
             let (cluster, name) = (of.clone(), name.clone());
             self.outputs.push_back(Output::Event(Event::Joined { presence, cluster, node, name }));
         }
-        let current = Current { name, source, heard: now, said: Arc::new(said), stay };
+        let current = LatestAnnouncement { name, source, heard: now, said: Arc::new(said), stay };
         if let Some(cluster) = self.clusters.get_mut(&of) {
             let last = cluster.announcements.entry(node).or_default();
             last.current = Some(current);
@@ -116,16 +116,16 @@ impl Broker {
         node: &NodeId,
         graceful: bool,
     ) {
-        self.end_stay(of, node, graceful);
+        self.end_announced_presence(of, node, graceful);
         let cluster = self.clusters.get_mut(of);
         if let Some(last) = cluster.and_then(|cluster| cluster.announcements.get_mut(node)) {
             last.current = None;
-            self.timers.set(Timer::Announcement(of.clone(), *node), Some(now + REMEMBERED_FOR));
+            self.timers.set(Timer::Announcement(of.clone(), *node), Some(now + STAMP_RETENTION));
         }
     }
 
     /// Ends a presence by announcements, for example because the node has a control connection now.
-    pub(crate) fn end_stay(&mut self, of: &ClusterName, node: &NodeId, graceful: bool) {
+    pub(crate) fn end_announced_presence(&mut self, of: &ClusterName, node: &NodeId, graceful: bool) {
         let cluster = self.clusters.get_mut(of);
         let last = cluster.and_then(|cluster| cluster.announcements.get_mut(node));
         let Some(stay) = last.and_then(|last| last.current.as_mut()?.stay.take()) else { return };
@@ -153,7 +153,7 @@ impl Broker {
                 said,
             });
         }
-        let Current { name, source, heard, stay, .. } = current?;
+        let LatestAnnouncement { name, source, heard, stay, .. } = current?;
         Some(PeerView {
             node: *node,
             name: name.clone(),

@@ -43,7 +43,7 @@ impl Broker {
     }
 
     /// Checks all that can be checked without cryptography.
-    fn check_hello(&self, conn: ConnId, hello: &Hello) -> Result<Checked, Refusal> {
+    fn check_hello(&self, conn: ConnId, hello: &Hello) -> Result<ValidatedHello, Refusal> {
         if hello.protocol != PROTOCOL_VERSION {
             let detail =
                 format!("this server speaks version {PROTOCOL_VERSION}, the node {}", hello.protocol);
@@ -68,7 +68,7 @@ impl Broker {
         match Ruling::new(&cluster.config, source, &Claims::from(hello)).verdict {
             Admission::Reject(code) => Err(Refusal::new(code).detail(format!("the server sees {source}"))),
             Admission::Admit { .. } | Admission::Discover(_) => {
-                Ok(Checked { cluster: cluster_name, name, capabilities })
+                Ok(ValidatedHello { cluster: cluster_name, name, capabilities })
             }
         }
     }
@@ -80,10 +80,10 @@ impl Broker {
         names.find(|name| is_same_name(name, text)).unwrap_or(text)
     }
 
-    fn challenge(&mut self, conn: ConnId, mut hello: Hello, checked: Checked) {
+    fn challenge(&mut self, conn: ConnId, mut hello: Hello, checked: ValidatedHello) {
         // The transcript of revision 0 does not cover the instance.
         hello.instance = hello.instance.filter(|_| hello.revision > 0);
-        let Checked { cluster, name, capabilities } = checked;
+        let ValidatedHello { cluster, name, capabilities } = checked;
         let Some(ClusterConfig { key, home, .. }) = self.clusters.get(&cluster).map(|known| &known.config)
         else {
             return;
@@ -276,7 +276,7 @@ impl Broker {
         for old in [same_node, same_name].into_iter().flatten() {
             self.close(now, old, Refusal::new(Code::Replaced));
         }
-        self.end_stay(&joining.cluster, &joining.hello.node_id, true);
+        self.end_announced_presence(&joining.cluster, &joining.hello.node_id, true);
         self.timers.set(Timer::Forget(joining.cluster.clone(), joining.hello.node_id), None);
     }
 
@@ -314,7 +314,7 @@ impl Broker {
 }
 
 /// The validated content of a hello.
-struct Checked {
+struct ValidatedHello {
     cluster: ClusterName,
     name: NodeName,
     capabilities: Vec<Capability>,

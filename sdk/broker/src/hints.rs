@@ -18,13 +18,13 @@ const MAX_HINTS: usize = 4_096;
 const HINT_LIFETIME: Duration = Duration::from_secs(3_600);
 
 /// A cluster, and the IPv4 address or IPv6 /64 of its nodes.
-type Place = (ClusterName, IpAddr);
+type HintKey = (ClusterName, IpAddr);
 
 /// The hints of all clusters.
 #[derive(Debug, Default)]
 pub(crate) struct Hints {
-    known: BTreeMap<Place, (Instant, NatBehavior)>,
-    by_age: BTreeSet<(Instant, Place)>,
+    known: BTreeMap<HintKey, (Instant, NatBehavior)>,
+    by_age: BTreeSet<(Instant, HintKey)>,
 }
 
 impl Hints {

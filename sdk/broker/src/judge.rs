@@ -58,11 +58,11 @@ impl Ruling {
 
 /// When a probation begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Count {
+enum ProbationStart {
     /// Now, since the cluster has changed.
-    Anew,
+    Now,
     /// When the member first failed: changing its address must not prolong the probation.
-    GoesOn,
+    FirstFailure,
 }
 
 impl Broker {
@@ -79,7 +79,7 @@ impl Broker {
         } else {
             self.send(conn, ServerMessage::Cluster { effective, stun: None });
         }
-        self.judge_member(now, conn, &ruling, Count::Anew);
+        self.judge_member(now, conn, &ruling, ProbationStart::Now);
     }
 
     /// `admit_relayed` has changed. That concerns relayed members and those on probation.
@@ -93,18 +93,18 @@ impl Broker {
         }
         presence.discovery = None;
         if let Some(ruling) = self.ruling(conn) {
-            self.judge_member(now, conn, &ruling, Count::Anew);
+            self.judge_member(now, conn, &ruling, ProbationStart::Now);
         }
     }
 
     /// A member's observed or mapped address has changed.
     pub(crate) fn mapping_changed(&mut self, now: Instant, conn: ConnId) {
         if let Some(ruling) = self.ruling(conn) {
-            self.judge_member(now, conn, &ruling, Count::GoesOn);
+            self.judge_member(now, conn, &ruling, ProbationStart::FirstFailure);
         }
     }
 
-    fn judge_member(&mut self, now: Instant, conn: ConnId, ruling: &Ruling, count: Count) {
+    fn judge_member(&mut self, now: Instant, conn: ConnId, ruling: &Ruling, count: ProbationStart) {
         match ruling.verdict {
             Admission::Reject(code) => {
                 self.stop_discovery(conn);
@@ -114,7 +114,7 @@ impl Broker {
             Admission::Discover(discovery) => {
                 let begins =
                     self.presence(conn).is_some_and(|presence| presence.discovery != Some(discovery));
-                if begins && count == Count::Anew {
+                if begins && count == ProbationStart::Now {
                     self.begin_probation(now, conn, count);
                 }
                 self.apply(now, conn, ruling);
@@ -149,10 +149,10 @@ impl Broker {
         Some(self.clusters.get(&self.presence(conn)?.cluster)?.config.effective)
     }
 
-    fn begin_probation(&mut self, now: Instant, conn: ConnId, count: Count) {
+    fn begin_probation(&mut self, now: Instant, conn: ConnId, count: ProbationStart) {
         let end = now + self.limits.probation;
         let Some(presence) = self.presence_mut(conn) else { return };
-        let goes_on = presence.probation.filter(|_| count == Count::GoesOn);
+        let goes_on = presence.probation.filter(|_| count == ProbationStart::FirstFailure);
         let probation = goes_on.unwrap_or(Probation { until: end, failing: None });
         presence.probation = Some(probation);
         self.timers.set(Timer::Probation(conn), Some(probation.until));
@@ -170,7 +170,7 @@ impl Broker {
 
     /// The probation of a member that must be proven to be reachable begins at once.
     pub(crate) fn must_prove(&mut self, now: Instant, conn: ConnId) {
-        self.begin_probation(now, conn, Count::GoesOn);
+        self.begin_probation(now, conn, ProbationStart::FirstFailure);
     }
 
     /// The member passes the rules.

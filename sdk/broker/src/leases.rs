@@ -17,7 +17,7 @@ use meetpoint_proto::{ClusterName, Code, LeaseName};
 
 use crate::Broker;
 use crate::api::{ConnId, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, Output};
-use crate::state::{Standing, Timer, Turn};
+use crate::state::{Expiry, Timer, Turn};
 
 /// Delay before the registry is asked again to free an expired lease.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -229,8 +229,8 @@ impl Broker {
     pub(crate) fn lease_due(&mut self, now: Instant, cluster_name: ClusterName, name: LeaseName) {
         let cluster = self.clusters.get(&cluster_name);
         let again = match cluster.and_then(|cluster| cluster.leases.standing(now, &name)) {
-            Some(Standing::Until(until)) => until,
-            Some(Standing::Over { token }) => {
+            Some(Expiry::Until(until)) => until,
+            Some(Expiry::Over { token }) => {
                 self.change_lease(&cluster_name, &name, None, LeaseAct::End { token });
                 now + RETRY_DELAY
             }

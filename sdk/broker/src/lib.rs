@@ -159,7 +159,7 @@ impl Broker {
             }
             Input::NotRenewed { conn, code } => self.not_renewed(now, conn, code),
             Input::Revoke { cluster, node, until_unix_s } => self.revoke(now, &cluster, node, until_unix_s),
-            Input::Told { cluster, text } => self.told(now, &cluster, text),
+            Input::ForeignRevocation { cluster, text } => self.foreign_revocation(now, &cluster, text),
             Input::Restore { cluster, node } => self.restore(&cluster, &node),
             Input::EndPresence { cluster, node } => self.end_presence(now, &cluster, &node),
             Input::Announced(told) => self.announced(now, *told),

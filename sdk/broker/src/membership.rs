@@ -90,7 +90,7 @@ impl Broker {
     }
 
     /// Notes a removal at a foreign server, by a revocation that the home server has signed.
-    pub(crate) fn told(&mut self, now: Instant, name: &ClusterName, text: RevocationText) {
+    pub(crate) fn foreign_revocation(&mut self, now: Instant, name: &ClusterName, text: RevocationText) {
         let Some(cluster) = self.clusters.get(name).filter(|cluster| cluster.config.home.is_some()) else {
             return;
         };

@@ -20,9 +20,9 @@ use meetpoint_proto::{Capability, ClusterName, LeaseName, NodeId, NodeName, Pres
 
 use crate::api::{AdmissionProof, ConnId, Site};
 
-pub(crate) use announced::{Current, Stay};
+pub(crate) use announced::{AnnouncedPresence, LatestAnnouncement};
 pub(crate) use cluster::Cluster;
-pub(crate) use leases::{Standing, Turn};
+pub(crate) use leases::{Expiry, Turn};
 pub(crate) use paths::PathReport;
 pub(crate) use presence::{DialBackRun, Mapping, Presence, Probation, Proof, RelayAllocation, Request};
 pub(crate) use reports::Report;

@@ -16,7 +16,7 @@ use crate::{Broker, millis};
 
 /// The clock was set if it differs by this much from the last known time, advanced by the monotonic clock. NTP corrects less than a
 /// second by slewing, which changes both clocks. The value is far less than [`meetpoint_proto::certificate::MAX_SKEW_S`].
-const STEP_MS: u64 = 10_000;
+const MIN_CLOCK_STEP_MS: u64 = 10_000;
 
 impl Broker {
     /// Takes the wall time. Small steps add up, since the reference changes only when the members renew.
@@ -24,7 +24,7 @@ impl Broker {
         self.wall = Some((now, unix_ms));
         let (at, from_ms) = *self.renewed_at.get_or_insert((now, unix_ms));
         let expected_ms = from_ms.saturating_add(millis(now.saturating_duration_since(at)));
-        if expected_ms.abs_diff(unix_ms) < STEP_MS {
+        if expected_ms.abs_diff(unix_ms) < MIN_CLOCK_STEP_MS {
             return;
         }
         self.renewed_at = Some((now, unix_ms));

@@ -1,6 +1,7 @@
 //! Numbers as other languages write them.
 //!
-//! [`required`] and [`whole`] are for fields, by `#[serde(deserialize_with)]`. They take whole numbers as JSON Schema has them: `3.0` is one.
+//! [`required`] and [`whole`] are for fields, by `#[serde(deserialize_with)]`. They take whole numbers as JSON Schema has them:
+//! `3.0` is one.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};

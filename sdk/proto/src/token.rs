@@ -129,7 +129,7 @@ impl JoinToken {
         self.fingerprint
     }
 
-    /// The same right, bound to another server certificate.
+    /// This token, bound to another server certificate.
     #[must_use]
     pub fn with_fingerprint(&self, fingerprint: Fingerprint) -> Self {
         match <[u8; SECRET_LEN]>::try_from(self.secret.as_slice()) {

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use super::{Block, Key, Policy};
 
-/// With [`PLACES`] room for 8192 keys, in some 600 KB.
+/// With [`ENTRIES_PER_BUCKET`] room for 8192 keys, in some 600 KB.
 const BUCKETS: usize = 2048;
 /// A bucket is read at each event, so it is small enough for a few cache lines.
-const PLACES: usize = 4;
+const ENTRIES_PER_BUCKET: usize = 4;
 
 /// The limiter's decision on an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,12 +47,12 @@ struct Entry {
 pub(crate) struct Limiter {
     policy: Policy,
     hasher: RandomState,
-    buckets: Vec<[Option<Entry>; PLACES]>,
+    buckets: Vec<[Option<Entry>; ENTRIES_PER_BUCKET]>,
 }
 
 impl Limiter {
     pub(crate) fn new(policy: Policy) -> Self {
-        Self { policy, hasher: RandomState::new(), buckets: vec![[None; PLACES]; BUCKETS] }
+        Self { policy, hasher: RandomState::new(), buckets: vec![[None; ENTRIES_PER_BUCKET]; BUCKETS] }
     }
 
     /// How long this key still has to wait, if it has to. Does not count as an event.
@@ -90,20 +90,20 @@ impl Limiter {
             Entry { key, passed: 0, refused: 0, blocked: false, until: now + self.policy.quota.window };
         let index = self.bucket_of(key);
         let bucket = &mut self.buckets[index];
-        let rank = |place: &Option<Entry>| match place {
+        let rank = |slot: &Option<Entry>| match slot {
             Some(entry) if entry.key == key => (0, 0, 0),
             None => (1, 0, 0),
             Some(entry) if entry.until <= now => (2, 0, 0),
             Some(entry) => (3 + u8::from(entry.blocked), entry.refused, entry.passed),
         };
-        let mut place = 0;
-        for other in 1..PLACES {
-            if rank(&bucket[other]) < rank(&bucket[place]) {
-                place = other;
+        let mut slot = 0;
+        for other in 1..ENTRIES_PER_BUCKET {
+            if rank(&bucket[other]) < rank(&bucket[slot]) {
+                slot = other;
             }
         }
-        let live = bucket[place].filter(|entry| entry.key == key && entry.until > now);
-        bucket[place].insert(live.unwrap_or(fresh))
+        let live = bucket[slot].filter(|entry| entry.key == key && entry.until > now);
+        bucket[slot].insert(live.unwrap_or(fresh))
     }
 
     fn bucket_of(&self, key: Key) -> usize {

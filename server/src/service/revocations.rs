@@ -110,7 +110,7 @@ impl Service {
         if !told.iter().all(|text| Revocation::verify(text, &name, &foreign.home).is_some()) {
             return Err(ServiceError::BadRevocation);
         }
-        let inputs = told.into_iter().map(|text| Input::Told { cluster: name.clone(), text });
+        let inputs = told.into_iter().map(|text| Input::ForeignRevocation { cluster: name.clone(), text });
         // This fails only if the broker is gone, which ends the server.
         let _ = self.broker.tell(inputs.collect()).await;
         Ok(())

@@ -74,11 +74,11 @@ impl Agent {
         stun: Option<StunAccess>,
     ) {
         let Some(mut membership) = self.membership.clone() else { return };
-        let is_sealed = self.env.is_private_only() && effective == EffectiveNetwork::Public;
+        let is_private_only = self.env.is_private_only() && effective == EffectiveNetwork::Public;
         let is_fixed = membership.kind != ClusterNetwork::Dynamic && membership.effective != effective;
         // The earlier credential is void, and the discovery's results belong to another network.
         self.nat.stop(&mut self.env);
-        if is_sealed || is_fixed {
+        if is_private_only || is_fixed {
             let detail = format!("a {} cluster was said to be effectively {effective}", membership.kind);
             let refusal = Refusal::new(Code::ClusterTypeMismatch).detail(detail);
             return self.control(now, |control, env| control.quit(env, refusal));
@@ -202,8 +202,8 @@ fn nat_servers(membership: &Welcomed) -> Option<nat::Servers> {
 }
 
 /// A relay may be used in an effectively PUBLIC cluster, by a node that is not private-only.
-fn relay_server(membership: &Welcomed, is_sealed: bool) -> Option<relay::Server> {
-    let is_open = membership.effective == EffectiveNetwork::Public && !is_sealed;
+fn relay_server(membership: &Welcomed, is_private_only: bool) -> Option<relay::Server> {
+    let is_open = membership.effective == EffectiveNetwork::Public && !is_private_only;
     let access = membership.stun.clone().filter(|access| is_open && !access.relay.is_empty())?;
     let stun = stun_servers(membership);
     Some(relay::Server { ip: membership.server, stun, access, round_trip: membership.round_trip })

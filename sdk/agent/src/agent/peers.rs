@@ -25,13 +25,13 @@ pub(super) const MAX_PEERS: usize = 1_024;
 /// Tickets at once.
 const MAX_TICKETS: usize = 256;
 /// Tickets remembered as used. Older ones have long expired.
-const MAX_USED: usize = 4_096;
+const MAX_USED_TICKETS: usize = 4_096;
 /// Removed peers remembered; beyond it the one whose last certificate ends first is forgotten.
-const MAX_REVOKED: usize = 1_024;
+const MAX_REVOKED_PEERS: usize = 1_024;
 /// Peers that a node asks to be introduced to at once after it has moved; the server limits how many it would grant.
-const MAX_ASKED: usize = 32;
+const MAX_REINTRODUCTIONS: usize = 32;
 /// Delay before a request is repeated whose certificate was expired or not yet valid. By then both nodes have new certificates.
-const RENEWED_IN_MS: u64 = 1_000;
+const CERTIFICATE_RETRY_DELAY_MS: u64 = 1_000;
 
 /// A peer that this node was introduced to.
 #[derive(Debug)]
@@ -86,7 +86,7 @@ impl Tickets {
         }
         self.running.insert(ticket, *peer);
         self.order.push_back(ticket);
-        if self.order.len() > MAX_USED
+        if self.order.len() > MAX_USED_TICKETS
             && let Some(oldest) = self.order.pop_front()
         {
             self.used.remove(&oldest);
@@ -133,7 +133,7 @@ impl Agent {
             |error| match error {
                 // The server's clock may have been set, and both nodes get new certificates.
                 CertificateError::Expired { .. } | CertificateError::NotYetValid { .. } => {
-                    refused(&error).retry_after_ms(RENEWED_IN_MS)
+                    refused(&error).retry_after_ms(CERTIFICATE_RETRY_DELAY_MS)
                 }
                 _ => refused(&error),
             },
@@ -243,7 +243,7 @@ impl Agent {
     /// Peers with a path, as many as a node asks to be introduced to at once after it has moved.
     pub(super) fn reached_peers(&self) -> Vec<NodeId> {
         let reached = self.peers.iter().filter(|(_, peer)| peer.path.is_open());
-        reached.map(|(id, _)| *id).take(MAX_ASKED).collect()
+        reached.map(|(id, _)| *id).take(MAX_REINTRODUCTIONS).collect()
     }
 
     pub(super) fn run_path(&mut self, now: Instant, peer: NodeId) {
@@ -420,7 +420,7 @@ impl Agent {
             *known = until_unix_s;
             self.env.event(Event::PeerRemoved(peer));
         }
-        if self.revoked.len() > MAX_REVOKED
+        if self.revoked.len() > MAX_REVOKED_PEERS
             && let Some((&first, _)) = self.revoked.iter().min_by_key(|(_, until)| **until)
         {
             self.revoked.remove(&first);

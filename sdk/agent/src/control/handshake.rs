@@ -13,7 +13,7 @@ use meetpoint_proto::{
     Certificate, ClusterNetwork, ClusterSecret, Code, EffectiveNetwork, NodeId, Nonce, PublicKey,
 };
 
-use super::{IDLE_RANGE, Welcomed};
+use super::{IDLE_TIMEOUT_RANGE, Welcomed};
 use crate::env::{Env, ServerClock};
 
 /// A certificate that is valid for longer counts as valid for a year, because adding an unbounded duration to an `Instant` overflows.
@@ -154,7 +154,7 @@ impl Handshake {
             leases: welcome.leases,
             again: false,
         };
-        Ok((membership, idle.clamp(IDLE_RANGE.0, IDLE_RANGE.1)))
+        Ok((membership, idle.clamp(IDLE_TIMEOUT_RANGE.0, IDLE_TIMEOUT_RANGE.1)))
     }
 }
 

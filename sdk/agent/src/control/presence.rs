@@ -14,14 +14,14 @@ use crate::env::Env;
 /// A node asks for a sign of life after half of the allowed silence; a server that lives asks more often. TCP has the
 /// other half to repeat what was lost.
 const PINGS_PER_IDLE: u32 = 2;
-/// The fraction of a certificate's lifetime after which it is renewed. It is varied by [`RENEW_SPREAD`], so that nodes that joined
+/// The fraction of a certificate's lifetime after which it is renewed. It is varied by [`RENEW_JITTER_FRACTION`], so that nodes that joined
 /// together do not ask together.
-const RENEW_AFTER: f64 = 0.6;
-const RENEW_SPREAD: f64 = 0.1;
+const RENEW_AFTER_FRACTION: f64 = 0.6;
+const RENEW_JITTER_FRACTION: f64 = 0.1;
 /// The fraction of the lifetime after which an unanswered renewal is repeated.
-const RENEW_RETRY: f64 = 0.05;
+const RENEW_RETRY_FRACTION: f64 = 0.05;
 /// The fraction of the lifetime after which the node joins anew, if no renewal was answered.
-const REJOIN_AFTER: f64 = 0.9;
+const REJOIN_AFTER_FRACTION: f64 = 0.9;
 /// Shortest time between two requests for a new certificate of a node that suspects its clock.
 const MIN_CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Shortest delay before a renewal, however short a membership the server gives.
@@ -113,11 +113,12 @@ impl Presence {
 
 impl RenewalPlan {
     pub(super) fn new(env: &mut Env, now: Instant, lifetime: Duration) -> Self {
-        let varied = RENEW_AFTER + RENEW_SPREAD * f64::from(env.rng.next_u32()) / f64::from(u32::MAX);
+        let varied = RENEW_AFTER_FRACTION
+            + RENEW_JITTER_FRACTION * f64::from(env.rng.next_u32()) / f64::from(u32::MAX);
         Self {
             ask_at: now + lifetime.mul_f64(varied).max(MIN_RENEWAL_DELAY),
-            retry: lifetime.mul_f64(RENEW_RETRY).max(MIN_RENEWAL_DELAY),
-            rejoin_at: now + lifetime.mul_f64(REJOIN_AFTER).max(MIN_RENEWAL_DELAY),
+            retry: lifetime.mul_f64(RENEW_RETRY_FRACTION).max(MIN_RENEWAL_DELAY),
+            rejoin_at: now + lifetime.mul_f64(REJOIN_AFTER_FRACTION).max(MIN_RENEWAL_DELAY),
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::env::Env;
 
 /// Refusals after which trying again can't help, whatever message brings them. All others (a
 /// server that is full, restarting, out of disk, or newer than this node) are retried.
-const FINAL: &[Code] = &[
+const FINAL_REFUSALS: &[Code] = &[
     Code::BadMessage,
     Code::FrameTooLarge,
     Code::OutOfOrder,
@@ -42,7 +42,7 @@ const FINAL: &[Code] = &[
 
 /// Final refusals that concern only the server that says so, if the node knows others: it does not serve this cluster,
 /// or only its members and the node has no certificate yet, or it is of another version.
-const LOCAL: &[Code] = &[Code::NotHome, Code::UnknownCluster, Code::ProtocolVersion];
+const LOCAL_REFUSALS: &[Code] = &[Code::NotHome, Code::UnknownCluster, Code::ProtocolVersion];
 
 impl Control {
     /// The server broke the protocol or could not prove itself: not a verdict on this node.
@@ -55,11 +55,11 @@ impl Control {
         if refusal.code == Code::SessionRevoked {
             self.servers.forget_session();
         }
-        if LOCAL.contains(&refusal.code) && self.servers.are_several() {
+        if LOCAL_REFUSALS.contains(&refusal.code) && self.servers.are_several() {
             self.servers.is_unfit();
             return self.lose(env, now, Some(refusal));
         }
-        if FINAL.contains(&refusal.code) {
+        if FINAL_REFUSALS.contains(&refusal.code) {
             return self.end(env, Ended::Rejected(refusal));
         }
         self.lose(env, now, Some(refusal))

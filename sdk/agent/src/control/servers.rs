@@ -30,7 +30,7 @@ const TRIAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The state of one server.
 #[derive(Debug)]
-struct Known {
+struct ServerState {
     /// `None`: the server was withdrawn.
     rank: Option<ServerRank>,
     /// The server has ordered the node to wait until then.
@@ -41,7 +41,7 @@ struct Known {
     is_foreign: bool,
 }
 
-impl Known {
+impl ServerState {
     fn new(rank: ServerRank) -> Self {
         Self { rank: Some(rank), not_before: None, resume: None, is_foreign: false }
     }
@@ -54,7 +54,7 @@ impl Known {
 /// The known servers, and the order in which they are tried.
 #[derive(Debug)]
 pub(crate) struct Servers {
-    known: Vec<Known>,
+    known: Vec<ServerState>,
     current: usize,
     last_good: Option<usize>,
     /// Still to be tried in this round, the next one at the end.
@@ -70,7 +70,7 @@ pub(crate) struct Servers {
 impl Servers {
     pub(crate) fn new(ranks: Vec<ServerRank>, backoff: BackoffConfig) -> Self {
         Self {
-            known: ranks.into_iter().map(Known::new).collect(),
+            known: ranks.into_iter().map(ServerState::new).collect(),
             current: 0,
             last_good: None,
             left: Vec::new(),
@@ -90,8 +90,8 @@ impl Servers {
                 known.rank = rank;
                 return false;
             }
-            (Some(known), Some(rank)) => *known = Known::new(rank),
-            (None, Some(rank)) if is_next => self.known.push(Known::new(rank)),
+            (Some(known), Some(rank)) => *known = ServerState::new(rank),
+            (None, Some(rank)) if is_next => self.known.push(ServerState::new(rank)),
             (None, _) => return false,
             (Some(known), None) => {
                 known.rank = None;

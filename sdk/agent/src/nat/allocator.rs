@@ -7,10 +7,10 @@ const MIN_PORTS: usize = 4;
 /// The largest distance between two ports in a row that still makes a sequence: NATs that skip ports skip few.
 const MAX_DELTA: u16 = 16;
 /// Ports that others behind the same NAT may take between two of ours.
-const MAX_STRANGERS: u16 = 16;
+const MAX_FOREIGN_PORTS: u16 = 16;
 /// The widest range that counts as a block. Carriers give 64 to 4,096 ports to a subscriber; chance puts eight
 /// ports of all into such a range once in a hundred million times.
-const MAX_BLOCK: u16 = 4_096;
+const MAX_BLOCK_PORTS: u16 = 4_096;
 
 /// How the NAT chooses ports, derived from `ports` in the order in which they were given; `None` if they are too few.
 pub(crate) fn of(ports: &[u16]) -> Option<Allocator> {
@@ -19,7 +19,7 @@ pub(crate) fn of(ports: &[u16]) -> Option<Allocator> {
         return Some(Allocator::Sequential { delta, newest });
     }
     let (first, last) = (*ports.iter().min()?, *ports.iter().max()?);
-    if last - first < MAX_BLOCK {
+    if last - first < MAX_BLOCK_PORTS {
         return Some(Allocator::Block { first, last });
     }
     Some(Allocator::Random)
@@ -31,7 +31,7 @@ fn step(ports: &[u16]) -> Option<u16> {
     let steps: Vec<u16> = ports.windows(2).map(|pair| pair[1].wrapping_sub(pair[0])).collect();
     let delta = *steps.iter().filter(|step| (1..=MAX_DELTA).contains(*step)).min()?;
     let fits = |step: &&u16| {
-        **step > 0 && step.is_multiple_of(delta) && **step <= delta.saturating_mul(MAX_STRANGERS)
+        **step > 0 && step.is_multiple_of(delta) && **step <= delta.saturating_mul(MAX_FOREIGN_PORTS)
     };
     (steps.iter().filter(fits).count() * 4 >= steps.len() * 3).then_some(delta)
 }

@@ -37,7 +37,7 @@ use crate::stun::{self, Class, Datagram, TransactionId};
 
 /// When copies of a test's request are sent, counted from the first. Silence is an answer here, so
 /// it has to be trusted: at 25 % loss each way five copies leave 2 % for a wrong one.
-const SCHEDULE_MS: [u64; 5] = [0, 80, 180, 300, 420];
+const SEND_SCHEDULE_MS: [u64; 5] = [0, 80, 180, 300, 420];
 /// Bounds on the time after which silence counts, from the last copy of a request: three round trips.
 const SILENCE_TIMEOUT_RANGE: (Duration, Duration) =
     (Duration::from_millis(200), Duration::from_millis(1_500));
@@ -47,12 +47,12 @@ const ASSUMED_RTT: Duration = Duration::from_millis(500);
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Sockets besides the first that show how ports are chosen: with four destinations sixteen mappings in a row, of
 /// which all but the ends of a block can be told.
-const MORE_SOCKETS: usize = 3;
+const ALLOCATOR_SOCKETS: usize = 3;
 /// A block is sampled until this many repeated ports are expected, if the NAT reuses ports: seeing none then has a chance of 1 in
 /// 150. For a block of 1,024 ports that takes thirty sockets, and an eighth of the block.
 const EXPECTED_REPEATS: usize = 5;
 /// Sockets for sampling a block, besides the first. A block that is too large for them is large enough.
-const MOST_SOCKETS: usize = 44;
+const MAX_BLOCK_SOCKETS: usize = 44;
 /// All mappings of one socket, in the order in which the NAT is asked for them.
 const DESTINATIONS: [Test; 4] = [Test::Baseline, Test::ToOtherIp, Test::ToOtherBoth, Test::ToOtherPort];
 
@@ -83,7 +83,7 @@ enum Outcome {
     /// Silence.
     Silent,
     /// The server can't do this test.
-    Untold,
+    Unsupported,
 }
 
 #[derive(Debug)]
@@ -96,8 +96,8 @@ struct Running {
 impl Running {
     /// When to send the next copy, or to take silence for an answer.
     fn deadline(&self, grace: Duration) -> Instant {
-        let offset = |at: usize| Duration::from_millis(SCHEDULE_MS[at.min(SCHEDULE_MS.len() - 1)]);
-        if self.sent < SCHEDULE_MS.len() {
+        let offset = |at: usize| Duration::from_millis(SEND_SCHEDULE_MS[at.min(SEND_SCHEDULE_MS.len() - 1)]);
+        if self.sent < SEND_SCHEDULE_MS.len() {
             self.started + offset(self.sent)
         } else {
             self.started + offset(self.sent) + grace
@@ -215,7 +215,7 @@ impl Discovery {
             return;
         }
         if self.more_sockets > 0 {
-            let is_last = self.more_sockets == MORE_SOCKETS;
+            let is_last = self.more_sockets == ALLOCATOR_SOCKETS;
             self.phase = if self.is_hinted && is_last { Phase::Filtering } else { Phase::Ports };
             return match port {
                 Some(_) if self.phase == Phase::Filtering => self.start(env, now, &self.filter_tests()),
@@ -255,7 +255,7 @@ impl Discovery {
             .collect();
         for test in due {
             let Some(running) = self.running.get_mut(&test) else { continue };
-            if running.sent < SCHEDULE_MS.len() {
+            if running.sent < SEND_SCHEDULE_MS.len() {
                 running.sent += 1;
                 let id = running.id;
                 self.transmit(env, test, id);
@@ -291,7 +291,7 @@ impl Discovery {
             (Class::Success, Some(mapped)) if self.is_from_where_asked(test, source) => {
                 Outcome::Mapped(mapped)
             }
-            (Class::Success | Class::Error, _) => Outcome::Untold,
+            (Class::Success | Class::Error, _) => Outcome::Unsupported,
             (Class::Request | Class::Indication, _) => return,
         };
         if matches!(outcome, Outcome::Mapped(_)) {
@@ -457,16 +457,18 @@ impl Discovery {
         self.pairs += ports.len() * self.ports.len() * destinations.saturating_sub(1) / destinations.max(1);
         self.has_repeats |= ports.iter().any(|port| self.ports.contains(port));
         self.ports.append(&mut ports);
-        if self.more_sockets == MORE_SOCKETS {
+        if self.more_sockets == ALLOCATOR_SOCKETS {
             self.tell(env);
         }
         let is_in_doubt =
             || matches!(self.allocator(), Some(Allocator::Block { .. })) && self.reuse().is_none();
-        if self.more_sockets >= MORE_SOCKETS && (self.more_sockets >= MOST_SOCKETS || !is_in_doubt()) {
+        if self.more_sockets >= ALLOCATOR_SOCKETS
+            && (self.more_sockets >= MAX_BLOCK_SOCKETS || !is_in_doubt())
+        {
             return self.conclude(env);
         }
         self.more_sockets += 1;
-        if self.is_hinted && self.more_sockets == MORE_SOCKETS {
+        if self.is_hinted && self.more_sockets == ALLOCATOR_SOCKETS {
             let allocator = allocator::of(&self.ports);
             env.send(ClientMessage::Behavior { behavior: NatBehavior { allocator, ..self.found } });
         }
@@ -567,7 +569,7 @@ impl Discovery {
     fn mapped(&self, test: Test) -> Option<SocketAddr> {
         match self.outcomes.get(&test)? {
             Outcome::Mapped(addr) => Some(*addr),
-            Outcome::Silent | Outcome::Untold => None,
+            Outcome::Silent | Outcome::Unsupported => None,
         }
     }
 

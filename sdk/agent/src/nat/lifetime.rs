@@ -38,7 +38,7 @@ const MAX_REPEATS: u32 = 2;
 /// Delay between the two exchanges before a silence; Linux takes a mapping that is in use after 2 s for a lasting one.
 const PRIMING_DELAY: Duration = Duration::from_secs(3);
 /// When copies of a question are sent, counted from the first, and until when an answer counts.
-const COPIES_MS: [u64; 3] = [0, 300, 800];
+const SEND_SCHEDULE_MS: [u64; 3] = [0, 300, 800];
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,7 +79,7 @@ struct Question {
 
 impl Question {
     fn deadline(&self) -> Instant {
-        let next = COPIES_MS.get(self.sent).map(|ms| Duration::from_millis(*ms));
+        let next = SEND_SCHEDULE_MS.get(self.sent).map(|ms| Duration::from_millis(*ms));
         self.asked + next.unwrap_or(ANSWER_TIMEOUT)
     }
 }
@@ -229,7 +229,7 @@ impl Lifetime {
     /// Sends the next copy, or takes silence for an answer.
     fn repeat(&mut self, env: &mut Env, now: Instant) {
         let Some(question) = &mut self.question else { return };
-        if question.sent == COPIES_MS.len() {
+        if question.sent == SEND_SCHEDULE_MS.len() {
             return self.unanswered(env, now);
         }
         question.sent += 1;

@@ -31,18 +31,18 @@ use crate::stun::{Credential, Datagram};
 use dial_back::DialBacks;
 use discovery::Discovery;
 use lifetime::{Lifetime, can_forget};
-use observer::{Observer, Seen};
+use observer::{Handled, Observer};
 
 /// Delay before a discovery is repeated that lost packets or got no answer. It doubles each time, up to [`MAX_DISCOVERIES`] runs in
 /// all.
-const REDISCOVERY: Duration = Duration::from_secs(10);
+const REDISCOVERY_DELAY: Duration = Duration::from_secs(10);
 const MAX_DISCOVERIES: u32 = 4;
 /// Age up to which an observation of the node's mapping is new enough when a peer validates its path: both have the
 /// same cause.
 const MAX_OBSERVATION_AGE: Duration = Duration::from_secs(2);
 /// The fraction of the keepalive interval after which the node observes its mapping when a peer has checked: the next check comes
 /// after nine tenths of it at the earliest.
-const BEFORE_NEXT_CHECK: f64 = 0.85;
+const OBSERVE_AFTER_FRACTION: f64 = 0.85;
 
 /// The STUN servers of the newest welcome.
 #[derive(Debug, Clone)]
@@ -251,13 +251,13 @@ impl Nat {
     ) -> bool {
         let Some(observer) = self.observers.get_mut(&source.is_ipv6()) else { return false };
         let seen = observer.handle(env, now, source, datagram);
-        if seen == Seen::Foreign {
+        if seen == Handled::Foreign {
             return false;
         }
         self.news.push_back(News::Answered);
         self.review_udp(env, network, now);
         self.compare_mappings(env);
-        if seen == Seen::Moved {
+        if seen == Handled::Moved {
             env.counters.rebound += 1;
             self.news.push_back(News::Rebound);
         }
@@ -292,7 +292,7 @@ impl Nat {
     /// should know first: handling that costs less than unanswered checks, after which neither side knows whose NAT was the cause.
     pub(crate) fn look_before_next_check(&mut self, now: Instant, interval: Duration) {
         for observer in self.observers.values_mut() {
-            observer.look_at(now, now + interval.mul_f64(BEFORE_NEXT_CHECK), interval);
+            observer.look_at(now, now + interval.mul_f64(OBSERVE_AFTER_FRACTION), interval);
         }
     }
 
@@ -305,7 +305,7 @@ impl Nat {
         if done.is_complete() {
             self.discovered(now, &done);
         } else if self.discoveries < MAX_DISCOVERIES {
-            self.discover_at = Some(now + REDISCOVERY * 2u32.pow(self.discoveries.saturating_sub(1)));
+            self.discover_at = Some(now + REDISCOVERY_DELAY * 2u32.pow(self.discoveries.saturating_sub(1)));
         }
     }
 

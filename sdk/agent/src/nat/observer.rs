@@ -44,7 +44,7 @@ enum State {
 
 /// The result of giving a datagram to an observer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Seen {
+pub(crate) enum Handled {
     /// The datagram is for another part of the agent.
     Foreign,
     /// The datagram belongs to the observation.
@@ -164,10 +164,10 @@ impl Observer {
         now: Instant,
         source: SocketAddr,
         datagram: &Datagram<'_>,
-    ) -> Seen {
-        let State::Asking { id, is_plain, .. } = self.state else { return Seen::Foreign };
+    ) -> Handled {
+        let State::Asking { id, is_plain, .. } = self.state else { return Handled::Foreign };
         if source != self.server || datagram.id() != id {
-            return Seen::Foreign;
+            return Handled::Foreign;
         }
         self.is_silent = false;
         match (datagram.class(), datagram.error_code()) {
@@ -175,7 +175,7 @@ impl Observer {
                 if self.mapped().is_some_and(|known| datagram.mapped() != Some(known)) {
                     self.is_outdated = true;
                     self.ask(env, now, false);
-                    return Seen::Taken;
+                    return Handled::Taken;
                 }
                 let seen = self.compare(env, now, datagram.mapped());
                 let refresh = env.keepalive.interval();
@@ -193,22 +193,22 @@ impl Observer {
             }
             (Class::Error, Some(401 | 438)) => self.challenged(env, now, datagram),
             (Class::Error, _) => self.rest(env, now, RETRY_DELAY),
-            (Class::Request | Class::Indication, _) => return Seen::Foreign,
+            (Class::Request | Class::Indication, _) => return Handled::Foreign,
         }
-        Seen::Taken
+        Handled::Taken
     }
 
     /// Notes the mapping, which the server has named under the credential.
-    fn compare(&mut self, env: &mut Env, now: Instant, mapped: Option<SocketAddr>) -> Seen {
-        let Some(mapped) = mapped else { return Seen::Taken };
-        let Some((before, heard)) = self.mapped.replace((mapped, now)) else { return Seen::Taken };
+    fn compare(&mut self, env: &mut Env, now: Instant, mapped: Option<SocketAddr>) -> Handled {
+        let Some(mapped) = mapped else { return Handled::Taken };
+        let Some((before, heard)) = self.mapped.replace((mapped, now)) else { return Handled::Taken };
         let silence = now.saturating_duration_since(heard);
         if before == mapped {
             env.keepalive.held_for(silence);
-            return Seen::Taken;
+            return Handled::Taken;
         }
         env.keepalive.moved_after(silence);
-        Seen::Moved
+        Handled::Moved
     }
 
     fn challenged(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) {

@@ -17,7 +17,7 @@ use crate::network::Network;
 use crate::stun::TransactionId;
 
 /// Checks remembered. An answer is worthless after 8,192 newer checks.
-const MAX_SENT: usize = 8_192;
+const MAX_SENT_CHECKS: usize = 8_192;
 
 /// The environment that the node's paths share.
 pub(crate) struct Context<'a> {
@@ -73,7 +73,7 @@ impl SentChecks {
     pub(super) fn insert(&mut self, id: TransactionId, check: SentCheck) {
         self.checks.insert(id, check);
         self.order.push_back(id);
-        if self.order.len() > MAX_SENT
+        if self.order.len() > MAX_SENT_CHECKS
             && let Some(oldest) = self.order.pop_front()
         {
             self.checks.remove(&oldest);

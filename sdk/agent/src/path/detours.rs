@@ -16,7 +16,7 @@ use crate::path::Context;
 use crate::synthetic::SyntheticAddr;
 
 /// Carriers that are measured at the same time. Others have their turn when one of these is silent.
-const MAX_MEASURED: usize = 3;
+const MAX_MEASURED_CARRIERS: usize = 3;
 /// Unanswered checks in a row after which a carrier is given up for a while: most peers have no path to most others.
 const MAX_UNANSWERED: u32 = 3;
 /// Delay before a carrier that was given up is measured again.
@@ -36,7 +36,7 @@ const RTT_WEIGHT: u32 = 8;
 
 /// The measurements of the route through one carrier.
 #[derive(Debug)]
-struct Way {
+struct Route {
     usual_trip: Option<Duration>,
     /// When the route is checked next.
     due: Instant,
@@ -45,7 +45,7 @@ struct Way {
     rests_until: Option<Instant>,
 }
 
-impl Way {
+impl Route {
     fn new(now: Instant) -> Self {
         Self { usual_trip: None, due: now, unanswered: 0, quicker_since: None, rests_until: None }
     }
@@ -59,56 +59,56 @@ impl Way {
 #[derive(Debug, Default)]
 pub(super) struct Detours {
     /// The routes, by carrier.
-    ways: BTreeMap<NodeId, Way>,
+    routes: BTreeMap<NodeId, Route>,
     taken: Option<NodeId>,
     after: Duration,
 }
 
 impl Detours {
     pub(super) fn is_empty(&self) -> bool {
-        self.ways.is_empty()
+        self.routes.is_empty()
     }
 
     /// The detour that is taken, and its usual round trip.
     fn taken(&self) -> Option<(NodeId, Duration)> {
         let carrier = self.taken?;
-        Some((carrier, self.ways.get(&carrier)?.usual_trip?))
+        Some((carrier, self.routes.get(&carrier)?.usual_trip?))
     }
 
     /// These peers may carry, the nearest first.
     fn set_carriers(&mut self, now: Instant, carriers: &[NodeId], after: Duration) {
         self.after = after;
-        self.ways.retain(|carrier, way| {
-            way.rests_until = way.rests_until.filter(|until| now < *until);
+        self.routes.retain(|carrier, route| {
+            route.rests_until = route.rests_until.filter(|until| now < *until);
             carriers.contains(carrier)
         });
-        self.taken = self.taken.filter(|carrier| self.ways.contains_key(carrier));
+        self.taken = self.taken.filter(|carrier| self.routes.contains_key(carrier));
         for carrier in carriers {
-            if self.ways.values().filter(|way| way.is_measured()).count() >= MAX_MEASURED {
+            if self.routes.values().filter(|route| route.is_measured()).count() >= MAX_MEASURED_CARRIERS {
                 break;
             }
-            self.ways.entry(*carrier).or_insert_with(|| Way::new(now));
+            self.routes.entry(*carrier).or_insert_with(|| Route::new(now));
         }
     }
 
     /// When the next check is due.
     fn next(&self) -> Option<Instant> {
-        self.ways.values().filter(|way| way.is_measured()).map(|way| way.due).min()
+        self.routes.values().filter(|route| route.is_measured()).map(|route| route.due).min()
     }
 
     /// The carriers to check now.
     fn due(&mut self, now: Instant) -> Vec<NodeId> {
         let mut due = Vec::new();
-        let is_due = |way: &Way| way.is_measured() && way.due <= now;
-        for (carrier, way) in self.ways.iter_mut().filter(|(_, way)| is_due(way)) {
-            if way.unanswered >= MAX_UNANSWERED {
-                *way = Way { rests_until: Some(now + RETRY_DELAY), ..Way::new(now) };
+        let is_due = |route: &Route| route.is_measured() && route.due <= now;
+        for (carrier, route) in self.routes.iter_mut().filter(|(_, route)| is_due(route)) {
+            if route.unanswered >= MAX_UNANSWERED {
+                *route = Route { rests_until: Some(now + RETRY_DELAY), ..Route::new(now) };
                 self.taken = self.taken.filter(|taken| taken != carrier);
                 continue;
             }
-            let trip = way.usual_trip.filter(|_| self.taken == Some(*carrier));
-            way.due = now + trip.map_or(CHECK_INTERVAL, |trip| trip * 2 + ANSWER_MARGIN);
-            way.unanswered += 1;
+            let trip = route.usual_trip.filter(|_| self.taken == Some(*carrier));
+            route.due = now + trip.map_or(CHECK_INTERVAL, |trip| trip * 2 + ANSWER_MARGIN);
+            route.unanswered += 1;
             due.push(*carrier);
         }
         due
@@ -118,20 +118,20 @@ impl Detours {
     fn answered(&mut self, now: Instant, carrier: NodeId, trip: Duration, own_trip: Duration) {
         let in_use = self.taken().map_or(own_trip, |(_, trip)| trip);
         let is_taken = self.taken == Some(carrier);
-        let Some(way) = self.ways.get_mut(&carrier).filter(|way| way.is_measured()) else { return };
-        let usual = way.usual_trip.map_or(trip, |usual| (usual * (RTT_WEIGHT - 1) + trip) / RTT_WEIGHT);
-        (way.usual_trip, way.unanswered) = (Some(usual), 0);
-        way.due = now + if is_taken { ACTIVE_CHECK_INTERVAL } else { CHECK_INTERVAL };
+        let Some(route) = self.routes.get_mut(&carrier).filter(|route| route.is_measured()) else { return };
+        let usual = route.usual_trip.map_or(trip, |usual| (usual * (RTT_WEIGHT - 1) + trip) / RTT_WEIGHT);
+        (route.usual_trip, route.unanswered) = (Some(usual), 0);
+        route.due = now + if is_taken { ACTIVE_CHECK_INTERVAL } else { CHECK_INTERVAL };
         if is_taken {
             self.taken = self.taken.filter(|_| usual < own_trip);
             return;
         }
         let is_quicker = is_worth_it(usual, in_use) && is_worth_it(usual, own_trip);
-        way.quicker_since = way.quicker_since.or(Some(now)).filter(|_| is_quicker);
-        if way.quicker_since.is_some_and(|since| now >= since + self.after) {
-            way.due = now + ACTIVE_CHECK_INTERVAL;
+        route.quicker_since = route.quicker_since.or(Some(now)).filter(|_| is_quicker);
+        if route.quicker_since.is_some_and(|since| now >= since + self.after) {
+            route.due = now + ACTIVE_CHECK_INTERVAL;
             self.taken = Some(carrier);
-            self.ways.values_mut().for_each(|way| way.quicker_since = None);
+            self.routes.values_mut().for_each(|route| route.quicker_since = None);
         }
     }
 }
@@ -276,7 +276,7 @@ mod tests {
         let mut taken = None;
         for _ in 0..20 {
             detours.set_carriers(now, &carriers, AFTER);
-            assert!(detours.due(now).len() <= MAX_MEASURED);
+            assert!(detours.due(now).len() <= MAX_MEASURED_CARRIERS);
             taken = measure(&mut detours, &mut now, 10, &[(9, 40)]);
         }
         assert_eq!(taken, Some(peer(9)));

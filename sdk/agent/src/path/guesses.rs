@@ -13,13 +13,13 @@ use meetpoint_proto::wire::PortWindow;
 use meetpoint_proto::{Allocator, NatBehavior};
 use rand_chacha::rand_core::Rng;
 
-use super::plan::{self, PROBES, Plan};
+use super::plan::{self, GUESSED_PORTS, Plan};
 use crate::api::{Base, CandidatePair};
 
 /// Time between two guesses of a node, under any plan: 667 packets of some 200 bytes a second, or 1 Mbit/s.
 pub(super) const GUESS_INTERVAL: Duration = Duration::from_micros(1_500);
 /// How far the schedule may be behind before it gives up catching up: ten guesses at once.
-const MAX_LATE: Duration = Duration::from_millis(15);
+const MAX_SCHEDULE_LAG: Duration = Duration::from_millis(15);
 /// No NAT gives out a well-known port, whatever a ticket says.
 const FIRST_PORT: u16 = 1_024;
 /// How often all flows are gone through: a lost packet is made good by another round.
@@ -137,7 +137,7 @@ impl Guesses {
         };
         // If the NAT chooses among all ports, none is more likely than others, so the guesses are drawn from all.
         let is_anywhere = setting.peer.allocator == Some(Allocator::Random);
-        let most = if is_anywhere { u32::from(u16::MAX) } else { u32::from(most.min(PROBES)) };
+        let most = if is_anywhere { u32::from(u16::MAX) } else { u32::from(most.min(GUESSED_PORTS)) };
         let ports = (u32::from(window.last - window.first) / u32::from(step) + 1).min(most);
         Some(Self { ip: window.ip, first_port: window.first, step, ports, ..self })
     }
@@ -153,7 +153,7 @@ impl Guesses {
     }
 
     fn flows(&self) -> u32 {
-        self.ports.min(PROBES.into()) * u32::from(self.sockets.max(1))
+        self.ports.min(GUESSED_PORTS.into()) * u32::from(self.sockets.max(1))
     }
 
     /// The number of extra sockets that the schedule needs.
@@ -190,10 +190,10 @@ impl Guesses {
             return None;
         }
         let number = self.sent % self.flows();
-        let asked = self.ports.min(PROBES.into());
+        let asked = self.ports.min(GUESSED_PORTS.into());
         let (place, socket) = (number % asked, number / asked);
         self.sent += 1;
-        self.next = (self.next + GUESS_INTERVAL).max(now.checked_sub(MAX_LATE).unwrap_or(now));
+        self.next = (self.next + GUESS_INTERVAL).max(now.checked_sub(MAX_SCHEDULE_LAG).unwrap_or(now));
         let base = match self.sockets {
             0 => Base::Main,
             _ => Base::Extra(self.first_socket.wrapping_add(socket as u16)),
@@ -264,11 +264,11 @@ mod tests {
         let (all, some) = ((1_024, 65_535), (39_900, 41_050));
         let cases = [
             (Plan::Spread { sockets: 512 }, random, all, (1_024, 512, 1)),
-            (Plan::Guess { ports: PROBES }, random, all, (2_400, 1, 1_200)),
-            (Plan::Guess { ports: PROBES }, block, some, (2_302, 1, 1_151)),
+            (Plan::Guess { ports: GUESSED_PORTS }, random, all, (2_400, 1, 1_200)),
+            (Plan::Guess { ports: GUESSED_PORTS }, block, some, (2_302, 1, 1_151)),
             (Plan::Guess { ports: 128 }, sequence, (5_002, 7_400), (256, 1, 128)),
             (Plan::Cross { sockets: 64 }, sequence, (5_002, 7_400), (128, 64, 1)),
-            (Plan::Grid { sockets: 3, ports: PROBES }, block, some, (3_453, 3, 1_151)),
+            (Plan::Grid { sockets: 3, ports: GUESSED_PORTS }, block, some, (3_453, 3, 1_151)),
         ];
         for (plan, allocator, window, expect) in cases {
             let flows = flows(plan, allocator, window);
@@ -282,7 +282,7 @@ mod tests {
     #[test]
     fn no_flow_repeats_within_a_round() {
         let block = Allocator::Block { first: 40_000, last: 40_900 };
-        let flows = flows(Plan::Grid { sockets: 3, ports: PROBES }, block, (39_900, 41_050));
+        let flows = flows(Plan::Grid { sockets: 3, ports: GUESSED_PORTS }, block, (39_900, 41_050));
         let mut seen: BTreeMap<CandidatePair, u32> = BTreeMap::new();
         flows.iter().for_each(|(_, pair)| *seen.entry(*pair).or_default() += 1);
         assert!(seen.values().all(|count| *count == 1));

@@ -15,7 +15,7 @@ use crate::stun::{CheckName, Datagram, Key, TransactionId};
 /// another of the tickets work first.
 const MAX_KEYS: usize = 4;
 /// Transaction ids remembered to recognise repeated checks.
-const MAX_SEEN: usize = 128;
+const MAX_SEEN_TRANSACTIONS: usize = 128;
 /// The length of a short name: the first 40 bits of the sender's id, which are whole characters of its text and whole bytes.
 const SHORT_NAME_LEN: usize = 8;
 /// The rest of the least id and of the greatest that begin with a short name. Of 256 bits the last character has one.
@@ -111,7 +111,7 @@ impl Keys {
             return false;
         }
         self.seen_order.push_back(id);
-        if self.seen_order.len() > MAX_SEEN
+        if self.seen_order.len() > MAX_SEEN_TRANSACTIONS
             && let Some(oldest) = self.seen_order.pop_front()
         {
             self.seen.remove(&oldest);
@@ -217,9 +217,13 @@ mod tests {
     fn repeated_checks_are_noticed() {
         let mut rng = ChaCha20Rng::from_seed([0; 32]);
         let mut known = known();
-        let ids: Vec<TransactionId> = (0..MAX_SEEN * 3).map(|_| TransactionId::random(&mut rng)).collect();
+        let ids: Vec<TransactionId> =
+            (0..MAX_SEEN_TRANSACTIONS * 3).map(|_| TransactionId::random(&mut rng)).collect();
         assert!(ids.iter().all(|id| known.is_new(*id)));
-        assert!(!known.is_new(ids[MAX_SEEN * 3 - 1]));
-        assert_eq!((known.seen.len(), known.seen_order.len()), (MAX_SEEN, MAX_SEEN));
+        assert!(!known.is_new(ids[MAX_SEEN_TRANSACTIONS * 3 - 1]));
+        assert_eq!(
+            (known.seen.len(), known.seen_order.len()),
+            (MAX_SEEN_TRANSACTIONS, MAX_SEEN_TRANSACTIONS)
+        );
     }
 }

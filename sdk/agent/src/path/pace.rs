@@ -15,7 +15,7 @@ pub(super) const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// The span over which checks to one address are counted.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// Checks to one address within [`RATE_WINDOW`]: those of two tickets.
-const MAX_PER_WINDOW: u32 = 48;
+const MAX_CHECKS_PER_WINDOW: u32 = 48;
 /// Addresses remembered; the one that was quiet for longest is forgotten first.
 const MAX_TARGETS: usize = 4_096;
 
@@ -53,7 +53,7 @@ impl Pacer {
             {
                 self.targets.remove(&oldest);
             }
-            let mut checks = FixedWindow::new(MAX_PER_WINDOW, RATE_WINDOW);
+            let mut checks = FixedWindow::new(MAX_CHECKS_PER_WINDOW, RATE_WINDOW);
             checks.take(now)?;
             self.targets.insert(to, Target { last_check: now, checks });
         }
@@ -83,7 +83,7 @@ mod tests {
                 Err(again) => assert!(again > now, "asking again at the time given can succeed"),
             }
         }
-        assert_eq!(sent, MAX_PER_WINDOW);
+        assert_eq!(sent, MAX_CHECKS_PER_WINDOW);
         assert!(pacer.take(start + RATE_WINDOW, addr(1)).is_ok());
         assert!(pacer.take(start + RATE_WINDOW, addr(2)).is_ok(), "each address has its own budget");
         assert_eq!(pacer.take(start + RATE_WINDOW, addr(2)), Err(start + RATE_WINDOW + MIN_CHECK_INTERVAL));

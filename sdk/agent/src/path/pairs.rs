@@ -20,7 +20,7 @@ use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
 /// only the NATs' memory has to be renewed.
 const CONSENT_INTERVAL: Duration = Duration::from_secs(5);
 /// Time between consent checks while one is unanswered.
-const CONSENT_RETRY: Duration = Duration::from_millis(500);
+const CONSENT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// A pair that has left this many checks in a row unanswered is given up: within 5 s at most after the first. At 25 % loss each way
 /// that happens by chance once in some hours.
 const MAX_UNANSWERED: u32 = 10;
@@ -39,7 +39,7 @@ const MAX_PAIRS: usize = 4;
 const MAX_RELAYS: usize = 8;
 /// Pairs on which the peer's checks came last, and from which its data is taken besides the selected one: the peer may have
 /// selected any of them.
-const MAX_HEARD: usize = 16;
+const MAX_HEARD_PAIRS: usize = 16;
 /// Gain in round trip, besides a quarter of it, for which another pair is preferred at once.
 const CLEAR_RTT_GAIN: Duration = Duration::from_millis(5);
 /// How long a pair has to be a little quicker ([`is_worth_it`]) until it is preferred.
@@ -189,7 +189,7 @@ impl Pairs {
             self.heard.remove(at);
         }
         self.heard.push_front(pair);
-        self.heard.truncate(MAX_HEARD);
+        self.heard.truncate(MAX_HEARD_PAIRS);
         known.is_none()
     }
 
@@ -352,7 +352,7 @@ impl Pairs {
             }
             valid.unanswered += 1;
             let unanswered = valid.unanswered;
-            self.consent.set(pair, Some(now + CONSENT_RETRY));
+            self.consent.set(pair, Some(now + CONSENT_RETRY_INTERVAL));
             return Some((pair, unanswered));
         }
         None

@@ -12,7 +12,7 @@ use std::fmt;
 
 use meetpoint_proto::{Allocator, Filtering, Mapping, NatBehavior};
 
-/// Sockets that a symmetric side with random ports opens towards its peer: with [`PROBES`] guesses among
+/// Sockets that a symmetric side with random ports opens towards its peer: with [`GUESSED_PORTS`] guesses among
 /// all 64,512 ports one meets another with a probability of 99.99 %.
 const SOCKETS_RANDOM: u16 = 512;
 /// Sockets for a NAT that chooses ports within a block: one would do, more make it quick. 32 of 1,024 ports are hit by
@@ -21,9 +21,9 @@ const SOCKETS_BLOCK: u16 = 32;
 /// Sockets for a NAT that gives ports in sequence: one would do if no packet were lost.
 const SOCKETS_SEQUENCE: u16 = 8;
 /// Different ports guessed under one ticket.
-pub(super) const PROBES: u16 = meetpoint_proto::wire::MAX_GUESSED_PORTS;
+pub(super) const GUESSED_PORTS: u16 = meetpoint_proto::wire::MAX_GUESSED_PORTS;
 /// Ports of a sequence that are guessed: how many others may have taken one since the newest was seen.
-const PROBES_SEQUENCE: u16 = 128;
+const GUESSED_SEQUENCE_PORTS: u16 = 128;
 /// Two sequences cross where each side's sockets are given the one port that the other side sends to, half-way.
 const SOCKETS_CROSS: u16 = 64;
 /// Sockets for two blocks: 3,600 flows a side, of which 1,774 meet with a probability of 95 %.
@@ -103,7 +103,7 @@ impl fmt::Display for Plan {
 
 /// A NAT's external ports, as a peer sees them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Face {
+enum ExternalPorts {
     /// The port that the server observed.
     Fixed,
     /// The next port of a sequence.
@@ -114,12 +114,12 @@ enum Face {
     Random,
 }
 
-fn face(behavior: &NatBehavior) -> Option<Face> {
+fn face(behavior: &NatBehavior) -> Option<ExternalPorts> {
     match (behavior.mapping?, behavior.allocator) {
-        (Mapping::None | Mapping::EndpointIndependent, _) => Some(Face::Fixed),
-        (_, Some(Allocator::Sequential { .. })) => Some(Face::Sequence),
-        (_, Some(Allocator::Block { .. })) => Some(Face::Block),
-        (_, Some(Allocator::Random)) => Some(Face::Random),
+        (Mapping::None | Mapping::EndpointIndependent, _) => Some(ExternalPorts::Fixed),
+        (_, Some(Allocator::Sequential { .. })) => Some(ExternalPorts::Sequence),
+        (_, Some(Allocator::Block { .. })) => Some(ExternalPorts::Block),
+        (_, Some(Allocator::Random)) => Some(ExternalPorts::Random),
         (_, Some(Allocator::Preserving) | None) => None,
     }
 }
@@ -134,35 +134,49 @@ pub fn plan(own: Option<&NatBehavior>, peer: Option<&NatBehavior>) -> Plan {
     }
     let is_used_up = own.port_reuse == Some(false) || peer.port_reuse == Some(false);
     match (mine, theirs) {
-        (Face::Sequence, Face::Block) | (Face::Block, Face::Sequence | Face::Block) if is_used_up => {
+        (ExternalPorts::Sequence, ExternalPorts::Block)
+        | (ExternalPorts::Block, ExternalPorts::Sequence | ExternalPorts::Block)
+            if is_used_up =>
+        {
             Plan::Relay(Forbidden::TooFewPorts)
         }
-        (Face::Fixed, Face::Fixed) => Plan::Checks,
-        (Face::Fixed, Face::Sequence) => Plan::Guess { ports: PROBES_SEQUENCE },
-        (Face::Fixed, Face::Block | Face::Random) => Plan::Guess { ports: PROBES },
-        (Face::Sequence, Face::Fixed) => Plan::Spread { sockets: SOCKETS_SEQUENCE },
-        (Face::Block, Face::Fixed) => Plan::Spread { sockets: SOCKETS_BLOCK },
-        (Face::Random, Face::Fixed) => Plan::Spread { sockets: SOCKETS_RANDOM },
-        (Face::Sequence, Face::Sequence) => Plan::Cross { sockets: SOCKETS_CROSS },
-        (Face::Sequence, Face::Block) => Plan::Grid { sockets: 1, ports: PROBES },
-        (Face::Block, Face::Sequence) => Plan::Grid { sockets: SOCKETS_BLOCK_TO_SEQUENCE, ports: PROBES },
-        (Face::Block, Face::Block) => Plan::Grid { sockets: SOCKETS_TWO_BLOCKS, ports: PROBES },
-        (Face::Random, _) | (_, Face::Random) => Plan::Relay(Forbidden::RandomAndSymmetric),
+        (ExternalPorts::Fixed, ExternalPorts::Fixed) => Plan::Checks,
+        (ExternalPorts::Fixed, ExternalPorts::Sequence) => Plan::Guess { ports: GUESSED_SEQUENCE_PORTS },
+        (ExternalPorts::Fixed, ExternalPorts::Block | ExternalPorts::Random) => {
+            Plan::Guess { ports: GUESSED_PORTS }
+        }
+        (ExternalPorts::Sequence, ExternalPorts::Fixed) => Plan::Spread { sockets: SOCKETS_SEQUENCE },
+        (ExternalPorts::Block, ExternalPorts::Fixed) => Plan::Spread { sockets: SOCKETS_BLOCK },
+        (ExternalPorts::Random, ExternalPorts::Fixed) => Plan::Spread { sockets: SOCKETS_RANDOM },
+        (ExternalPorts::Sequence, ExternalPorts::Sequence) => Plan::Cross { sockets: SOCKETS_CROSS },
+        (ExternalPorts::Sequence, ExternalPorts::Block) => Plan::Grid { sockets: 1, ports: GUESSED_PORTS },
+        (ExternalPorts::Block, ExternalPorts::Sequence) => {
+            Plan::Grid { sockets: SOCKETS_BLOCK_TO_SEQUENCE, ports: GUESSED_PORTS }
+        }
+        (ExternalPorts::Block, ExternalPorts::Block) => {
+            Plan::Grid { sockets: SOCKETS_TWO_BLOCKS, ports: GUESSED_PORTS }
+        }
+        (ExternalPorts::Random, _) | (_, ExternalPorts::Random) => Plan::Relay(Forbidden::RandomAndSymmetric),
     }
 }
 
 /// Each sends to where the other was observed, or to where its packets came from: the side whose NAT lets in the first packet
 /// from an unforeseen port learns that port.
-fn meets_by_checks(own: &NatBehavior, mine: Face, peer: &NatBehavior, theirs: Face) -> bool {
+fn meets_by_checks(
+    own: &NatBehavior,
+    mine: ExternalPorts,
+    peer: &NatBehavior,
+    theirs: ExternalPorts,
+) -> bool {
     let is_strict = |behavior: &NatBehavior| {
         matches!(behavior.filtering, Some(Filtering::AddressAndPortDependent) | None)
     };
     let is_open = |behavior: &NatBehavior| behavior.filtering == Some(Filtering::EndpointIndependent);
     let is_chasing = |behavior: &NatBehavior| behavior.mapping == Some(Mapping::AddressAndPortDependent);
     match (mine, theirs) {
-        (Face::Fixed, Face::Fixed) => true,
-        (Face::Fixed, _) => !is_strict(own),
-        (_, Face::Fixed) => !is_strict(peer),
+        (ExternalPorts::Fixed, ExternalPorts::Fixed) => true,
+        (ExternalPorts::Fixed, _) => !is_strict(own),
+        (_, ExternalPorts::Fixed) => !is_strict(peer),
         _ if is_chasing(own) && is_chasing(peer) => false,
         _ => (is_open(own) && !is_strict(peer)) || (is_open(peer) && !is_strict(own)),
     }
@@ -243,7 +257,7 @@ mod tests {
         }
         let port = behavior("port");
         assert_eq!(plan(Some(&once), Some(&port)), Plan::Spread { sockets: SOCKETS_BLOCK });
-        assert_eq!(plan(Some(&port), Some(&once)), Plan::Guess { ports: PROBES });
+        assert_eq!(plan(Some(&port), Some(&once)), Plan::Guess { ports: GUESSED_PORTS });
         let random = behavior("random");
         assert_eq!(plan(Some(&once), Some(&random)), Plan::Relay(Forbidden::RandomAndSymmetric));
     }

@@ -12,8 +12,8 @@ use super::punch::{MAX_CANDIDATES, Punch};
 use super::{Introduced, Output, PathAgent};
 use crate::api::CandidatePair;
 
-/// How much later than its opener a check leaves if nothing but a direct check can tell that the peer has opened its NAT too: as much as two
-/// introductions that left together may arrive apart.
+/// How much later than its opener a check leaves if nothing but a direct check can tell that the peer has opened its NAT too: as
+/// much as two introductions that left together may arrive apart.
 const CHECK_DELAY: Duration = Duration::from_millis(20);
 /// How much later than its opener a check leaves if the peer can be heard by a relay, or sends by itself, and has not been heard.
 const UNHEARD_CHECK_DELAY: Duration = Duration::from_millis(300);

@@ -33,9 +33,9 @@ const CANDIDATE_INTERVAL: Duration = Duration::from_millis(5);
 pub(super) const MAX_CANDIDATES: usize = 16;
 /// Sources of checks that were not named, and that become targets. One is what a symmetric NAT
 /// makes; two such NATs with open filters would make new ones for each other for ever.
-const MAX_UNNAMED: usize = 4;
+const MAX_UNNAMED_SOURCES: usize = 4;
 /// The limit of unnamed sources where ports are guessed: many flows meet, the peer keeps one of them, and it is not known which.
-const MAX_UNNAMED_GUESSED: usize = 128;
+const MAX_UNNAMED_SOURCES_GUESSED: usize = 128;
 /// Checks to one target within one ticket: its schedule over ten seconds, and triggered ones.
 const MAX_CHECKS_PER_TARGET: u32 = 32;
 /// Checks to one target where no data waits: over the first two seconds.
@@ -45,7 +45,7 @@ const MAX_CHECKS: u32 = 128;
 /// Checks of one ticket where ports are guessed: some for each of the flows that meet.
 const MAX_CHECKS_GUESSED: u32 = 512;
 /// Named addresses of the peer, over all messages of one ticket.
-const MAX_NAMED: usize = MAX_CANDIDATES + 8;
+const MAX_NAMED_ADDRESSES: usize = MAX_CANDIDATES + 8;
 /// How long checks go on after the first path works: time for a better one (the same link instead of the NAT's
 /// hairpin).
 const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -217,7 +217,7 @@ impl Punch {
 
     /// Adds a named address of the peer, which is checked from every base.
     pub(super) fn name(&mut self, remote: SocketAddr) {
-        if self.named.len() < MAX_NAMED && !self.named.contains(&remote) {
+        if self.named.len() < MAX_NAMED_ADDRESSES && !self.named.contains(&remote) {
             self.named.push(remote);
         }
     }
@@ -235,7 +235,7 @@ impl Punch {
     pub(super) fn add_late(&mut self, now: Instant, pairs: &[CandidatePair]) {
         let mut at = now;
         for &pair in pairs {
-            if self.targets.len() >= 2 * MAX_NAMED && !self.targets.contains_key(&pair) {
+            if self.targets.len() >= 2 * MAX_NAMED_ADDRESSES && !self.targets.contains_key(&pair) {
                 return;
             }
             if !self.targets.entry(pair).or_default().verified {
@@ -317,7 +317,7 @@ impl Punch {
                 self.due.set(held, Some(now));
             }
         }
-        let most = if self.guesses.is_some() { MAX_UNNAMED_GUESSED } else { MAX_UNNAMED };
+        let most = if self.guesses.is_some() { MAX_UNNAMED_SOURCES_GUESSED } else { MAX_UNNAMED_SOURCES };
         let target = match self.targets.entry(pair) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(_) if self.unnamed >= most => return,
@@ -429,6 +429,6 @@ mod tests {
         for n in 0..=255 {
             punch.trigger(start, pair(n));
         }
-        assert_eq!(punch.targets.len(), MAX_UNNAMED);
+        assert_eq!(punch.targets.len(), MAX_UNNAMED_SOURCES);
     }
 }

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::{NodeId, TicketId};
 
 /// How long all sockets stay open once the peer was reached: it checks the one that it selects within that time.
-const AFTER_MET: Duration = Duration::from_secs(7);
+const SOCKET_LINGER_TIME: Duration = Duration::from_secs(7);
 /// The time to live of an opener: the node's own NAT passes it on, and the next router drops it. Where there are
 /// several NATs in a row the first attempts fail, so each adds a hop; the peer's NAT is farther away than that.
 const OPENER_TTL: u8 = 2;
 const MAX_OPENER_TTL: u8 = 5;
 /// Peers whose failed attempts are remembered.
-const MAX_FAILED: usize = 1_024;
+const MAX_FAILED_PEERS: usize = 1_024;
 
 /// The extra sockets, and the ticket that uses them.
 #[derive(Debug, Default)]
@@ -47,14 +47,14 @@ impl Sockets {
         self.note(peer, is_met);
         if self.guessing == Some((peer, ticket)) {
             self.guessing = None;
-            self.stay_open = is_met.then_some(now + AFTER_MET);
+            self.stay_open = is_met.then_some(now + SOCKET_LINGER_TIME);
         }
     }
 
     fn note(&mut self, peer: NodeId, is_met: bool) {
         if is_met {
             self.failed.remove(&peer);
-        } else if self.failed.len() < MAX_FAILED || self.failed.contains_key(&peer) {
+        } else if self.failed.len() < MAX_FAILED_PEERS || self.failed.contains_key(&peer) {
             let failed = self.failed.entry(peer).or_default();
             *failed = failed.saturating_add(1);
         }

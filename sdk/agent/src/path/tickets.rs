@@ -14,14 +14,14 @@ use crate::api::{AllocationId, CandidatePair, PathKind};
 /// Longest life of a ticket, whatever the server says.
 const MAX_LIFETIME: Duration = Duration::from_secs(30);
 /// Longest head start: the server has no reason for a longer one.
-const MAX_START: Duration = Duration::from_secs(2);
+const MAX_START_DELAY: Duration = Duration::from_secs(2);
 /// How long a relayed check waits for one of the peer, whose NAT an early packet would confuse.
-const PEER_FIRST: Duration = Duration::from_secs(1);
+const PEER_FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl PathAgent {
     pub(super) fn introduced(&mut self, now: Instant, cx: &mut Context<'_>, introduced: Introduced) {
         let ticket = introduced.keys.ticket;
-        let start = now + introduced.start_in.min(MAX_START);
+        let start = now + introduced.start_in.min(MAX_START_DELAY);
         let expires = now + introduced.expires_in.min(MAX_LIFETIME);
         let mut punch = Punch::new(now, introduced.since, start, expires);
         punch.is_active = introduced.is_active;
@@ -166,7 +166,7 @@ impl PathAgent {
             let (waiting, others): (Vec<CandidatePair>, Vec<CandidatePair>) =
                 pairs.iter().partition(|pair| waits(pair));
             punch.add_late(now, &others);
-            punch.add_late(now + PEER_FIRST, &waiting);
+            punch.add_late(now + PEER_FIRST_TIMEOUT, &waiting);
             self.run_ticket(now, cx, ticket);
         }
         // After the checks, so that the channel is there when the first of them is answered.

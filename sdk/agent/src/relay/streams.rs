@@ -17,7 +17,7 @@ const TLS_DELAY: Duration = Duration::from_millis(250);
 /// Timeout for opening a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Retry delay after no stream could be opened.
-const RETRY_STREAMS: Duration = Duration::from_secs(15);
+const STREAM_RETRY_DELAY: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Opening {
@@ -112,7 +112,7 @@ impl Relays {
                 self.open_stream(now, env, port, true);
             }
         } else if was_opening && !self.has_allocation() {
-            self.retry = Some(now + RETRY_STREAMS);
+            self.retry = Some(now + STREAM_RETRY_DELAY);
         }
         for client in self.clients.values_mut() {
             if client.access().socket == Socket::Stream(stream) {

@@ -12,7 +12,7 @@ const YEAR_S: u64 = 365 * 24 * HOUR_S;
 
 /// The outcome for a node.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Fate {
+struct Outcome {
     joined: bool,
     /// A member is introduced, and checks go out to it.
     meets_a_member: bool,
@@ -33,7 +33,7 @@ fn checks_sent(rig: &mut Rig, ticket: u8, peer: u8, change: impl FnOnce(&mut Cer
 }
 
 /// The node's own certificate holds from ten hours before `UNIX_S` until ten hours after it.
-fn fate(server_clock_s: u64) -> Fate {
+fn outcome(server_clock_s: u64) -> Outcome {
     let mut rig = Rig::new(1);
     rig.open();
     rig.challenge().expect("a proof");
@@ -46,19 +46,19 @@ fn fate(server_clock_s: u64) -> Fate {
     rig.tell(ServerMessage::Welcome(Box::new(welcome)));
     let joined = |output: &Output| matches!(output, Output::Event(Event::Joined { .. }));
     if !rig.take().iter().any(joined) {
-        return Fate::default();
+        return Outcome::default();
     }
     let meets_a_member = checks_sent(&mut rig, 1, 2, |_| {});
     let ended = |certificate: &mut Certificate| certificate.not_after_unix_s = UNIX_S - HOUR_S;
-    Fate { joined: true, meets_a_member, meets_a_former_member: checks_sent(&mut rig, 2, 3, ended) }
+    Outcome { joined: true, meets_a_member, meets_a_former_member: checks_sent(&mut rig, 2, 3, ended) }
 }
 
 #[test]
 fn a_wrong_clock_keeps_nobody_out_and_lets_nobody_in() {
-    let out = Fate::default();
-    let right = Fate { joined: true, meets_a_member: true, meets_a_former_member: false };
-    let careless = Fate { meets_a_former_member: true, ..right };
-    let lonely = Fate { meets_a_member: false, ..right };
+    let out = Outcome::default();
+    let right = Outcome { joined: true, meets_a_member: true, meets_a_former_member: false };
+    let careless = Outcome { meets_a_former_member: true, ..right };
+    let lonely = Outcome { meets_a_member: false, ..right };
     let cases = [
         (UNIX_S - YEAR_S, &out),
         (UNIX_S - 2 * HOUR_S, &careless),
@@ -67,7 +67,7 @@ fn a_wrong_clock_keeps_nobody_out_and_lets_nobody_in() {
         (UNIX_S + YEAR_S, &out),
     ];
     for (server_clock_s, expect) in cases {
-        assert_eq!(fate(server_clock_s), *expect, "the server says that it is {server_clock_s}");
+        assert_eq!(outcome(server_clock_s), *expect, "the server says that it is {server_clock_s}");
     }
 }
 

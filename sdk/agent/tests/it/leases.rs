@@ -13,7 +13,7 @@ use crate::rig::{MS, Rig};
 
 const TTL: Duration = Duration::from_secs(10);
 /// The application has to stop before this.
-const SURE: Duration = Duration::from_secs(9);
+const SAFE_HOLD_TIME: Duration = Duration::from_secs(9);
 
 fn joined() -> Rig {
     let mut rig = Rig::new(1);
@@ -73,7 +73,7 @@ fn a_lease_is_lost_before_the_server_can_end_it() {
     // The answer takes a second, which does not count.
     rig.advance(MS * 1_000);
     answer(&mut rig, renewal.request, LeaseAnswer::Done);
-    rig.advance(SURE - MS * 1_001);
+    rig.advance(SAFE_HOLD_TIME - MS * 1_001);
     assert_eq!(told(&mut rig), []);
     rig.advance(MS * 2);
     assert_eq!(told(&mut rig), [LeaseNews::Lost]);

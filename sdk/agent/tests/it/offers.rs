@@ -7,7 +7,7 @@ use meetpoint_proto::wire::{ClientMessage, Offer};
 
 use crate::rig::Rig;
 
-const PACE: Duration = Duration::from_secs(1);
+const MIN_SEND_INTERVAL: Duration = Duration::from_secs(1);
 
 fn offer(rig: &mut Rig, names: &[&str]) {
     let offers = names.iter().map(|name| Offer { name: (*name).to_owned(), used_by: Vec::new() });
@@ -35,11 +35,11 @@ fn offers_are_reported_once_a_second_at_most() {
         offer(&mut rig, names);
     }
     assert_eq!(told(&mut rig), [""; 0]);
-    rig.advance(PACE);
+    rig.advance(MIN_SEND_INTERVAL);
     assert_eq!(told(&mut rig), ["web db"]);
     offer(&mut rig, &["ssh"]);
     offer(&mut rig, &["web", "db"]);
-    rig.advance(PACE);
+    rig.advance(MIN_SEND_INTERVAL);
     assert_eq!(told(&mut rig), [""; 0], "it is as before");
     offer(&mut rig, &[]);
     assert_eq!(told(&mut rig), [""]);
@@ -57,7 +57,7 @@ fn offers_are_reported_again_after_a_reconnect() {
         rig.advance(Duration::from_secs(4));
         rig.revision = revision;
         rig.join_with(|_| {});
-        rig.advance(PACE);
+        rig.advance(MIN_SEND_INTERVAL);
         assert_eq!(told(&mut rig), expected, "revision {revision}");
     }
 }

@@ -11,7 +11,7 @@ use meetpoint_proto::wire::{ClientMessage, Introduction};
 /// Where node 1 is after it has moved.
 const ELSEWHERE: &str = "20.0.0.77:5000";
 /// The silence that would pass until consent gives a pair up.
-const CONSENT: Duration = Duration::from_secs(5);
+const CONSENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Two nodes with a path, and nothing under way.
 fn met() -> (Rig, Rig) {
@@ -89,7 +89,7 @@ fn a_peer_follows_a_node_that_moved_within_a_second() {
     let log = a.take();
     assert!(!log.iter().any(|output| matches!(output, Output::Path { path: None, .. })), "{log:?}");
     // Nothing more comes of it.
-    go_on(&mut a, &mut b, places, 3 * CONSENT);
+    go_on(&mut a, &mut b, places, 3 * CONSENT_TIMEOUT);
     assert!(remotes(&b.paths()).iter().all(|remote| *remote == Some(addr(ELSEWHERE))));
     assert!(!a.paths().contains(&None));
 }
@@ -133,16 +133,16 @@ fn validation_alone_breaks_no_path() {
     a.take();
     a.input(Input::Rerouted { source });
     assert!(a.take().iter().any(|output| matches!(output, Output::SendControl(ClientMessage::Ping { .. }))));
-    go_on(&mut a, &mut b, places, CONSENT);
+    go_on(&mut a, &mut b, places, CONSENT_TIMEOUT);
     assert!(!a.paths().contains(&None) && !b.paths().contains(&None));
     // Nobody answers: there is nothing better, so the pair stays until consent has decided.
     a.input(Input::Rerouted { source });
     a.sent.clear();
-    a.advance(2 * CONSENT / 3);
+    a.advance(2 * CONSENT_TIMEOUT / 3);
     assert!(!a.paths().contains(&None));
     let checks = a.sent.iter().filter(|(socket, to, _)| *socket == Socket::Main && *to == b.main()).count();
     assert!(checks <= 12, "a few checks, and consent's: {checks}");
-    a.advance(3 * CONSENT);
+    a.advance(3 * CONSENT_TIMEOUT);
     assert_eq!(a.paths(), [None]);
 }
 
@@ -155,7 +155,7 @@ fn a_check_from_elsewhere_moves_nothing_that_answers() {
     let (_, _, payload) = a.sent.first().cloned().expect("a check");
     b.take();
     b.datagram(addr("20.0.0.66:6"), &payload);
-    go_on(&mut a, &mut b, places, CONSENT);
+    go_on(&mut a, &mut b, places, CONSENT_TIMEOUT);
     assert!(remotes(&b.paths()).iter().all(|remote| *remote == Some(a.main())));
 }
 

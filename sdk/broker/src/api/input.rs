@@ -174,7 +174,7 @@ pub enum Input {
         until_unix_s: u64,
     },
     /// The home server of a foreign cluster has removed a node. The shell has verified the cluster's signature.
-    Told {
+    ForeignRevocation {
         /// The cluster.
         cluster: ClusterName,
         /// The signed revocation.

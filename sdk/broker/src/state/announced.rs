@@ -16,22 +16,22 @@ pub(crate) struct Announced {
     /// The time stamps of the messages that the node has signed.
     pub(crate) stamps: Stamps,
     /// `None`: the node has left, or was silent for too long.
-    pub(crate) current: Option<Current>,
+    pub(crate) current: Option<LatestAnnouncement>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Current {
+pub(crate) struct LatestAnnouncement {
     pub(crate) name: NodeName,
     pub(crate) source: IpAddr,
     pub(crate) heard: Instant,
     pub(crate) said: Arc<Announcement>,
     /// `None`: the node has a control connection.
-    pub(crate) stay: Option<Stay>,
+    pub(crate) stay: Option<AnnouncedPresence>,
 }
 
 /// A presence by announcements.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Stay {
+pub(crate) struct AnnouncedPresence {
     pub(crate) id: PresenceId,
     pub(crate) since: Instant,
     /// The source address at which the presence began, and is counted.

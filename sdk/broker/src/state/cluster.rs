@@ -11,7 +11,7 @@ use super::announced::Announced;
 use super::leases::Leases;
 use super::names::Names;
 use super::refused::RefusedNodes;
-use super::reports::Lost;
+use super::reports::LostMembers;
 use crate::api::{ClusterConfig, ConnId, RelayAccess, Site, StunCredential};
 
 /// A cluster.
@@ -33,7 +33,7 @@ pub(crate) struct Cluster {
     pub(crate) revocations: BTreeMap<(u64, NodeId), Option<RevocationText>>,
     pub(crate) leases: Leases,
     /// Members of the cluster layer that went without a goodbye.
-    pub(crate) lost: Lost,
+    pub(crate) lost: LostMembers,
     pub(crate) refused: RefusedNodes,
     /// The announcements of nodes, some of which are present by these alone.
     pub(crate) announcements: BTreeMap<NodeId, Announced>,
@@ -52,7 +52,7 @@ impl Cluster {
             revoked: BTreeMap::new(),
             revocations: BTreeMap::new(),
             leases: Leases::default(),
-            lost: Lost::default(),
+            lost: LostMembers::default(),
             refused: RefusedNodes::default(),
             announcements: BTreeMap::new(),
         }

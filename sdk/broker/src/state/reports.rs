@@ -8,7 +8,7 @@ use meetpoint_proto::{NodeId, NodeName};
 use crate::api::MemberState;
 
 /// Lost members of a cluster whose names are remembered: as many as a report can name. Some 25 KB.
-const MAX_LOST: usize = MAX_REPORTED_NODES;
+const MAX_LOST_MEMBERS: usize = MAX_REPORTED_NODES;
 
 /// One member's report on the other nodes. Nodes that it does not name are alive.
 #[derive(Debug)]
@@ -44,12 +44,12 @@ impl Report {
 
 /// The names of members that were lost, the last one at the end.
 #[derive(Debug, Default)]
-pub(crate) struct Lost(pub(crate) VecDeque<(NodeId, NodeName)>);
+pub(crate) struct LostMembers(pub(crate) VecDeque<(NodeId, NodeName)>);
 
-impl Lost {
+impl LostMembers {
     pub(crate) fn add(&mut self, node: NodeId, name: NodeName) {
         self.0.retain(|(known, _)| *known != node);
-        if self.0.len() >= MAX_LOST {
+        if self.0.len() >= MAX_LOST_MEMBERS {
             self.0.pop_front();
         }
         self.0.push_back((node, name));

@@ -8,7 +8,7 @@ use crate::api::Stamp;
 
 /// Time stamps that are remembered of a node. With a message each ten seconds they span the ten minutes in which a signature
 /// counts. If a node sends more, its messages that are older than these no longer count.
-const MAX_REMEMBERED: usize = 60;
+const MAX_STAMPS: usize = 60;
 
 /// The messages of a node that have counted.
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ impl Stamps {
     pub(crate) fn is_over(&self, stamp: Stamp) -> bool {
         // A time that is still to come tells nothing: the clock here was set back.
         let is_older = stamp.counted_ms() < self.last_ms && self.last_ms <= stamp.arrived_ms;
-        let is_forgotten = self.signed_ms.len() == MAX_REMEMBERED
+        let is_forgotten = self.signed_ms.len() == MAX_STAMPS
             && self.signed_ms.iter().all(|signed_ms| stamp.signed_ms < *signed_ms);
         is_older || is_forgotten || self.signed_ms.contains(&stamp.signed_ms)
     }
@@ -39,7 +39,7 @@ impl Stamps {
         if self.is_last(stamp) {
             return;
         }
-        if self.signed_ms.len() == MAX_REMEMBERED {
+        if self.signed_ms.len() == MAX_STAMPS {
             let oldest = self.signed_ms.iter().min().copied();
             self.signed_ms.retain(|signed_ms| Some(*signed_ms) != oldest);
         }
@@ -91,7 +91,7 @@ mod tests {
         for second in 0..100 {
             stamps.note(stamp(NOON_MS + (200 + second) * 1_000, NOON_MS + second * 1_000));
         }
-        assert_eq!(stamps.signed_ms.len(), MAX_REMEMBERED);
+        assert_eq!(stamps.signed_ms.len(), MAX_STAMPS);
         for second in 0..100 {
             let recorded = stamp(NOON_MS + (200 + second) * 1_000, NOON_MS + 400_000);
             assert!(stamps.is_over(recorded), "{second}");

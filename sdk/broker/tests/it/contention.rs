@@ -11,7 +11,7 @@ use meetpoint_proto::{Code, EffectiveNetwork};
 use crate::rig::{Rig, hello, key, token};
 
 /// The time that a member has to answer.
-const TEST_TIMEOUT: Duration = Duration::from_secs(3);
+const LIVENESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 fn process(instance: Option<u8>) -> Hello {
     Hello { instance: instance.map(|n| InstanceId::from_bytes([n; 16])), ..hello(1, "10.0.1.2") }
@@ -46,7 +46,7 @@ fn a_copy_is_refused_while_the_first_one_answers() {
         assert_eq!((rig.refusal(copy), is_welcome(&rig, copy)), (None, false), "{instance:?}");
         answer(&mut rig, first);
         assert_eq!((rig.refusal(first), rig.refusal(copy)), (None, Some(expect)));
-        rig.pass(TEST_TIMEOUT);
+        rig.pass(LIVENESS_TIMEOUT);
         assert_eq!(rig.refusal(first), None);
     }
 }
@@ -62,7 +62,7 @@ fn a_machine_that_starts_again_gets_in() {
         if is_closed {
             rig.feed(Input::Closed { conn: first });
         } else {
-            rig.pass(TEST_TIMEOUT);
+            rig.pass(LIVENESS_TIMEOUT);
             assert_eq!(rig.refusal(first), Some(Code::TooSlow));
         }
         assert!(is_welcome(&rig, second), "{is_closed}");

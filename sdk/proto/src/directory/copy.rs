@@ -246,7 +246,8 @@ impl TryFrom<String> for HeatPlace {
     }
 }
 
-/// A copy of the metadata of all blocks of a cluster: ask [`MetadataCopy::question`] and give the answer, until nothing is open. It can be stored.
+/// A copy of the metadata of all blocks of a cluster: ask [`MetadataCopy::question`] and give the answer, until nothing is open. It
+/// can be stored.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct MetadataCopy {
     blocks: BTreeMap<BlockHash, (Version, BlockId, Metadata)>,
@@ -307,8 +308,8 @@ impl MetadataCopy {
     }
 }
 
-/// A copy of the temperatures of a cluster's blocks: ask [`TemperatureCopy::question`] and give the answer, until there is no more. It can be
-/// stored.
+/// A copy of the temperatures of a cluster's blocks: ask [`TemperatureCopy::question`] and give the answer, until there is no more.
+/// It can be stored.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct TemperatureCopy {
     /// Each block's temperature, and its time.

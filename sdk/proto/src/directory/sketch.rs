@@ -7,7 +7,7 @@
 use super::BlockHash;
 
 /// Cells that a block is in, each in a third of its own. With three, fewer cells are needed than with any other number.
-const PLACES: usize = 3;
+const CELLS_PER_BLOCK: usize = 3;
 /// Bytes of a cell.
 const CELL_LEN: usize = 16;
 /// Most cells of a sketch: 256 KiB.
@@ -54,7 +54,7 @@ impl Sketch {
     /// An empty sketch, of at most [`MAX_CELLS`] cells.
     #[must_use]
     pub fn new(cells: usize) -> Self {
-        let cells = cells.clamp(PLACES, MAX_CELLS).next_multiple_of(PLACES);
+        let cells = cells.clamp(CELLS_PER_BLOCK, MAX_CELLS).next_multiple_of(CELLS_PER_BLOCK);
         Self { cells: vec![Cell::default(); cells] }
     }
 
@@ -103,8 +103,8 @@ impl Sketch {
     }
 
     /// Adds a block `count` times to its cells, and returns their indices.
-    fn change(&mut self, hash: BlockHash, count: i32) -> [usize; PLACES] {
-        let third = self.cells.len() / PLACES;
+    fn change(&mut self, hash: BlockHash, count: i32) -> [usize; CELLS_PER_BLOCK] {
+        let third = self.cells.len() / CELLS_PER_BLOCK;
         let places = std::array::from_fn(|place| {
             let within = (u128::from(mix(hash, place as u64)) * third as u128) >> 64;
             place * third + within as usize
@@ -117,7 +117,7 @@ impl Sketch {
     fn estimate(&self) -> usize {
         let counts = || self.cells.iter().map(|cell| f64::from(cell.count));
         let mean = counts().sum::<f64>() / self.cells.len() as f64;
-        (counts().map(|count| (count - mean).powi(2)).sum::<f64>() / PLACES as f64) as usize
+        (counts().map(|count| (count - mean).powi(2)).sum::<f64>() / CELLS_PER_BLOCK as f64) as usize
     }
 
     /// The cells one after the other, each with its hashes, checks and count; all big-endian.
@@ -137,8 +137,8 @@ impl Sketch {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (cells, rest) = bytes.as_chunks::<CELL_LEN>();
         let is_sketch = rest.is_empty()
-            && (PLACES..=MAX_CELLS).contains(&cells.len())
-            && cells.len().is_multiple_of(PLACES);
+            && (CELLS_PER_BLOCK..=MAX_CELLS).contains(&cells.len())
+            && cells.len().is_multiple_of(CELLS_PER_BLOCK);
         let cell = |bytes: &[u8; CELL_LEN]| {
             let cell = u128::from_be_bytes(*bytes);
             Cell { hashes: (cell >> 64) as u64, checks: (cell >> 32) as u32, count: cell as i32 }
@@ -169,7 +169,7 @@ fn mix(BlockHash(hash): BlockHash, purpose: u64) -> u64 {
 }
 
 fn check(hash: BlockHash) -> u32 {
-    mix(hash, PLACES as u64) as u32
+    mix(hash, CELLS_PER_BLOCK as u64) as u32
 }
 
 #[cfg(test)]

@@ -25,14 +25,14 @@ fn mapped(port: u16) -> Outcome {
 #[test]
 fn filtering_table() {
     use Filtering as F;
-    use Outcome::{Silent, Untold};
+    use Outcome::{Silent, Unsupported};
     let cases = [
         (Some(mapped(1)), Some(mapped(1)), Some(F::EndpointIndependent)),
         (Some(mapped(1)), Some(Silent), Some(F::EndpointIndependent)),
         (Some(Silent), Some(mapped(1)), Some(F::AddressDependent)),
         (Some(Silent), Some(Silent), Some(F::AddressAndPortDependent)),
-        (Some(Untold), Some(mapped(1)), None),
-        (Some(Untold), Some(Silent), Some(F::AddressAndPortDependent)),
+        (Some(Unsupported), Some(mapped(1)), None),
+        (Some(Unsupported), Some(Silent), Some(F::AddressAndPortDependent)),
         (None, Some(mapped(1)), None),
         (None, Some(Silent), Some(F::AddressAndPortDependent)),
         (Some(mapped(1)), None, Some(F::EndpointIndependent)),

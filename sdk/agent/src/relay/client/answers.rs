@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr;
 
-use super::peers::{PEER_REFRESH, PEER_RETRY};
+use super::peers::{PEER_RETRY_DELAY, PERMISSION_REFRESH_INTERVAL};
 use super::{Client, FIRST_RTO, News, Phase, REFUSED_RETRY_DELAY, RETRY_DELAY, Transaction};
 use crate::env::Env;
 use crate::stun::{Ask, Class, Datagram, TransactionId};
@@ -19,9 +19,9 @@ const MAX_CHALLENGES: u32 = 3;
 /// Alternate servers that are followed for one allocation.
 pub(super) const MAX_REDIRECTIONS: usize = 2;
 /// Retry delay after 441: the user of another presence has an allocation on the same socket.
-pub(super) const RETRY_MISMATCH: Duration = Duration::from_secs(2);
+pub(super) const MISMATCH_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Retry delay after a quota was reached (486): other allocations of this user have to end first.
-pub(super) const RETRY_QUOTA: Duration = Duration::from_secs(60);
+pub(super) const QUOTA_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 impl Client {
     /// True if the datagram answers one of our requests, whatever it says.
@@ -84,10 +84,10 @@ impl Client {
                 self.news.push_back(News::Followed);
             }
             (Ask::Permit(peers), Phase::Granted) => {
-                peers.iter().for_each(|peer| self.peer_asked(*peer, now + PEER_REFRESH));
+                peers.iter().for_each(|peer| self.peer_asked(*peer, now + PERMISSION_REFRESH_INTERVAL));
             }
             (Ask::Bind { peer, .. }, Phase::Granted) => {
-                self.peer_asked(*peer, now + PEER_REFRESH);
+                self.peer_asked(*peer, now + PERMISSION_REFRESH_INTERVAL);
                 self.channel_made(*peer);
             }
             _ => {}
@@ -160,8 +160,10 @@ impl Client {
                     self.ask(env, now, Ask::Permit(vec![peer]), 0);
                 }
             }
-            (Ask::Permit(peers), _) => peers.iter().for_each(|peer| self.peer_asked(*peer, now + PEER_RETRY)),
-            (Ask::Bind { peer, .. }, _) => self.peer_asked(peer, now + PEER_RETRY),
+            (Ask::Permit(peers), _) => {
+                peers.iter().for_each(|peer| self.peer_asked(*peer, now + PEER_RETRY_DELAY));
+            }
+            (Ask::Bind { peer, .. }, _) => self.peer_asked(peer, now + PEER_RETRY_DELAY),
         }
     }
 }
@@ -170,9 +172,9 @@ impl Client {
 const fn retry_after(code: u16) -> Duration {
     match code {
         0 | 437 | 508 => RETRY_DELAY,
-        486 => RETRY_QUOTA,
+        486 => QUOTA_RETRY_DELAY,
         // An allocation of an earlier session is there, and is being ended.
-        441 => RETRY_MISMATCH,
+        441 => MISMATCH_RETRY_DELAY,
         _ => REFUSED_RETRY_DELAY,
     }
 }

@@ -14,15 +14,15 @@ use crate::env::Env;
 use crate::stun::{self, Ask};
 
 /// Time between two renewals of a permission, which lasts 300 s (RFC 8656, section 9); a channel lasts longer.
-pub(super) const PEER_REFRESH: Duration = Duration::from_secs(200);
+pub(super) const PERMISSION_REFRESH_INTERVAL: Duration = Duration::from_secs(200);
 /// Peers that nothing was sent to for this long are not renewed but forgotten: a pair that is in use has a check on it more often
 /// than three times in that time.
-const PEER_IDLE: Duration = Duration::from_secs(80);
+const PEER_IDLE_TIMEOUT: Duration = Duration::from_secs(80);
 /// Forgotten peers whose channel numbers are known: the server keeps a peer's channel for ten minutes, and in that time
 /// gives the peer no other number.
-const MAX_PAST: usize = 64;
+const MAX_PAST_CHANNELS: usize = 64;
 /// Delay before a permission or a channel that was not granted is asked for again.
-pub(super) const PEER_RETRY: Duration = Duration::from_secs(10);
+pub(super) const PEER_RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Peers of one allocation; a server gives 128 permissions.
 pub(super) const MAX_PEERS: usize = 96;
 /// RFC 8656, section 12: the first of the channel numbers, and all of them.
@@ -154,7 +154,7 @@ impl Client {
     /// Renews a peer's permission or channel, or forgets a peer that nothing was sent to since the last time.
     pub(super) fn refresh_peer(&mut self, env: &mut Env, now: Instant, remote: SocketAddr) {
         let Some(peer) = self.peers.get_mut(&remote) else { return };
-        if now >= peer.used + PEER_IDLE {
+        if now >= peer.used + PEER_IDLE_TIMEOUT {
             self.forget(remote);
             return;
         }
@@ -172,7 +172,7 @@ impl Client {
         if let Some(Peer { channel: Some(channel), .. }) = self.peers.remove(&remote) {
             self.numbers.remove(&channel.number);
             self.past.push_front((remote, channel.number));
-            self.past.truncate(MAX_PAST);
+            self.past.truncate(MAX_PAST_CHANNELS);
             self.news.push_back(News::Forgotten { remote });
         }
     }

@@ -9,7 +9,7 @@ use meetpoint_turn::{
     Secrets, StunServer, node_user,
 };
 
-use super::answers::{MAX_REDIRECTIONS, RETRY_MISMATCH, RETRY_QUOTA};
+use super::answers::{MAX_REDIRECTIONS, MISMATCH_RETRY_DELAY, QUOTA_RETRY_DELAY};
 use super::peers::MAX_PEERS;
 use super::*;
 use crate::api::{BackoffConfig, Config, Output, StreamId};
@@ -287,7 +287,7 @@ fn own_stale_allocation_is_deleted_and_replaced() {
     assert_eq!(rig.allocations(), 1);
     // An allocation of another session is not ours to end.
     let mut other = rig.client(access(2, 3600));
-    assert_eq!(rig.carry(&mut other), [News::Over { retry: RETRY_MISMATCH }]);
+    assert_eq!(rig.carry(&mut other), [News::Over { retry: MISMATCH_RETRY_DELAY }]);
     assert_eq!(rig.allocations(), 1);
 }
 
@@ -295,7 +295,7 @@ fn own_stale_allocation_is_deleted_and_replaced() {
 fn refused_request_is_retried_later() {
     let quota = RelayLimits { allocations_per_user: 1, ..RelayLimits::default() };
     let full = RelayLimits { allocations: 1, ..RelayLimits::default() };
-    for (limits, second_session, retry) in [(quota, 1, RETRY_QUOTA), (full, 2, RETRY_DELAY)] {
+    for (limits, second_session, retry) in [(quota, 1, QUOTA_RETRY_DELAY), (full, 2, RETRY_DELAY)] {
         let mut rig = Rig::new(limits);
         let mut first = rig.client(access(1, 3600));
         rig.carry(&mut first);
