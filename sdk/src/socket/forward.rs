@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use meetpoint_agent::TAIL_LEN;
+use meetpoint_proto::rate::FixedWindow;
 use parking_lot::Mutex;
 
 use super::paths::SyntheticAddr;
@@ -59,11 +60,17 @@ pub(crate) fn read(datagram: &[u8]) -> Option<(ForwardHeader, &[u8])> {
 }
 
 /// Whether this node forwards datagrams, and how many it has forwarded lately.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Forwarding {
     is_on: AtomicBool,
-    /// Since when, and how many.
-    lately: Mutex<Option<(Instant, u32)>>,
+    rate: Mutex<FixedWindow>,
+}
+
+impl Default for Forwarding {
+    fn default() -> Self {
+        let rate = FixedWindow::new(MAX_PER_SECOND, Duration::from_secs(1));
+        Self { is_on: AtomicBool::new(false), rate: Mutex::new(rate) }
+    }
 }
 
 impl Forwarding {
@@ -77,11 +84,7 @@ impl Forwarding {
 
     /// Counts one more datagram. False if that is too many.
     pub(crate) fn take(&self, now: Instant) -> bool {
-        let mut lately = self.lately.lock();
-        let is_lately = |(since, _): &(Instant, u32)| now < *since + Duration::from_secs(1);
-        let (since, count) = lately.filter(is_lately).unwrap_or((now, 0));
-        *lately = Some((since, count.saturating_add(1)));
-        count < MAX_PER_SECOND
+        self.rate.lock().take(now).is_ok()
     }
 }
 
