@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_proto::seed::Host;
-use meetpoint_turn::RelayIp;
+use meetpoint_relay::Addresses;
 use parking_lot::Mutex;
 use tokio::net::lookup_host;
 use tokio::sync::watch;
@@ -19,7 +19,6 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use crate::config::{ConfigError, ServeConfig};
-use crate::listen::as_seen;
 use crate::uplink::uplink_ips;
 use crate::warning::Warning;
 
@@ -32,25 +31,6 @@ const MISSED_CHECKS: u32 = 3;
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a lookup may take. The server starts even if the resolver is down.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The addresses as they are now.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Addresses {
-    /// The public address, if the machine does not have it itself.
-    pub(crate) external: Option<IpAddr>,
-    /// Where relayed addresses are opened, at most one of each family.
-    pub(crate) relay: Vec<IpAddr>,
-}
-
-impl Addresses {
-    /// Where relayed addresses are opened, and how peers know them, IPv4 first.
-    pub(crate) fn relay_ips(&self) -> [Option<RelayIp>; 2] {
-        [true, false].map(|is_ipv4| {
-            let bind = *self.relay.iter().find(|ip| ip.is_ipv4() == is_ipv4)?;
-            Some(RelayIp { bind, seen: as_seen(SocketAddr::new(bind, 0), self.external).ip() })
-        })
-    }
-}
 
 /// The addresses as they are now, and the task that follows their changes. Clones share their state.
 #[derive(Clone)]

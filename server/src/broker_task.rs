@@ -18,6 +18,7 @@ use meetpoint_broker::{Broker, ConnId, Input, Limits, Output, RelayAccess};
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, NodeId};
+use meetpoint_relay::{StunChannels, StunObservation};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -29,7 +30,6 @@ use crate::config::AccessLimits;
 use crate::limits::{Key, Verdict};
 use crate::metrics::instruments::Meetings;
 use crate::service::{CERTIFICATE_LIFETIME_S, Service, ServiceError};
-use crate::stun_channel::{StunChannels, StunObservation};
 
 pub(crate) use events::{elapsed_ms, path_word};
 

@@ -9,6 +9,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use meetpoint_relay::{ConnectionLimiter, RelayHandle};
 use meetpoint_turn::RelayPolicy;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -22,8 +23,6 @@ use crate::clock::UnixMs;
 use crate::config::{AccessLimits, RelaySettings, ServeConfig, Setting};
 use crate::data_dir::DataDir;
 use crate::identity::{Identity, ReloadError, Reloaded, repin};
-use crate::limits::ConnectionLimiter;
-use crate::relay::RelayHandle;
 use crate::service::{Action, Actor, Service, ServiceError};
 
 /// The flags whose settings can be reloaded.

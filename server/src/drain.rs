@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_broker::Input;
+use meetpoint_relay::{AllocationSnapshot, RelayHandle};
 use meetpoint_turn::is_node_user;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +23,6 @@ use tracing::{info, warn};
 use crate::broker_channel::BrokerHandle;
 use crate::clock::UnixMs;
 use crate::config_reload::ConfigReloader;
-use crate::relay::{AllocationSnapshot, RelayHandle};
 
 /// How often the number of members and allocations is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);

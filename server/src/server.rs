@@ -40,7 +40,7 @@ use crate::http::state::{Access, AppState, Diagnostics, Keys, Stun};
 use crate::identity::Identity;
 use crate::metrics::Metrics;
 use crate::random;
-use crate::relay::{self, RelayHandle, TurnEnds, TurnServer};
+use crate::relay::{self, TurnEnds, TurnServer};
 use crate::reload_handle::ReloadHandle;
 use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Service};
 use crate::store::{self, Store};
@@ -131,7 +131,7 @@ impl Server {
         let keys = Keys { identity, seed_identity, api_tokens: Arc::new(api_tokens) };
 
         let Sockets { http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, .. } = sockets;
-        let (turn, TurnEnds { inboxes, relay, channels }) =
+        let (turn, TurnEnds { handle: relay_handle, relay, channels }) =
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
         let (limits, access, work) = (config.limits, &config.access_limits, tasks.work.clone());
         let mut broker =
@@ -144,7 +144,7 @@ impl Server {
             blocks: blocks(&config.data, &raft_group, &service, &handle),
             config_reloader: config_reloader(&config, &keys, &data, &service),
             stun: Stun {
-                machines: RelayHandle::new(inboxes),
+                machines: relay_handle,
                 is_relaying: config.relay.is_some(),
                 probe_addr: probe_address(&listen_addrs),
                 ports: stun_ports(&info),

@@ -5,14 +5,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each crate's modules, from the lowest layer to the highest.
-const CRATES: [(&str, &[&str]); 5] = [
+const CRATES: [(&str, &[&str]); 6] = [
     (
         "server/src",
         &[
-            "audit_chain clock limits nearest page problem_code random reload_handle seed_facts stun_channel text_file token_fault \
+            "audit_chain clock limits nearest page problem_code random reload_handle seed_facts text_file token_fault \
              unverified_tls uplink warning",
             "data_dir metrics trusted_proxies",
-            "config events proxy_protocol store",
+            "config events store",
             "broker_channel listen secrets",
             "addresses identity",
             "relay",
@@ -23,6 +23,16 @@ const CRATES: [(&str, &[&str]); 5] = [
             "http",
             "server",
             "embedded raft",
+        ],
+    ),
+    (
+        "server/relay/src",
+        &[
+            "addresses keys proxy_protocol source stun_channel",
+            "connection_limiter sockets",
+            "udp",
+            "stream",
+            "server",
         ],
     ),
     (

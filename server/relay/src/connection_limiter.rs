@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
-use super::Source;
+use crate::source::Source;
 
 /// Limits the number of connections, in all and for each source.
-pub(crate) struct ConnectionLimiter {
+pub struct ConnectionLimiter {
     max: usize,
     max_per_source: AtomicUsize,
     state: Mutex<State>,
@@ -25,24 +25,24 @@ struct State {
 }
 
 /// The permission for one connection. Dropping it makes room for another one.
-pub(crate) struct ConnectionPermit {
+pub struct ConnectionPermit {
     limiter: Arc<ConnectionLimiter>,
     source: Option<Source>,
 }
 
 impl ConnectionLimiter {
     /// `max` connections in all, and `max_per_source` of one source.
-    pub(crate) fn new(max: usize, max_per_source: usize) -> Arc<Self> {
+    pub fn new(max: usize, max_per_source: usize) -> Arc<Self> {
         Arc::new(Self { max, max_per_source: AtomicUsize::new(max_per_source), state: Mutex::default() })
     }
 
     /// Sets the limit for one source. Present connections are not affected.
-    pub(crate) fn set_max_per_source(&self, max: usize) {
+    pub fn set_max_per_source(&self, max: usize) {
         self.max_per_source.store(max, Ordering::Relaxed);
     }
 
     /// A permit, unless a limit is reached. Without a source only the limit for all connections counts.
-    pub(crate) fn acquire(self: &Arc<Self>, source: Option<IpAddr>) -> Option<ConnectionPermit> {
+    pub fn acquire(self: &Arc<Self>, source: Option<IpAddr>) -> Option<ConnectionPermit> {
         let source = source.map(Source::of);
         let mut state = self.state.lock();
         if state.total >= self.max {

@@ -2,9 +2,11 @@
 
 use meetpoint_turn::{Secrets, Users};
 
-/// What time-limited and static credentials are checked with.
+/// The keys with which the server checks credentials.
 #[derive(Debug, Clone)]
-pub(crate) struct RelayKeys {
-    pub(crate) secrets: Secrets,
-    pub(crate) users: Users,
+pub struct RelayKeys {
+    /// The secrets from which time-limited credentials are derived.
+    pub secrets: Secrets,
+    /// The users with static credentials.
+    pub users: Users,
 }

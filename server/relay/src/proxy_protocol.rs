@@ -1,8 +1,7 @@
 //! The client's address behind proxies that pass on TCP without ending TLS: the PROXY protocol, versions 1 and 2
 //! (<https://www.haproxy.org/download/2.6/doc/proxy-protocol.txt>).
 //!
-//! Such a proxy begins each connection with a header. It counts only if the connection comes from a trusted proxy (`--trusted-proxy`), like the
-//! headers of [`forwarded`](crate::http::forwarded); others are refused. A proxy may send none.
+//! Such a proxy may begin each connection with a header. A header is accepted only from a trusted proxy; anybody else who sends one is refused.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -11,12 +10,10 @@ use meetpoint_proto::addr;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use crate::trusted_proxies::TrustedProxies;
-
-const V1: &[u8] = b"PROXY ";
-const V2: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
+const V1_SIGNATURE: &[u8] = b"PROXY ";
+const V2_SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The longest header of version 1. Of version 2 the addresses are within these bytes, behind them may be more that the proxy knows.
-const MAX_LINE: usize = 107;
+const PEEK_BYTES: usize = 107;
 
 /// A header at the beginning of a connection.
 #[derive(Debug, PartialEq, Eq)]
@@ -27,35 +24,35 @@ struct Header {
     client: Option<SocketAddr>,
 }
 
-/// Takes the header off a connection, if there is one, and returns whose connection it is. Senders have to send the header at once.
+/// Consumes the header of a connection from `peer` and returns the client's address, or `peer` if there is no header or it names no client.
+/// Senders have to send the header in one piece.
 ///
 /// # Errors
-/// If the header is not whole, names no addresses, or is not of a trusted proxy.
-pub(crate) async fn client(
+/// `PermissionDenied` if there is a header and the peer is not trusted; `InvalidData` if the header is incomplete or malformed.
+pub async fn read_client_addr(
     stream: &mut TcpStream,
-    proxy: SocketAddr,
-    trusted: &TrustedProxies,
+    peer: SocketAddr,
+    is_trusted: bool,
 ) -> io::Result<SocketAddr> {
-    let mut first = [0; MAX_LINE];
+    let mut first = [0; PEEK_BYTES];
     let len = stream.peek(&mut first).await?;
     let first = &first[..len];
-    if !first.starts_with(V1) && !first.starts_with(V2) {
-        return Ok(proxy);
+    if !first.starts_with(V1_SIGNATURE) && !first.starts_with(V2_SIGNATURE) {
+        return Ok(peer);
     }
-    if !trusted.has(proxy.ip()) {
-        trusted.note_unnamed(proxy.ip());
+    if !is_trusted {
         return Err(io::ErrorKind::PermissionDenied.into());
     }
-    let header = if first.starts_with(V1) { line(first) } else { binary(first) };
+    let header = if first.starts_with(V1_SIGNATURE) { parse_v1(first) } else { parse_v2(first) };
     let Header { len, client } = header.ok_or(io::ErrorKind::InvalidData)?;
     stream.read_exact(&mut vec![0; len]).await?;
-    Ok(client.map_or(proxy, addr::unmap))
+    Ok(client.map_or(peer, addr::unmap))
 }
 
 /// `PROXY TCP4 192.0.2.7 192.0.2.1 40001 443`, with CR and LF.
-fn line(first: &[u8]) -> Option<Header> {
+fn parse_v1(first: &[u8]) -> Option<Header> {
     let len = first.windows(2).position(|end| end == b"\r\n")?;
-    let mut words = std::str::from_utf8(&first[V1.len()..len]).ok()?.split(' ');
+    let mut words = std::str::from_utf8(&first[V1_SIGNATURE.len()..len]).ok()?.split(' ');
     let client = match words.next()? {
         "TCP4" | "TCP6" => {
             let (ip, _) = (words.next()?.parse::<IpAddr>().ok()?, words.next()?);
@@ -68,9 +65,9 @@ fn line(first: &[u8]) -> Option<Header> {
 }
 
 /// Version and command, address family, length of what follows; then both addresses and both ports, the client's first.
-fn binary(first: &[u8]) -> Option<Header> {
-    let (&[command, family, high, low], rest) = first[V2.len()..].split_first_chunk()?;
-    let len = V2.len() + 4 + usize::from(u16::from_be_bytes([high, low]));
+fn parse_v2(first: &[u8]) -> Option<Header> {
+    let (&[command, family, high, low], rest) = first[V2_SIGNATURE.len()..].split_first_chunk()?;
+    let len = V2_SIGNATURE.len() + 4 + usize::from(u16::from_be_bytes([high, low]));
     let port = |at: usize| Some(u16::from_be_bytes(*rest.get(at..)?.first_chunk()?));
     let client = match (command, family) {
         (0x20, _) => None,
@@ -89,8 +86,9 @@ mod tests {
 
     #[test]
     fn both_versions_name_the_client() {
-        let v1 =
-            |text: &str| line(text.as_bytes()).map(|header| header.client.map(|client| client.to_string()));
+        let v1 = |text: &str| {
+            parse_v1(text.as_bytes()).map(|header| header.client.map(|client| client.to_string()))
+        };
         let is = |client: &str| Some(Some(client.to_owned()));
         assert_eq!(v1("PROXY TCP4 20.0.0.9 10.0.0.1 40001 443\r\nGET /"), is("20.0.0.9:40001"));
         assert_eq!(v1("PROXY TCP6 2a00::9 2a00::1 40001 443\r\n"), is("[2a00::9]:40001"));
@@ -105,7 +103,7 @@ mod tests {
         }
 
         let v2 = |rest: &[u8]| {
-            binary(&[V2, rest].concat())
+            parse_v2(&[V2_SIGNATURE, rest].concat())
                 .map(|Header { len, client }| (len, client.map(|client| client.to_string())))
         };
         let v4 =

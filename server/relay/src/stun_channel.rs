@@ -10,21 +10,31 @@ use tokio::sync::mpsc;
 
 /// How many observations and requests may wait between it and the broker: about a second's worth on a busy server. Beyond that
 /// they are dropped, and the nodes repeat them.
-pub(crate) const STUN_QUEUE: usize = 4096;
+pub const STUN_QUEUE: usize = 4096;
 
 /// What the STUN server has observed of a node.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum StunObservation {
+pub enum StunObservation {
     /// An authenticated Binding of the node came from this source.
-    Observed { presence: PresenceId, source: SocketAddr },
+    Observed {
+        /// The node's presence.
+        presence: PresenceId,
+        /// The source address of the request.
+        source: SocketAddr,
+    },
     /// The node was granted an allocation with these addresses. The response to it is on its way.
-    Allocated { presence: PresenceId, relayed: Vec<SocketAddr> },
+    Allocated {
+        /// The node's presence.
+        presence: PresenceId,
+        /// The relayed addresses, at most one of each family.
+        relayed: Vec<SocketAddr>,
+    },
 }
 
 /// What the STUN and TURN server is asked to do or has to know. In its order: a pair whose presence has
 /// ended must not be heard of again.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) enum StunRequest {
+pub enum StunRequest {
     /// Send this nonce there, from an address and port that never sent to it.
     DialBack {
         /// The one of several servers that is to do it; `None`: this one.
@@ -51,7 +61,9 @@ pub(crate) enum StunRequest {
 }
 
 /// The ends of the channels to the STUN server.
-pub(crate) struct StunChannels {
-    pub(crate) observations: mpsc::Receiver<StunObservation>,
-    pub(crate) requests: mpsc::Sender<StunRequest>,
+pub struct StunChannels {
+    /// From the STUN server to the broker.
+    pub observations: mpsc::Receiver<StunObservation>,
+    /// From the broker to the STUN server.
+    pub requests: mpsc::Sender<StunRequest>,
 }

@@ -6,13 +6,13 @@ use std::time::Instant;
 use meetpoint_broker::Event;
 use meetpoint_proto::wire::TicketOutcome;
 use meetpoint_proto::{ClusterName, Code, NodeId};
+use meetpoint_relay::StunRequest;
 use tracing::{debug, info, warn};
 
 use super::{BrokerTask, PAIR_LIFETIME};
 use crate::clock::UnixMs;
 use crate::events::{self, Sender};
 use crate::service::{Actor, ServiceError};
-use crate::stun_channel::StunRequest;
 use crate::token_fault::TokenFault;
 
 /// The word for the path that an introduction led to.

@@ -4,10 +4,9 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use meetpoint_proto::id::DialBackNonce;
+use meetpoint_relay::StunRequest;
 use tokio::sync::mpsc;
 use tracing::{debug, warn};
-
-use crate::stun_channel::StunRequest;
 
 /// Requests queued in addition to the channel's capacity: enough for the ends of all presences of a full server, and for introductions
 /// between them. About 2 MB.

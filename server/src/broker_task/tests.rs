@@ -8,6 +8,7 @@ use meetpoint_proto::id::Nonce;
 use meetpoint_proto::join::{Domain, Transcript};
 use meetpoint_proto::wire::{FrameDigest, Hello, PROTOCOL_VERSION, Profile, Proof, REVISION, decode_server};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, NodeId};
+use meetpoint_relay::StunRequest;
 use sqlx::AssertSqlSafe;
 use tempfile::TempDir;
 
@@ -17,7 +18,6 @@ use crate::config::LimitArgs;
 use crate::data_dir::DataDir;
 use crate::service::{DEFAULT_CLUSTER, ServiceContext, establish_cluster};
 use crate::store::{Change, Store, StoreError};
-use crate::stun_channel::StunRequest;
 
 pub(crate) struct Rig {
     pub(crate) handle: BrokerHandle,

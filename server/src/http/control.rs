@@ -26,6 +26,7 @@ use meetpoint_proto::addr;
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::{ChannelBinding, PROOF_HEADER};
 use meetpoint_proto::wire::{DecodeError, MAX_FRAME_BYTES, Refusal, ServerMessage, decode_client, encode};
+use meetpoint_relay::ConnectionPermit;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tracing::debug;
@@ -35,7 +36,6 @@ use super::frames::{error_text, is_too_long};
 use super::problem::{Problem, ProblemCode};
 use crate::broker_channel::{BrokerHandle, Connection, Outgoing, Via};
 use crate::clock::millis;
-use crate::limits::ConnectionPermit;
 
 /// The initial size of a connection's read buffer; most messages have a few hundred bytes.
 const READ_BUFFER_BYTES: usize = 1024;

@@ -20,6 +20,7 @@ use axum::{Json, Router};
 use http_body_util::BodyExt as _;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use meetpoint_relay::{RelayHandle, TLS_HANDSHAKE};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -29,9 +30,7 @@ use super::health::{self, Ready, healthz};
 use super::metrics::{is_from_here, text_response, wanted};
 use super::problem::{self, Problem, ProblemCode};
 use super::{header, probes, servers};
-use crate::listen::TLS_HANDSHAKE;
 use crate::metrics;
-use crate::relay::RelayHandle;
 
 /// Timeout for a TLS handshake, and for the head of a request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use meetpoint_relay::{AllocationSnapshot, RelayHandle};
 use meetpoint_turn::{Traffic, Transport};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,7 +20,6 @@ use super::extract::{Admin, Body, PageQuery, Path, Query, Reader, whole};
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
 use crate::page::Page;
-use crate::relay::{AllocationSnapshot, RelayHandle};
 use crate::service::{Action, DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN};
 
 /// A request for credentials.

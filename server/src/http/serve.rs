@@ -16,6 +16,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use meetpoint_proto::secret::channel::{ChannelBinding, EXPORTER_LABEL};
+use meetpoint_relay::TLS_HANDSHAKE;
 use rustls::ProtocolVersion;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -34,8 +35,6 @@ use super::plain::PlainHttp;
 use super::probes;
 use super::write_timeout::TimeoutWriter;
 use crate::broker_channel::Via;
-use crate::listen::TLS_HANDSHAKE;
-use crate::proxy_protocol;
 use crate::trusted_proxies::TrustedProxies;
 
 /// Concurrent HTTP connections: all nodes that the broker admits may reconnect together, and the operator still gets through.
@@ -189,7 +188,7 @@ impl Shared {
         }
         let opening = async {
             let source = match &mut wire {
-                Either::Left(tcp) => proxy_protocol::client(tcp, source, &self.proxies).await?,
+                Either::Left(tcp) => self.proxies.read_client_addr(tcp, source).await?,
                 Either::Right(_) => source,
             };
             io::Result::Ok((self.open(wire, is_tls).await?, source))

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use meetpoint_relay::{ConnectionLimiter, RelayHandle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -20,9 +21,7 @@ use crate::config::AccessLimits;
 use crate::config_reload::ConfigReloader;
 use crate::drain::Drain;
 use crate::identity::Identity;
-use crate::limits::ConnectionLimiter;
 use crate::metrics::Metrics;
-use crate::relay::RelayHandle;
 use crate::seeds::seed_identity::SeedIdentity;
 use crate::service::Service;
 use crate::trusted_proxies::TrustedProxies;

@@ -7,13 +7,11 @@
 //! Deliberately absent: datagrams. Their source can be spoofed, so somebody could have others blocked. UDP has budgets instead, in
 //! `meetpoint-turn`.
 
-mod connection_limiter;
 mod key;
 mod policy;
 mod table;
 
-pub(crate) use connection_limiter::{ConnectionLimiter, ConnectionPermit};
-pub(crate) use key::{Key, Source};
+pub(crate) use key::Key;
 pub(crate) use policy::time;
 pub use policy::{Block, ParsePolicyError, Policy, Quota};
 pub(crate) use table::{Limiter, Verdict};

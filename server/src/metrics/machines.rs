@@ -1,24 +1,14 @@
 //! The counters of the STUN and TURN machines. Each machine has its own, which only its thread changes; at each
 //! scrape they are collected and added up here.
 
-use meetpoint_turn::{Counters, ErrorCounters, FailedLogin, QuotaRefusal, RelayCounters, Traffic};
+use meetpoint_relay::ShardState;
+use meetpoint_turn::{Counters, ErrorCounters, RelayCounters, Traffic};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 use super::instruments::Words;
-
-/// The counters of a shard, and how many allocations it has.
-#[derive(Debug, Clone)]
-pub(crate) struct MachineState {
-    pub(crate) counters: Counters,
-    pub(crate) allocations: usize,
-    /// The newest request that a quota did not allow.
-    pub(crate) last_refusal: Option<QuotaRefusal>,
-    /// The newest request whose credentials were bad.
-    pub(crate) last_failed_login: Option<FailedLogin>,
-}
 
 /// Registers a family of counters. Numbers with the same labels are added up.
 fn counters<const N: usize>(
@@ -35,7 +25,7 @@ fn counters<const N: usize>(
 }
 
 /// Registers the machines' counters in the registry of one scrape.
-pub(super) fn register(registry: &mut Registry, machines: &[MachineState]) {
+pub(super) fn register(registry: &mut Registry, machines: &[ShardState]) {
     let all = || machines.iter().map(|machine| &machine.counters);
     let help = "Datagrams and stream frames that the STUN and TURN listeners received and sent";
     counters(

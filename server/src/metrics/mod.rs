@@ -16,6 +16,7 @@ use std::sync::LazyLock;
 
 use meetpoint_broker::Broker;
 use meetpoint_proto::NetworkClass;
+use meetpoint_relay::ShardState;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -24,7 +25,6 @@ use prometheus_client::registry::Registry;
 
 pub(crate) use format::Format;
 use instruments::{Meetings, Requests, SqliteTimes, StreamLag, Words};
-pub(crate) use machines::MachineState;
 
 /// The prefix of all names except the usual `process_` ones.
 const PREFIX: &str = "meetpoint";
@@ -38,7 +38,7 @@ pub(crate) struct Metrics {
 
 /// The state that is read at each scrape.
 pub(crate) struct Snapshot {
-    pub(crate) machines: Vec<MachineState>,
+    pub(crate) machines: Vec<ShardState>,
     pub(crate) members: Members,
     pub(crate) is_draining: bool,
     /// Whether it can change the registry: of several servers one can.
@@ -124,14 +124,14 @@ impl Metrics {
 /// As of [`Metrics::text`].
 pub(crate) fn of_process(
     format: Format,
-    machines: &[MachineState],
+    machines: &[ShardState],
     data: &Path,
 ) -> Result<String, std::fmt::Error> {
     written(format, &process_registries(machines, data, false))
 }
 
 /// What each server has, whether or not it leads others.
-fn process_registries(machines: &[MachineState], data: &Path, is_leading: bool) -> [Registry; 2] {
+fn process_registries(machines: &[ShardState], data: &Path, is_leading: bool) -> [Registry; 2] {
     let mut state = Registry::with_prefix(PREFIX);
     let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
     state.register("build", "Version of the server", build);

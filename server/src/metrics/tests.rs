@@ -29,7 +29,7 @@ impl Instruments {
 
 fn text(format: Format, metrics: &Metrics) -> String {
     let machines = vec![
-        MachineState {
+        ShardState {
             counters: Default::default(),
             allocations: 2,
             last_refusal: None,

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_relay::TLS_HANDSHAKE;
 use tokio::io::copy_bidirectional_with_sizes;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
@@ -23,8 +24,6 @@ use super::types::{Address, Metrics, Raft, leader, until};
 use crate::http::handoff::ConnectionHandoff;
 use crate::http::process::Process;
 use crate::http::serve::Arrival;
-use crate::listen::TLS_HANDSHAKE;
-use crate::proxy_protocol;
 use crate::relay::RunningTurn;
 use crate::trusted_proxies::TrustedProxies;
 
@@ -87,7 +86,7 @@ impl LeaderProxy {
 
     async fn pass_on(&self, mut stream: TcpStream, mut client: SocketAddr) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        client = timeout(HEAD_TIMEOUT, proxy_protocol::client(&mut stream, client, &self.proxies)).await??;
+        client = timeout(HEAD_TIMEOUT, self.proxies.read_client_addr(&mut stream, client)).await??;
         let mut first = [0];
         // A client that only measures latency closes the connection without sending anything.
         if timeout(HEAD_TIMEOUT, stream.peek(&mut first)).await?? == 0 {

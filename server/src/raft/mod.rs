@@ -73,7 +73,7 @@ use crate::http::raft_group::RaftGroup;
 use crate::http::serve::PROTOCOLS;
 use crate::identity::Identity;
 use crate::listen::{bind_http_of, bind_metrics, shown};
-use crate::relay::{RelayHandle, RunningTurn};
+use crate::relay::RunningTurn;
 use crate::server::{LeaderContext, RunError, StartError, probe_address};
 use crate::store::{OpenError, check_at_start, replica};
 use crate::trusted_proxies::TrustedProxies;
@@ -373,7 +373,7 @@ fn entry(config: &ServeConfig, addr: SocketAddr, is_edge: bool) -> Address {
 
 fn process_of(config: &ServeConfig, turn: &RunningTurn, raft: Raft, tls: TlsAcceptor) -> Process {
     Process::new(process::Parts {
-        machines: RelayHandle::new(turn.inboxes.clone()),
+        machines: turn.handle.clone(),
         stun_probe: probe_address(&turn.listen_addrs),
         data: config.data.clone(),
         is_led: Box::new(move || state(&raft).current_leader.is_some()),

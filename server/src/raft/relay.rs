@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_relay::RelayKeys;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -16,7 +17,7 @@ use crate::addresses::AddressWatch;
 use crate::config::ServeConfig;
 use crate::data_dir::files;
 use crate::identity::Identity;
-use crate::relay::{self, RelayKeys, RunningTurn, TurnEnds, TurnServer, TurnSockets};
+use crate::relay::{self, RunningTurn, TurnEnds, TurnServer, TurnSockets};
 use crate::server::StartError;
 use crate::service::relay_keys;
 use crate::store;
@@ -52,11 +53,11 @@ impl Relay {
         let keys = watch::Sender::new(relay_keys::closed(announces_hashes)?);
         let keys_now = keys.subscribe();
         let (turn, ends) = TurnServer::new(config, config.http, sockets, &identity, keys_now, &addresses)?;
-        let TurnEnds { inboxes, channels, .. } = ends;
+        let TurnEnds { handle, channels, .. } = ends;
         let stun_router = StunRouter::new(channels);
         let leading = stun_router.clone();
         let connect = Arc::new(move || leading.lead());
-        let running = RunningTurn { listen_addrs, inboxes, connect, addresses };
+        let running = RunningTurn { listen_addrs, handle, connect, addresses };
         let ended = CancellationToken::new();
         let (guard, stop) = (ended.clone().drop_guard(), stop.clone());
         tokio::spawn(async move {

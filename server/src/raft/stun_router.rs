@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
+use meetpoint_relay::{STUN_QUEUE, StunChannels, StunObservation, StunRequest};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tracing::debug;
@@ -17,7 +18,6 @@ use super::channel::Channel;
 use super::peer::Network;
 use super::rpc::Request;
 use super::types::{Address, Raft, follow_leader};
-use crate::stun_channel::{STUN_QUEUE, StunChannels, StunObservation, StunRequest};
 
 /// Connects the STUN servers of all servers with the broker of the leading one. Clones share their state.
 #[derive(Clone)]

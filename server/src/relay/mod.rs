@@ -1,40 +1,32 @@
-//! The STUN and TURN server with its sockets: UDP, TCP and TLS.
+//! Starts and runs the STUN and TURN server of `meetpoint_relay`: makes its configuration from the flags, and its errors into the server's.
 //!
-//! One of several servers runs it all the time, whoever leads, so what it relays goes on when the lead changes.
+//! Each of several servers runs its own all the time, so relayed traffic continues when the leader changes.
 
-mod keys;
+mod refusal_log;
 mod sockets;
-mod stream;
-mod udp;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use meetpoint_broker::{RelayAccess, Site};
-use meetpoint_turn::{ListenerId, ListenerRole, StreamListener};
-use tokio::sync::{mpsc, watch};
+use meetpoint_relay::{
+    Config, RelayHandle, RelayKeys, RelayServer, RunError, StunChannels, StunError, TurnConfig,
+};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use tracing::error;
 
-use crate::addresses::{AddressWatch, Addresses};
+use crate::addresses::AddressWatch;
 use crate::config::ServeConfig;
 use crate::identity::{Identity, IdentityError};
 use crate::random;
-use crate::stun_channel::{STUN_QUEUE, StunChannels};
-use crate::trusted_proxies::TrustedProxies;
 
-pub(crate) use keys::RelayKeys;
 pub(crate) use sockets::{ListenAddrs, TurnSockets};
-use stream::{ListenerContext, Streams};
-pub use udp::StunError;
-pub(crate) use udp::{AllocationSnapshot, Inboxes, RelayHandle};
-use udp::{Message, Setup, Stun, own_ips, refusal_log, relay_config};
 
 /// The STUN and TURN server, before it runs.
 pub(crate) struct TurnServer {
-    stun: Stun,
-    streams: Streams,
-    listening: Listening,
+    server: RelayServer,
     addresses: AddressWatch,
 }
 
@@ -49,39 +41,33 @@ pub(crate) enum RelayError {
     Random(#[from] getrandom::Error),
 }
 
-/// The listeners, with the addresses that they are bound to.
-struct Listening {
-    udp: Vec<(ListenerRole, SocketAddr)>,
-    streams: Vec<StreamListener>,
-}
-
-/// The ends of the STUN and TURN server for the broker and REST.
+/// The interfaces of the STUN and TURN server that the broker and REST use.
 pub(crate) struct TurnEnds {
-    pub(crate) inboxes: Inboxes,
-    /// How nodes reach its relay.
+    pub(crate) handle: RelayHandle,
+    /// How nodes reach the relay.
     pub(crate) relay: RelayAccess,
     pub(crate) channels: StunChannels,
 }
 
-/// A STUN and TURN server that runs already. Clones are the same one.
+/// A STUN and TURN server that runs already. Clones refer to the same server.
 #[derive(Clone)]
 pub(crate) struct RunningTurn {
     pub(crate) listen_addrs: ListenAddrs,
-    pub(crate) inboxes: Inboxes,
-    /// Connects it to the broker of this server, which leads.
+    pub(crate) handle: RelayHandle,
+    /// Opens the channels to this server's broker, when this server becomes the leader.
     pub(crate) connect: Arc<dyn Fn() -> StunChannels + Send + Sync>,
     pub(crate) addresses: AddressWatch,
 }
 
 impl RunningTurn {
-    /// For the broker of this server, which leads.
+    /// Connects the STUN and TURN server to this server's broker, when this server becomes the leader.
     pub(crate) fn lead(self) -> TurnEnds {
         let relay = self.site().relay;
-        let Self { inboxes, connect, .. } = self;
-        TurnEnds { inboxes, relay, channels: connect() }
+        let Self { handle, connect, .. } = self;
+        TurnEnds { handle, relay, channels: connect() }
     }
 
-    /// Where nodes that come to this server are observed and relayed now.
+    /// The current STUN and relay addresses for nodes that connect to this server.
     pub(crate) fn site(&self) -> Site {
         let now = self.addresses.now();
         Site {
@@ -92,7 +78,7 @@ impl RunningTurn {
 }
 
 impl TurnServer {
-    /// Credentials are checked with the newest `keys`.
+    /// Credentials are checked with the newest `keys`. Nothing is relayed to `http`, the address of the HTTP listener.
     pub(crate) fn new(
         config: &ServeConfig,
         http: SocketAddr,
@@ -101,83 +87,50 @@ impl TurnServer {
         keys: watch::Receiver<RelayKeys>,
         addresses: &AddressWatch,
     ) -> Result<(Self, TurnEnds), RelayError> {
-        let now = addresses.now();
-        let listen_addrs = sockets.listen_addrs();
-        let TurnSockets { stun, streams } = sockets;
-        let proxies = TrustedProxies::new(config.access_limits.trusted_proxies.clone());
-        let streams = Streams::new(streams.bound, ListenerId(stun.len() as u8), identity, proxies)?;
-        let listening = Listening { udp: listen_addrs.udp.clone(), streams: streams.listeners() };
-        let relay = config.relay.as_ref().map(|relay| relay_config(relay, &now, http));
-        let setup = Setup {
-            external_ip: now.external,
-            streams: stream::as_seen_from_outside(&listening.streams, now.external),
-            keys,
-            relay,
+        let relay = sockets.listen_addrs().relay_access(&addresses.now());
+        let turn = config.relay.as_ref().map(|settings| TurnConfig {
+            ports: settings.ports.first..=settings.ports.last,
+            own_listeners: vec![http],
+            allow: settings.allow.clone(),
+            deny: settings.deny.clone(),
+        });
+        let config = Config {
+            turn,
             limits: config.stun_limits,
+            tls: identity.server_config(&[])?,
+            trusted_proxies: config.access_limits.trusted_proxies.clone(),
+            keys,
+            addresses: addresses.subscribe(),
             seed: random::bytes()?,
         };
-        let (observer, observations) = mpsc::channel(STUN_QUEUE);
-        let (requests, asked) = mpsc::channel(STUN_QUEUE);
-        let stun = Stun::new(stun, setup, &observer, asked)?;
-        let channels = StunChannels { observations, requests };
-        let ends = TurnEnds { inboxes: stun.inboxes(), relay: listen_addrs.relay_access(&now), channels };
-        Ok((Self { stun, streams, listening, addresses: addresses.clone() }, ends))
+        let (server, channels) = RelayServer::new(sockets.0, config)?;
+        let ends = TurnEnds { handle: server.handle(), relay, channels };
+        Ok((Self { server, addresses: addresses.clone() }, ends))
     }
 }
 
-impl Listening {
-    /// The addresses for the STUN and TURN server, if these are this server's.
-    fn addresses(&self, now: &Addresses) -> meetpoint_turn::Addresses {
-        let udp = self.udp.iter().map(|(role, addr)| udp::as_seen_from_outside(*role, *addr, now.external));
-        let streams = stream::as_seen_from_outside(&self.streams, now.external);
-        meetpoint_turn::Addresses {
-            listeners: udp.chain(streams.iter().map(|listener| listener.addr)).collect(),
-            relays: now.relay_ips(),
-            own_ips: own_ips(now),
-        }
-    }
-}
-
-/// Follows the addresses, and tells all shards of others.
-async fn follow(addresses: AddressWatch, listening: Listening, inboxes: Inboxes) {
-    let mut changes = addresses.subscribe();
-    let tell = async {
-        while changes.changed().await.is_ok() {
-            let now = listening.addresses(&changes.borrow_and_update());
-            for inbox in inboxes.iter() {
-                // It fails only if the shard's thread has ended, and then the server ends too.
-                let _ = inbox.send(Message::Addresses(Box::new(now.clone()))).await;
-            }
-        }
-    };
-    tokio::join!(addresses.run(), tell);
-}
-
-/// Serves until `hard`, and takes no new connections from `soft` on. If a part of it ends by itself, tells which. One that runs
-/// already is none to run.
+/// Serves until `hard` is cancelled, and ends TCP and TLS at `soft`. If a part ends by itself, returns its name. `None` stands for a server
+/// that runs already; then this only waits for `hard`.
 pub(crate) async fn run(
     turn: Option<TurnServer>,
     tasks: TaskTracker,
     soft: CancellationToken,
     hard: CancellationToken,
 ) -> &'static str {
-    let Some(TurnServer { stun, streams, listening, addresses }) = turn else {
+    let Some(TurnServer { server, addresses }) = turn else {
         hard.cancelled().await;
         return "STUN server";
     };
-    let inboxes = stun.inboxes();
-    let context = ListenerContext { inboxes: stun.inboxes(), tasks, stop: soft.clone() };
-    let streams = async {
-        let _ = streams.run(context).await;
-        if soft.is_cancelled() {
-            std::future::pending::<()>().await;
-        }
-    };
-    let refusals = refusal_log::run(RelayHandle::new(stun.inboxes()));
+    let refusals = refusal_log::run(server.handle());
     tokio::select! {
-        () = stun.run(hard) => "STUN server",
+        ended = server.run(tasks, soft, hard) => match ended {
+            Ok(()) | Err(RunError::Shard) => "STUN server",
+            Err(RunError::Listener(error)) => {
+                error!(%error, "a TCP listener of the STUN server failed");
+                "STUN server over TCP"
+            }
+        },
         () = refusals => "STUN server",
-        () = streams => "STUN server over TCP",
-        () = follow(addresses, listening, inboxes) => "watch over the addresses",
+        () = addresses.run() => "watch over the addresses",
     }
 }

@@ -5,12 +5,10 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::rate::TokenBucket;
+use meetpoint_relay::{RelayHandle, ShardState};
 use meetpoint_turn::{Counters, LoginFault, Quota};
 use tokio::time::sleep;
 use tracing::warn;
-
-use super::inspect::RelayHandle;
-use crate::metrics::MachineState;
 
 /// How often the counters are read.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -140,7 +138,7 @@ struct CauseLog {
 }
 
 /// Watches the relay's counters until the server ends.
-pub(crate) async fn run(machines: RelayHandle) {
+pub(super) async fn run(machines: RelayHandle) {
     let mut logs: Vec<CauseLog> = CAUSES.iter().map(CauseLog::new).collect();
     while let Some(machines) = machines.states().await {
         for log in &mut logs {
@@ -161,7 +159,7 @@ impl CauseLog {
     }
 
     /// How often it happened since it was last logged, and the newest client if that is known. `None` if nothing is to be logged now.
-    fn due<'m>(&mut self, now: Instant, machines: &'m [MachineState]) -> Option<(u64, Option<Client<'m>>)> {
+    fn due<'m>(&mut self, now: Instant, machines: &'m [ShardState]) -> Option<(u64, Option<Client<'m>>)> {
         let count: u64 = machines.iter().map(|machine| (self.cause.count)(&machine.counters)).sum();
         if count <= self.logged || self.bucket.pass(now).is_none() {
             return None;
@@ -176,7 +174,7 @@ type Client<'m> = (&'m str, SocketAddr);
 
 /// The newest client that a machine refused for this reason. A machine records one refusal of each kind, so a later one for another
 /// reason hides it.
-fn newest(machine: &MachineState, reason: Reason) -> Option<Client<'_>> {
+fn newest(machine: &ShardState, reason: Reason) -> Option<Client<'_>> {
     match reason {
         Reason::Quota(quota) => {
             let refusal = machine.last_refusal.as_ref().filter(|refusal| refusal.quota == quota)?;
@@ -203,7 +201,7 @@ mod tests {
             counters.relay.refused.allocations_per_user = count;
             let source = ([20, 0, 0, 1], 4000).into();
             let last_refusal = Some(QuotaRefusal { quota: Quota::User, user: "phones".to_owned(), source });
-            [MachineState { counters, allocations: 1, last_refusal, last_failed_login: None }]
+            [ShardState { counters, allocations: 1, last_refusal, last_failed_login: None }]
         };
         let mut log = CauseLog::new(&CAUSES[0]);
         let start = Instant::now();

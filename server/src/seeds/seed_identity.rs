@@ -6,9 +6,10 @@ use ed25519_dalek::SigningKey;
 use meetpoint_proto::id::Nonce;
 use meetpoint_proto::vouch::SeedProof;
 use meetpoint_proto::{PublicKey, SeedAddr, addr};
+use meetpoint_relay::machine_ips;
 
 use crate::addresses::AddressWatch;
-use crate::listen::{listening_ips, machine_ips};
+use crate::listen::listening_ips;
 
 /// The key and the addresses of this server as a seed.
 pub(crate) struct SeedIdentity {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use meetpoint_broker::{Input, Site};
 use meetpoint_proto::SeedAddr;
 use meetpoint_proto::seed::Host;
+use meetpoint_relay::machine_ips;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::addresses::AddressWatch;
 use crate::broker_channel::BrokerHandle;
-use crate::listen::machine_ips;
 use crate::relay::ListenAddrs;
 use crate::seed_facts::lookup;
 use crate::service::Service;

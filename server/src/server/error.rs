@@ -3,12 +3,13 @@
 use std::io;
 use std::path::PathBuf;
 
+use meetpoint_relay::StunError;
 use thiserror::Error;
 
 use crate::config::ConfigError;
 use crate::data_dir::DataError;
 use crate::identity::IdentityError;
-use crate::relay::{RelayError, StunError};
+use crate::relay::RelayError;
 use crate::secrets::SecretsError;
 use crate::service::ServiceError;
 use crate::store::OpenError;

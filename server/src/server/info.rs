@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, SeedAddr};
+use meetpoint_relay::machine_ips;
 use meetpoint_turn::ListenerRole;
 use tracing::{info, warn};
 
@@ -13,7 +14,7 @@ use super::start::NetworkDecision;
 use crate::config::{Secret, ServeConfig};
 use crate::http::status::StunPorts;
 use crate::identity::Identity;
-use crate::listen::{listening_ips, machine_ips};
+use crate::listen::listening_ips;
 use crate::relay::ListenAddrs;
 use crate::seeds::Verdict;
 use crate::service::Established;

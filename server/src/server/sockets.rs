@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::sync::Arc;
 
+use meetpoint_relay::RelayKeys;
 use tokio::sync::watch;
 
 use super::{LeaderContext, StartError};
@@ -10,7 +11,7 @@ use crate::addresses::AddressWatch;
 use crate::config::{ConfigError, ServeConfig};
 use crate::identity::Identity;
 use crate::listen::{bind_http_of, bind_metrics, shown};
-use crate::relay::{ListenAddrs, RelayKeys, RunningTurn, TurnEnds, TurnServer, TurnSockets};
+use crate::relay::{ListenAddrs, RunningTurn, TurnEnds, TurnServer, TurnSockets};
 
 /// The bound sockets.
 pub(crate) struct Sockets {

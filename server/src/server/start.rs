@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, TokenScope};
+use meetpoint_relay::machine_ips;
 use serde_json::json;
 use tokio_util::task::TaskTracker;
 use tracing::info;
@@ -18,7 +19,6 @@ use crate::config::{ConfigError, RegisterWith, ServeConfig};
 use crate::data_dir::{DataDir, check_files, files};
 use crate::http::raft_group::RaftGroup;
 use crate::identity::Identity;
-use crate::listen::machine_ips;
 use crate::random;
 use crate::restore;
 use crate::secrets;

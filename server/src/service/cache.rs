@@ -8,13 +8,13 @@ use std::sync::Arc;
 use meetpoint_broker::ClusterConfig;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork};
+use meetpoint_relay::RelayKeys;
 use meetpoint_turn::{Secrets, Users};
 use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 
 use super::relay_keys;
 use super::{Cluster, Clusters, DEFAULT_CLUSTER, Foreign, ForeignClusters, ServiceError};
-use crate::relay::RelayKeys;
 use crate::store::relay::SecretRow;
 
 /// The rows of the registry that are kept in memory.

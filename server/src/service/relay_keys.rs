@@ -1,13 +1,13 @@
 //! Loads the relay's keys (secrets and static users) from the registry.
 
 use meetpoint_proto::stun::REALM;
+use meetpoint_relay::RelayKeys;
 use meetpoint_turn::{Secret, Secrets, User, Users};
 use sqlx::SqliteConnection;
 use tracing::error;
 
 use super::ServiceError;
 use crate::random;
-use crate::relay::RelayKeys;
 use crate::store::relay::{self, SecretRow, UserRow};
 
 /// Keys that accept no credentials, for the time before the registry is read. `announces_hashes` lets clients send a hash instead of a

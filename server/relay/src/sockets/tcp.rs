@@ -1,14 +1,11 @@
-//! Binds the TCP sockets, before anything is stored.
+//! Binds the TCP listeners, for STUN and TURN with and without TLS.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-use super::StreamKind;
-use crate::config::{ConfigError, StreamAddrs};
-use crate::listen::both_families;
-use crate::warning::Warning;
+use super::{BindError, ListenerKind, StreamKind};
 
 /// The most connections that wait for accept. The kernel has a limit of its own.
 const BACKLOG: i32 = 1024;
@@ -21,45 +18,10 @@ pub(crate) struct StreamSocket {
     pub(crate) addr: SocketAddr,
 }
 
-/// The bound sockets, and those that could not be bound.
-#[derive(Default)]
-pub(crate) struct StreamSockets {
-    pub(crate) bound: Vec<StreamSocket>,
-    pub(crate) missing: Vec<Warning>,
-}
-
-impl StreamSockets {
-    /// Binds all addresses. If one that the operator gave can't be bound, this fails. A default address may be missing: if
-    /// another program has port 5349, the server must start all the same.
-    pub(crate) fn bind(tcp: &StreamAddrs, tls: &StreamAddrs) -> Result<Self, ConfigError> {
-        let mut sockets = Self::default();
-        sockets.bind_all("--stun-tcp", StreamKind::Tcp, tcp)?;
-        sockets.bind_all("--stun-tls", StreamKind::Tls, tls)?;
-        Ok(sockets)
-    }
-
-    /// The bound addresses of one kind.
-    pub(crate) fn addrs(&self, kind: StreamKind) -> Vec<SocketAddr> {
-        let of_it = self.bound.iter().filter(|socket| socket.kind == kind);
-        of_it.map(|socket| socket.addr).collect()
-    }
-
-    fn bind_all(
-        &mut self,
-        flag: &'static str,
-        kind: StreamKind,
-        wanted: &StreamAddrs,
-    ) -> Result<(), ConfigError> {
-        for addr in both_families(&wanted.addrs) {
-            match bind(addr) {
-                Ok((socket, addr)) => self.bound.push(StreamSocket { socket, kind, addr }),
-                Err(source) if wanted.is_given => return Err(ConfigError::Bind { flag, addr, source }),
-                Err(error) => {
-                    self.missing.push(Warning::NoStream { flag, addr, reason: error.to_string() });
-                }
-            }
-        }
-        Ok(())
+pub(crate) fn bind_stream(kind: StreamKind, addr: SocketAddr) -> Result<StreamSocket, BindError> {
+    match bind(addr) {
+        Ok((socket, addr)) => Ok(StreamSocket { socket, kind, addr }),
+        Err(source) => Err(BindError { kind: ListenerKind::Stream(kind), addr, source }),
     }
 }
 

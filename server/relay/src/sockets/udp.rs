@@ -1,42 +1,20 @@
-//! Binds the sockets of the STUN and TURN server.
+//! Binds the UDP sockets: the listeners, and those of relayed addresses.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::num::NonZeroU8;
 
-use meetpoint_broker::RelayAccess;
-use meetpoint_proto::wire::StunServer;
 use meetpoint_turn::ListenerRole;
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::{Ipv4PacketInfo, Ipv6RecvPacketInfo};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
-use super::stream::{StreamKind, StreamSockets};
-use crate::addresses::Addresses;
-use crate::config::{ConfigError, STUN_ALT_PORT, ServeConfig};
-use crate::listen::{as_seen, both_families};
-use crate::warning::Warning;
+use super::{BindError, ListenerKind};
 
 /// Attempts to find ports that are free on all addresses.
 const PORT_ATTEMPTS: usize = 16;
 /// Room in the kernel for a burst of Bindings from many nodes.
 const STUN_BUFFER_BYTES: usize = 1 << 20;
-
-/// The sockets of the STUN and TURN server.
-pub(crate) struct TurnSockets {
-    pub(crate) stun: Vec<StunSocket>,
-    pub(crate) streams: StreamSockets,
-}
-
-/// The addresses on which the STUN and TURN server listens.
-#[derive(Debug, Clone)]
-pub(crate) struct ListenAddrs {
-    pub(crate) udp: Vec<(ListenerRole, SocketAddr)>,
-    pub(crate) tcp: Vec<SocketAddr>,
-    pub(crate) tls: Vec<SocketAddr>,
-    /// The addresses on which it should listen and can not.
-    pub(crate) missing: Vec<Warning>,
-}
 
 /// A STUN listener.
 pub(crate) struct StunSocket {
@@ -47,72 +25,18 @@ pub(crate) struct StunSocket {
     pub(crate) addr: SocketAddr,
 }
 
-impl TurnSockets {
-    pub(crate) fn bind(config: &ServeConfig) -> Result<Self, ConfigError> {
-        let bind = |addrs: &[SocketAddr]| bind_stun(addrs, config.stun_alt_port, config.stun_threads);
-        let addrs = both_families(&config.stun);
-        let (stun, missing) = match bind(&addrs) {
-            Err(ConfigError::Bind { flag, addr, source })
-                if config.listens_by_default.stun && addr.is_ipv6() && addrs[0].is_ipv4() =>
-            {
-                (bind(&addrs[..1])?, Some(Warning::NoIpv6 { flag, addr, reason: source.to_string() }))
-            }
-            stun => (stun?, None),
-        };
-        let mut streams = StreamSockets::bind(&config.stun_tcp, &config.stun_tls)?;
-        streams.missing.extend(missing);
-        Ok(Self { stun, streams })
-    }
-
-    pub(crate) fn listen_addrs(&self) -> ListenAddrs {
-        ListenAddrs {
-            udp: self.stun.iter().map(|socket| (socket.role, socket.addr)).collect(),
-            tcp: self.streams.addrs(StreamKind::Tcp),
-            tls: self.streams.addrs(StreamKind::Tls),
-            missing: self.streams.missing.clone(),
-        }
-    }
-}
-
-impl ListenAddrs {
-    /// Under which addresses this server relays, and where nodes reach its relay by TCP and TLS. Its UDP address is among the
-    /// STUN servers.
-    pub(crate) fn relay_access(&self, addresses: &Addresses) -> RelayAccess {
-        if addresses.relay.is_empty() {
-            return RelayAccess::default();
-        }
-        let port = |addrs: &[SocketAddr]| addrs.first().map(SocketAddr::port);
-        let ips = addresses.relay_ips().into_iter().flatten().map(|ip| ip.seen).collect();
-        RelayAccess { ips, tcp: port(&self.tcp), tls: port(&self.tls) }
-    }
-
-    /// The STUN servers as nodes are told about them: one entry for each address family.
-    pub(crate) fn stun_servers(&self, external: Option<IpAddr>) -> Vec<StunServer> {
-        let find = |role: ListenerRole, ipv4: bool| {
-            let mut sockets = self.udp.iter();
-            let found = sockets.find(move |(its, addr)| *its == role && addr.is_ipv4() == ipv4);
-            found.map(|(_, addr)| *addr)
-        };
-        let server = |ipv4| {
-            let primary = find(ListenerRole::PrimaryMain, ipv4)?;
-            Some(StunServer {
-                primary: as_seen(primary, external),
-                alternate: find(ListenerRole::AlternateMain, ipv4).map(|addr| addr.ip()),
-                alternate_port: find(ListenerRole::PrimaryAlt, ipv4).map(|addr| addr.port()),
-            })
-        };
-        [server(true), server(false)].into_iter().flatten().collect()
-    }
-}
-
 /// Binds the STUN listeners: up to two addresses of each family, with two ports each.
-fn bind_stun(addrs: &[SocketAddr], alt_port: u16, shards: NonZeroU8) -> Result<Vec<StunSocket>, ConfigError> {
+pub(super) fn bind_stun(
+    addrs: &[SocketAddr],
+    alt_port: u16,
+    shards: NonZeroU8,
+) -> Result<Vec<StunSocket>, BindError> {
     let any_free_port = alt_port == 0 || addrs.iter().any(|addr| addr.port() == 0);
     let mut attempt = 1;
     loop {
         match try_bind_stun(addrs, alt_port, shards) {
             // The kernel picks a port that is free on the first address. On another one it may be in use.
-            Err(ConfigError::Bind { source, .. })
+            Err(BindError { source, .. })
                 if any_free_port && attempt < PORT_ATTEMPTS && source.kind() == io::ErrorKind::AddrInUse =>
             {
                 attempt += 1;
@@ -127,7 +51,7 @@ fn try_bind_stun(
     addrs: &[SocketAddr],
     alt_port: u16,
     shards: NonZeroU8,
-) -> Result<Vec<StunSocket>, ConfigError> {
+) -> Result<Vec<StunSocket>, BindError> {
     use ListenerRole::{AlternateAlt, AlternateMain, PrimaryAlt, PrimaryMain};
     let mut sockets: Vec<StunSocket> = Vec::with_capacity(8);
     let roles = [(PrimaryMain, PrimaryAlt), (AlternateMain, AlternateAlt)];
@@ -146,7 +70,7 @@ fn try_bind_stun(
     Ok(sockets)
 }
 
-fn bind_listener(addr: SocketAddr, role: ListenerRole, shards: NonZeroU8) -> Result<StunSocket, ConfigError> {
+fn bind_listener(addr: SocketAddr, role: ListenerRole, shards: NonZeroU8) -> Result<StunSocket, BindError> {
     let bind = || -> io::Result<(Vec<UdpSocket>, SocketAddr)> {
         // The first socket is bound alone, so that this fails if another program has the port. Then the others are bound to the
         // same address, and the kernel spreads the clients over all of them.
@@ -165,11 +89,11 @@ fn bind_listener(addr: SocketAddr, role: ListenerRole, shards: NonZeroU8) -> Res
         }
         Ok((sockets, bound))
     };
-    let flag = match role {
-        ListenerRole::PrimaryMain | ListenerRole::AlternateMain => "--stun",
-        ListenerRole::PrimaryAlt | ListenerRole::AlternateAlt => STUN_ALT_PORT,
+    let kind = match role {
+        ListenerRole::PrimaryMain | ListenerRole::AlternateMain => ListenerKind::Udp,
+        ListenerRole::PrimaryAlt | ListenerRole::AlternateAlt => ListenerKind::UdpAltPort,
     };
-    let (sockets, bound) = bind().map_err(|source| ConfigError::Bind { flag, addr, source })?;
+    let (sockets, bound) = bind().map_err(|source| BindError { kind, addr, source })?;
     Ok(StunSocket { sockets, role, addr: bound })
 }
 
@@ -205,6 +129,7 @@ pub(crate) fn bind_relay(addr: SocketAddr) -> io::Result<UdpSocket> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::addresses::both_families;
 
     #[test]
     fn two_addresses_get_the_same_two_free_ports() {

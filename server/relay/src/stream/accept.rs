@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::rate::TokenBucket;
-use meetpoint_turn::ListenerId;
+use meetpoint_turn::{Cidr, ListenerId};
 use parking_lot::Mutex;
 use rustls::{AlertDescription, ServerConfig};
 use socket2::{SockRef, TcpKeepalive};
@@ -20,13 +20,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, trace, warn};
 
-use super::StreamKind;
-use super::connection::{self, Origin};
-use super::limiter::{Bounds, StreamLimiter, StreamPermit};
-use crate::listen::TLS_HANDSHAKE;
+use super::connection::{self, ConnectionInfo};
+use super::limiter::{StreamLimiter, StreamLimits, StreamPermit};
+use super::{ListenerContext, TLS_HANDSHAKE};
 use crate::proxy_protocol;
-use crate::relay::udp::Inboxes;
-use crate::trusted_proxies::TrustedProxies;
+use crate::sockets::StreamKind;
+use crate::udp::Inboxes;
 
 /// The most TLS handshakes at once. Signing takes about a millisecond of processor time for each.
 const MAX_HANDSHAKES: usize = 256;
@@ -46,7 +45,7 @@ const CERTIFICATE_LOG_INTERVAL: Duration = Duration::from_secs(60 * 60);
 pub(super) struct Shared {
     inboxes: Inboxes,
     tls: TlsAcceptor,
-    proxies: TrustedProxies,
+    trusted_proxies: Vec<Cidr>,
     limiter: Arc<StreamLimiter>,
     handshakes: Semaphore,
     tasks: TaskTracker,
@@ -80,17 +79,17 @@ impl Port {
 
 impl Shared {
     pub(super) fn new(
-        inboxes: Inboxes,
-        (tls, proxies): (Arc<ServerConfig>, TrustedProxies),
-        bounds: Bounds,
-        tasks: TaskTracker,
-        stop: CancellationToken,
+        context: ListenerContext,
+        tls: Arc<ServerConfig>,
+        trusted_proxies: Vec<Cidr>,
+        limits: StreamLimits,
     ) -> Self {
+        let ListenerContext { inboxes, tasks, stop } = context;
         Self {
             inboxes,
             tls: TlsAcceptor::from(tls),
-            proxies,
-            limiter: StreamLimiter::new(bounds),
+            trusted_proxies,
+            limiter: StreamLimiter::new(limits),
             handshakes: Semaphore::new(MAX_HANDSHAKES),
             tasks,
             stop,
@@ -108,7 +107,7 @@ impl Acceptor {
                 accepted = self.socket.accept() => accepted,
             };
             match accepted {
-                Ok((stream, source)) if self.shared.proxies.has(source.ip()) => {
+                Ok((stream, source)) if self.shared.is_trusted_proxy(source) => {
                     self.shared
                         .tasks
                         .spawn(Arc::clone(&self.shared).admit_behind_proxy(stream, source, self.port));
@@ -126,9 +125,14 @@ impl Acceptor {
 }
 
 impl Shared {
+    fn is_trusted_proxy(&self, source: SocketAddr) -> bool {
+        let ip = source.ip().to_canonical();
+        self.trusted_proxies.iter().any(|network| network.contains(ip))
+    }
+
     /// Admits the client whose connection a trusted proxy passes on.
     async fn admit_behind_proxy(self: Arc<Self>, mut stream: TcpStream, proxy: SocketAddr, port: Port) {
-        match timeout(HANDSHAKE_TIMEOUT, proxy_protocol::client(&mut stream, proxy, &self.proxies)).await {
+        match timeout(HANDSHAKE_TIMEOUT, proxy_protocol::read_client_addr(&mut stream, proxy, true)).await {
             Ok(Ok(client)) => self.admit(stream, client, port),
             Ok(Err(error)) => debug!(%proxy, %error, "a proxy's connection has no valid header"),
             Err(_) => trace!(%proxy, "a proxy's connection sent nothing"),
@@ -136,7 +140,7 @@ impl Shared {
     }
 
     fn admit(self: &Arc<Self>, stream: TcpStream, source: SocketAddr, port: Port) {
-        let permit = match self.limiter.take(port.listener, source) {
+        let permit = match self.limiter.acquire(port.listener, source) {
             Ok(permit) => permit,
             Err(refused) => {
                 debug!(%source, reason = %refused, "a connection was refused");
@@ -162,7 +166,7 @@ impl Shared {
         port: Port,
         permit: &StreamPermit,
     ) -> io::Result<()> {
-        prepare(&stream)?;
+        set_options(&stream)?;
         let opening = async {
             let mut first = [0];
             if stream.peek(&mut first).await? == 0 {
@@ -174,13 +178,13 @@ impl Shared {
                 StreamKind::Tcp => Either::Left(stream),
                 StreamKind::Tls => Either::Right(self.accept_tls(stream, permit).await?),
             };
-            io::Result::Ok((stream, Origin { listener, source, kind }))
+            io::Result::Ok((stream, ConnectionInfo { listener, source, kind }))
         };
-        let (stream, origin) = tokio::select! {
+        let (stream, info) = tokio::select! {
             () = self.stop.cancelled() => return Ok(()),
             opened = timeout(HANDSHAKE_TIMEOUT, opening) => opened.map_err(io::Error::from)??,
         };
-        self.serve(stream, origin).await;
+        self.serve(stream, info).await;
         Ok(())
     }
 
@@ -205,14 +209,14 @@ impl Shared {
         }
     }
 
-    async fn serve<S>(&self, stream: S, origin: Origin)
+    async fn serve<S>(&self, stream: S, info: ConnectionInfo)
     where
         S: tokio::io::AsyncRead + tokio::io::AsyncWrite,
     {
         // Without a shard the server is ending.
-        let Some(inbox) = self.inboxes.of(origin.source) else { return };
-        let end = connection::serve(stream, origin, inbox, &self.tasks, &self.stop).await;
-        trace!(source = %origin.source, reason = %end, "a connection ended");
+        let Some(inbox) = self.inboxes.of(info.source) else { return };
+        let end = connection::serve(stream, info, inbox, &self.tasks, &self.stop).await;
+        trace!(source = %info.source, reason = %end, "a connection ended");
     }
 }
 
@@ -229,7 +233,7 @@ fn certificate_alert(error: &io::Error) -> Option<AlertDescription> {
     is_about_certificate.then_some(*alert)
 }
 
-fn prepare(stream: &TcpStream) -> io::Result<()> {
+fn set_options(stream: &TcpStream) -> io::Result<()> {
     // Small packets are sent at once.
     stream.set_nodelay(true)?;
     let keepalive = TcpKeepalive::new()

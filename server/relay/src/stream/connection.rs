@@ -17,33 +17,33 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::StreamKind;
-use super::frames::Frames;
-use crate::relay::udp::{Gone, Inbox, Message, StreamInput};
+use super::frames::FrameBuffer;
+use crate::sockets::StreamKind;
+use crate::udp::{Inbox, Message, ShardGone, StreamInput};
 
 /// The most messages that wait to be written. Of full packets this is 10 ms at 100 Mbit/s. More of them are lost, as they would be
 /// if a UDP socket's buffer was full.
 const MAX_WAITING_REPLIES: usize = 128;
 /// Small messages are written together up to this length, to save system calls.
-const WRITE_BYTES: usize = 16 * 1024;
+const MAX_COALESCED_BYTES: usize = 16 * 1024;
 /// From the start of the connection to the end of its first frame. A client that connects has a request to send.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 /// From the first byte of a later frame to its last: enough for the longest one at 17 kbit/s.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// Between two frames of a client without an allocation. It can connect again.
-const ASKER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT_WITHOUT_ALLOCATION: Duration = Duration::from_secs(60);
 /// Between two frames of a client with an allocation: more than the longest lifetime of an allocation, which is an hour.
-const HOLDER_IDLE_TIMEOUT: Duration = Duration::from_secs(3660);
+const IDLE_TIMEOUT_WITH_ALLOCATION: Duration = Duration::from_secs(3660);
 /// For one write. The kernel has a buffer of some hundred kilobytes, so a write waits for the client only when that is full.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// For the last responses and the end of the TLS session.
-const END_TIMEOUT: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The type of a success response to Allocate (RFC 8656, section 13).
 const ALLOCATE_SUCCESS: [u8; 2] = [0x01, 0x03];
 
 /// Which connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Origin {
+pub(super) struct ConnectionInfo {
     pub(super) listener: ListenerId,
     pub(super) source: SocketAddr,
     pub(super) kind: StreamKind,
@@ -51,7 +51,7 @@ pub(super) struct Origin {
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum End {
+pub(super) enum CloseReason {
     #[error("closed by the client")]
     ByClient,
     #[error("closed by the shard")]
@@ -59,7 +59,7 @@ pub(super) enum End {
     #[error("the server is ending")]
     Stopped,
     #[error(transparent)]
-    Gone(#[from] Gone),
+    ShardGone(#[from] ShardGone),
     #[error(transparent)]
     Frame(#[from] FrameError),
     #[error("a frame took too long")]
@@ -75,75 +75,75 @@ pub(super) enum End {
 /// Serves a connection until either side ends it.
 pub(super) async fn serve<S>(
     stream: S,
-    origin: Origin,
+    info: ConnectionInfo,
     inbox: &Inbox,
     tasks: &TaskTracker,
     stop: &CancellationToken,
-) -> End
+) -> CloseReason
 where
     S: AsyncRead + AsyncWrite,
 {
     let (replies, queue) = mpsc::channel(MAX_WAITING_REPLIES);
-    let announced = match Announced::announce(origin, inbox, tasks, replies).await {
-        Ok(announced) => announced,
+    let registration = match Registration::open(info, inbox, tasks, replies).await {
+        Ok(registration) => registration,
         Err(gone) => return gone.into(),
     };
     let (reader, writer) = tokio::io::split(stream);
     let has_allocation = AtomicBool::new(false);
-    let reading = read(reader, origin, inbox, &has_allocation);
-    let writing = write(writer, queue, &has_allocation, origin.kind);
+    let reading = read(reader, info, inbox, &has_allocation);
+    let writing = write(writer, queue, &has_allocation, info.kind);
     tokio::pin!(reading, writing);
     let end = tokio::select! {
-        read = &mut reading => read.err().unwrap_or(End::ByClient),
+        read = &mut reading => read.err().unwrap_or(CloseReason::ByClient),
         end = &mut writing => {
-            announced.end().await;
+            registration.close().await;
             return end;
         }
-        () = stop.cancelled() => End::Stopped,
+        () = stop.cancelled() => CloseReason::Stopped,
     };
     // The shard has got everything that the client sent. It responds to that before it handles `Closed` and closes the queue, which
     // ends the writing.
-    announced.end().await;
-    let _ = timeout(END_TIMEOUT, &mut writing).await;
+    registration.close().await;
+    let _ = timeout(CLOSE_TIMEOUT, &mut writing).await;
     end
 }
 
 /// A connection that was announced to its shard. However it ends, the shard gets one `Closed` for it.
-struct Announced {
-    origin: Origin,
+struct Registration {
+    info: ConnectionInfo,
     inbox: Inbox,
     tasks: TaskTracker,
-    is_over: bool,
+    is_closed: bool,
 }
 
-impl Announced {
-    async fn announce(
-        origin: Origin,
+impl Registration {
+    async fn open(
+        info: ConnectionInfo,
         inbox: &Inbox,
         tasks: &TaskTracker,
         replies: mpsc::Sender<Vec<u8>>,
-    ) -> Result<Self, Gone> {
-        let Origin { listener, source, .. } = origin;
+    ) -> Result<Self, ShardGone> {
+        let ConnectionInfo { listener, source, .. } = info;
         inbox.send(Message::Stream(StreamInput::Opened { listener, source, replies })).await?;
-        Ok(Self { origin, inbox: inbox.clone(), tasks: tasks.clone(), is_over: false })
+        Ok(Self { info, inbox: inbox.clone(), tasks: tasks.clone(), is_closed: false })
     }
 
     fn closed(&self) -> Message {
-        let Origin { listener, source, .. } = self.origin;
+        let ConnectionInfo { listener, source, .. } = self.info;
         Message::Stream(StreamInput::Closed { listener, source })
     }
 
-    async fn end(mut self) {
+    async fn close(mut self) {
         // This fails only if the shard's thread has ended.
         let _ = self.inbox.send(self.closed()).await;
-        self.is_over = true;
+        self.is_closed = true;
     }
 }
 
-impl Drop for Announced {
+impl Drop for Registration {
     /// Has something to do only if the connection's task panicked or was cancelled.
     fn drop(&mut self) {
-        if self.is_over || self.inbox.try_send(self.closed()) {
+        if self.is_closed || self.inbox.try_send(self.closed()) {
             return;
         }
         // The inbox is full, so a task of its own waits for room. Without a runtime the server has ended.
@@ -159,17 +159,17 @@ impl Drop for Announced {
 /// Reads until the client closes its side.
 async fn read(
     mut reader: impl AsyncRead + Unpin,
-    Origin { listener, source, .. }: Origin,
+    ConnectionInfo { listener, source, .. }: ConnectionInfo,
     inbox: &Inbox,
     has_allocation: &AtomicBool,
-) -> Result<(), End> {
-    let mut frames = Frames::new();
+) -> Result<(), CloseReason> {
+    let mut frames = FrameBuffer::new();
     let mut idle_timer = IdleTimer::new();
     loop {
         while let Some(frame) = frames.next()? {
             let bytes = frame.to_vec();
             inbox.send(Message::Stream(StreamInput::Frame { listener, source, bytes })).await?;
-            idle_timer.heard();
+            idle_timer.on_frame();
         }
         idle_timer.wait(frames.is_in_frame());
         let deadline = || idle_timer.deadline(has_allocation.load(Ordering::Relaxed));
@@ -179,7 +179,7 @@ async fn read(
             Ok(Err(error)) => return Err(error.into()),
             // The client has got an allocation meanwhile, and more time with it.
             Err(_) if deadline() > Instant::now() => {}
-            Err(_) => return Err(idle_timer.end()),
+            Err(_) => return Err(idle_timer.close_reason()),
         }
     }
 }
@@ -187,21 +187,21 @@ async fn read(
 /// Computes how long a connection may stay without a complete frame.
 struct IdleTimer {
     /// When the last complete frame came, or the connection began.
-    heard: Instant,
+    last_frame_at: Instant,
     /// There was a complete frame.
-    has_asked: bool,
+    has_frame: bool,
     /// When an incomplete frame began.
     begun: Option<Instant>,
 }
 
 impl IdleTimer {
     fn new() -> Self {
-        Self { heard: Instant::now(), has_asked: false, begun: None }
+        Self { last_frame_at: Instant::now(), has_frame: false, begun: None }
     }
 
     /// A complete frame came.
-    fn heard(&mut self) {
-        *self = Self { heard: Instant::now(), has_asked: true, begun: None };
+    fn on_frame(&mut self) {
+        *self = Self { last_frame_at: Instant::now(), has_frame: true, begun: None };
     }
 
     /// All complete frames have been read.
@@ -213,15 +213,15 @@ impl IdleTimer {
 
     fn deadline(&self, has_allocation: bool) -> Instant {
         match self.begun {
-            _ if !self.has_asked => self.heard + FIRST_FRAME_TIMEOUT,
+            _ if !self.has_frame => self.last_frame_at + FIRST_FRAME_TIMEOUT,
             Some(begun) => begun + FRAME_TIMEOUT,
-            None if has_allocation => self.heard + HOLDER_IDLE_TIMEOUT,
-            None => self.heard + ASKER_IDLE_TIMEOUT,
+            None if has_allocation => self.last_frame_at + IDLE_TIMEOUT_WITH_ALLOCATION,
+            None => self.last_frame_at + IDLE_TIMEOUT_WITHOUT_ALLOCATION,
         }
     }
 
-    fn end(&self) -> End {
-        if self.begun.is_some() { End::SlowFrame } else { End::Idle }
+    fn close_reason(&self) -> CloseReason {
+        if self.begun.is_some() { CloseReason::SlowFrame } else { CloseReason::Idle }
     }
 }
 
@@ -231,7 +231,7 @@ async fn write(
     mut queue: mpsc::Receiver<Vec<u8>>,
     has_allocation: &AtomicBool,
     kind: StreamKind,
-) -> End {
+) -> CloseReason {
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, MAX_WAITING_REPLIES).await > 0 {
         // A client with an allocation may be silent for an hour, a stranger may not. The success response to Allocate shows which
@@ -242,11 +242,11 @@ async fn write(
         match timeout(WRITE_TIMEOUT, write_batch(&mut writer, &mut batch, kind)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return error.into(),
-            Err(_) => return End::SlowReader,
+            Err(_) => return CloseReason::SlowReader,
         }
     }
     match writer.shutdown().await {
-        Ok(()) => End::ByShard,
+        Ok(()) => CloseReason::ByShard,
         Err(error) => error.into(),
     }
 }
@@ -259,7 +259,7 @@ async fn write_batch(
     kind: StreamKind,
 ) -> io::Result<()> {
     let together = match kind {
-        StreamKind::Tcp => WRITE_BYTES,
+        StreamKind::Tcp => MAX_COALESCED_BYTES,
         StreamKind::Tls => 0,
     };
     let mut replies = batch.drain(..).peekable();

@@ -6,13 +6,13 @@ use meetpoint_turn::frame::{FrameError, MAX_FRAME_LEN, frame_len};
 const READ_BYTES: usize = 4096;
 
 /// What was read and not returned as a frame yet: at most an incomplete frame and the bytes of one read.
-pub(super) struct Frames {
+pub(super) struct FrameBuffer {
     buffer: Vec<u8>,
     /// Where the next frame begins.
     start: usize,
 }
 
-impl Frames {
+impl FrameBuffer {
     pub(super) fn new() -> Self {
         Self { buffer: Vec::with_capacity(READ_BYTES), start: 0 }
     }
@@ -63,7 +63,7 @@ mod tests {
 
     /// Feeds the bytes in pieces of one size and says which frames came out.
     fn cut(bytes: &[u8], piece: usize) -> Result<Vec<Vec<u8>>, FrameError> {
-        let mut frames = Frames::new();
+        let mut frames = FrameBuffer::new();
         let mut found = Vec::new();
         let mut rest = bytes;
         while !rest.is_empty() {
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn the_buffer_shrinks_after_a_long_frame() {
-        let mut frames = Frames::new();
+        let mut frames = FrameBuffer::new();
         frames.space().extend(stun(60_000));
         assert!(frames.next().unwrap().is_some());
         assert!(frames.space().capacity() < 2 * READ_BYTES);

@@ -8,7 +8,7 @@ use meetpoint_turn::ListenerId;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
-use crate::limits::Source;
+use crate::source::Source;
 
 /// The most connections at once: as many as the relay's allocations by default, and a reserve for clients without one. Each takes
 /// a file descriptor and some kilobytes.
@@ -34,12 +34,12 @@ pub(super) enum Refused {
 
 /// The limits.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Bounds {
+pub(super) struct StreamLimits {
     pub(super) in_all: usize,
     pub(super) per_source: usize,
 }
 
-impl Default for Bounds {
+impl Default for StreamLimits {
     fn default() -> Self {
         Self { in_all: MAX_CONNECTIONS, per_source: MAX_CONNECTIONS_PER_SOURCE }
     }
@@ -47,7 +47,7 @@ impl Default for Bounds {
 
 /// Limits the connections, in all and of each source, and the TLS handshakes of each source.
 pub(super) struct StreamLimiter {
-    bounds: Bounds,
+    limits: StreamLimits,
     taken: Mutex<Taken>,
 }
 
@@ -80,8 +80,8 @@ pub(super) struct StreamPermit {
 }
 
 impl StreamLimiter {
-    pub(super) fn new(bounds: Bounds) -> Arc<Self> {
-        Arc::new(Self { bounds, taken: Mutex::default() })
+    pub(super) fn new(limits: StreamLimits) -> Arc<Self> {
+        Arc::new(Self { limits, taken: Mutex::default() })
     }
 
     pub(super) fn take(
@@ -90,12 +90,12 @@ impl StreamLimiter {
         source: SocketAddr,
     ) -> Result<StreamPermit, Refused> {
         let mut taken = self.lock();
-        if taken.count >= self.bounds.in_all {
+        if taken.count >= self.limits.in_all {
             return Err(Refused::Full);
         }
         let held = taken.sources.entry(Source::of(source.ip())).or_default();
         // A source without connections is not refused here, so a new entry always gets one.
-        if held.connections.len() >= self.bounds.per_source {
+        if held.connections.len() >= self.limits.per_source {
             return Err(Refused::SourceFull);
         }
         if !held.connections.insert((listener, source)) {
@@ -129,7 +129,7 @@ impl Drop for StreamPermit {
 mod tests {
     use super::*;
 
-    const BOUNDS: Bounds = Bounds { in_all: 4, per_source: 2 };
+    const BOUNDS: StreamLimits = StreamLimits { in_all: 4, per_source: 2 };
 
     #[test]
     fn connections_are_counted_by_source_and_in_all() {

@@ -7,7 +7,6 @@
 //! Each port takes connections with and without TLS, as those of coturn do: some clients speak plain TCP to the port for TLS, or the
 //! reverse. The first byte tells which it is. A transport that is switched off has no port, and is refused on that of the other.
 //!
-//! * `bind` binds the sockets;
 //! * `accept` accepts connections, with a TLS handshake if the client begins one;
 //! * `limiter` counts connections and limits them;
 //! * `connection` reads and writes;
@@ -24,7 +23,6 @@
 //! Deliberately absent: anything about STUN except where a frame ends, and whether the client has an allocation.
 
 mod accept;
-mod bind;
 mod connection;
 mod frames;
 mod limiter;
@@ -35,58 +33,31 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use meetpoint_turn::{ListenerId, StreamListener, Transport};
+use meetpoint_turn::{Cidr, ListenerId, StreamListener};
 use rustls::ServerConfig;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::identity::{Identity, IdentityError};
-use crate::listen::as_seen;
-use crate::relay::udp::Inboxes;
-use crate::trusted_proxies::TrustedProxies;
+use crate::addresses::as_seen;
+use crate::sockets::{StreamKind, StreamSocket};
+use crate::udp::Inboxes;
 
 use accept::{Acceptor, Port, Shared};
-pub(crate) use bind::{StreamSocket, StreamSockets};
-use limiter::Bounds;
+use limiter::StreamLimits;
 
+/// The first byte of a connection that begins with a TLS handshake: the content type of its record (RFC 8446, section 5.1).
+pub const TLS_HANDSHAKE: u8 = 0x16;
 /// The ALPN protocols that a client may offer (RFC 7443, section 3).
-const PROTOCOLS: [&[u8]; 2] = [b"stun.turn", b"stun.nat-discovery"];
-
-/// The transport of a connection, and the one that a port is for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StreamKind {
-    /// Not encrypted.
-    Tcp,
-    /// Encrypted.
-    Tls,
-}
-
-impl StreamKind {
-    const fn other(self) -> Self {
-        match self {
-            Self::Tcp => Self::Tls,
-            Self::Tls => Self::Tcp,
-        }
-    }
-}
-
-impl From<StreamKind> for Transport {
-    fn from(kind: StreamKind) -> Self {
-        match kind {
-            StreamKind::Tcp => Self::Tcp,
-            StreamKind::Tls => Self::Tls,
-        }
-    }
-}
+const ALPN_PROTOCOLS: [&[u8]; 2] = [b"stun.turn", b"stun.nat-discovery"];
 
 /// The listeners for TCP and TLS, before they accept connections.
 pub(crate) struct Streams {
     sockets: Vec<StreamSocket>,
     first: ListenerId,
     tls: Arc<ServerConfig>,
-    proxies: TrustedProxies,
-    bounds: Bounds,
+    trusted_proxies: Vec<Cidr>,
+    limits: StreamLimits,
 }
 
 /// The parts of the server that the listeners and their connections need.
@@ -117,19 +88,16 @@ pub(crate) fn as_seen_from_outside(
 }
 
 impl Streams {
-    /// The listeners' ids are `first` and the numbers after it. Connections from `proxies` may begin with a header of the PROXY
+    /// The listeners' ids are `first` and the numbers after it. Connections from `trusted_proxies` may begin with a header of the PROXY
     /// protocol.
-    ///
-    /// # Errors
-    /// [`IdentityError::Tls`].
     pub(crate) fn new(
         sockets: Vec<StreamSocket>,
         first: ListenerId,
-        identity: &Arc<Identity>,
-        proxies: TrustedProxies,
-    ) -> Result<Self, IdentityError> {
-        let tls = identity.server_config(&PROTOCOLS)?;
-        Ok(Self { sockets, first, tls, proxies, bounds: Bounds::default() })
+        mut tls: Arc<ServerConfig>,
+        trusted_proxies: Vec<Cidr>,
+    ) -> Self {
+        Arc::make_mut(&mut tls).alpn_protocols = ALPN_PROTOCOLS.map(<[u8]>::to_vec).into();
+        Self { sockets, first, tls, trusted_proxies, limits: StreamLimits::default() }
     }
 
     /// The listeners for the STUN server's configuration, with the addresses that they are bound to: one of each socket for the transport
@@ -157,15 +125,14 @@ impl Streams {
         (self.first.0..).zip(&self.sockets).map(port).collect()
     }
 
-    /// Accepts until told to stop, or until a listener ends unexpectedly.
+    /// Accepts connections until the context says to stop.
     ///
     /// # Errors
-    /// The async runtime refuses a socket.
+    /// The async runtime refuses a socket, or a listener's task has panicked.
     pub(crate) async fn run(self, context: ListenerContext) -> io::Result<()> {
-        let ListenerContext { inboxes, tasks, stop } = context;
+        let stop = context.stop.clone();
         let ports = self.ports();
-        let shared =
-            Arc::new(Shared::new(inboxes, (self.tls, self.proxies), self.bounds, tasks, stop.clone()));
+        let shared = Arc::new(Shared::new(context, self.tls, self.trusted_proxies, self.limits));
         let mut accepting = JoinSet::new();
         for (port, StreamSocket { socket, .. }) in ports.into_iter().zip(self.sockets) {
             let socket = tokio::net::TcpListener::from_std(socket)?;
@@ -174,9 +141,8 @@ impl Streams {
         }
         tokio::select! {
             // Without any listener this is the only thing to wait for.
-            () = stop.cancelled() => {}
-            Some(_) = accepting.join_next() => {}
+            () = stop.cancelled() => Ok(()),
+            Some(ended) = accepting.join_next() => ended.map_err(io::Error::from),
         }
-        Ok(())
     }
 }

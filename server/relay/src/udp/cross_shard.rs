@@ -59,7 +59,8 @@ impl ShardLinks {
     pub(super) fn push(
         &mut self,
         shard: ShardId,
-        (from, holder): (SocketAddr, Holder),
+        from: SocketAddr,
+        holder: Holder,
         to: SocketAddr,
         payload: &[u8],
     ) {
@@ -80,9 +81,9 @@ impl ShardLinks {
     }
 
     /// Sends a message that may be lost: the STUN servers have timeouts for that.
-    pub(super) fn tell(&self, shard: ShardId, message: Message) {
-        let is_told = self.inboxes.at(shard).is_some_and(|inbox| inbox.try_send(message));
-        if !is_told {
+    pub(super) fn send(&self, shard: ShardId, message: Message) {
+        let is_sent = self.inboxes.at(shard).is_some_and(|inbox| inbox.try_send(message));
+        if !is_sent {
             trace!("a shard is busy; a message to it was dropped");
         }
     }
@@ -95,32 +96,32 @@ mod tests {
 
     #[test]
     fn a_batch_gives_back_what_was_put_in() {
-        let (inbox, mut arrivals) = Inbox::new().unwrap();
-        let (other, _other_arrivals) = Inbox::new().unwrap();
+        let (inbox, mut messages) = Inbox::new().unwrap();
+        let (other, _other_messages) = Inbox::new().unwrap();
         let mut links = ShardLinks::new(Inboxes::new(vec![other, inbox]));
         let from: SocketAddr = "20.0.0.1:50000".parse().unwrap();
         let to: SocketAddr = "20.0.0.1:50001".parse().unwrap();
         let payloads: [&[u8]; 3] = [b"one", b"", b"three"];
         for payload in payloads {
-            links.push(ShardId(1), (from, Holder::Other), to, payload);
+            links.push(ShardId(1), from, Holder::Other, to, payload);
         }
         links.flush();
         links.flush();
-        let Some(Message::Inside(batch)) = arrivals.next() else { panic!("nothing came") };
+        let Some(Message::Inside(batch)) = messages.next() else { panic!("nothing came") };
         let mut seen = Vec::new();
         batch.unpack(|from, holder, to, payload| seen.push((from, holder, to, payload.to_vec())));
         assert_eq!(seen, payloads.map(|payload| (from, Holder::Other, to, payload.to_vec())));
-        assert!(arrivals.next().is_none(), "it was sent once");
+        assert!(messages.next().is_none(), "it was sent once");
     }
 
     #[test]
     fn nobody_waits_for_a_shard_that_is_gone() {
-        let (inbox, arrivals) = Inbox::new().unwrap();
-        drop(arrivals);
+        let (inbox, messages) = Inbox::new().unwrap();
+        drop(messages);
         let mut links = ShardLinks::new(Inboxes::new(vec![inbox]));
         let addr: SocketAddr = "20.0.0.1:50000".parse().unwrap();
-        links.push(ShardId(0), (addr, Holder::Other), addr, &vec![0; MAX_WAITING_BYTES]);
-        links.push(ShardId(7), (addr, Holder::Other), addr, b"there is no such shard");
+        links.push(ShardId(0), addr, Holder::Other, addr, &vec![0; MAX_WAITING_BYTES]);
+        links.push(ShardId(7), addr, Holder::Other, addr, b"there is no such shard");
         links.flush();
     }
 }

@@ -4,23 +4,46 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use meetpoint_turn::{AllocationId, AllocationInfo, Input, RelayPolicy, StunServer, Traffic, Transport};
+use meetpoint_turn::{
+    AllocationId, AllocationInfo, Counters, FailedLogin, Input, QuotaRefusal, RelayPolicy, StunServer,
+    Traffic, Transport,
+};
 use tokio::sync::oneshot;
 
 use super::inbox::{Inbox, Inboxes, Message};
-use crate::metrics::MachineState;
+
+/// The counters of a shard, and its newest refusals.
+#[derive(Debug, Clone)]
+pub struct ShardState {
+    /// The counters since the start.
+    pub counters: Counters,
+    /// The current number of allocations.
+    pub allocations: usize,
+    /// The newest request that a quota did not allow.
+    pub last_refusal: Option<QuotaRefusal>,
+    /// The newest request whose credentials were bad.
+    pub last_failed_login: Option<FailedLogin>,
+}
 
 /// A snapshot of an allocation.
 #[derive(Debug)]
-pub(crate) struct AllocationSnapshot {
-    pub(crate) id: u64,
-    pub(crate) user: String,
-    pub(crate) client: SocketAddr,
-    pub(crate) transport: Transport,
-    pub(crate) relayed: Vec<SocketAddr>,
-    pub(crate) lifetime_left: Duration,
-    pub(crate) to_peer: Traffic,
-    pub(crate) to_client: Traffic,
+pub struct AllocationSnapshot {
+    /// The allocation's number, which is unique among all shards.
+    pub id: u64,
+    /// The user that its credentials name.
+    pub user: String,
+    /// The client's address.
+    pub client: SocketAddr,
+    /// The transport between client and server.
+    pub transport: Transport,
+    /// The relayed addresses, at most one of each family.
+    pub relayed: Vec<SocketAddr>,
+    /// The time until the allocation expires, unless it is refreshed.
+    pub lifetime_left: Duration,
+    /// The traffic from the client to its peers.
+    pub to_peer: Traffic,
+    /// The traffic from peers to the client.
+    pub to_client: Traffic,
 }
 
 impl From<AllocationInfo<'_>> for AllocationSnapshot {
@@ -40,16 +63,16 @@ impl From<AllocationInfo<'_>> for AllocationSnapshot {
 
 /// A question to a shard.
 #[derive(Debug)]
-pub(crate) enum Inspection {
+pub(crate) enum Query {
     /// At most so many allocations after the one with this number.
     Allocations { after: Option<u64>, limit: usize, reply: oneshot::Sender<Vec<AllocationSnapshot>> },
     /// End an allocation. The answer says whether it existed.
     End { id: u64, reply: oneshot::Sender<bool> },
     /// The counters.
-    State { reply: oneshot::Sender<MachineState> },
+    State { reply: oneshot::Sender<ShardState> },
 }
 
-impl Inspection {
+impl Query {
     /// Answers it. If nobody waits for the answer any more, it is dropped.
     pub(super) fn answer(self, machine: &mut StunServer) {
         let now = Instant::now();
@@ -77,7 +100,7 @@ impl Inspection {
             }
             Self::State { reply } => {
                 let [allocations, ..] = machine.relay_sizes();
-                let _ = reply.send(MachineState {
+                let _ = reply.send(ShardState {
                     counters: *machine.counters(),
                     allocations,
                     last_refusal: machine.last_refusal().cloned(),
@@ -90,7 +113,7 @@ impl Inspection {
 
 /// Asks all shards.
 #[derive(Debug, Clone)]
-pub(crate) struct RelayHandle(Inboxes);
+pub struct RelayHandle(Inboxes);
 
 impl RelayHandle {
     pub(crate) fn new(inboxes: Inboxes) -> Self {
@@ -98,15 +121,11 @@ impl RelayHandle {
     }
 
     /// At most so many allocations of all shards after the one with this number. Nothing if the server is ending.
-    pub(crate) async fn allocations(
-        &self,
-        after: Option<u64>,
-        limit: usize,
-    ) -> Option<Vec<AllocationSnapshot>> {
+    pub async fn allocations(&self, after: Option<u64>, limit: usize) -> Option<Vec<AllocationSnapshot>> {
         let mut all = Vec::new();
         for inbox in self.0.iter() {
-            let ask = |reply| Inspection::Allocations { after, limit, reply };
-            all.extend(asked(inbox, ask).await?);
+            let query = |reply| Query::Allocations { after, limit, reply };
+            all.extend(ask(inbox, query).await?);
         }
         all.sort_unstable_by_key(|allocation: &AllocationSnapshot| allocation.id);
         all.truncate(limit);
@@ -114,16 +133,16 @@ impl RelayHandle {
     }
 
     /// The counters of each shard. Nothing if the server is ending.
-    pub(crate) async fn states(&self) -> Option<Vec<MachineState>> {
+    pub async fn states(&self) -> Option<Vec<ShardState>> {
         let mut all = Vec::new();
         for inbox in self.0.iter() {
-            all.push(asked(inbox, |reply| Inspection::State { reply }).await?);
+            all.push(ask(inbox, |reply| Query::State { reply }).await?);
         }
         Some(all)
     }
 
     /// Has all shards use this policy from now on.
-    pub(crate) async fn set_policy(&self, policy: &RelayPolicy) {
+    pub async fn set_policy(&self, policy: &RelayPolicy) {
         for inbox in self.0.iter() {
             // It fails only if the shard's thread has ended, and then the server ends too.
             let _ = inbox.send(Message::Policy(Box::new(policy.clone()))).await;
@@ -131,16 +150,16 @@ impl RelayHandle {
     }
 
     /// Ends an allocation, and returns whether it existed. Nothing if the server is ending.
-    pub(crate) async fn end(&self, id: u64) -> Option<bool> {
+    pub async fn end(&self, id: u64) -> Option<bool> {
         match self.0.at(AllocationId::from_number(id).shard()) {
-            Some(inbox) => asked(inbox, |reply| Inspection::End { id, reply }).await,
+            Some(inbox) => ask(inbox, |reply| Query::End { id, reply }).await,
             None => Some(false),
         }
     }
 }
 
-async fn asked<T>(inbox: &Inbox, question: impl FnOnce(oneshot::Sender<T>) -> Inspection) -> Option<T> {
+async fn ask<T>(inbox: &Inbox, query: impl FnOnce(oneshot::Sender<T>) -> Query) -> Option<T> {
     let (reply, answer) = oneshot::channel();
-    inbox.send(Message::Inspect(question(reply))).await.ok()?;
+    inbox.send(Message::Query(query(reply))).await.ok()?;
     answer.await.ok()
 }

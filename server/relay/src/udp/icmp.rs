@@ -8,7 +8,7 @@ use std::os::fd::{AsRawFd, BorrowedFd};
 use nix::errno::Errno;
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg};
 
-use super::batch::socket_addr;
+use super::receive::socket_addr;
 
 /// The origin of an entry (linux/errqueue.h).
 const ORIGIN_LOCAL: u8 = 1;
@@ -23,7 +23,7 @@ const CONTROL_BYTES: usize = 64;
 
 /// The ICMP error for a datagram that did not arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Undelivered {
+pub(super) struct IcmpError {
     /// Where it was sent.
     pub(super) peer: SocketAddr,
     pub(super) kind: u8,
@@ -36,7 +36,7 @@ pub(super) struct Undelivered {
 ///
 /// # Errors
 /// `EAGAIN` if the queue is empty, or another error of the socket.
-pub(super) fn next(socket: BorrowedFd<'_>) -> Result<Option<Undelivered>, Errno> {
+pub(super) fn next(socket: BorrowedFd<'_>) -> Result<Option<IcmpError>, Errno> {
     let mut control = nix::cmsg_space!([u8; CONTROL_BYTES]);
     // The datagram itself is not needed.
     let mut none: [u8; 0] = [];
@@ -60,7 +60,7 @@ pub(super) fn next(socket: BorrowedFd<'_>) -> Result<Option<Undelivered>, Errno>
             _ => None,
         };
         let data = error.ee_info.to_be_bytes();
-        told.map(|(kind, code)| Undelivered { peer, kind, code, data })
+        told.map(|(kind, code)| IcmpError { peer, kind, code, data })
     }))
 }
 
@@ -92,7 +92,7 @@ mod tests {
                 told => break told.unwrap().unwrap(),
             }
         };
-        assert_eq!(told, Undelivered { peer: closed, kind, code, data: [0; 4] });
+        assert_eq!(told, IcmpError { peer: closed, kind, code, data: [0; 4] });
     }
 
     #[test]

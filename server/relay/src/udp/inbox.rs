@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use crate::stun_channel::StunRequest;
 
 use super::cross_shard::Batch;
-use super::inspect::Inspection;
+use super::handle::Query;
 
 /// The most messages that wait for a shard. When there are more, the readers of TCP connections wait, and so TCP slows the
 /// clients down.
@@ -38,7 +38,7 @@ pub(crate) enum Message {
     /// From the broker.
     Broker(StunRequest),
     /// From the operator.
-    Inspect(Inspection),
+    Query(Query),
     /// The relay's policy from now on.
     Policy(Box<RelayPolicy>),
     /// The server's addresses from now on.
@@ -54,7 +54,7 @@ pub(crate) enum Message {
 /// The shard's thread has ended, and so the server ends.
 #[derive(Debug, thiserror::Error)]
 #[error("the server is ending")]
-pub(crate) struct Gone;
+pub(crate) struct ShardGone;
 
 /// The sending end of a shard's channel.
 #[derive(Debug, Clone)]
@@ -65,16 +65,16 @@ pub(crate) struct Inbox {
 
 impl Inbox {
     /// Both ends of a channel.
-    pub(crate) fn new() -> io::Result<(Self, Arrivals)> {
+    pub(crate) fn new() -> io::Result<(Self, InboxReceiver)> {
         let flags = EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK;
         let wake = Arc::new(EventFd::from_flags(flags)?);
         let (sender, receiver) = mpsc::channel(MAX_WAITING_MESSAGES);
-        Ok((Self { sender, wake: Arc::clone(&wake) }, Arrivals { receiver, wake }))
+        Ok((Self { sender, wake: Arc::clone(&wake) }, InboxReceiver { receiver, wake }))
     }
 
     /// Waits until there is room.
-    pub(crate) async fn send(&self, message: Message) -> Result<(), Gone> {
-        self.sender.send(message).await.map_err(|_| Gone)?;
+    pub(crate) async fn send(&self, message: Message) -> Result<(), ShardGone> {
+        self.sender.send(message).await.map_err(|_| ShardGone)?;
         self.wake();
         Ok(())
     }
@@ -97,12 +97,12 @@ impl Inbox {
 
 /// The receiving end of a shard's channel.
 #[derive(Debug)]
-pub(crate) struct Arrivals {
+pub(crate) struct InboxReceiver {
     receiver: mpsc::Receiver<Message>,
     wake: Arc<EventFd>,
 }
 
-impl Arrivals {
+impl InboxReceiver {
     /// The next message, if there is one. When there is none, the eventfd is reset and the channel is checked once more, so
     /// that a later message wakes the thread again.
     pub(crate) fn next(&mut self) -> Option<Message> {
@@ -113,7 +113,7 @@ impl Arrivals {
     }
 }
 
-impl AsFd for Arrivals {
+impl AsFd for InboxReceiver {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.wake.as_fd()
     }

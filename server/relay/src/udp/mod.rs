@@ -4,13 +4,13 @@
 //! What they observe goes to the broker by a bounded channel, and is dropped if that is full: a node repeats its Bindings
 //! anyway, and a flood of them must not fill memory.
 
-mod batch;
 mod cross_shard;
-mod errors;
+mod handle;
+mod icmp;
 mod inbox;
-mod inspect;
-pub(crate) mod refusal_log;
-mod relay;
+mod receive;
+mod relay_sockets;
+mod send;
 mod shard;
 
 use std::io;
@@ -26,35 +26,34 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-use crate::listen::as_seen;
-use crate::relay::RelayKeys;
-use crate::relay::sockets::StunSocket;
+use crate::addresses::as_seen;
+use crate::keys::RelayKeys;
+use crate::sockets::StunSocket;
 use crate::stun_channel::{StunObservation, StunRequest};
 
-use batch::SocketKind;
+pub use handle::{AllocationSnapshot, RelayHandle, ShardState};
 #[cfg(test)]
-pub(crate) use inbox::Arrivals;
-pub(crate) use inbox::{Gone, Inbox, Inboxes, Message, StreamInput};
-pub(crate) use inspect::{AllocationSnapshot, RelayHandle};
-pub(crate) use relay::{own_ips, relay_config};
-use shard::{Ends, ListenerSocket, Shard};
+pub(crate) use inbox::InboxReceiver;
+pub(crate) use inbox::{Inbox, Inboxes, Message, ShardGone, StreamInput};
+use receive::SocketKind;
+use shard::{ListenerSocket, Shard, ShardChannels};
 
 /// The STUN server with its sockets.
-pub(crate) struct Stun {
+pub(crate) struct Shards {
     shards: Vec<Shard>,
     inboxes: Inboxes,
     requests: mpsc::Receiver<StunRequest>,
-    halt: Halt,
+    stop_guard: StopGuard,
 }
 
 /// Ends all threads when it is dropped, for whatever reason. They have each other's inboxes, so none of them would notice by
 /// itself that the server has ended.
-struct Halt {
+struct StopGuard {
     stop: CancellationToken,
     inboxes: Inboxes,
 }
 
-impl Drop for Halt {
+impl Drop for StopGuard {
     fn drop(&mut self) {
         self.stop.cancel();
         self.inboxes.iter().for_each(Inbox::wake);
@@ -62,7 +61,7 @@ impl Drop for Halt {
 }
 
 /// What the STUN server is set up with.
-pub(crate) struct Setup {
+pub(crate) struct ShardConfig {
     pub(crate) external_ip: Option<IpAddr>,
     pub(crate) streams: Vec<StreamListener>,
     pub(crate) keys: watch::Receiver<RelayKeys>,
@@ -83,15 +82,15 @@ pub enum StunError {
     Socket(#[from] io::Error),
 }
 
-impl Stun {
+impl Shards {
     /// With as many shards as each listener has sockets.
     pub(crate) fn new(
         bound: Vec<StunSocket>,
-        setup: Setup,
+        config: ShardConfig,
         observations: &mpsc::Sender<StunObservation>,
         requests: mpsc::Receiver<StunRequest>,
     ) -> Result<Self, StunError> {
-        let Setup { external_ip, streams, keys, relay, limits, seed } = setup;
+        let ShardConfig { external_ip, streams, keys, relay, limits, seed } = config;
         let listeners = bound.iter().zip(0_u8..).map(|(socket, id)| Listener {
             id: ListenerId(id),
             role: socket.role,
@@ -107,29 +106,29 @@ impl Stun {
         };
         let mut shards = Vec::new();
         let mut inboxes = Vec::new();
-        let mut all_arrivals = Vec::new();
+        let mut receivers = Vec::new();
         let sockets_by_shard = by_shard(bound);
         for _ in &sockets_by_shard {
-            let (inbox, arrivals) = Inbox::new()?;
+            let (inbox, messages) = Inbox::new()?;
             inboxes.push(inbox);
-            all_arrivals.push(arrivals);
+            receivers.push(messages);
         }
         let inboxes = Inboxes::new(inboxes);
         let stop = CancellationToken::new();
         let shared = Shared::new(&config, seed, Instant::now(), sockets_by_shard.len() as u8)?;
-        for ((sockets, arrivals), id) in sockets_by_shard.into_iter().zip(all_arrivals).zip(0..) {
+        for ((sockets, messages), id) in sockets_by_shard.into_iter().zip(receivers).zip(0..) {
             let machine = StunServer::shard(config.clone(), &shared, ShardId(id))?;
-            let ends = Ends {
-                arrivals,
+            let channels = ShardChannels {
+                messages,
                 inboxes: inboxes.clone(),
                 observations: observations.clone(),
                 keys: keys.clone(),
                 stop: stop.clone(),
             };
-            shards.push(Shard::new(machine, sockets, ends)?);
+            shards.push(Shard::new(machine, sockets, channels)?);
         }
-        let halt = Halt { stop, inboxes: inboxes.clone() };
-        Ok(Self { shards, inboxes, requests, halt })
+        let stop_guard = StopGuard { stop, inboxes: inboxes.clone() };
+        Ok(Self { shards, inboxes, requests, stop_guard })
     }
 
     /// The inboxes of its shards.
@@ -138,8 +137,8 @@ impl Stun {
     }
 
     /// Serves until told to stop, or until a thread ends unexpectedly.
-    pub(crate) async fn run(self, stop: CancellationToken) {
-        let Self { shards, inboxes, requests, halt } = self;
+    pub(crate) async fn run(self, stop: &CancellationToken) {
+        let Self { shards, inboxes, requests, stop_guard } = self;
         let any_end = CancellationToken::new();
         let (running, mut all_ended) = mpsc::channel::<()>(1);
         for (shard, index) in shards.into_iter().zip(0..) {
@@ -158,15 +157,15 @@ impl Stun {
         tokio::select! {
             () = stop.cancelled() => {}
             () = any_end.cancelled() => {}
-            () = pass_on(requests, &inboxes) => {}
+            () = forward_requests(requests, &inboxes) => {}
         }
-        drop(halt);
+        drop(stop_guard);
         let _ = all_ended.recv().await;
     }
 }
 
 /// Passes the broker's requests on to the shards, in order.
-async fn pass_on(mut requests: mpsc::Receiver<StunRequest>, inboxes: &Inboxes) {
+async fn forward_requests(mut requests: mpsc::Receiver<StunRequest>, inboxes: &Inboxes) {
     while let Some(request) = requests.recv().await {
         // A probe is to be sent once; all shards have to know who was introduced.
         let count = match request {

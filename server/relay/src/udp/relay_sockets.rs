@@ -1,19 +1,15 @@
-//! The relay's sockets, one for each relayed address, and its configuration.
+//! The relay's sockets, one for each relayed address.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::UdpSocket;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 
-use meetpoint_proto::{AddressClass, addr};
-use meetpoint_turn::{RelayConfig, RelayId, RelayIp};
+use meetpoint_turn::RelayId;
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::{Ipv4RecvErr, Ipv6RecvErr};
 use rustix::net::sockopt::{self, Ipv4PathMtuDiscovery, Ipv6PathMtuDiscovery};
 use tracing::debug;
 
-use super::batch::SocketKind;
-use crate::addresses::Addresses;
-use crate::config::RelaySettings;
-use crate::listen::machine_ips;
+use super::receive::SocketKind;
 
 /// A relay socket.
 pub(super) struct RelaySocket {
@@ -101,30 +97,5 @@ impl RelaySockets {
         let relay = self.0.get_mut(index as usize)?.as_mut()?;
         relay.set_dont_fragment(dont_fragment);
         Some(relay.socket.as_raw_fd())
-    }
-}
-
-/// The addresses of this machine, which are no peers.
-pub(crate) fn own_ips(addresses: &Addresses) -> Vec<IpAddr> {
-    machine_ips().into_iter().chain(addresses.external).collect()
-}
-
-/// The relay's configuration on this machine.
-pub(crate) fn relay_config(settings: &RelaySettings, addresses: &Addresses, http: SocketAddr) -> RelayConfig {
-    let [ipv4, ipv6] = addresses.relay_ips();
-    for RelayIp { seen, .. } in [ipv4, ipv6].into_iter().flatten() {
-        if addr::classify(seen) != AddressClass::Public {
-            debug!(%seen, "relayed addresses are not public");
-        }
-    }
-    RelayConfig {
-        ipv4,
-        ipv6,
-        ports: Some(settings.ports.first..=settings.ports.last),
-        own_ips: own_ips(addresses),
-        own_listeners: vec![http],
-        allow: settings.allow.clone(),
-        deny: settings.deny.clone(),
-        dont_fragment: true,
     }
 }

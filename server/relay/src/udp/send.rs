@@ -1,40 +1,28 @@
-//! Receives and sends datagrams in batches: many in one system call, and many to one destination as one buffer that the
-//! kernel cuts into datagrams of equal size (UDP generic segmentation offload).
+//! Sends datagrams in batches: many in one system call (`sendmmsg`), and many to one destination as one buffer that the kernel cuts into
+//! datagrams of equal size (UDP generic segmentation offload).
 //!
-//! Most of the time that a relayed packet takes is the kernel's, and most of that is spent for each call and each way
-//! through the IP stack, not for each byte. So datagrams that were received together are also sent together, sorted by
-//! destination. Datagrams to one destination stay in their order.
+//! Most of the time that a relayed packet takes is the kernel's, and most of that is spent for each call and each pass through the IP stack,
+//! not for each byte. So datagrams that were received together are also sent together, sorted by destination. Datagrams to one destination
+//! stay in their order.
 //!
-//! A listener can be bound to all addresses of the machine. Then the control message IP_PKTINFO (or IPV6_PKTINFO) says to
-//! which address a datagram was sent, and makes the response leave from there: a NAT lets nothing else pass. It names no
-//! interface, so the routing table decides about that, as it does for TCP and for a socket that is bound to one address.
+//! If a listener is bound to all addresses of the machine, the control message IP_PKTINFO (or IPV6_PKTINFO) makes a response leave from the
+//! address that the request was sent to: a NAT lets nothing else pass. The message names no interface, so the routing table chooses one, as
+//! it does for TCP and for a socket that is bound to one address.
 
-use std::io::{IoSlice, IoSliceMut};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::io::IoSlice;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
-use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
+use std::os::fd::RawFd;
 
 use nix::errno::Errno;
 use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo};
-use nix::sys::socket::{
-    ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, RecvMsg, SockaddrStorage, recvmmsg,
-    sendmmsg, sendmsg,
-};
+use nix::sys::socket::{ControlMessage, MsgFlags, MultiHeaders, SockaddrStorage, sendmmsg, sendmsg};
 use tracing::{debug, trace};
 
-/// Datagrams received by one call. More of them had no measurable effect, and the other sockets would wait longer.
-const MAX_DATAGRAMS_PER_CALL: usize = 64;
-/// Room for the longest datagram, since a relayed one must not be cut off.
-const DATAGRAM_BYTES: usize = 65_536;
-/// The distance from one buffer to the next. Without the extra cache lines all buffers would start in the same set of the
-/// processor's cache.
-const STRIDE: usize = DATAGRAM_BYTES + 3 * 64;
-/// What fits an Ethernet frame; longer datagrams come in fragments.
-const ORDINARY_BYTES: usize = 1500;
-/// How many datagrams are expected at first. Preparing a header takes about as long as looking up an allocation.
-const FIRST_GUESS: usize = 8;
+use super::receive::MAX_DATAGRAMS_PER_CALL;
+
 /// When so many packets or bytes wait, they are sent before more are received.
-const MAX_WAITING: usize = 4 * MAX_DATAGRAMS_PER_CALL;
+const MAX_WAITING_PACKETS: usize = 4 * MAX_DATAGRAMS_PER_CALL;
 const MAX_WAITING_BYTES: usize = 1 << 20;
 /// The most datagrams that the kernel accepts as one buffer (its UDP_MAX_SEGMENTS before version 6.9).
 const MAX_SEGMENTS: usize = 64;
@@ -43,118 +31,7 @@ const MAX_SEGMENTED_BYTES: usize = 65_507;
 /// Longer datagrams may exceed the path's MTU, and a datagram that has to be fragmented can't be a segment.
 const MAX_SEGMENT_BYTES: usize = 1452;
 /// Messages of one sending call.
-const MAX_MESSAGES: usize = 64;
-
-/// What has to be known of a socket to receive from it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct SocketKind {
-    pub(super) is_ipv6: bool,
-    /// It is bound to all addresses of the machine, and reports to which one a datagram was sent.
-    pub(super) has_local: bool,
-}
-
-impl SocketKind {
-    /// A kind for each set of headers.
-    const ALL: [Self; 4] = [
-        Self { is_ipv6: false, has_local: false },
-        Self { is_ipv6: false, has_local: true },
-        Self { is_ipv6: true, has_local: false },
-        Self { is_ipv6: true, has_local: true },
-    ];
-
-    const fn index(self) -> usize {
-        (self.is_ipv6 as usize) << 1 | self.has_local as usize
-    }
-
-    /// Room for one control message with the address.
-    fn control_space(self) -> Option<Vec<u8>> {
-        match self {
-            Self { has_local: false, .. } => None,
-            Self { is_ipv6: false, .. } => Some(nix::cmsg_space!(in_pktinfo)),
-            Self { is_ipv6: true, .. } => Some(nix::cmsg_space!(in6_pktinfo)),
-        }
-    }
-}
-
-/// The buffers for received datagrams. Beyond the usual length of a datagram their memory is used only if a longer one
-/// comes.
-pub(super) struct Receiver {
-    buffers: Box<[u8]>,
-    /// By [`SocketKind::index`]. The kernel writes the lengths of address and control message into a header, and the next
-    /// one that is received with it would be cut to these. So each kind, which always has the same lengths, has its own set.
-    headers: [MultiHeaders<SockaddrStorage>; 4],
-    guess: usize,
-}
-
-impl Receiver {
-    pub(super) fn new() -> Self {
-        let headers =
-            |kind: SocketKind| MultiHeaders::preallocate(MAX_DATAGRAMS_PER_CALL, kind.control_space());
-        let mut buffers = vec![0; MAX_DATAGRAMS_PER_CALL * STRIDE].into_boxed_slice();
-        // The memory for usual datagrams is taken now, so that a flood does not increase resident memory.
-        for buffer in buffers.chunks_exact_mut(STRIDE) {
-            buffer[..ORDINARY_BYTES].fill(1);
-        }
-        Self { buffers, headers: SocketKind::ALL.map(headers), guess: FIRST_GUESS }
-    }
-
-    /// Gives `take` the datagrams that wait at a socket, as many as one call receives: the machine's address that each was sent
-    /// to, if the socket reports it, its source and its payload. Returns how many there were.
-    ///
-    /// # Errors
-    /// The socket's pending error, for example a peer's "port unreachable". The socket does not report it again.
-    pub(super) fn receive(
-        &mut self,
-        socket: BorrowedFd<'_>,
-        kind: SocketKind,
-        mut take: impl FnMut(Option<IpAddr>, SocketAddr, &[u8]),
-    ) -> Result<usize, Errno> {
-        let mut slices: Vec<_> = self
-            .buffers
-            .chunks_exact_mut(STRIDE)
-            .take(self.guess)
-            .map(|buffer| [IoSliceMut::new(&mut buffer[..DATAGRAM_BYTES])])
-            .collect();
-        let headers = &mut self.headers[kind.index()];
-        let received =
-            match recvmmsg(socket.as_raw_fd(), headers, slices.iter_mut(), MsgFlags::MSG_DONTWAIT, None) {
-                Ok(received) => received,
-                Err(Errno::EAGAIN) => return Ok(0),
-                Err(error) => return Err(error),
-            };
-        let mut count = 0;
-        for message in received {
-            count += 1;
-            let source = message.address.as_ref().and_then(socket_addr);
-            let payload = message.iovs().next().unwrap_or_default();
-            if let Some(source) = source {
-                let local = if kind.has_local { local_address(&message) } else { None };
-                take(local, source, payload);
-            }
-        }
-        self.guess = (2 * count).clamp(FIRST_GUESS, MAX_DATAGRAMS_PER_CALL);
-        Ok(count)
-    }
-}
-
-pub(super) fn socket_addr(address: &SockaddrStorage) -> Option<SocketAddr> {
-    let v4 = address.as_sockaddr_in().map(|v4| SocketAddr::V4(SocketAddrV4::from(*v4)));
-    v4.or_else(|| address.as_sockaddr_in6().map(|v6| SocketAddr::V6(SocketAddrV6::from(*v6))))
-}
-
-/// The machine's address that a datagram was sent to.
-fn local_address(message: &RecvMsg<'_, '_, SockaddrStorage>) -> Option<IpAddr> {
-    message.cmsgs().ok()?.find_map(|control| match control {
-        // For a broadcast this is the address to respond from, and not that of the header.
-        ControlMessageOwned::Ipv4PacketInfo(info) => {
-            Some(Ipv4Addr::from(info.ipi_spec_dst.s_addr.to_ne_bytes()).into())
-        }
-        ControlMessageOwned::Ipv6PacketInfo(info) => {
-            Some(Ipv6Addr::from(info.ipi6_addr.s6_addr)).filter(|ip| !ip.is_multicast()).map(IpAddr::V6)
-        }
-        _ => None,
-    })
-}
+const MAX_MESSAGES_PER_CALL: usize = 64;
 
 /// Which socket a packet leaves from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -185,7 +62,7 @@ pub(super) struct Outbox {
 
 impl Outbox {
     pub(super) fn new() -> Self {
-        Self { arena: Vec::new(), packets: Vec::with_capacity(MAX_WAITING), sender: Sender::new() }
+        Self { arena: Vec::new(), packets: Vec::with_capacity(MAX_WAITING_PACKETS), sender: Sender::new() }
     }
 
     /// Adds a datagram that consists of these parts.
@@ -199,7 +76,7 @@ impl Outbox {
 
     /// True if it is time to send.
     pub(super) fn is_full(&self) -> bool {
-        self.packets.len() >= MAX_WAITING || self.arena.len() >= MAX_WAITING_BYTES
+        self.packets.len() >= MAX_WAITING_PACKETS || self.arena.len() >= MAX_WAITING_BYTES
     }
 
     /// Sends all packets. Those that the kernel does not accept now are lost, as they could be anywhere in the network.
@@ -268,7 +145,7 @@ impl Sender {
             (Some(IpAddr::V6(_)), false) => (4, Some(nix::cmsg_space!(in6_pktinfo))),
             (Some(IpAddr::V6(_)), true) => (5, Some(nix::cmsg_space!(in6_pktinfo, u16))),
         };
-        headers[index].get_or_insert_with(|| MultiHeaders::preallocate(MAX_MESSAGES, space))
+        headers[index].get_or_insert_with(|| MultiHeaders::preallocate(MAX_MESSAGES_PER_CALL, space))
     }
 
     /// Sends the packets of one socket.
@@ -281,8 +158,8 @@ impl Sender {
         // about this datagram only if it is returned again.
         let mut is_repeated = false;
         while !rest.is_empty() {
-            let (count, segment) = alike(rest);
-            let sent = self.send_alike(origin, &slices, group, &rest[..count], segment);
+            let (count, segment) = next_batch(rest);
+            let sent = self.send_batch(origin, &slices, group, &rest[..count], segment);
             rest = match sent {
                 Ok(sent) => {
                     is_repeated = false;
@@ -334,7 +211,7 @@ impl Sender {
     }
 
     /// Sends messages that have the same control messages. Returns how many were sent.
-    fn send_alike(
+    fn send_batch(
         &mut self,
         Origin { socket, local }: Origin,
         slices: &[IoSlice<'_>],
@@ -409,11 +286,11 @@ fn with_control<T>(
 
 /// How many of these messages one call can send, and with which segment size. A single datagram can go with any segment size
 /// that is not shorter than itself.
-fn alike(messages: &[Outgoing]) -> (usize, Option<u16>) {
+fn next_batch(messages: &[Outgoing]) -> (usize, Option<u16>) {
     let mut segment = None;
     let mut longest = 0;
     let mut count = 0;
-    for message in messages.iter().take(MAX_MESSAGES) {
+    for message in messages.iter().take(MAX_MESSAGES_PER_CALL) {
         let fits = match (segment, message.segment) {
             (None, None) => true,
             (None, Some(own)) => longest <= usize::from(own),
@@ -433,12 +310,13 @@ fn alike(messages: &[Outgoing]) -> (usize, Option<u16>) {
 #[cfg(test)]
 mod tests {
     use std::net::UdpSocket;
-    use std::os::fd::AsFd;
+    use std::os::fd::{AsFd, AsRawFd};
 
     use nix::sys::socket::setsockopt;
     use nix::sys::socket::sockopt::{Ipv4PacketInfo, Ipv4RecvErr, Ipv6RecvPacketInfo};
 
     use super::*;
+    use crate::udp::receive::{Receiver, SocketKind};
 
     const PLAIN: SocketKind = SocketKind { is_ipv6: false, has_local: false };
     const LISTENER: Via = Via::Listener { index: 0, local: None };
@@ -584,20 +462,5 @@ mod tests {
         outbox.push(LISTENER, to, [b"head", b"payload", b"tail"]);
         outbox.flush(|_| Some(from.as_raw_fd()));
         assert_eq!(arrived(&mut Receiver::new(), &target), [b"headpayloadtail"]);
-    }
-
-    #[test]
-    fn an_ipv6_source_is_read_whole_after_an_ipv4_one() {
-        let mut receiver = Receiver::new();
-        for (bind, is_ipv6) in
-            [("127.0.0.1:0", false), ("[::1]:0", true), ("127.0.0.1:0", false), ("[::1]:0", true)]
-        {
-            let (target, from) = (UdpSocket::bind(bind).unwrap(), UdpSocket::bind(bind).unwrap());
-            from.send_to(b"x", target.local_addr().unwrap()).unwrap();
-            let mut sources = Vec::new();
-            let kind = SocketKind { is_ipv6, has_local: false };
-            receiver.receive(target.as_fd(), kind, |_, source, _| sources.push(source)).unwrap();
-            assert_eq!(sources, [from.local_addr().unwrap()]);
-        }
     }
 }

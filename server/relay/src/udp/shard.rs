@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use meetpoint_turn::{Input, ListenerId, Output, Relay, RelayId, ShardMessage, StunServer};
 use nix::errno::Errno;
@@ -16,14 +16,14 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, trace};
 
-use super::batch::{Outbox, Receiver, SocketKind, Via};
 use super::cross_shard::ShardLinks;
-use super::errors::{self, Undelivered};
-use super::inbox::{Arrivals, Inboxes, Message, StreamInput};
-use super::relay::RelaySockets;
-use crate::clock::{UnixMs, WALL_INTERVAL};
-use crate::relay::RelayKeys;
-use crate::relay::sockets::bind_relay;
+use super::icmp::{self, IcmpError};
+use super::inbox::{InboxReceiver, Inboxes, Message, StreamInput};
+use super::receive::{Receiver, SocketKind};
+use super::relay_sockets::RelaySockets;
+use super::send::{Outbox, Via};
+use crate::keys::RelayKeys;
+use crate::sockets::bind_relay;
 use crate::stun_channel::{StunObservation, StunRequest};
 
 /// The most sockets that one `epoll` call reports.
@@ -32,12 +32,14 @@ const MAX_EVENTS_PER_POLL: usize = 256;
 const MAX_MESSAGES_PER_ROUND: usize = 256;
 /// The most errors read from a relay socket in one round.
 const MAX_ERRORS_PER_ROUND: usize = 16;
+/// How often the machine is told the wall time, by which credentials expire.
+const WALL_INTERVAL: Duration = Duration::from_secs(1);
 /// A pause after an error of `epoll`, which could return at once again and again.
 const ERROR_PAUSE: Duration = Duration::from_millis(10);
 
 /// An event's number says what it is about: a listener by its index, the inbox, or a relay socket by its index.
-const INBOX: u64 = 1 << 32;
-const RELAY: u64 = 1 << 33;
+const INBOX_TOKEN: u64 = 1 << 32;
+const RELAY_TOKEN_BIT: u64 = 1 << 33;
 
 /// A listener's socket.
 pub(super) struct ListenerSocket {
@@ -50,12 +52,12 @@ pub(super) struct Shard {
     machine: StunServer,
     epoll: Epoll,
     listeners: Vec<ListenerSocket>,
-    ends: Ends,
+    channels: ShardChannels,
 }
 
 /// The shard's channels to the rest of the server.
-pub(super) struct Ends {
-    pub(super) arrivals: Arrivals,
+pub(super) struct ShardChannels {
+    pub(super) messages: InboxReceiver,
     pub(super) inboxes: Inboxes,
     pub(super) observations: mpsc::Sender<StunObservation>,
     pub(super) keys: watch::Receiver<RelayKeys>,
@@ -64,10 +66,10 @@ pub(super) struct Ends {
 }
 
 /// The state of a running shard.
-struct Serving {
+struct RunningShard {
     machine: StunServer,
     epoll: Epoll,
-    arrivals: Arrivals,
+    messages: InboxReceiver,
     receiver: Receiver,
     sockets: Sockets,
     observations: mpsc::Sender<StunObservation>,
@@ -80,11 +82,11 @@ struct Serving {
 struct Sockets {
     listeners: Vec<ListenerSocket>,
     relays: RelaySockets,
-    out: Out,
+    out: Egress,
 }
 
 /// What waits to be sent.
-struct Out {
+struct Egress {
     outbox: Outbox,
     links: ShardLinks,
     /// Connections over TCP and TLS, by listener and remote address.
@@ -95,30 +97,34 @@ struct Out {
 
 impl Shard {
     /// Takes the sockets, each at the index its [`ListenerId`] says.
-    pub(super) fn new(machine: StunServer, listeners: Vec<ListenerSocket>, ends: Ends) -> io::Result<Self> {
+    pub(super) fn new(
+        machine: StunServer,
+        listeners: Vec<ListenerSocket>,
+        channels: ShardChannels,
+    ) -> io::Result<Self> {
         let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?;
         for (listener, index) in listeners.iter().zip(0..) {
             epoll.add(&listener.socket, EpollEvent::new(EpollFlags::EPOLLIN, index))?;
         }
-        epoll.add(&ends.arrivals, EpollEvent::new(EpollFlags::EPOLLIN, INBOX))?;
-        Ok(Self { machine, epoll, listeners, ends })
+        epoll.add(&channels.messages, EpollEvent::new(EpollFlags::EPOLLIN, INBOX_TOKEN))?;
+        Ok(Self { machine, epoll, listeners, channels })
     }
 
     /// Serves until it is told to stop.
     pub(super) fn run(self) {
-        let Self { machine, epoll, listeners, ends } = self;
-        let Ends { arrivals, inboxes, observations, keys, stop } = ends;
+        let Self { machine, epoll, listeners, channels } = self;
+        let ShardChannels { messages, inboxes, observations, keys, stop } = channels;
         let first_stream = listeners.len() as u8;
-        let out = Out {
+        let out = Egress {
             outbox: Outbox::new(),
             links: ShardLinks::new(inboxes),
             streams: HashMap::new(),
             first_stream,
         };
-        let serving = Serving {
+        let running = RunningShard {
             machine,
             epoll,
-            arrivals,
+            messages,
             receiver: Receiver::new(),
             sockets: Sockets { listeners, relays: RelaySockets::default(), out },
             observations,
@@ -126,15 +132,15 @@ impl Shard {
             next_wall: Instant::now(),
             stop,
         };
-        serving.run();
+        running.run();
     }
 }
 
-impl Serving {
+impl RunningShard {
     fn run(mut self) {
         // Before the first datagram, because credentials can't be checked without the time.
         self.tell_wall_time(Instant::now());
-        take_keys(&mut self.keys, &mut self.machine, Instant::now());
+        apply_keys(&mut self.keys, &mut self.machine, Instant::now());
         let mut events = [EpollEvent::empty(); MAX_EVENTS_PER_POLL];
         while !self.stop.is_cancelled() {
             let ready = match self.epoll.wait(&mut events, self.timeout()) {
@@ -176,13 +182,15 @@ impl Serving {
     }
 
     fn tell_wall_time(&mut self, now: Instant) {
-        self.machine.handle(now, Input::Wall { unix_ms: UnixMs::now().unsigned() });
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let unix_ms = u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX);
+        self.machine.handle(now, Input::Wall { unix_ms });
         self.next_wall = now + WALL_INTERVAL;
     }
 
     fn handle_event(&mut self, now: Instant, token: u64, flags: EpollFlags) {
         match (token, u8::try_from(token)) {
-            (INBOX, _) => self.read_inbox(now),
+            (INBOX_TOKEN, _) => self.read_inbox(now),
             (_, Ok(listener)) => self.receive(now, ListenerId(listener)),
             _ => {
                 let index = (token & u64::from(u32::MAX)) as usize;
@@ -203,7 +211,7 @@ impl Serving {
         let out = &mut sockets.out;
         let received = receiver.receive(listener.socket.as_fd(), listener.kind, |local, source, payload| {
             // After receiving, so that a client that already knows of a changed key can use it.
-            renew_keys(keys, machine, now);
+            apply_changed_keys(keys, machine, now);
             if let Some(relay) = machine.datagram(now, id, local, source, payload) {
                 out.relay(&relay);
             }
@@ -232,8 +240,8 @@ impl Serving {
     fn receive_errors(&mut self, now: Instant, index: usize) {
         for _ in 0..MAX_ERRORS_PER_ROUND {
             let Some((id, socket)) = self.sockets.relays.at(index) else { return };
-            match errors::next(socket.as_fd()) {
-                Ok(Some(Undelivered { peer, kind, code, data })) => {
+            match icmp::next(socket.as_fd()) {
+                Ok(Some(IcmpError { peer, kind, code, data })) => {
                     self.machine.handle(now, Input::Icmp { at: id, peer, kind, code, data });
                 }
                 Ok(None) => {}
@@ -248,7 +256,7 @@ impl Serving {
 
     fn read_inbox(&mut self, now: Instant) {
         for _ in 0..MAX_MESSAGES_PER_ROUND {
-            match self.arrivals.next() {
+            match self.messages.next() {
                 None => return,
                 Some(Message::Broker(request)) => self.machine.handle(now, input_of(now, request)),
                 Some(Message::Inside(batch)) => {
@@ -263,7 +271,7 @@ impl Serving {
                 Some(Message::Adopt(socket, message)) => self.adopt(now, socket, message),
                 Some(Message::Policy(policy)) => self.machine.handle(now, Input::Policy(policy)),
                 Some(Message::Addresses(addresses)) => self.machine.handle(now, Input::Addresses(addresses)),
-                Some(Message::Inspect(inspection)) => inspection.answer(&mut self.machine),
+                Some(Message::Query(query)) => query.answer(&mut self.machine),
                 Some(Message::Stream(input)) => self.stream(now, input),
             }
             self.execute(now);
@@ -276,7 +284,7 @@ impl Serving {
                 self.sockets.out.streams.insert((listener, source), replies);
             }
             StreamInput::Frame { listener, source, bytes } => {
-                renew_keys(&mut self.keys, &mut self.machine, now);
+                apply_changed_keys(&mut self.keys, &mut self.machine, now);
                 if let Some(relay) = self.machine.datagram(now, listener, None, source, &bytes) {
                     self.sockets.out.relay(&relay);
                 }
@@ -312,12 +320,12 @@ impl Serving {
                 Output::OpenRelay { id, bind } => self.open_relay(now, id, bind),
                 Output::CloseRelay { id } => drop(self.take_relay(id)),
                 Output::ToShard { shard, message } => {
-                    self.sockets.out.links.tell(shard, Message::FromShard(message));
+                    self.sockets.out.links.send(shard, Message::FromShard(message));
                 }
                 Output::HandOver { id, shard, message } => {
                     if let Some(socket) = self.take_relay(id) {
                         let _ = self.epoll.delete(&socket);
-                        self.sockets.out.links.tell(shard, Message::Adopt(socket, message));
+                        self.sockets.out.links.send(shard, Message::Adopt(socket, message));
                     }
                 }
             }
@@ -375,7 +383,7 @@ impl Serving {
     }
 
     fn watch(&mut self, id: RelayId, socket: UdpSocket) -> io::Result<()> {
-        let event = EpollEvent::new(EpollFlags::EPOLLIN, RELAY | id.index() as u64);
+        let event = EpollEvent::new(EpollFlags::EPOLLIN, RELAY_TOKEN_BIT | id.index() as u64);
         self.epoll.add(&socket, event)?;
         self.sockets.relays.insert(id, socket);
         Ok(())
@@ -393,7 +401,7 @@ impl Sockets {
     }
 }
 
-impl Out {
+impl Egress {
     /// Adds a relayed packet.
     fn relay(&mut self, relay: &Relay<'_>) {
         match relay {
@@ -402,7 +410,7 @@ impl Out {
                 self.outbox.push(via, *to, [payload, &[], &[]]);
             }
             Relay::ToShard { shard, from, holder, to, payload } => {
-                self.links.push(*shard, (*from, *holder), *to, payload);
+                self.links.push(*shard, *from, *holder, *to, payload);
             }
             Relay::ToClient { listener, local, to, head, payload, tail } => {
                 self.send(*listener, *local, *to, [head, payload, tail]);
@@ -421,16 +429,16 @@ impl Out {
 }
 
 /// Has credentials checked with the current keys.
-fn take_keys(keys: &mut watch::Receiver<RelayKeys>, machine: &mut StunServer, now: Instant) {
+fn apply_keys(keys: &mut watch::Receiver<RelayKeys>, machine: &mut StunServer, now: Instant) {
     let RelayKeys { secrets, users } = keys.borrow_and_update().clone();
     machine.handle(now, Input::Secrets(secrets));
     machine.handle(now, Input::Users(users));
 }
 
 /// The same, if the keys have changed.
-fn renew_keys(keys: &mut watch::Receiver<RelayKeys>, machine: &mut StunServer, now: Instant) {
+fn apply_changed_keys(keys: &mut watch::Receiver<RelayKeys>, machine: &mut StunServer, now: Instant) {
     if keys.has_changed().unwrap_or(false) {
-        take_keys(keys, machine, now);
+        apply_keys(keys, machine, now);
     }
 }
 

@@ -9,9 +9,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{LISTENER, Piped, Shard, binding, is_answer, source};
-use crate::relay::stream::StreamKind;
-use crate::relay::stream::connection::{self, Origin};
-use crate::relay::udp::{Message, StreamInput};
+use crate::sockets::StreamKind;
+use crate::stream::connection::{self, ConnectionInfo};
+use crate::udp::{Message, StreamInput};
 
 #[tokio::test(start_paused = true)]
 async fn garbage_ends_it() {
@@ -73,15 +73,15 @@ async fn a_shard_that_is_gone_ends_it() {
 }
 
 /// A stream that panics when it is read.
-struct Bomb;
+struct PanickingStream;
 
-impl AsyncRead for Bomb {
+impl AsyncRead for PanickingStream {
     fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, _: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         panic!("on purpose");
     }
 }
 
-impl AsyncWrite for Bomb {
+impl AsyncWrite for PanickingStream {
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Poll::Ready(Ok(bytes.len()))
     }
@@ -103,13 +103,13 @@ async fn a_panic_or_a_cancellation_ends_it_too() {
         let stop = CancellationToken::new();
         let (their_inbox, their_tasks) = (inbox.clone(), tasks.clone());
         let (_client, server) = tokio::io::duplex(1);
-        let origin = Origin { listener: LISTENER, source: source(), kind: StreamKind::Tcp };
+        let info = ConnectionInfo { listener: LISTENER, source: source(), kind: StreamKind::Tcp };
         let opening = inbox.clone();
         let task = tokio::spawn(async move {
             if is_panic {
-                connection::serve(Bomb, origin, &their_inbox, &their_tasks, &stop).await
+                connection::serve(PanickingStream, info, &their_inbox, &their_tasks, &stop).await
             } else {
-                connection::serve(server, origin, &their_inbox, &their_tasks, &stop).await
+                connection::serve(server, info, &their_inbox, &their_tasks, &stop).await
             }
         });
         if is_full {
@@ -118,7 +118,7 @@ async fn a_panic_or_a_cancellation_ends_it_too() {
             let waiting = std::iter::from_fn(|| opening.try_send(Message::Stream(other())).then_some(()));
             let count = waiting.count();
             assert!(count > 0);
-            shard.arrivals.next();
+            shard.messages.next();
         }
         tokio::task::yield_now().await;
         task.abort();
@@ -126,7 +126,7 @@ async fn a_panic_or_a_cancellation_ends_it_too() {
         assert_eq!(result.is_err_and(|error| error.is_panic()), is_panic);
         tasks.close();
         while !(tasks.is_empty() && shard.closed == 1) {
-            shard.turn();
+            shard.step();
             tokio::task::yield_now().await;
         }
         assert_eq!((shard.opened, shard.closed, shard.replies.len()), (1, 1, 0));

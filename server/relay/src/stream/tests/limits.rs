@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::{Piped, binding, is_answer};
 
 /// More than the inbox and the pipe hold.
-const MANY: usize = 3000;
+const MAX_FRAMES: usize = 3000;
 
 #[tokio::test(start_paused = true)]
 async fn a_busy_shard_makes_the_client_wait_and_loses_nothing() {
@@ -27,7 +27,7 @@ async fn a_busy_shard_makes_the_client_wait_and_loses_nothing() {
             }
             sent += 1;
         }
-        assert!(sent / 20 < MANY, "the client never had to wait");
+        assert!(sent / 20 < MAX_FRAMES, "the client never had to wait");
     }
     assert!(sent / 20 > 1000, "{sent}");
     piped.shard.settle().await;

@@ -18,9 +18,9 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::StreamKind;
-use super::connection::{self, End, Origin};
-use crate::relay::udp::{Arrivals, Inbox, Message, StreamInput};
+use super::connection::{self, CloseReason, ConnectionInfo};
+use crate::sockets::StreamKind;
+use crate::udp::{Inbox, InboxReceiver, Message, StreamInput};
 
 /// The machine's listeners: one for datagrams, which nobody uses, then those of a port for TCP and one for TLS, with the other transport
 /// of each behind them.
@@ -53,7 +53,7 @@ fn is_answer(frame: &[u8], id: u8) -> bool {
 /// The end of a shard that its thread would hold.
 struct Shard {
     machine: StunServer,
-    arrivals: Arrivals,
+    messages: InboxReceiver,
     replies: HashMap<(ListenerId, SocketAddr), mpsc::Sender<Vec<u8>>>,
     frames: usize,
     opened: usize,
@@ -62,7 +62,7 @@ struct Shard {
 
 impl Shard {
     fn new() -> (Inbox, Self) {
-        let (inbox, arrivals) = Inbox::new().unwrap();
+        let (inbox, messages) = Inbox::new().unwrap();
         let listener = Listener {
             id: ListenerId(0),
             role: ListenerRole::PrimaryMain,
@@ -78,12 +78,12 @@ impl Shard {
         };
         let machine = StunServer::new(config, [1; 32]).unwrap();
         let replies = HashMap::new();
-        (inbox, Self { machine, arrivals, replies, frames: 0, opened: 0, closed: 0 })
+        (inbox, Self { machine, messages, replies, frames: 0, opened: 0, closed: 0 })
     }
 
     /// Takes one message. False if there is none.
-    fn turn(&mut self) -> bool {
-        let Some(Message::Stream(input)) = self.arrivals.next() else { return false };
+    fn step(&mut self) -> bool {
+        let Some(Message::Stream(input)) = self.messages.next() else { return false };
         match input {
             StreamInput::Opened { listener, source, replies } => {
                 self.opened += 1;
@@ -109,7 +109,7 @@ impl Shard {
     async fn settle(&mut self) {
         for _ in 0..100 {
             tokio::task::yield_now().await;
-            while self.turn() {}
+            while self.step() {}
         }
     }
 
@@ -124,7 +124,7 @@ struct Piped {
     client: DuplexStream,
     shard: Shard,
     stop: CancellationToken,
-    served: JoinHandle<End>,
+    served: JoinHandle<CloseReason>,
 }
 
 /// The bytes that are under way in each direction.
@@ -137,8 +137,8 @@ impl Piped {
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         let stopping = stop.clone();
         let served = tokio::spawn(async move {
-            let origin = Origin { listener: LISTENER, source: source(), kind: StreamKind::Tcp };
-            connection::serve(server, origin, &inbox, &tasks, &stopping).await
+            let info = ConnectionInfo { listener: LISTENER, source: source(), kind: StreamKind::Tcp };
+            connection::serve(server, info, &inbox, &tasks, &stopping).await
         });
         Self { client, shard, stop, served }
     }

@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use meetpoint_turn::StreamListener;
 use rustls::crypto::ring::default_provider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ProtocolVersion, RootCertStore, SupportedProtocolVersion};
-use tempfile::TempDir;
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName};
+use rustls::{ClientConfig, ProtocolVersion, RootCertStore, ServerConfig, SupportedProtocolVersion};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
@@ -19,12 +17,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{LISTENER, MAGIC_COOKIE, STREAMS, Shard, binding, is_answer};
-use crate::config::{StreamAddrs, TlsFiles};
-use crate::identity::Identity;
-use crate::relay::stream::limiter::Bounds;
-use crate::relay::stream::{ListenerContext, StreamKind, StreamSockets, Streams};
-use crate::relay::udp::Inboxes;
-use crate::trusted_proxies::TrustedProxies;
+use crate::sockets::{StreamKind, StreamSocket, bind_stream};
+use crate::stream::limiter::StreamLimits;
+use crate::stream::{ListenerContext, Streams};
+use crate::udp::Inboxes;
 
 /// An address of this machine from which the tests connect as a proxy.
 const PROXY: &str = "127.0.0.9/32";
@@ -37,33 +33,34 @@ struct Rig {
     tasks: TaskTracker,
     stop: CancellationToken,
     run: JoinHandle<()>,
-    _files: TempDir,
 }
 
-/// A certificate for `localhost`, and its files.
-fn identity() -> (Arc<Identity>, TempDir) {
-    let files = tempfile::tempdir().unwrap();
-    let (cert, key) = (files.path().join("cert"), files.path().join("key"));
+/// A server's configuration with a new certificate for `localhost`, and that certificate.
+fn tls_config() -> (Arc<ServerConfig>, CertificateDer<'static>) {
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
-    std::fs::write(&cert, made.cert.pem()).unwrap();
-    std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
-    (Arc::new(Identity::load(&TlsFiles { cert, key }).unwrap()), files)
+    let certificate = made.cert.der().clone();
+    let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
+    let builder = ServerConfig::builder_with_provider(Arc::new(default_provider()));
+    let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+    (Arc::new(builder.with_single_cert(vec![certificate.clone()], key.into()).unwrap()), certificate)
+}
+
+/// A listener on a free port for each of these transports.
+fn bind(ip: IpAddr, kinds: &[StreamKind]) -> Vec<StreamSocket> {
+    kinds.iter().map(|kind| bind_stream(*kind, SocketAddr::new(ip, 0)).unwrap()).collect()
 }
 
 impl Rig {
     fn new(ip: impl Into<IpAddr>) -> Self {
-        Self::with_bounds(ip, Bounds::default())
+        Self::with_limits(ip, StreamLimits::default())
     }
 
-    fn with_bounds(ip: impl Into<IpAddr>, bounds: Bounds) -> Self {
-        let (identity, files) = identity();
-        let certificate = CertificateDer::from_pem_file(files.path().join("cert")).unwrap();
-        let here = StreamAddrs { addrs: vec![SocketAddr::new(ip.into(), 0)], is_given: true };
-        let sockets = StreamSockets::bind(&here, &here).unwrap();
-        let (tcp, tls) = (sockets.addrs(StreamKind::Tcp)[0], sockets.addrs(StreamKind::Tls)[0]);
-        let proxies = TrustedProxies::new(vec![PROXY.parse().unwrap()]);
-        let mut streams = Streams::new(sockets.bound, LISTENER, &identity, proxies).unwrap();
-        streams.bounds = bounds;
+    fn with_limits(ip: impl Into<IpAddr>, limits: StreamLimits) -> Self {
+        let (config, certificate) = tls_config();
+        let sockets = bind(ip.into(), &[StreamKind::Tcp, StreamKind::Tls]);
+        let (tcp, tls) = (sockets[0].addr, sockets[1].addr);
+        let mut streams = Streams::new(sockets, LISTENER, config, vec![PROXY.parse().unwrap()]);
+        streams.limits = limits;
         let addrs = [tcp, tls, tcp, tls];
         let expected: Vec<_> =
             STREAMS.into_iter().zip(addrs).map(|(of, addr)| StreamListener { addr, ..of }).collect();
@@ -77,7 +74,7 @@ impl Rig {
         let run = tokio::spawn(async move {
             let turning = async {
                 loop {
-                    while shard.turn() {}
+                    while shard.step() {}
                     tokio::time::sleep(Duration::from_millis(1)).await;
                 }
             };
@@ -87,14 +84,14 @@ impl Rig {
             }
             assert!(stopped.is_cancelled());
             while shard.closed < shard.opened {
-                shard.turn();
+                shard.step();
                 tokio::task::yield_now().await;
             }
         });
-        Self { tcp, tls, certificate, tasks, stop, run, _files: files }
+        Self { tcp, tls, certificate, tasks, stop, run }
     }
 
-    async fn shake_hands(
+    async fn handshake(
         &self,
         to: SocketAddr,
         version: &'static SupportedProtocolVersion,
@@ -150,11 +147,11 @@ async fn bindings_are_answered_over_tcp_and_tls() {
     for ip in loopbacks {
         let rig = Rig::new(ip);
         check(TcpStream::connect(rig.tcp).await.unwrap()).await;
-        check(rig.shake_hands(rig.tls, &rustls::version::TLS12, &[]).await.unwrap()).await;
-        check(rig.shake_hands(rig.tls, &rustls::version::TLS13, &[]).await.unwrap()).await;
+        check(rig.handshake(rig.tls, &rustls::version::TLS12, &[]).await.unwrap()).await;
+        check(rig.handshake(rig.tls, &rustls::version::TLS13, &[]).await.unwrap()).await;
         // Each port takes both.
         check(TcpStream::connect(rig.tls).await.unwrap()).await;
-        check(rig.shake_hands(rig.tcp, &rustls::version::TLS13, &[]).await.unwrap()).await;
+        check(rig.handshake(rig.tcp, &rustls::version::TLS13, &[]).await.unwrap()).await;
         rig.end().await;
     }
 }
@@ -170,7 +167,7 @@ async fn protocols_are_agreed_on_if_offered() {
         (&["h2", "stun.turn"], Some(Some("stun.turn"))),
         (&["http/1.1"], None),
     ] {
-        let shaken = rig.shake_hands(rig.tls, &rustls::version::TLS13, offered).await.ok();
+        let shaken = rig.handshake(rig.tls, &rustls::version::TLS13, offered).await.ok();
         let agreed = shaken.as_ref().map(|stream| stream.get_ref().1.alpn_protocol());
         assert_eq!(agreed, expected.map(|name: Option<&str>| name.map(str::as_bytes)), "{offered:?}");
         let version = shaken.map(|stream| stream.get_ref().1.protocol_version());
@@ -182,18 +179,15 @@ async fn protocols_are_agreed_on_if_offered() {
 /// `--stun-tcp off` means that nothing is taken without TLS, on whatever port.
 #[test]
 fn a_transport_that_is_off_has_no_listener() {
-    let here = StreamAddrs { addrs: vec![(Ipv4Addr::LOCALHOST, 0).into()], is_given: true };
-    let off = StreamAddrs { addrs: vec![], is_given: true };
-    let check = |tcp, tls, expect: &[Option<u8>]| {
-        let (identity, _files) = identity();
-        let sockets = StreamSockets::bind(tcp, tls).unwrap().bound;
-        let streams = Streams::new(sockets, LISTENER, &identity, TrustedProxies::new(vec![])).unwrap();
+    let check = |kinds: &[StreamKind], expect: &[Option<u8>]| {
+        let sockets = bind(Ipv4Addr::LOCALHOST.into(), kinds);
+        let streams = Streams::new(sockets, LISTENER, tls_config().0, Vec::new());
         let others: Vec<_> = streams.ports().iter().map(|port| port.other.map(|id| id.0)).collect();
         assert_eq!(others, expect);
     };
-    check(&here, &here, &[Some(3), Some(4)]);
-    check(&off, &here, &[None]);
-    check(&here, &off, &[None]);
+    check(&[StreamKind::Tcp, StreamKind::Tls], &[Some(3), Some(4)]);
+    check(&[StreamKind::Tls], &[None]);
+    check(&[StreamKind::Tcp], &[None]);
 }
 
 /// The XOR-MAPPED-ADDRESS that a client behind a proxy is told is its own.
@@ -247,7 +241,7 @@ async fn a_stalled_handshake_ends() {
 
 #[tokio::test]
 async fn a_source_has_so_many_connections() {
-    let rig = Rig::with_bounds(Ipv4Addr::LOCALHOST, Bounds { in_all: 3, per_source: 2 });
+    let rig = Rig::with_limits(Ipv4Addr::LOCALHOST, StreamLimits { total: 3, per_source: 2 });
     let asks = async |addr| {
         let mut stream = TcpStream::connect(addr).await.unwrap();
         stream.write_all(&binding(1)).await.unwrap();

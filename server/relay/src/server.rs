@@ -1,0 +1,185 @@
+//! The STUN and TURN server as a whole: its configuration, its start, and the parts that run side by side.
+
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use meetpoint_proto::{AddressClass, addr};
+use meetpoint_turn::{Cidr, Limits, ListenerId, ListenerRole, RelayConfig, RelayIp, StreamListener};
+use rustls::ServerConfig;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::debug;
+
+use crate::addresses::Addresses;
+use crate::keys::RelayKeys;
+use crate::sockets::Sockets;
+use crate::stream::{self, ListenerContext, Streams};
+use crate::stun_channel::{STUN_QUEUE, StunChannels};
+use crate::udp::{self, Inboxes, Message, RelayHandle, ShardConfig, Shards, StunError};
+
+/// The configuration of a [`RelayServer`].
+pub struct Config {
+    /// `None`: the server answers STUN only.
+    pub turn: Option<TurnConfig>,
+    /// The budgets of STUN responses and the quotas of the relay.
+    pub limits: Limits,
+    /// The certificate and the versions of TLS. The server sets the ALPN protocols itself.
+    pub tls: Arc<ServerConfig>,
+    /// The networks whose connections may begin with a header of the PROXY protocol.
+    pub trusted_proxies: Vec<Cidr>,
+    /// The keys for credentials. A change applies to the next request.
+    pub keys: watch::Receiver<RelayKeys>,
+    /// The server's addresses. A change is passed on to all shards.
+    pub addresses: watch::Receiver<Addresses>,
+    /// A secret random seed for nonces, ports and hash tables.
+    pub seed: [u8; 32],
+}
+
+/// The ports of relayed addresses, and the peers that clients may reach.
+#[derive(Debug, Clone)]
+pub struct TurnConfig {
+    /// The ports of relayed addresses.
+    pub ports: RangeInclusive<u16>,
+    /// The program's other listeners, to which nothing is relayed.
+    pub own_listeners: Vec<SocketAddr>,
+    /// Peers that are allowed although the built-in rules forbid them.
+    pub allow: Vec<Cidr>,
+    /// Peers that are always forbidden.
+    pub deny: Vec<Cidr>,
+}
+
+/// The part of a running server that ended by itself. All other parts are stopped with it.
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    /// A shard's thread panicked or did not start.
+    #[error("a thread of the STUN server has ended")]
+    Shard,
+    /// The runtime refused a TCP listener, or its task panicked.
+    #[error("a TCP listener of the STUN server has ended: {0}")]
+    Listener(#[source] io::Error),
+}
+
+/// A STUN and TURN server that is ready to run.
+pub struct RelayServer {
+    shards: Shards,
+    streams: Streams,
+    listeners: Listeners,
+    addresses: watch::Receiver<Addresses>,
+}
+
+impl RelayServer {
+    /// Makes a server, and the channels between it and the broker. Nothing is answered before [`Self::run`].
+    ///
+    /// # Errors
+    /// [`StunError`]; the sockets are closed.
+    pub fn new(sockets: Sockets, config: Config) -> Result<(Self, StunChannels), StunError> {
+        let Config { turn, limits, tls, trusted_proxies, keys, mut addresses, seed } = config;
+        let now = addresses.borrow_and_update().clone();
+        let udp = sockets.udp_addrs();
+        let streams = Streams::new(sockets.streams, ListenerId(udp.len() as u8), tls, trusted_proxies);
+        let listeners = Listeners { udp, streams: streams.listeners() };
+        let config = ShardConfig {
+            external_ip: now.external,
+            streams: stream::as_seen_from_outside(&listeners.streams, now.external),
+            keys,
+            relay: turn.map(|turn| turn.with_addresses(&now)),
+            limits,
+            seed,
+        };
+        let (observation_sender, observations) = mpsc::channel(STUN_QUEUE);
+        let (requests, request_receiver) = mpsc::channel(STUN_QUEUE);
+        let shards = Shards::new(sockets.udp, config, &observation_sender, request_receiver)?;
+        Ok((Self { shards, streams, listeners, addresses }, StunChannels { observations, requests }))
+    }
+
+    /// A handle for queries and commands, which are answered while the server runs.
+    #[must_use]
+    pub fn handle(&self) -> RelayHandle {
+        RelayHandle::new(self.shards.inboxes())
+    }
+
+    /// Serves until `stop` is cancelled. `stop_streams` ends TCP and TLS earlier: no connection is accepted any more, and each open one ends
+    /// after its pending responses. The tasks of the connections belong to `tasks`.
+    ///
+    /// # Errors
+    /// A part of the server has ended by itself.
+    pub async fn run(
+        self,
+        tasks: TaskTracker,
+        stop_streams: CancellationToken,
+        stop: CancellationToken,
+    ) -> Result<(), RunError> {
+        let Self { shards, streams, listeners, addresses } = self;
+        let inboxes = shards.inboxes();
+        let context = ListenerContext { inboxes: shards.inboxes(), tasks, stop: stop_streams };
+        tokio::select! {
+            () = shards.run(&stop) => if stop.is_cancelled() { Ok(()) } else { Err(RunError::Shard) },
+            // If the listeners are only told to stop, the shards go on.
+            Err(error) = streams.run(context) => Err(RunError::Listener(error)),
+            never = forward_addresses(addresses, &listeners, &inboxes) => match never {},
+        }
+    }
+}
+
+impl TurnConfig {
+    /// The machine's configuration for a server with these addresses.
+    fn with_addresses(self, addresses: &Addresses) -> RelayConfig {
+        let Self { ports, own_listeners, allow, deny } = self;
+        let [ipv4, ipv6] = addresses.relay_ips();
+        for RelayIp { seen, .. } in [ipv4, ipv6].into_iter().flatten() {
+            if addr::classify(seen) != AddressClass::Public {
+                debug!(%seen, "relayed addresses are not public");
+            }
+        }
+        let own_ips = addresses.own_ips();
+        RelayConfig {
+            ipv4,
+            ipv6,
+            ports: Some(ports),
+            own_ips,
+            own_listeners,
+            allow,
+            deny,
+            dont_fragment: true,
+        }
+    }
+}
+
+/// All listeners, with the addresses that they are bound to.
+struct Listeners {
+    udp: Vec<(ListenerRole, SocketAddr)>,
+    streams: Vec<StreamListener>,
+}
+
+impl Listeners {
+    /// The addresses that the machines use while the server has the addresses `now`.
+    fn addresses(&self, now: &Addresses) -> meetpoint_turn::Addresses {
+        let udp = self.udp.iter().map(|(role, addr)| udp::as_seen_from_outside(*role, *addr, now.external));
+        let streams = stream::as_seen_from_outside(&self.streams, now.external);
+        meetpoint_turn::Addresses {
+            listeners: udp.chain(streams.iter().map(|listener| listener.addr)).collect(),
+            relays: now.relay_ips(),
+            own_ips: now.own_ips(),
+        }
+    }
+}
+
+/// Passes each change of the server's addresses on to all shards.
+async fn forward_addresses(
+    mut addresses: watch::Receiver<Addresses>,
+    listeners: &Listeners,
+    inboxes: &Inboxes,
+) -> Infallible {
+    while addresses.changed().await.is_ok() {
+        let now = listeners.addresses(&addresses.borrow_and_update());
+        for inbox in inboxes.iter() {
+            // Sending fails only if the shard's thread has ended, and then the server ends too.
+            let _ = inbox.send(Message::Addresses(Box::new(now.clone()))).await;
+        }
+    }
+    std::future::pending().await
+}

@@ -1,0 +1,158 @@
+//! Receives many datagrams in one system call (`recvmmsg`).
+//!
+//! A listener can be bound to all addresses of the machine. Then the control message IP_PKTINFO (or IPV6_PKTINFO) says to which address a
+//! datagram was sent, so that the response can leave from there.
+
+use std::io::IoSliceMut;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::os::fd::{AsRawFd, BorrowedFd};
+
+use nix::errno::Errno;
+use nix::libc::{in_pktinfo, in6_pktinfo};
+use nix::sys::socket::{ControlMessageOwned, MsgFlags, MultiHeaders, RecvMsg, SockaddrStorage, recvmmsg};
+
+/// Datagrams received by one call. More of them had no measurable effect, and the other sockets would wait longer.
+pub(super) const MAX_DATAGRAMS_PER_CALL: usize = 64;
+/// Room for the longest datagram, since a relayed one must not be cut off.
+const MAX_DATAGRAM_BYTES: usize = 65_536;
+/// The distance from one buffer to the next. Without the extra cache lines all buffers would start in the same set of the
+/// processor's cache.
+const BUFFER_STRIDE_BYTES: usize = MAX_DATAGRAM_BYTES + 3 * 64;
+/// What fits an Ethernet frame; longer datagrams come in fragments.
+const ETHERNET_MTU_BYTES: usize = 1500;
+/// How many datagrams are expected at first. Preparing a header takes about as long as looking up an allocation.
+const MIN_DATAGRAMS_PER_CALL: usize = 8;
+
+/// What has to be known of a socket to receive from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct SocketKind {
+    pub(super) is_ipv6: bool,
+    /// It is bound to all addresses of the machine, and reports to which one a datagram was sent.
+    pub(super) has_local: bool,
+}
+
+impl SocketKind {
+    /// A kind for each set of headers.
+    const ALL: [Self; 4] = [
+        Self { is_ipv6: false, has_local: false },
+        Self { is_ipv6: false, has_local: true },
+        Self { is_ipv6: true, has_local: false },
+        Self { is_ipv6: true, has_local: true },
+    ];
+
+    const fn index(self) -> usize {
+        (self.is_ipv6 as usize) << 1 | self.has_local as usize
+    }
+
+    /// Room for one control message with the address.
+    fn control_space(self) -> Option<Vec<u8>> {
+        match self {
+            Self { has_local: false, .. } => None,
+            Self { is_ipv6: false, .. } => Some(nix::cmsg_space!(in_pktinfo)),
+            Self { is_ipv6: true, .. } => Some(nix::cmsg_space!(in6_pktinfo)),
+        }
+    }
+}
+
+/// The buffers for received datagrams. Beyond the usual length of a datagram their memory is used only if a longer one
+/// comes.
+pub(super) struct Receiver {
+    buffers: Box<[u8]>,
+    /// By [`SocketKind::index`]. The kernel writes the lengths of address and control message into a header, and the next
+    /// one that is received with it would be cut to these. So each kind, which always has the same lengths, has its own set.
+    headers: [MultiHeaders<SockaddrStorage>; 4],
+    batch_len: usize,
+}
+
+impl Receiver {
+    pub(super) fn new() -> Self {
+        let headers =
+            |kind: SocketKind| MultiHeaders::preallocate(MAX_DATAGRAMS_PER_CALL, kind.control_space());
+        let mut buffers = vec![0; MAX_DATAGRAMS_PER_CALL * BUFFER_STRIDE_BYTES].into_boxed_slice();
+        // The memory for usual datagrams is taken now, so that a flood does not increase resident memory.
+        for buffer in buffers.chunks_exact_mut(BUFFER_STRIDE_BYTES) {
+            buffer[..ETHERNET_MTU_BYTES].fill(1);
+        }
+        Self { buffers, headers: SocketKind::ALL.map(headers), batch_len: MIN_DATAGRAMS_PER_CALL }
+    }
+
+    /// Gives `take` the datagrams that wait at a socket, as many as one call receives: the machine's address that each was sent
+    /// to, if the socket reports it, its source and its payload. Returns how many there were.
+    ///
+    /// # Errors
+    /// The socket's pending error, for example a peer's "port unreachable". The socket does not report it again.
+    pub(super) fn receive(
+        &mut self,
+        socket: BorrowedFd<'_>,
+        kind: SocketKind,
+        mut take: impl FnMut(Option<IpAddr>, SocketAddr, &[u8]),
+    ) -> Result<usize, Errno> {
+        let mut slices: Vec<_> = self
+            .buffers
+            .chunks_exact_mut(BUFFER_STRIDE_BYTES)
+            .take(self.batch_len)
+            .map(|buffer| [IoSliceMut::new(&mut buffer[..MAX_DATAGRAM_BYTES])])
+            .collect();
+        let headers = &mut self.headers[kind.index()];
+        let received =
+            match recvmmsg(socket.as_raw_fd(), headers, slices.iter_mut(), MsgFlags::MSG_DONTWAIT, None) {
+                Ok(received) => received,
+                Err(Errno::EAGAIN) => return Ok(0),
+                Err(error) => return Err(error),
+            };
+        let mut count = 0;
+        for message in received {
+            count += 1;
+            let source = message.address.as_ref().and_then(socket_addr);
+            let payload = message.iovs().next().unwrap_or_default();
+            if let Some(source) = source {
+                let local = if kind.has_local { local_address(&message) } else { None };
+                take(local, source, payload);
+            }
+        }
+        self.batch_len = (2 * count).clamp(MIN_DATAGRAMS_PER_CALL, MAX_DATAGRAMS_PER_CALL);
+        Ok(count)
+    }
+}
+
+pub(super) fn socket_addr(address: &SockaddrStorage) -> Option<SocketAddr> {
+    let v4 = address.as_sockaddr_in().map(|v4| SocketAddr::V4(SocketAddrV4::from(*v4)));
+    v4.or_else(|| address.as_sockaddr_in6().map(|v6| SocketAddr::V6(SocketAddrV6::from(*v6))))
+}
+
+/// The machine's address that a datagram was sent to.
+fn local_address(message: &RecvMsg<'_, '_, SockaddrStorage>) -> Option<IpAddr> {
+    message.cmsgs().ok()?.find_map(|control| match control {
+        // For a broadcast this is the address to respond from, and not that of the header.
+        ControlMessageOwned::Ipv4PacketInfo(info) => {
+            Some(Ipv4Addr::from(info.ipi_spec_dst.s_addr.to_ne_bytes()).into())
+        }
+        ControlMessageOwned::Ipv6PacketInfo(info) => {
+            Some(Ipv6Addr::from(info.ipi6_addr.s6_addr)).filter(|ip| !ip.is_multicast()).map(IpAddr::V6)
+        }
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::UdpSocket;
+    use std::os::fd::AsFd;
+
+    use super::*;
+
+    #[test]
+    fn an_ipv6_source_is_read_whole_after_an_ipv4_one() {
+        let mut receiver = Receiver::new();
+        for (bind, is_ipv6) in
+            [("127.0.0.1:0", false), ("[::1]:0", true), ("127.0.0.1:0", false), ("[::1]:0", true)]
+        {
+            let (target, from) = (UdpSocket::bind(bind).unwrap(), UdpSocket::bind(bind).unwrap());
+            from.send_to(b"x", target.local_addr().unwrap()).unwrap();
+            let mut sources = Vec::new();
+            let kind = SocketKind { is_ipv6, has_local: false };
+            receiver.receive(target.as_fd(), kind, |_, source, _| sources.push(source)).unwrap();
+            assert_eq!(sources, [from.local_addr().unwrap()]);
+        }
+    }
+}
