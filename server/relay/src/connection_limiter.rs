@@ -1,5 +1,4 @@
-//! Limits how many connections there are at once, in all and from one source: HTTP connections, and control connections whose
-//! node has not joined yet.
+//! Limits how many connections are open at once, in total and from one source. The listeners of STUN, TURN and HTTP all use it.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -10,7 +9,7 @@ use parking_lot::Mutex;
 
 use crate::source::Source;
 
-/// Limits the number of connections, in all and for each source.
+/// Limits the number of connections, in total and for each [`Source`].
 pub struct ConnectionLimiter {
     max: usize,
     max_per_source: AtomicUsize,
@@ -30,33 +29,48 @@ pub struct ConnectionPermit {
     source: Option<Source>,
 }
 
+/// The limit that leaves no room for another connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum LimitReached {
+    /// The limit for all connections.
+    #[error("too many connections")]
+    Total,
+    /// The limit for the connections of one source.
+    #[error("too many connections of its source")]
+    PerSource,
+}
+
 impl ConnectionLimiter {
-    /// `max` connections in all, and `max_per_source` of one source.
+    /// Allows `max` connections in total, and `max_per_source` from one source.
+    #[must_use]
     pub fn new(max: usize, max_per_source: usize) -> Arc<Self> {
         Arc::new(Self { max, max_per_source: AtomicUsize::new(max_per_source), state: Mutex::default() })
     }
 
-    /// Sets the limit for one source. Present connections are not affected.
+    /// Sets the limit for one source. Open connections are not affected.
     pub fn set_max_per_source(&self, max: usize) {
         self.max_per_source.store(max, Ordering::Relaxed);
     }
 
-    /// A permit, unless a limit is reached. Without a source only the limit for all connections counts.
-    pub fn acquire(self: &Arc<Self>, source: Option<IpAddr>) -> Option<ConnectionPermit> {
+    /// Counts a connection until the permit is dropped. Without a source only the total limit applies.
+    ///
+    /// # Errors
+    /// A limit is reached; nothing is counted.
+    pub fn acquire(self: &Arc<Self>, source: Option<IpAddr>) -> Result<ConnectionPermit, LimitReached> {
         let source = source.map(Source::of);
         let mut state = self.state.lock();
         if state.total >= self.max {
-            return None;
+            return Err(LimitReached::Total);
         }
         if let Some(source) = source {
             let of_source = state.by_source.get(&source).copied().unwrap_or(0);
             if of_source >= self.max_per_source.load(Ordering::Relaxed) {
-                return None;
+                return Err(LimitReached::PerSource);
             }
             state.by_source.insert(source, of_source + 1);
         }
         state.total += 1;
-        Some(ConnectionPermit { limiter: Arc::clone(self), source })
+        Ok(ConnectionPermit { limiter: Arc::clone(self), source })
     }
 }
 
@@ -79,24 +93,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_end_and_come_back() {
-        let limiter = ConnectionLimiter::new(8, 3);
-        let of = |n: u8| limiter.acquire(Some(IpAddr::from([20, 0, n, 1])));
-        let mut places: Vec<ConnectionPermit> = (0..3).filter_map(|_| of(1)).collect();
-        assert_eq!(places.len(), 3);
-        assert!(of(1).is_none());
-        for n in 2..9 {
-            places.extend((0..3).filter_map(|_| of(n)));
-        }
-        assert_eq!(places.len(), 8);
-        assert!(of(9).is_none());
-        assert!(limiter.acquire(None).is_none());
-        places.clear();
-        assert!(of(1).is_some());
-        // Those that are counted only in all are no source's.
-        places.extend((0..8).filter_map(|_| limiter.acquire(None)));
-        assert_eq!(places.len(), 8);
-        places.clear();
+    fn connections_are_counted_by_source_and_in_total() {
+        let limiter = ConnectionLimiter::new(4, 2);
+        let acquire = |ip: &str| limiter.acquire(Some(ip.parse().unwrap()));
+        let mut permits = vec![acquire("2a00::1").unwrap(), acquire("2a00::2").unwrap()];
+        assert_eq!(acquire("2a00::3").err(), Some(LimitReached::PerSource), "one /64 is one source");
+        permits.extend([acquire("20.0.0.1").unwrap(), acquire("20.0.0.1").unwrap()]);
+        assert_eq!(acquire("20.0.0.2").err(), Some(LimitReached::Total));
+        assert_eq!(limiter.acquire(None).err(), Some(LimitReached::Total));
+        permits.pop();
+        assert!(acquire("20.0.0.1").is_ok(), "a dropped permit makes room");
+        permits.clear();
+        permits.extend((0..5).filter_map(|_| limiter.acquire(None).ok()));
+        assert_eq!(permits.len(), 4, "connections without a source count only in total");
+        permits.clear();
         let state = limiter.state.lock();
         assert_eq!((state.total, state.by_source.len()), (0, 0));
     }

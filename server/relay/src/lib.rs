@@ -24,7 +24,7 @@ mod stun_channel;
 mod udp;
 
 pub use addresses::{Addresses, as_seen, has_ipv6, machine_ips};
-pub use connection_limiter::{ConnectionLimiter, ConnectionPermit};
+pub use connection_limiter::{ConnectionLimiter, ConnectionPermit, LimitReached};
 pub use keys::RelayKeys;
 pub use server::{Config, RelayServer, RunError, TurnConfig};
 pub use sockets::{BindConfig, BindError, ListenerAddrs, ListenerKind, Sockets, StreamKind};

@@ -150,7 +150,7 @@ fn admit(app: &App, source: SocketAddr) -> Result<ConnectionPermit, Refusal> {
         let wait_ms = millis(left).max(1);
         return Err(Refusal::new(Code::Shutdown).retry_after_ms(wait_ms).detail("the server is draining"));
     }
-    app.access.joining_connections.acquire(Some(source.ip())).ok_or_else(|| {
+    app.access.joining_connections.acquire(Some(source.ip())).map_err(|_| {
         let wait_ms = millis(app.access.retry_after.next(Instant::now()));
         Refusal::new(Code::ServerFull).retry_after_ms(wait_ms).detail("too many joins at once")
     })

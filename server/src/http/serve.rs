@@ -161,7 +161,7 @@ impl Listener {
             let source = arrival.source;
             // A proxy carries the connections of many clients, so only the total limit applies to it.
             let is_proxy = access.proxies.has(source.ip());
-            let Some(permit) = access.connections.acquire((!is_proxy).then(|| source.ip())) else {
+            let Ok(permit) = access.connections.acquire((!is_proxy).then(|| source.ip())) else {
                 debug!(%source, "too many connections; one was closed unheard");
                 continue;
             };

@@ -1,13 +1,15 @@
-//! Limits the number of connections, in all and from one source.
+//! The limits of STUN and TURN connections: a [`ConnectionLimiter`], and two rules that only these connections need. A source has few TLS
+//! handshakes at once, and a listener has one connection from an address and port at a time.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use meetpoint_turn::ListenerId;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit, LimitReached};
 use crate::source::Source;
 
 /// The most connections at once: as many as the relay's allocations by default, and a reserve for clients without one. Each takes
@@ -22,48 +24,40 @@ const MAX_HANDSHAKES_PER_SOURCE: usize = 32;
 /// Why a connection is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Refused {
-    #[error("too many connections")]
-    Full,
-    #[error("too many connections of its source")]
-    SourceFull,
+    #[error(transparent)]
+    Limit(#[from] LimitReached),
     /// The shard has not yet processed `Closed` of an earlier connection between the same two addresses, and would close this one
     /// instead.
     #[error("an earlier connection from there is still ending")]
     Lingering,
 }
 
-/// The limits.
+/// The most connections at once.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct StreamLimits {
-    pub(super) in_all: usize,
+    pub(super) total: usize,
     pub(super) per_source: usize,
 }
 
 impl Default for StreamLimits {
     fn default() -> Self {
-        Self { in_all: MAX_CONNECTIONS, per_source: MAX_CONNECTIONS_PER_SOURCE }
+        Self { total: MAX_CONNECTIONS, per_source: MAX_CONNECTIONS_PER_SOURCE }
     }
 }
 
-/// Limits the connections, in all and of each source, and the TLS handshakes of each source.
+/// Limits the connections of all listeners, and the TLS handshakes of each source.
 pub(super) struct StreamLimiter {
-    limits: StreamLimits,
-    taken: Mutex<Taken>,
+    connections: Arc<ConnectionLimiter>,
+    /// The sources that have at least one connection.
+    sources: Mutex<HashMap<Source, SourceState>>,
 }
 
-#[derive(Default)]
-struct Taken {
-    count: usize,
-    /// Sources with at least one connection.
-    sources: HashMap<Source, Held>,
-}
-
-struct Held {
+struct SourceState {
     connections: BTreeSet<(ListenerId, SocketAddr)>,
     handshakes: Arc<Semaphore>,
 }
 
-impl Default for Held {
+impl Default for SourceState {
     fn default() -> Self {
         let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES_PER_SOURCE));
         Self { connections: BTreeSet::new(), handshakes }
@@ -75,51 +69,41 @@ pub(super) struct StreamPermit {
     limiter: Arc<StreamLimiter>,
     listener: ListenerId,
     source: SocketAddr,
-    /// The handshake permits of its source.
+    /// The handshake permits of the connection's source.
     pub(super) handshakes: Arc<Semaphore>,
+    _counted: ConnectionPermit,
 }
 
 impl StreamLimiter {
     pub(super) fn new(limits: StreamLimits) -> Arc<Self> {
-        Arc::new(Self { limits, taken: Mutex::default() })
+        let connections = ConnectionLimiter::new(limits.total, limits.per_source);
+        Arc::new(Self { connections, sources: Mutex::default() })
     }
 
-    pub(super) fn take(
+    pub(super) fn acquire(
         self: &Arc<Self>,
         listener: ListenerId,
         source: SocketAddr,
     ) -> Result<StreamPermit, Refused> {
-        let mut taken = self.lock();
-        if taken.count >= self.limits.in_all {
-            return Err(Refused::Full);
-        }
-        let held = taken.sources.entry(Source::of(source.ip())).or_default();
-        // A source without connections is not refused here, so a new entry always gets one.
-        if held.connections.len() >= self.limits.per_source {
-            return Err(Refused::SourceFull);
-        }
-        if !held.connections.insert((listener, source)) {
+        let counted = self.connections.acquire(Some(source.ip()))?;
+        let mut sources = self.sources.lock();
+        let state = sources.entry(Source::of(source.ip())).or_default();
+        if !state.connections.insert((listener, source)) {
             return Err(Refused::Lingering);
         }
-        let handshakes = Arc::clone(&held.handshakes);
-        taken.count += 1;
-        Ok(StreamPermit { limiter: Arc::clone(self), listener, source, handshakes })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Taken> {
-        self.taken.lock()
+        let handshakes = Arc::clone(&state.handshakes);
+        Ok(StreamPermit { limiter: Arc::clone(self), listener, source, handshakes, _counted: counted })
     }
 }
 
 impl Drop for StreamPermit {
     fn drop(&mut self) {
         let source = Source::of(self.source.ip());
-        let mut taken = self.limiter.lock();
-        taken.count -= 1;
-        if let Some(held) = taken.sources.get_mut(&source) {
-            held.connections.remove(&(self.listener, self.source));
-            if held.connections.is_empty() {
-                taken.sources.remove(&source);
+        let mut sources = self.limiter.sources.lock();
+        if let Some(state) = sources.get_mut(&source) {
+            state.connections.remove(&(self.listener, self.source));
+            if state.connections.is_empty() {
+                sources.remove(&source);
             }
         }
     }
@@ -129,25 +113,19 @@ impl Drop for StreamPermit {
 mod tests {
     use super::*;
 
-    const BOUNDS: StreamLimits = StreamLimits { in_all: 4, per_source: 2 };
-
     #[test]
-    fn connections_are_counted_by_source_and_in_all() {
-        let limiter = StreamLimiter::new(BOUNDS);
-        let take = |listener: u8, source: &str| limiter.take(ListenerId(listener), source.parse().unwrap());
-        let refused = |listener, source| take(listener, source).err();
-        let first = take(0, "20.0.0.1:1").unwrap();
-        assert_eq!(refused(0, "20.0.0.1:1"), Some(Refused::Lingering));
-        let second = take(1, "20.0.0.1:1").unwrap();
-        assert_eq!(refused(0, "20.0.0.1:2"), Some(Refused::SourceFull));
-        let third = take(0, "[2a00::1]:1").unwrap();
-        let fourth = take(0, "[2a00::2]:1").unwrap();
-        assert_eq!(refused(0, "20.0.0.2:1"), Some(Refused::Full));
+    fn second_connection_between_the_same_addresses_is_refused() {
+        let limiter = StreamLimiter::new(StreamLimits { total: 2, per_source: 2 });
+        let acquire = |listener| limiter.acquire(ListenerId(listener), "20.0.0.1:1".parse().unwrap());
+        let first = acquire(0).unwrap();
+        assert_eq!(acquire(0).err(), Some(Refused::Lingering));
+        let second = acquire(1).unwrap();
+        assert!(
+            Arc::ptr_eq(&first.handshakes, &second.handshakes),
+            "a source has one set of handshake permits"
+        );
         drop(first);
-        assert_eq!(refused(0, "[2a00::3]:1"), Some(Refused::SourceFull), "one /64 is one source");
-        let fifth = take(0, "[2a00:0:0:1::3]:1").unwrap();
-        drop((second, third, fourth, fifth));
-        let taken = limiter.lock();
-        assert_eq!((taken.count, taken.sources.len()), (0, 0));
+        drop((acquire(0).unwrap(), second));
+        assert!(limiter.sources.lock().is_empty());
     }
 }
