@@ -48,7 +48,7 @@ pub(super) fn arguments(arg: &Arg, key: &str, value: &Value) -> Result<Vec<OsStr
                 return Err("expected a text, a number, true or false, or a list of these");
             }
         };
-        Ok(format!("--{key}={}", in_one_form(arg, trim(&text))).into())
+        Ok(format!("--{key}={}", normalize(arg, trim(&text))).into())
     };
     match value {
         Value::Array(_) if !is_list => Err("expected one value and no list"),
@@ -59,7 +59,7 @@ pub(super) fn arguments(arg: &Arg, key: &str, value: &Value) -> Result<Vec<OsStr
 
 /// The value as the flag's parser takes it: a list with nothing but commas between its entries, and `true` or `false` for
 /// what people also write for these.
-pub(super) fn in_one_form<'a>(arg: &Arg, text: &'a str) -> Cow<'a, str> {
+pub(super) fn normalize<'a>(arg: &Arg, text: &'a str) -> Cow<'a, str> {
     if let Some(delimiter) = arg.get_value_delimiter() {
         let entries = text.split([delimiter, '\n']).map(trim).filter(|entry| !entry.is_empty());
         return entries.collect::<Vec<_>>().join(&delimiter.to_string()).into();

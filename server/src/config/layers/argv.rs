@@ -1,0 +1,59 @@
+//! Cleans up a command line before it is parsed: removes white space around values, and flags whose value is empty.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+
+use clap::{Arg, ArgAction, Command};
+use meetpoint_proto::text::trim;
+
+/// The cleaned command line. Arguments after `--` belong to another program and stay as they are.
+pub(super) fn normalize(command: &Command, argv: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let mut is_ours = true;
+    let trimmed = argv.into_iter().map(|word| {
+        is_ours &= word != "--";
+        if is_ours { trimmed(word) } else { word }
+    });
+    without_empty(command, trimmed.collect())
+}
+
+/// Removes white space around a word, and around the value of `--flag=value`.
+fn trimmed(word: OsString) -> OsString {
+    let Some(text) = word.to_str().map(trim) else { return word };
+    match text.split_once('=') {
+        Some((flag, value)) if flag.starts_with("--") => format!("{flag}={}", trim(value)).into(),
+        _ => text.into(),
+    }
+}
+
+/// The words without flags that have an empty value: compose files write `--external-ip=${EXTERNAL_IP}`.
+fn without_empty(command: &Command, argv: Vec<OsString>) -> Vec<OsString> {
+    let mut valued = BTreeSet::new();
+    valued_flags(command, &mut valued);
+    let end = argv.iter().position(|word| word == "--").unwrap_or(argv.len());
+    let mut words = argv.into_iter().enumerate().peekable();
+    let mut kept = Vec::new();
+    while let Some((at, word)) = words.next() {
+        let flag = word.to_str().and_then(|word| word.strip_prefix("--")).filter(|_| at < end);
+        let (name, value) = match flag.map(|flag| flag.split_once('=').ok_or(flag)) {
+            Some(Ok((name, value))) => (name, Some(value)),
+            Some(Err(name)) => (name, None),
+            None => ("", None),
+        };
+        let is_valued = valued.contains(name);
+        if is_valued && value == Some("") {
+            continue;
+        }
+        if is_valued && value.is_none() && words.next_if(|(_, next)| next.is_empty()).is_some() {
+            continue;
+        }
+        kept.push(word);
+    }
+    kept
+}
+
+/// The long names of all flags that take a value.
+fn valued_flags<'a>(command: &'a Command, names: &mut BTreeSet<&'a str>) {
+    let is_valued = |arg: &&Arg| matches!(arg.get_action(), ArgAction::Set | ArgAction::Append);
+    names.extend(command.get_arguments().filter(is_valued).filter_map(Arg::get_long));
+    command.get_subcommands().for_each(|command| valued_flags(command, names));
+}
