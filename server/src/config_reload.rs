@@ -121,7 +121,7 @@ pub(crate) struct ConfigReloader {
     source: Mutex<Option<ConfigSource>>,
     state: Mutex<State>,
     /// Held during a reload, so that there is one at a time.
-    turn: tokio::sync::Mutex<()>,
+    reloading: tokio::sync::Mutex<()>,
 }
 
 struct State {
@@ -156,7 +156,7 @@ impl ConfigReloader {
             service,
             source: Mutex::default(),
             state: Mutex::new(state),
-            turn: tokio::sync::Mutex::default(),
+            reloading: tokio::sync::Mutex::default(),
         }
     }
 
@@ -187,7 +187,7 @@ impl ConfigReloader {
         actor: Actor,
         targets: &Targets<'_>,
     ) -> Result<Changes, ConfigReloadError> {
-        let _turn = self.turn.lock().await;
+        let _reloading = self.reloading.lock().await;
         let this = Arc::clone(self);
         // The files may be on a slow disk.
         let checked = tokio::task::spawn_blocking(move || this.check()).await;
@@ -296,13 +296,24 @@ fn policy(config: &ServeConfig) -> Option<RelayPolicy> {
 
 #[cfg(test)]
 mod tests {
+    use clap::{Args, Command};
+
     use super::*;
-    use crate::config::Origin;
+    use crate::config::{Origin, ServeArgs};
 
     fn setting(name: &str, value: &str) -> Setting {
         let values = vec![value.to_owned()];
         let (name, origin) = (name.to_owned(), Origin::Default);
         Setting { name, heading: None, env: None, values, is_secret: false, origin }
+    }
+
+    /// A flag that is renamed without this list would silently begin to need a restart. `--log-level` belongs to the binary, whose tests reload it.
+    #[test]
+    fn reloadable_flags_exist() {
+        let command = ServeArgs::augment_args(Command::new("serve"));
+        for name in RELOADABLE_FLAGS.into_iter().filter(|name| *name != LOG_LEVEL) {
+            assert!(command.get_arguments().any(|arg| arg.get_long() == Some(name)), "there is no --{name}");
+        }
     }
 
     #[test]

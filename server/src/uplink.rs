@@ -5,6 +5,17 @@ use std::net::IpAddr;
 
 use meetpoint_proto::{AddressClass, addr};
 
+/// The positions of three columns in a routing table of `/proc/net`.
+#[derive(Clone, Copy)]
+struct RouteColumns {
+    interface: usize,
+    destination: usize,
+    mask: usize,
+}
+
+const IPV4_COLUMNS: RouteColumns = RouteColumns { interface: 0, destination: 1, mask: 7 };
+const IPV6_COLUMNS: RouteColumns = RouteColumns { interface: 9, destination: 0, mask: 1 };
+
 /// At most one address of each family, of an interface with a default route if there is one, and rather a public one. A private
 /// IPv6 address is none: no peer outside reaches it, and no NAT leads to it.
 pub(crate) fn uplink_ips() -> Vec<IpAddr> {
@@ -27,19 +38,19 @@ pub(crate) fn uplink_ips() -> Vec<IpAddr> {
 /// The interfaces with a default route.
 fn uplinks() -> Vec<String> {
     let (ipv4, ipv6) = (read_to_string("/proc/net/route"), read_to_string("/proc/net/ipv6_route"));
-    let mut names = default_routes(&ipv4.unwrap_or_default(), 0, (1, 7));
-    names.extend(default_routes(&ipv6.unwrap_or_default(), 9, (0, 1)));
+    let mut names = default_routes(&ipv4.unwrap_or_default(), IPV4_COLUMNS);
+    names.extend(default_routes(&ipv6.unwrap_or_default(), IPV6_COLUMNS));
     names
 }
 
 /// The names in one column, of the lines where the columns of destination and mask are zero. The loopback interface has such
 /// lines for what is unreachable.
-fn default_routes(table: &str, name: usize, zeros: (usize, usize)) -> Vec<String> {
+fn default_routes(table: &str, at: RouteColumns) -> Vec<String> {
     let is_zero = |column: &str| column.bytes().all(|digit| digit == b'0');
     let route = |line: &str| {
         let columns: Vec<&str> = line.split_whitespace().collect();
-        let is_default = is_zero(columns.get(zeros.0)?) && is_zero(columns.get(zeros.1)?);
-        columns.get(name).filter(|name| is_default && **name != "lo").map(|name| (*name).to_owned())
+        let is_default = is_zero(columns.get(at.destination)?) && is_zero(columns.get(at.mask)?);
+        columns.get(at.interface).filter(|name| is_default && **name != "lo").map(|name| (*name).to_owned())
     };
     table.lines().filter_map(route).collect()
 }
@@ -53,13 +64,13 @@ mod tests {
         let ipv4 = "Iface\tDestination\tGateway\tFlags\tRefCnt\tUse\tMetric\tMask\tMTU\tWindow\tIRTT\n\
                     eth0\t00000000\t0100A8C0\t0003\t0\t0\t100\t00000000\t0\t0\t0\n\
                     docker0\t000011AC\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0\n";
-        assert_eq!(default_routes(ipv4, 0, (1, 7)), ["eth0"]);
+        assert_eq!(default_routes(ipv4, IPV4_COLUMNS), ["eth0"]);
         let zeros = "0".repeat(32);
         let line = |to: &str, len: &str, name: &str| {
             format!("{to} {len} {zeros} 00 {zeros} 00000400 00000001 00000000 00000003 {name}\n")
         };
         let net = format!("2a00{}", "0".repeat(28));
         let ipv6 = [line(&net, "40", "eth0"), line(&zeros, "00", "wan0"), line(&zeros, "00", "lo")].concat();
-        assert_eq!(default_routes(&ipv6, 9, (0, 1)), ["wan0"]);
+        assert_eq!(default_routes(&ipv6, IPV6_COLUMNS), ["wan0"]);
     }
 }
