@@ -25,7 +25,7 @@ use crate::warning::Warning;
 /// How often to see whether the machine still has the relay's addresses: it costs a socket each time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Checks in a row that an address has to be missing for.
-const MISSED_CHECKS: u32 = 3;
+const MAX_MISSED_CHECKS: u32 = 3;
 /// How often the public address is looked up. Dynamic DNS has a time to live of a minute, as a rule, and the system's resolver
 /// observes it.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
@@ -173,7 +173,7 @@ impl AddressWatch {
             sleep(CHECK_INTERVAL).await;
             let missing = self.0.now.borrow().relay.iter().copied().find(|ip| try_bind(*ip).is_err());
             missed = if missing.is_some() { missed + 1 } else { 0 };
-            if missing.is_some() && missed < MISSED_CHECKS {
+            if missing.is_some() && missed < MAX_MISSED_CHECKS {
                 continue;
             }
             if missing.is_some() && self.0.finds_relay {

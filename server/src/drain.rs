@@ -6,7 +6,7 @@
 //!
 //! An allocation outlives its node's control connection. A node that has moved keeps using its allocation until other
 //! paths replace it, and a node that died never deletes its own. So allocations of members that are gone are waited
-//! for only while they relay packets ([`Remains`]). Clients with the operator's own credentials have no control
+//! for only while they relay packets ([`LeftoverAllocations`]). Clients with the operator's own credentials have no control
 //! connection that would show whether they are gone; their allocations are waited for as long as they are refreshed.
 
 use std::collections::BTreeMap;
@@ -27,24 +27,24 @@ use crate::config_reload::ConfigReloader;
 /// How often the number of members and allocations is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the use of allocations is checked, for which every shard has to list them.
-const REMAINS_INTERVAL: Duration = Duration::from_secs(1);
+const LEFTOVER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// With more allocations than this, the server is not empty, and their use is not checked.
-const MAX_REMAINS: usize = 1024;
+const MAX_LEFTOVER_ALLOCATIONS: usize = 1024;
 /// An allocation that has relayed nothing for this long is unused: nodes check even an idle path more often.
 const UNUSED_AFTER: Duration = Duration::from_secs(30);
 /// With a short drain timeout, this fraction of it is used instead of [`UNUSED_AFTER`].
-const UNUSED_AFTER_FRACTION: u32 = 4;
+const UNUSED_AFTER_DIVISOR: u32 = 4;
 
 /// Starts draining, and tells whether it has started. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Drain {
     timeout: Duration,
-    until: Arc<watch::Sender<Option<Until>>>,
+    until: Arc<watch::Sender<Option<Deadline>>>,
 }
 
 /// A deadline by the monotonic and by the wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Until {
+pub(crate) struct Deadline {
     pub(crate) at: Instant,
     pub(crate) unix_ms: i64,
 }
@@ -61,10 +61,10 @@ impl Drain {
     }
 
     /// Starts draining with a timeout of its own, unless it has started already. Returns the deadline.
-    pub(crate) fn begin_within(&self, timeout: Option<Duration>) -> Until {
+    pub(crate) fn begin_within(&self, timeout: Option<Duration>) -> Deadline {
         let timeout = timeout.unwrap_or(self.timeout);
         let unix_ms = UnixMs::now().plus(timeout).0;
-        let ordered = Until { at: Instant::now() + timeout, unix_ms };
+        let ordered = Deadline { at: Instant::now() + timeout, unix_ms };
         self.until.send_if_modified(|until| {
             let is_first = until.is_none();
             until.get_or_insert(ordered);
@@ -74,7 +74,7 @@ impl Drain {
     }
 
     /// The deadline, if draining has started.
-    pub(crate) fn until(&self) -> Option<Until> {
+    pub(crate) fn until(&self) -> Option<Deadline> {
         *self.until.borrow()
     }
 
@@ -84,7 +84,7 @@ impl Drain {
     }
 
     /// Waits until draining starts.
-    async fn started(&self) -> Until {
+    async fn started(&self) -> Deadline {
         let mut orders = self.until.subscribe();
         loop {
             if let Some(until) = *orders.borrow_and_update() {
@@ -120,9 +120,9 @@ impl Draining {
         if self.broker.tell(vec![Input::Drain { until: until.at }]).await.is_err() {
             return;
         }
-        let mut remains = Remains::new(until.at.saturating_duration_since(Instant::now()));
+        let mut leftovers = LeftoverAllocations::new(until.at.saturating_duration_since(Instant::now()));
         loop {
-            if let Some(unused_allocations) = self.is_empty(&mut remains).await {
+            if let Some(unused_allocations) = self.is_empty(&mut leftovers).await {
                 return info!(unused_allocations, "drained: no node is connected any more");
             }
             let next = until.at.min(Instant::now() + CHECK_INTERVAL);
@@ -137,16 +137,17 @@ impl Draining {
     }
 
     /// If the server is empty, the number of unused allocations that are left.
-    async fn is_empty(&self, remains: &mut Remains) -> Option<usize> {
+    async fn is_empty(&self, leftovers: &mut LeftoverAllocations) -> Option<usize> {
         let members = self.broker.query(|broker| broker.classes().count()).await.unwrap_or(0);
         let machines = self.machines.states().await.unwrap_or_default();
         let allocations = machines.iter().map(|machine| machine.allocations).sum();
         let now = Instant::now();
         match (members, allocations) {
             (0, 0) => Some(0),
-            (0, 1..=MAX_REMAINS) if remains.is_due(now) => {
-                let listed = self.machines.allocations(None, MAX_REMAINS).await.unwrap_or_default();
-                remains.are_unused(now, &listed).then_some(allocations)
+            (0, 1..=MAX_LEFTOVER_ALLOCATIONS) if leftovers.is_due(now) => {
+                let listed =
+                    self.machines.allocations(None, MAX_LEFTOVER_ALLOCATIONS).await.unwrap_or_default();
+                leftovers.are_unused(now, &listed).then_some(allocations)
             }
             _ => None,
         }
@@ -155,20 +156,20 @@ impl Draining {
 
 /// The allocations that members have left behind.
 #[derive(Debug)]
-struct Remains {
+struct LeftoverAllocations {
     /// An allocation that has relayed nothing for this long is unused.
-    quiet: Duration,
+    unused_after: Duration,
     next_check: Option<Instant>,
     /// For each allocation, the packets it has relayed, and when that number last changed.
-    seen: BTreeMap<u64, (u64, Instant)>,
+    traffic: BTreeMap<u64, (u64, Instant)>,
 }
 
-impl Remains {
+impl LeftoverAllocations {
     fn new(timeout: Duration) -> Self {
         Self {
-            quiet: UNUSED_AFTER.min(timeout / UNUSED_AFTER_FRACTION),
+            unused_after: UNUSED_AFTER.min(timeout / UNUSED_AFTER_DIVISOR),
             next_check: None,
-            seen: BTreeMap::new(),
+            traffic: BTreeMap::new(),
         }
     }
 
@@ -178,16 +179,17 @@ impl Remains {
 
     /// Notes what each allocation has relayed. True if all of them belong to members and none is in use.
     fn are_unused(&mut self, now: Instant, allocations: &[AllocationSnapshot]) -> bool {
-        self.next_check = Some(now + REMAINS_INTERVAL.min(self.quiet));
-        self.seen.retain(|id, _| allocations.iter().any(|allocation| allocation.id == *id));
+        self.next_check = Some(now + LEFTOVER_CHECK_INTERVAL.min(self.unused_after));
+        self.traffic.retain(|id, _| allocations.iter().any(|allocation| allocation.id == *id));
         let mut are_unused = true;
         for allocation in allocations {
             let relayed = allocation.to_peer.packets.wrapping_add(allocation.to_client.packets);
-            let seen = self.seen.entry(allocation.id).or_insert((relayed, now));
-            if seen.0 != relayed {
-                *seen = (relayed, now);
+            let traffic = self.traffic.entry(allocation.id).or_insert((relayed, now));
+            if traffic.0 != relayed {
+                *traffic = (relayed, now);
             }
-            are_unused &= is_node_user(&allocation.user) && now.duration_since(seen.1) >= self.quiet;
+            are_unused &=
+                is_node_user(&allocation.user) && now.duration_since(traffic.1) >= self.unused_after;
         }
         are_unused
     }
@@ -219,13 +221,13 @@ mod tests {
     /// all are found unused.
     fn check(timeout_s: u64, users: &[(&str, u64)], expect: Option<u64>) {
         let begun = Instant::now();
-        let mut remains = Remains::new(Duration::from_secs(timeout_s));
+        let mut leftovers = LeftoverAllocations::new(Duration::from_secs(timeout_s));
         let is_unused = |second: &u64| {
             let now = begun + S * u32::try_from(*second).unwrap();
             let allocation =
                 |(id, (user, until)): (usize, &(&str, u64))| allocation(id as u64, user, *until.min(second));
             let allocations: Vec<_> = users.iter().enumerate().map(allocation).collect();
-            remains.is_due(now) && remains.are_unused(now, &allocations)
+            leftovers.is_due(now) && leftovers.are_unused(now, &allocations)
         };
         assert_eq!((0..timeout_s).find(is_unused), expect, "{users:?} within {timeout_s} s");
     }

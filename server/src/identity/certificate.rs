@@ -15,7 +15,7 @@ use crate::warning::CertificateWarning;
 /// The longest time before its end at which a certificate should have been renewed. Renewal tools do it earlier.
 const MAX_NOTICE_S: u64 = 21 * 24 * 3600;
 /// For short-lived certificates: the same as a part of the time for which they are valid.
-const NOTICE_PART: u64 = 4;
+const NOTICE_DIVISOR: u64 = 4;
 
 /// The object identifier id-ad-caIssuers in DER (RFC 5280, section 4.2.2.1).
 const CA_ISSUERS: [u8; 10] = [0x06, 0x08, 0x2B, 0x06, 0x01, 0x05, 0x05, 0x07, 0x30, 0x02];
@@ -56,7 +56,7 @@ impl Validity {
     pub(super) fn warning(self, now: UnixMs) -> Option<CertificateWarning> {
         let Self { not_before_s, not_after_s } = self;
         let now_s = now.unsigned() / 1000;
-        let notice_s = MAX_NOTICE_S.min(not_after_s.saturating_sub(not_before_s) / NOTICE_PART);
+        let notice_s = MAX_NOTICE_S.min(not_after_s.saturating_sub(not_before_s) / NOTICE_DIVISOR);
         if now_s < not_before_s {
             Some(CertificateWarning::NotYetValid(Duration::from_secs(not_before_s - now_s)))
         } else if now_s > not_after_s {

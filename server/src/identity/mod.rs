@@ -41,9 +41,9 @@ pub(crate) use reload::{Reloader, repin};
 /// The current certificate and key, and their files.
 pub(crate) struct Identity {
     files: TlsFiles,
-    current: RwLock<Current>,
+    current: RwLock<LoadedCertificate>,
     /// The stamps of the files when they were last read.
-    seen: Mutex<[Option<Stamp>; 2]>,
+    last_read: Mutex<[Option<FileStamp>; 2]>,
     /// Why the files that are there now are not in use.
     refused: Mutex<Option<String>>,
     /// Where browsers and programs reach the server. The operator's certificate should be for it.
@@ -51,7 +51,7 @@ pub(crate) struct Identity {
 }
 
 /// Certificate and key, ready for use.
-struct Current {
+struct LoadedCertificate {
     certified: Arc<CertifiedKey>,
     /// SHA-256 over the certificate's SubjectPublicKeyInfo.
     fingerprint: Fingerprint,
@@ -61,7 +61,7 @@ struct Current {
 
 /// The metadata of a file that changes when the file is written or replaced, or gets another owner or mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Stamp {
+struct FileStamp {
     device: u64,
     inode: u64,
     len: u64,
@@ -120,7 +120,7 @@ pub enum IdentityError {
 }
 
 /// The file at fault, with the cause.
-enum Fault {
+enum FileFault {
     Cert(String),
     Key(String),
 }
@@ -128,16 +128,18 @@ enum Fault {
 impl Identity {
     /// The operator's certificate.
     pub(crate) fn load(files: &TlsFiles) -> Result<Self, ConfigError> {
-        let seen = stamps(files);
+        let last_read = stamps(files);
         let read = |flag, path: &Path| {
             pem::read(path).map_err(|source| ConfigError::File { flag, path: path.into(), source })
         };
         let (cert, key) = (read("--tls-cert", &files.cert)?, read("--tls-key", &files.key)?);
         let current = assemble(&cert, &key).map_err(|fault| match fault {
-            Fault::Cert(reason) => ConfigError::Tls { flag: "--tls-cert", path: files.cert.clone(), reason },
-            Fault::Key(reason) => ConfigError::Tls { flag: "--tls-key", path: files.key.clone(), reason },
+            FileFault::Cert(reason) => {
+                ConfigError::Tls { flag: "--tls-cert", path: files.cert.clone(), reason }
+            }
+            FileFault::Key(reason) => ConfigError::Tls { flag: "--tls-key", path: files.key.clone(), reason },
         })?;
-        Ok(Self::new(files.clone(), current, seen))
+        Ok(Self::new(files.clone(), current, last_read))
     }
 
     /// The self-signed certificate of the data directory. It is generated if there is none.
@@ -151,18 +153,18 @@ impl Identity {
             }
         }
         let files = TlsFiles { cert: data.file(TLS_CERT), key: data.file(TLS_KEY) };
-        let seen = stamps(&files);
+        let last_read = stamps(&files);
         let (cert, key) = (data.read(TLS_CERT)?.unwrap_or_default(), data.read(TLS_KEY)?.unwrap_or_default());
         let current = assemble(&cert, &key).map_err(|fault| match fault {
-            Fault::Cert(reason) => stored(data, TLS_CERT, reason),
-            Fault::Key(reason) => stored(data, TLS_KEY, reason),
+            FileFault::Cert(reason) => stored(data, TLS_CERT, reason),
+            FileFault::Key(reason) => stored(data, TLS_KEY, reason),
         })?;
-        Ok(Self::new(files, current, seen))
+        Ok(Self::new(files, current, last_read))
     }
 
-    fn new(files: TlsFiles, current: Current, seen: [Option<Stamp>; 2]) -> Self {
-        let (current, seen) = (RwLock::new(current), Mutex::new(seen));
-        Self { files, current, seen, refused: Mutex::default(), host: OnceLock::new() }
+    fn new(files: TlsFiles, current: LoadedCertificate, last_read: [Option<FileStamp>; 2]) -> Self {
+        let (current, last_read) = (RwLock::new(current), Mutex::new(last_read));
+        Self { files, current, last_read, refused: Mutex::default(), host: OnceLock::new() }
     }
 
     /// TLS 1.2 and 1.3 with the certificate that is current at each handshake. A client whose ALPN list has none of
@@ -194,7 +196,7 @@ impl Identity {
     /// Reads the files again, and uses the new certificate and key if they match.
     pub(crate) fn reload(&self) -> Result<Reloaded, ReloadError> {
         // Stamped before reading: a file that changes meanwhile differs from its stamp at the next check.
-        *self.seen.lock() = stamps(&self.files);
+        *self.last_read.lock() = stamps(&self.files);
         let next = self.read_again();
         let refusal = next.as_ref().err().map(ToString::to_string);
         *self.refused.lock() = refusal;
@@ -229,15 +231,16 @@ impl Identity {
         let current = self.current.read();
         let own = current.certified.cert.first();
         let is_for = |host: &&Host| own.is_some_and(|own| certificate::is_for(own, host));
-        let stranger = self.host.get().filter(|host| !is_for(host)).cloned();
+        let other_name = self.host.get().filter(|host| !is_for(host)).cloned();
         let of_time = current.validity.and_then(|validity| validity.warning(now));
         let refused = refused.map(CertificateWarning::Unusable);
-        let alone = certificate::lacks_issuer(&current.certified.cert).then_some(CertificateWarning::NoChain);
+        let no_chain =
+            certificate::lacks_issuer(&current.certified.cert).then_some(CertificateWarning::NoChain);
         of_time
             .into_iter()
             .chain(refused)
-            .chain(alone)
-            .chain(stranger.map(CertificateWarning::OtherName))
+            .chain(no_chain)
+            .chain(other_name.map(CertificateWarning::OtherName))
             .map(Warning::Certificate)
             .collect()
     }
@@ -247,18 +250,18 @@ impl Identity {
         self.read_again().map(drop)
     }
 
-    fn read_again(&self) -> Result<Current, ReloadError> {
+    fn read_again(&self) -> Result<LoadedCertificate, ReloadError> {
         let cert = read(&self.files.cert)?;
         let key = read(&self.files.key)?;
         assemble(&cert, &key).map_err(|fault| match fault {
-            Fault::Cert(reason) => ReloadError { path: self.files.cert.clone(), reason },
-            Fault::Key(reason) => ReloadError { path: self.files.key.clone(), reason },
+            FileFault::Cert(reason) => ReloadError { path: self.files.cert.clone(), reason },
+            FileFault::Key(reason) => ReloadError { path: self.files.key.clone(), reason },
         })
     }
 
     /// True if a file has changed since it was last read.
     fn is_outdated(&self) -> bool {
-        *self.seen.lock() != stamps(&self.files)
+        *self.last_read.lock() != stamps(&self.files)
     }
 }
 
@@ -275,10 +278,10 @@ impl std::fmt::Debug for Identity {
     }
 }
 
-fn stamps(files: &TlsFiles) -> [Option<Stamp>; 2] {
+fn stamps(files: &TlsFiles) -> [Option<FileStamp>; 2] {
     [&files.cert, &files.key].map(|path| {
         let meta = fs::metadata(path).ok()?;
-        Some(Stamp {
+        Some(FileStamp {
             device: meta.dev(),
             inode: meta.ino(),
             len: meta.len(),
@@ -314,7 +317,7 @@ fn make(data: &DataDir) -> Result<(), IdentityError> {
 }
 
 /// Why a certificate can't be used with the key.
-fn misfit(error: &rustls::Error) -> String {
+fn mismatch_reason(error: &rustls::Error) -> String {
     let why = match error {
         rustls::Error::InconsistentKeys(_) => "does not match the key",
         // What `openssl x509 -req` makes without extensions.
@@ -326,15 +329,15 @@ fn misfit(error: &rustls::Error) -> String {
 }
 
 /// Parses certificate and key, and checks that they match.
-fn assemble(cert: &str, key: &str) -> Result<Current, Fault> {
-    let mut chain = pem::certificates(cert).map_err(Fault::Cert)?;
-    let key = pem::private_key(key).map_err(Fault::Key)?;
+fn assemble(cert: &str, key: &str) -> Result<LoadedCertificate, FileFault> {
+    let mut chain = pem::certificates(cert).map_err(FileFault::Cert)?;
+    let key = pem::private_key(key).map_err(FileFault::Key)?;
     let signer = default_provider().key_provider.load_private_key(key);
     let kinds = "not a key that TLS can use here: RSA with 2048 to 4096 bits, ECDSA with the named curve P-256 or P-384, or Ed25519";
-    let signer = signer.map_err(|_| Fault::Key(kinds.to_owned()))?;
+    let signer = signer.map_err(|_| FileFault::Key(kinds.to_owned()))?;
     let public_key = signer.public_key();
     let public_key =
-        public_key.ok_or_else(|| Fault::Key("this kind of key has no public half".to_owned()))?;
+        public_key.ok_or_else(|| FileFault::Key("this kind of key has no public half".to_owned()))?;
     // The server's own certificate comes first (RFC 8446, section 4.4.2), but people join the files in any order.
     let has_key = |cert: &CertificateDer<'static>| {
         CertifiedKey::new(vec![cert.clone()], Arc::clone(&signer)).keys_match().is_ok()
@@ -345,7 +348,7 @@ fn assemble(cert: &str, key: &str) -> Result<Current, Fault> {
     let validity = chain.first().and_then(Validity::of);
     // This compares the certificate's SubjectPublicKeyInfo with the key's, so the fingerprint below is that of both.
     let certified = CertifiedKey::new(chain, Arc::clone(&signer));
-    certified.keys_match().map_err(|error| Fault::Cert(misfit(&error)))?;
+    certified.keys_match().map_err(|error| FileFault::Cert(mismatch_reason(&error)))?;
     let fingerprint = Fingerprint::from_bytes(Sha256::digest(&public_key).into());
-    Ok(Current { certified: Arc::new(certified), fingerprint, validity })
+    Ok(LoadedCertificate { certified: Arc::new(certified), fingerprint, validity })
 }

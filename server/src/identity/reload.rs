@@ -26,13 +26,13 @@ pub(crate) struct Reloader {
 impl Reloader {
     /// Runs until `stop`.
     pub(crate) async fn run(self, stop: CancellationToken) {
-        let mut told: Vec<String> = Vec::new();
-        let mut looks = interval(WATCH_INTERVAL);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut logged: Vec<String> = Vec::new();
+        let mut ticks = interval(WATCH_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
-                _ = looks.tick() => {}
+                _ = ticks.tick() => {}
             }
             let (identity, data) = (Arc::clone(&self.identity), Arc::clone(&self.data));
             // The files may be on a slow disk.
@@ -41,23 +41,23 @@ impl Reloader {
                 if identity.is_outdated()
                     && let Ok(reloaded) = identity.reload()
                 {
-                    tell(reloaded, &data);
+                    log_change(reloaded, &data);
                 }
                 identity.warnings(UnixMs::now())
             };
             let Ok(warnings) = tokio::task::spawn_blocking(work).await else { return };
             // The number of days in a text has it logged daily.
             let texts: Vec<String> = warnings.iter().map(ToString::to_string).collect();
-            for (warning, text) in warnings.iter().zip(&texts).filter(|(_, text)| !told.contains(text)) {
+            for (warning, text) in warnings.iter().zip(&texts).filter(|(_, text)| !logged.contains(text)) {
                 warn!(code = warning.code(), "{text}");
             }
-            told = texts;
+            logged = texts;
         }
     }
 }
 
 /// Logs what has changed.
-fn tell(reloaded: Reloaded, data: &DataDir) {
+fn log_change(reloaded: Reloaded, data: &DataDir) {
     match reloaded {
         Reloaded::Same => {}
         Reloaded::Renewed => info!("the certificate was renewed; new connections get the new one"),
@@ -133,7 +133,7 @@ mod tests {
     }
 
     /// Made by `openssl x509 -req` without extensions, and its key, which is of no other use.
-    const OF_VERSION_1: [&str; 2] = [
+    const VERSION_1_PAIR: [&str; 2] = [
         "-----BEGIN CERTIFICATE-----\n\
          MIIBJDCBywIUR305k8l7sH1LBBvhru/kfK3Q/A4wCgYIKoZIzj0EAwIwFDESMBAG\n\
          A1UEAwwJbG9jYWxob3N0MCAXDTI2MTIyNDE3MDM0OFoYDzIxMjYxMTMwMTcwMzQ4\n\
@@ -154,7 +154,7 @@ mod tests {
     fn a_certificate_of_version_1_is_not_said_to_have_another_key() {
         let dir = tempfile::tempdir().unwrap();
         let files = TlsFiles { cert: dir.path().join("cert.pem"), key: dir.path().join("key.pem") };
-        for (file, text) in [&files.cert, &files.key].into_iter().zip(OF_VERSION_1) {
+        for (file, text) in [&files.cert, &files.key].into_iter().zip(VERSION_1_PAIR) {
             std::fs::write(file, text).unwrap();
         }
         let error = Identity::load(&files).unwrap_err().to_string();

@@ -23,13 +23,13 @@ use prometheus_client::registry::{Registry, Unit};
 use super::nat;
 
 /// Labels and their values.
-pub(super) type Words<const N: usize> = [(&'static str, &'static str); N];
+pub(super) type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 type Histograms<L> = Family<L, Histogram, fn() -> Histogram>;
 
 /// Durations of the registry's operations.
 #[derive(Clone)]
-pub(crate) struct SqliteTimes(Histograms<Words<1>>);
+pub(crate) struct SqliteTimes(Histograms<Labels<1>>);
 
 /// An operation of the registry.
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +43,7 @@ pub(crate) enum SqliteOp {
 }
 
 impl SqliteOp {
-    const fn labels(self) -> Words<1> {
+    const fn labels(self) -> Labels<1> {
         let op = match self {
             Self::Read => "read",
             Self::Write => "write",
@@ -113,9 +113,9 @@ impl StreamLag {
 /// Joins and introductions.
 #[derive(Clone)]
 pub(crate) struct Meetings {
-    joins: Family<Words<2>, Counter>,
+    joins: Family<Labels<2>, Counter>,
     introductions: Counter,
-    outcomes: Family<Words<3>, Counter>,
+    outcomes: Family<Labels<3>, Counter>,
     direct_after: Histogram,
 }
 
@@ -142,13 +142,13 @@ impl Default for Meetings {
     }
 }
 
-const JOINED: Words<2> = [("outcome", "joined"), ("code", "none")];
+const JOINED: Labels<2> = [("outcome", "joined"), ("code", "none")];
 
-const fn rejected(code: Code) -> Words<2> {
+const fn rejected(code: Code) -> Labels<2> {
     [("outcome", "rejected"), ("code", code.as_str())]
 }
 
-const fn ended([nat, peer_nat]: [&'static str; 2], outcome: &'static str) -> Words<3> {
+const fn ended([nat, peer_nat]: [&'static str; 2], outcome: &'static str) -> Labels<3> {
     [("nat", nat), ("peer_nat", peer_nat), ("outcome", outcome)]
 }
 

@@ -8,16 +8,16 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-use super::instruments::Words;
+use super::instruments::Labels;
 
 /// Registers a family of counters. Numbers with the same labels are added up.
 fn counters<const N: usize>(
     registry: &mut Registry,
     name: &str,
     help: &str,
-    numbers: impl IntoIterator<Item = (Words<N>, u64)>,
+    numbers: impl IntoIterator<Item = (Labels<N>, u64)>,
 ) {
-    let family = Family::<Words<N>, Counter>::default();
+    let family = Family::<Labels<N>, Counter>::default();
     for (labels, number) in numbers {
         family.get_or_create(&labels).inc_by(number);
     }
@@ -68,7 +68,7 @@ pub(super) fn register(registry: &mut Registry, machines: &[ShardState]) {
     registry.register("relay_allocations", "Current allocations", allocations);
 }
 
-fn successes(all: &Counters) -> [(Words<1>, u64); 5] {
+fn successes(all: &Counters) -> [(Labels<1>, u64); 5] {
     let relay = &all.relay;
     [
         ([("method", "binding")], all.binding.anonymous + all.binding.authenticated),
@@ -79,7 +79,7 @@ fn successes(all: &Counters) -> [(Words<1>, u64); 5] {
     ]
 }
 
-fn errors(all: &Counters) -> impl Iterator<Item = (Words<2>, u64)> {
+fn errors(all: &Counters) -> impl Iterator<Item = (Labels<2>, u64)> {
     let by = &all.errors_by_method;
     let methods: [(&'static str, &ErrorCounters); 5] = [
         ("binding", &by.binding),
@@ -89,12 +89,12 @@ fn errors(all: &Counters) -> impl Iterator<Item = (Words<2>, u64)> {
         ("channel_bind", &by.channel_bind),
     ];
     methods.into_iter().flat_map(|(method, errors)| {
-        errors.by_code().map(|(code, count)| ([("method", method), ("code", word(code))], count))
+        errors.by_code().map(|(code, count)| ([("method", method), ("code", code_label(code))], count))
     })
 }
 
 /// The label value of an error code.
-const fn word(code: u16) -> &'static str {
+const fn code_label(code: u16) -> &'static str {
     match code {
         401 => "401",
         403 => "403",
@@ -112,7 +112,7 @@ const fn word(code: u16) -> &'static str {
     }
 }
 
-fn dropped(all: &Counters) -> [(Words<1>, u64); 13] {
+fn dropped(all: &Counters) -> [(Labels<1>, u64); 13] {
     let dropped = &all.dropped;
     [
         ("not_stun", dropped.not_stun),
@@ -132,18 +132,18 @@ fn dropped(all: &Counters) -> [(Words<1>, u64); 13] {
     .map(|(reason, count)| ([("reason", reason)], count))
 }
 
-fn dial_backs(all: &Counters) -> [(Words<1>, u64); 3] {
+fn dial_backs(all: &Counters) -> [(Labels<1>, u64); 3] {
     let dial_back = &all.dial_back;
     [("started", dial_back.started), ("impossible", dial_back.impossible), ("refused", dial_back.refused)]
         .map(|(outcome, count)| ([("outcome", outcome)], count))
 }
 
-fn by_direction(relay: &RelayCounters, number: impl Fn(&Traffic) -> u64) -> [(Words<1>, u64); 3] {
+fn by_direction(relay: &RelayCounters, number: impl Fn(&Traffic) -> u64) -> [(Labels<1>, u64); 3] {
     [("to_peer", &relay.to_peer), ("to_client", &relay.to_client), ("inside", &relay.inside)]
         .map(|(direction, traffic)| ([("direction", direction)], number(traffic)))
 }
 
-fn not_relayed(relay: &RelayCounters) -> [(Words<1>, u64); 11] {
+fn not_relayed(relay: &RelayCounters) -> [(Labels<1>, u64); 11] {
     let dropped = &relay.dropped;
     [
         ("no_allocation", dropped.no_allocation),
@@ -161,7 +161,7 @@ fn not_relayed(relay: &RelayCounters) -> [(Words<1>, u64); 11] {
     .map(|(reason, count)| ([("reason", reason)], count))
 }
 
-fn failed_logins(all: &Counters) -> [(Words<1>, u64); 4] {
+fn failed_logins(all: &Counters) -> [(Labels<1>, u64); 4] {
     let failed = &all.failed_logins;
     [
         ("realm", failed.realm),
@@ -172,7 +172,7 @@ fn failed_logins(all: &Counters) -> [(Words<1>, u64); 4] {
     .map(|(reason, count)| ([("reason", reason)], count))
 }
 
-fn refused(relay: &RelayCounters) -> [(Words<1>, u64); 7] {
+fn refused(relay: &RelayCounters) -> [(Labels<1>, u64); 7] {
     let refused = &relay.refused;
     [
         ("allocations_per_user", refused.allocations_per_user),

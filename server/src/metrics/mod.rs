@@ -24,7 +24,7 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
 pub(crate) use format::Format;
-use instruments::{Meetings, Requests, SqliteTimes, StreamLag, Words};
+use instruments::{Labels, Meetings, Requests, SqliteTimes, StreamLag};
 
 /// The prefix of all names except the usual `process_` ones.
 const PREFIX: &str = "meetpoint";
@@ -67,7 +67,7 @@ impl Members {
     }
 
     fn register(&self, registry: &mut Registry) {
-        let sessions = Family::<Words<1>, Gauge>::default();
+        let sessions = Family::<Labels<1>, Gauge>::default();
         for (class, count) in NetworkClass::ALL.iter().zip(self.by_class) {
             sessions.get_or_create(&[("class", class.as_str())]).set(count);
         }
@@ -114,7 +114,7 @@ impl Metrics {
         state.register("draining", "1 while the server drains before it stops", draining);
         process::register_certificate(&mut state, snapshot.certificate_ends_s);
         let [own, process] = process_registries(&snapshot.machines, &self.data, snapshot.is_leading);
-        written(format, [&self.instruments, &state, &own, &process])
+        encode(format, [&self.instruments, &state, &own, &process])
     }
 }
 
@@ -127,7 +127,7 @@ pub(crate) fn of_process(
     machines: &[ShardState],
     data: &Path,
 ) -> Result<String, std::fmt::Error> {
-    written(format, &process_registries(machines, data, false))
+    encode(format, &process_registries(machines, data, false))
 }
 
 /// What each server has, whether or not it leads others.
@@ -149,7 +149,7 @@ fn process_registries(machines: &[ShardState], data: &Path, is_leading: bool) ->
     [state, process]
 }
 
-fn written<'a>(
+fn encode<'a>(
     format: Format,
     registries: impl IntoIterator<Item = &'a Registry>,
 ) -> Result<String, std::fmt::Error> {

@@ -11,7 +11,7 @@ const DASHBOARD: &str = include_str!("../../../docker/grafana/meetpoint.json");
 const ALERTS: &str = include_str!("../../../docker/prometheus/alerts.yml");
 const ALERT_TESTS: &str = include_str!("../../../docker/prometheus/alerts.test.yml");
 /// Labels that the scraper adds, and those of the query language itself.
-const SCRAPERS: [&str; 3] = ["instance", "job", "le"];
+const SCRAPER_LABELS: [&str; 3] = ["instance", "job", "le"];
 
 /// The instruments of a server that has just started.
 #[derive(Default)]
@@ -57,10 +57,10 @@ fn everything(format: Format) -> String {
 }
 
 /// The values of each label of each series, by the series' name.
-type Known = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
+type LabelsBySeries = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
 
-fn known(text: &str) -> Known {
-    let mut known = Known::new();
+fn known(text: &str) -> LabelsBySeries {
+    let mut known = LabelsBySeries::new();
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         let (name, rest) = line.split_at(line.find(['{', ' ']).unwrap());
         let labels = known.entry(name.to_owned()).or_default();
@@ -98,7 +98,7 @@ fn groups(query: &str) -> impl Iterator<Item = &str> {
     lists.flat_map(|(list, _)| list.split(',')).map(str::trim)
 }
 
-fn check(known: &Known, query: &str) {
+fn check(known: &LabelsBySeries, query: &str) {
     let mut labels_of_all = BTreeSet::new();
     let selectors = selectors(query);
     assert!(!selectors.is_empty() || query.contains("up{job="), "{query}");
@@ -107,7 +107,7 @@ fn check(known: &Known, query: &str) {
         labels_of_all.extend(labels.keys().cloned());
         for matcher in matchers.split(',').filter(|matcher| !matcher.is_empty()) {
             let (label, value) = matcher.split_once(['=', '!']).unwrap();
-            if SCRAPERS.contains(&label) {
+            if SCRAPER_LABELS.contains(&label) {
                 continue;
             }
             let values = labels.get(label).unwrap_or_else(|| panic!("{name} has no label {label}: {query}"));
@@ -118,7 +118,10 @@ fn check(known: &Known, query: &str) {
         }
     }
     for label in groups(query) {
-        assert!(SCRAPERS.contains(&label) || labels_of_all.contains(label), "no label {label}: {query}");
+        assert!(
+            SCRAPER_LABELS.contains(&label) || labels_of_all.contains(label),
+            "no label {label}: {query}"
+        );
     }
 }
 
