@@ -1,9 +1,8 @@
-//! The addresses of this server that can change while it runs: its public one, if the machine does not have that itself, and
-//! those on which relayed addresses are opened.
+//! Watches the addresses that can change while the server runs: its external address, and the local addresses of relay sockets.
 //!
-//! The name of `--external-ip` is resolved again and again, because a line at home gets another address from time to time. An
-//! address of `--relay-ip` can go with its interface. If `auto` found it, the one that has taken its place is used; else
-//! the operator is told. What is gone for a moment only is not replaced, since existing allocations need it.
+//! The name of `--external-ip` is resolved periodically, because a residential line gets another address from time to time. An address of
+//! `--relay-ip` can disappear with its interface. If `auto` found it, its successor is used; else the operator gets a warning. An address
+//! that is missing only briefly is not replaced, since existing allocations need it.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -22,9 +21,9 @@ use crate::config::{ConfigError, ServeConfig};
 use crate::uplink::uplink_ips;
 use crate::warning::Warning;
 
-/// How often to see whether the machine still has the relay's addresses: it costs a socket each time.
+/// How often to check that the machine still has the relay's addresses. Each check opens a socket.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Checks in a row that an address has to be missing for.
+/// An address counts as gone after this many failed checks in a row.
 const MAX_MISSED_CHECKS: u32 = 3;
 /// How often the public address is looked up. Dynamic DNS has a time to live of a minute, as a rule, and the system's resolver
 /// observes it.
@@ -32,17 +31,17 @@ const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a lookup may take. The server starts even if the resolver is down.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The addresses as they are now, and the task that follows their changes. Clones share their state.
+/// The server's current addresses, and the task that keeps them up to date. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct AddressWatch(Arc<Inner>);
 
 struct Inner {
-    /// What `--external-ip` says.
+    /// The value of `--external-ip`.
     external: watch::Sender<Option<Host>>,
-    /// `--relay-ip auto`.
+    /// True with `--relay-ip auto`.
     finds_relay: bool,
     now: watch::Sender<Addresses>,
-    /// What the operator has to know, by its code.
+    /// The current warnings, by their codes.
     faults: Mutex<BTreeMap<&'static str, Warning>>,
 }
 
@@ -75,7 +74,7 @@ impl AddressWatch {
         Ok(watch)
     }
 
-    /// With an external address that does not change, and no relay.
+    /// A watch with a constant external address, and no relay.
     #[cfg(test)]
     pub(crate) fn fixed(external: Option<IpAddr>) -> Self {
         Self(Arc::new(Inner {
@@ -86,22 +85,22 @@ impl AddressWatch {
         }))
     }
 
-    /// The addresses as they are now.
+    /// The current addresses.
     pub(crate) fn now(&self) -> Addresses {
         self.0.now.borrow().clone()
     }
 
-    /// Tells when they have changed.
+    /// A receiver that is notified when the addresses change.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Addresses> {
         self.0.now.subscribe()
     }
 
-    /// Goes on with another `--external-ip`. The same one is looked up at once.
+    /// Replaces `--external-ip`. A name is looked up at once, even if it is unchanged.
     pub(crate) fn set_external(&self, external: Option<Host>) {
         self.0.external.send_replace(external);
     }
 
-    /// What is wrong with the addresses now.
+    /// The current warnings about the addresses.
     pub(crate) fn faults(&self) -> Vec<Warning> {
         self.0.faults.lock().values().cloned().collect()
     }
@@ -111,7 +110,7 @@ impl AddressWatch {
         self.0.now.borrow().relay.iter().all(|ip| try_bind(*ip).is_ok())
     }
 
-    /// Notes that something is wrong, or that it is not any more, and logs each change once.
+    /// Sets or clears the warning with this code, and logs each change once.
     pub(crate) fn set_fault(&self, code: &'static str, fault: Option<Warning>) {
         let mut faults = self.0.faults.lock();
         match fault {
@@ -128,7 +127,7 @@ impl AddressWatch {
         }
     }
 
-    /// Follows the addresses until it is dropped.
+    /// Keeps the addresses up to date. Never returns.
     pub(crate) async fn run(&self) {
         tokio::join!(self.follow_external(), self.follow_relay());
     }
@@ -146,7 +145,7 @@ impl AddressWatch {
         }
     }
 
-    /// Without an answer the address stays as it is.
+    /// Updates the external address. If the lookup fails, the address stays as it is.
     async fn look_up_external(&self) {
         let setting = self.0.external.borrow().clone();
         let found = match &setting {
@@ -184,7 +183,7 @@ impl AddressWatch {
         }
     }
 
-    /// Takes the machine's present addresses, if there are any.
+    /// Replaces each relay address by the machine's present one of the same family, if it has one.
     fn replace_relay(&self) {
         let found = uplink_ips();
         self.change(|now| {

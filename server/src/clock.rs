@@ -26,7 +26,7 @@ impl UnixMs {
         Self(self.0.saturating_sub(signed_millis(duration)))
     }
 
-    /// For machines that count in unsigned milliseconds.
+    /// The time as an unsigned number, for the pure machines; 0 before 1970.
     pub(crate) fn unsigned(self) -> u64 {
         self.0.max(0).unsigned_abs()
     }
@@ -42,7 +42,7 @@ pub(crate) fn signed_millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Waits until `due`; forever without one.
+/// Waits until `due`, or forever if it is `None`.
 pub(crate) async fn sleep_until(due: Option<Instant>) {
     match due {
         Some(due) => tokio::time::sleep_until(due.into()).await,

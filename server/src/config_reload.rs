@@ -1,10 +1,9 @@
 //! Reloading: certificates, tokens, quotas, rate limits, the relay's peer rules and the log level change without a
 //! restart.
 //!
-//! The flags and the environment of a process can't change, but the files that they name can: the certificate and its
-//! key, the tokens, and the configuration file. A reload reads and checks all of them before it uses any, so a
-//! refused reload changes nothing. It takes back nothing that was granted: no allocation and no connection ends
-//! because of it.
+//! The flags and the environment of a process can't change, but the files that they name can: the certificate and its key, the tokens, and
+//! the configuration file. A reload reads and checks all of them before it uses any, so a refused reload changes nothing. A reload revokes
+//! nothing: no allocation and no connection ends because of it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -56,14 +55,14 @@ const LOG_LEVEL: &str = "log-level";
 pub struct ReloadedConfig {
     /// The configuration.
     pub config: ServeConfig,
-    /// Its settings, to find out which ones changed.
+    /// The settings behind the configuration, to find out which ones changed.
     pub settings: Vec<Setting>,
 }
 
 type Read = dyn Fn() -> Result<ReloadedConfig, String> + Send + Sync;
 type SetLogLevel = dyn Fn(&str) -> Result<(), String> + Send + Sync;
 
-/// How a running server reads its configuration again.
+/// The callbacks by which a running server reads its configuration again.
 pub struct ConfigSource {
     /// The settings at the start.
     pub first: Vec<Setting>,
@@ -82,13 +81,13 @@ impl fmt::Debug for ConfigSource {
 /// The reload was refused, and nothing was changed.
 #[derive(Debug, Error)]
 pub(crate) enum ConfigReloadError {
-    /// The configuration file, alone or together with the flags.
+    /// The configuration file is invalid, alone or together with the flags.
     #[error("{0}")]
     Config(String),
-    /// The certificate or its key.
+    /// The certificate or its key can't be used.
     #[error(transparent)]
     Certificate(#[from] ReloadError),
-    /// A token's file.
+    /// A token's file can't be used.
     #[error(transparent)]
     Token(#[from] RereadError),
     /// Writing the entry in the audit log failed.
@@ -166,7 +165,7 @@ impl ConfigReloader {
         *self.source.lock() = Some(source);
     }
 
-    /// Has the relay refuse new allocations from now on.
+    /// Makes the relay refuse new allocations from now on.
     pub(crate) async fn stop_allocations(&self, machines: &RelayHandle) {
         let policy = {
             let mut state = self.state.lock();
@@ -307,7 +306,8 @@ mod tests {
         Setting { name, heading: None, env: None, values, is_secret: false, origin }
     }
 
-    /// A flag that is renamed without this list would silently begin to need a restart. `--log-level` belongs to the binary, whose tests reload it.
+    /// A flag that is renamed without this list would silently begin to need a restart. `--log-level` belongs to the binary, whose tests
+    /// reload it.
     #[test]
     fn reloadable_flags_exist() {
         let command = ServeArgs::augment_args(Command::new("serve"));

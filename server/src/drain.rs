@@ -4,10 +4,10 @@
 //! Draining ends when no member and no used allocation is left, or at the deadline. Until then everything granted
 //! goes on: control connections, introductions among the members that stay, allocations and their refreshes.
 //!
-//! An allocation outlives its node's control connection. A node that has moved keeps using its allocation until other
-//! paths replace it, and a node that died never deletes its own. So allocations of members that are gone are waited
-//! for only while they relay packets ([`LeftoverAllocations`]). Clients with the operator's own credentials have no control
-//! connection that would show whether they are gone; their allocations are waited for as long as they are refreshed.
+//! An allocation outlives its node's control connection. A node that has moved keeps using its allocation until other paths replace it, and
+//! a node that died never deletes its own. So allocations of members that are gone are waited for only while they relay packets
+//! ([`LeftoverAllocations`]). Clients with the operator's own credentials have no control connection that would show whether they are gone;
+//! their allocations are waited for as long as they are refreshed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,10 +32,10 @@ const LEFTOVER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_LEFTOVER_ALLOCATIONS: usize = 1024;
 /// An allocation that has relayed nothing for this long is unused: nodes check even an idle path more often.
 const UNUSED_AFTER: Duration = Duration::from_secs(30);
-/// With a short drain timeout, this fraction of it is used instead of [`UNUSED_AFTER`].
+/// With a short drain timeout, the timeout divided by this is used instead of [`UNUSED_AFTER`].
 const UNUSED_AFTER_DIVISOR: u32 = 4;
 
-/// Starts draining, and tells whether it has started. Clones share their state.
+/// A handle that starts draining, and tells whether it has started. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Drain {
     timeout: Duration,
@@ -50,7 +50,7 @@ pub(crate) struct Deadline {
 }
 
 impl Drain {
-    /// Draining has not started yet. `timeout` is the default for its longest duration.
+    /// Makes a handle for a server that does not drain yet. `timeout` is the default for the longest duration of draining.
     pub(crate) fn new(timeout: Duration) -> Self {
         Self { timeout, until: Arc::new(watch::Sender::new(None)) }
     }

@@ -1,11 +1,11 @@
-//! Binds the sockets. That happens before anything is stored, so that a wrong address leaves no data directory behind.
+//! Binds the HTTP and metrics listeners. That happens before anything is stored, so that a wrong address leaves no data directory behind.
 //!
 //! `[::]:PORT` means all addresses of both families, for each listener; where the system has no IPv6, those of IPv4. A TCP
 //! socket for HTTP can have both families. STUN and TURN have a socket for each family, so there the IPv4 one is added,
 //! unless IPv4 addresses are given as well.
 //!
-//! That is also the default. If another program has the port in IPv6 only, the server starts without that, as it did when
-//! the default was IPv4.
+//! `[::]:PORT` is also the default. If another program has a default port in IPv6 only, the server starts with IPv4 alone, as earlier
+//! releases did.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -23,13 +23,13 @@ const BACKLOG: i32 = 1024;
 pub(crate) fn listening_ips(listener: SocketAddr, machine: &[IpAddr]) -> Vec<IpAddr> {
     match listener.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => machine.iter().copied().filter(IpAddr::is_ipv4).collect(),
-        // Both families, see the head of this module.
+        // A listener on `[::]` serves both families.
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => machine.to_vec(),
         ip => vec![ip],
     }
 }
 
-/// Binds `--http`. By default it does without IPv6 if that port is in use; then there is a warning.
+/// Binds `--http`. If the default port is in use in IPv6, binds IPv4 alone and returns a warning.
 pub(crate) fn bind_http_of(config: &ServeConfig) -> Result<(TcpListener, Option<Warning>), ConfigError> {
     let (flag, addr) = ("--http", config.http);
     let ipv4 = SocketAddr::from((Ipv4Addr::UNSPECIFIED, addr.port()));
@@ -47,7 +47,7 @@ pub(crate) fn bind_http_of(config: &ServeConfig) -> Result<(TcpListener, Option<
     }
 }
 
-/// A listener's address as it is printed. Scripts read it, and by default it has always been an IPv4 one, which holds too.
+/// A listener's address as it is printed. Scripts read it, so a default listener is shown with its IPv4 address, as in earlier releases.
 pub(crate) fn shown(bound: SocketAddr, is_default: bool) -> SocketAddr {
     if is_default { SocketAddr::from((Ipv4Addr::UNSPECIFIED, bound.port())) } else { bound }
 }
@@ -61,7 +61,7 @@ pub(crate) fn bind_metrics(config: &ServeConfig) -> Result<Option<TcpListener>, 
 pub(crate) fn bind_http(addr: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
     if addr.is_ipv6() && addr.ip().is_unspecified() {
-        // Whatever the system's default is.
+        // Both families, whatever the system's default is.
         socket.set_only_v6(false)?;
     }
     // Otherwise a restarted server could not bind while old connections are in TIME-WAIT.

@@ -1,6 +1,6 @@
-//! Finds the name that somebody most likely meant who has mistyped it.
+//! Suggests the known name that is most similar to a mistyped one.
 
-/// A name is suggested from this similarity on, from 0 to 1: one or two typing errors.
+/// The similarity, from 0 to 1, above which a name is suggested: one or two typing errors.
 const MIN_SIMILARITY: f64 = 0.75;
 
 /// The known name that is most like the wanted one, if any is like it. Case makes no difference.
@@ -11,7 +11,7 @@ pub(crate) fn nearest<'a>(wanted: &str, known: impl IntoIterator<Item = &'a str>
     nearest.map(|(_, name)| name)
 }
 
-/// In short names a single error weighs too much by Jaro and Winkler: `nsa` is meant to be `nas`.
+/// The Jaro-Winkler similarity, except that a single edit counts as 1: in short names it would weigh too much (`nsa` for `nas`).
 fn similarity(a: &str, b: &str) -> f64 {
     if strsim::osa_distance(a, b) == 1 { 1.0 } else { strsim::jaro_winkler(a, b) }
 }
@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn typing_errors() {
+    fn mistyped_names_get_the_nearest_suggestion() {
         let known = ["home", "nas", "Living-PC", "web-1", "media-center", "printer"];
         for (wanted, expect) in [
             ("hoem", Some("home")),

@@ -1,4 +1,4 @@
-//! Secrets and keys come from the system's random number generator.
+//! Random bytes and texts for secrets and keys, from the system's generator.
 
 use meetpoint_proto::id::Fingerprint;
 

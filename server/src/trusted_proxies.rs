@@ -1,7 +1,7 @@
 //! The reverse proxies that the operator trusts (`--trusted-proxy`) to name their clients.
 //!
-//! A proxy that nobody has named is the usual mistake: all its clients seem to be at its address. So the operator is told of the first
-//! one that shows itself from a private network; from elsewhere anybody could pretend to be one.
+//! A proxy that is missing from the flag is a common mistake: all its clients then seem to have its address. So the first such proxy in a
+//! private network causes a warning. A public one does not, because anybody could pretend to be a proxy.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -15,10 +15,10 @@ use tracing::warn;
 
 use crate::warning::Warning;
 
-/// The trusted proxies.
+/// The networks of the trusted proxies.
 pub(crate) struct TrustedProxies {
     blocks: Vec<Cidr>,
-    /// The first proxy that is none of them.
+    /// The first proxy that was seen and is not trusted.
     unnamed: OnceLock<IpAddr>,
 }
 
@@ -27,14 +27,14 @@ impl TrustedProxies {
         Self { blocks, unnamed: OnceLock::new() }
     }
 
-    /// Whether it is one of them.
+    /// Whether this address belongs to a trusted proxy.
     pub(crate) fn has(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         self.blocks.iter().any(|block| block.contains(ip))
     }
 
-    /// The client of a connection from `peer`, as a header of the PROXY protocol names it. Such a header from anybody but a trusted proxy is
-    /// an error.
+    /// The client's address of a connection from `peer`, from its header of the PROXY protocol if it has one. Such a header from anybody
+    /// but a trusted proxy is an error.
     pub(crate) async fn read_client_addr(
         &self,
         stream: &mut TcpStream,
@@ -49,7 +49,7 @@ impl TrustedProxies {
         client
     }
 
-    /// Notes that a client at this address passes on others, and is no trusted proxy.
+    /// Records that a peer at this address acts as a proxy, but is not trusted.
     pub(crate) fn note_unnamed(&self, ip: IpAddr) {
         let ip = ip.to_canonical();
         let is_near = matches!(addr::classify(ip), AddressClass::Loopback | AddressClass::Private);
@@ -59,7 +59,7 @@ impl TrustedProxies {
         }
     }
 
-    /// What the operator has to know.
+    /// The warning about an untrusted proxy, if one was seen.
     pub(crate) fn warning(&self) -> Option<Warning> {
         self.unnamed.get().copied().map(Warning::UnnamedProxy)
     }

@@ -1,4 +1,4 @@
-//! The addresses by which others reach this machine, as far as its routes tell.
+//! Finds the addresses by which others reach this machine, from its interfaces and routes.
 
 use std::fs::read_to_string;
 use std::net::IpAddr;
@@ -16,8 +16,8 @@ struct RouteColumns {
 const IPV4_COLUMNS: RouteColumns = RouteColumns { interface: 0, destination: 1, mask: 7 };
 const IPV6_COLUMNS: RouteColumns = RouteColumns { interface: 9, destination: 0, mask: 1 };
 
-/// At most one address of each family, of an interface with a default route if there is one, and rather a public one. A private
-/// IPv6 address is none: no peer outside reaches it, and no NAT leads to it.
+/// At most one address of each family. Interfaces with a default route are preferred, then public addresses. Private IPv6 addresses are
+/// left out: no peer outside reaches them, and no NAT leads to them.
 pub(crate) fn uplink_ips() -> Vec<IpAddr> {
     let uplinks = uplinks();
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
@@ -43,8 +43,8 @@ fn uplinks() -> Vec<String> {
     names
 }
 
-/// The names in one column, of the lines where the columns of destination and mask are zero. The loopback interface has such
-/// lines for what is unreachable.
+/// The interfaces of the routes whose destination and mask are zero. The loopback interface is left out: such routes on it mark destinations
+/// as unreachable.
 fn default_routes(table: &str, at: RouteColumns) -> Vec<String> {
     let is_zero = |column: &str| column.bytes().all(|digit| digit == b'0');
     let route = |line: &str| {
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn interfaces_with_a_default_route() {
+    fn default_routes_are_found_in_both_tables() {
         let ipv4 = "Iface\tDestination\tGateway\tFlags\tRefCnt\tUse\tMetric\tMask\tMTU\tWindow\tIRTT\n\
                     eth0\t00000000\t0100A8C0\t0003\t0\t0\t100\t00000000\t0\t0\t0\n\
                     docker0\t000011AC\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0\n";

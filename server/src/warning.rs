@@ -43,7 +43,7 @@ pub enum Warning {
         /// The cause.
         reason: String,
     },
-    /// The registry is damaged in this way.
+    /// The registry is damaged; the text says how.
     RegistryDamaged(String),
     /// The certificate of `--tls-cert` has to be replaced.
     Certificate(CertificateWarning),
@@ -62,7 +62,7 @@ pub enum Warning {
         name: String,
         /// The cause.
         reason: String,
-        /// The address that it led to before.
+        /// The address that the name last resolved to, which is still in use.
         used: Option<IpAddr>,
     },
     /// The machine does not have this address of `--relay-ip` any more.
@@ -71,7 +71,7 @@ pub enum Warning {
     SeedElsewhere {
         /// The seed.
         seed: SeedAddr,
-        /// The first of those addresses.
+        /// The first address that the name resolves to.
         at: IpAddr,
         /// The address of `--external-ip`.
         external: Option<IpAddr>,

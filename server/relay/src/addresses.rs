@@ -6,17 +6,17 @@ use meetpoint_proto::{AddressClass, addr};
 use meetpoint_turn::RelayIp;
 use socket2::{Domain, Protocol, Socket, Type};
 
-/// The addresses as they are now.
+/// The server's current addresses. They can change while it runs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Addresses {
     /// The public address, if the machine does not have it itself.
     pub external: Option<IpAddr>,
-    /// Where relayed addresses are opened, at most one of each family.
+    /// The local addresses on which relay sockets are opened, at most one of each family.
     pub relay: Vec<IpAddr>,
 }
 
 impl Addresses {
-    /// Where relayed addresses are opened, and how peers know them, IPv4 first.
+    /// For IPv4 and then IPv6: the local address of the relay sockets, and the address that peers see.
     #[must_use]
     pub fn relay_ips(&self) -> [Option<RelayIp>; 2] {
         [true, false].map(|is_ipv4| {
@@ -31,8 +31,7 @@ impl Addresses {
     }
 }
 
-/// Completes `[::]:PORT` by `0.0.0.0:PORT`, unless IPv4 addresses are given too. IPv4 addresses come first. A system without
-/// IPv6 has only the latter.
+/// Adds `0.0.0.0:PORT` before `[::]:PORT`, unless IPv4 addresses are given too. On a system without IPv6, `[::]:PORT` is left out.
 pub(crate) fn both_families(addrs: &[SocketAddr]) -> Vec<SocketAddr> {
     let mut completed = completed(addrs);
     if completed.iter().any(SocketAddr::is_ipv4) && !has_ipv6() {
@@ -41,7 +40,7 @@ pub(crate) fn both_families(addrs: &[SocketAddr]) -> Vec<SocketAddr> {
     completed
 }
 
-/// False if the system was started without IPv6. An interface without it makes no difference.
+/// Whether the kernel supports IPv6. An interface without IPv6 makes no difference.
 #[must_use]
 pub fn has_ipv6() -> bool {
     Socket::new(Domain::IPV6, Type::DGRAM, Some(Protocol::UDP)).is_ok()
@@ -85,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn where_clients_see_a_listener() {
+    fn external_address_replaces_a_non_public_one_of_its_family() {
         let check = |bound: &str, external: Option<&str>, expect: &str| {
             let external = external.map(|text| text.parse().unwrap());
             assert_eq!(as_seen(bound.parse().unwrap(), external), expect.parse().unwrap(), "{bound}");

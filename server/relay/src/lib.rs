@@ -1,4 +1,4 @@
-//! The sockets, threads and TCP and TLS connections of the STUN and TURN server: the shell of [`meetpoint_turn`], which makes the decisions.
+//! The sockets, threads and connections of the STUN and TURN server: the shell of [`meetpoint_turn`], which makes the decisions.
 //!
 //! 1. [`Sockets::bind`] binds the listeners.
 //! 2. [`RelayServer::new`] makes a server of them and a [`Config`], and returns the [`StunChannels`] for the broker.

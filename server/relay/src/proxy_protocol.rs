@@ -1,7 +1,8 @@
-//! The client's address behind proxies that pass on TCP without ending TLS: the PROXY protocol, versions 1 and 2
+//! The PROXY protocol, versions 1 and 2, by which a proxy that forwards TCP without terminating TLS names the client
 //! (<https://www.haproxy.org/download/2.6/doc/proxy-protocol.txt>).
 //!
-//! Such a proxy may begin each connection with a header. A header is accepted only from a trusted proxy; anybody else who sends one is refused.
+//! Such a proxy may begin each connection with a header. A header is accepted only from a trusted proxy; anybody else who sends one is
+//! refused.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -12,13 +13,13 @@ use tokio::net::TcpStream;
 
 const V1_SIGNATURE: &[u8] = b"PROXY ";
 const V2_SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
-/// The longest header of version 1. Of version 2 the addresses are within these bytes, behind them may be more that the proxy knows.
+/// The longest header of version 1. A header of version 2 has its addresses within these bytes too; optional fields may follow them.
 const PEEK_BYTES: usize = 107;
 
 /// A header at the beginning of a connection.
 #[derive(Debug, PartialEq, Eq)]
 struct Header {
-    /// In bytes.
+    /// The header's length in bytes.
     len: usize,
     /// `None`: the proxy itself connects, for example to see whether this server is there.
     client: Option<SocketAddr>,
@@ -49,7 +50,7 @@ pub async fn read_client_addr(
     Ok(client.map_or(peer, addr::unmap))
 }
 
-/// `PROXY TCP4 192.0.2.7 192.0.2.1 40001 443`, with CR and LF.
+/// Parses the text form: `PROXY TCP4 192.0.2.7 192.0.2.1 40001 443`, followed by CR and LF.
 fn parse_v1(first: &[u8]) -> Option<Header> {
     let len = first.windows(2).position(|end| end == b"\r\n")?;
     let mut words = std::str::from_utf8(&first[V1_SIGNATURE.len()..len]).ok()?.split(' ');
@@ -64,7 +65,7 @@ fn parse_v1(first: &[u8]) -> Option<Header> {
     Some(Header { len: len + 2, client })
 }
 
-/// Version and command, address family, length of what follows; then both addresses and both ports, the client's first.
+/// Parses the binary form: version and command, address family, length of the rest; then both addresses and both ports, the client's first.
 fn parse_v2(first: &[u8]) -> Option<Header> {
     let (&[command, family, high, low], rest) = first[V2_SIGNATURE.len()..].split_first_chunk()?;
     let len = V2_SIGNATURE.len() + 4 + usize::from(u16::from_be_bytes([high, low]));
@@ -73,7 +74,7 @@ fn parse_v2(first: &[u8]) -> Option<Header> {
         (0x20, _) => None,
         (0x21, 0x11) => Some(SocketAddr::new(Ipv4Addr::from(*rest.first_chunk::<4>()?).into(), port(8)?)),
         (0x21, 0x21) => Some(SocketAddr::new(Ipv6Addr::from(*rest.first_chunk::<16>()?).into(), port(32)?)),
-        // Of another family, such as a Unix socket.
+        // Another address family, such as a Unix socket.
         (0x21, _) => None,
         _ => return None,
     };

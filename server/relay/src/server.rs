@@ -102,8 +102,8 @@ impl RelayServer {
         RelayHandle::new(self.shards.inboxes())
     }
 
-    /// Serves until `stop` is cancelled. `stop_streams` ends TCP and TLS earlier: no connection is accepted any more, and each open one ends
-    /// after its pending responses. The tasks of the connections belong to `tasks`.
+    /// Serves until `stop` is cancelled. `stop_streams` ends TCP and TLS earlier: no connection is accepted any more, and each open one
+    /// ends after its pending responses. The tasks of the connections belong to `tasks`.
     ///
     /// # Errors
     /// A part of the server has ended by itself.

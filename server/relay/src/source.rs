@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use meetpoint_proto::addr;
 
-/// What counts as one source: an IPv4 address or an IPv6 /64, which is what one subscriber has.
+/// The addresses of one subscriber: an IPv4 address or an IPv6 /64.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Source(u64);
 
@@ -14,7 +14,7 @@ impl Source {
     pub fn of(ip: IpAddr) -> Self {
         match addr::canonical(ip) {
             IpAddr::V4(v4) => Self(u64::from(u32::from(v4))),
-            // The upper half; it is never a bare IPv4 number, since those have 32 leading zeros.
+            // The /64 prefix. Its top bit is set, so that it never equals an IPv4 address, which has 32 leading zeros here.
             IpAddr::V6(v6) => Self((u128::from(v6) >> 64) as u64 | 1 << 63),
         }
     }
@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sources_table() {
+    fn addresses_of_one_subscriber_are_one_source() {
         let check = |a: &str, b: &str, same: bool| {
             let of = |text: &str| Source::of(text.parse().unwrap());
             assert_eq!(of(a) == of(b), same, "{a} {b}");

@@ -1,4 +1,4 @@
-//! What the STUN and TURN server and the broker's task tell each other.
+//! The messages and channels between the STUN and TURN server and the broker.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,11 +8,11 @@ use meetpoint_proto::id::DialBackNonce;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-/// How many observations and requests may wait between it and the broker: about a second's worth on a busy server. Beyond that
-/// they are dropped, and the nodes repeat them.
+/// The capacity of each channel to and from the broker: about a second's worth on a busy server. Further observations and requests are
+/// dropped, and the nodes repeat them.
 pub const STUN_QUEUE: usize = 4096;
 
-/// What the STUN server has observed of a node.
+/// An event about a node that the STUN server reports to the broker.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum StunObservation {
     /// An authenticated Binding of the node came from this source.
@@ -31,36 +31,36 @@ pub enum StunObservation {
     },
 }
 
-/// What the STUN and TURN server is asked to do or has to know. In its order: a pair whose presence has
-/// ended must not be heard of again.
+/// A command or notice from the broker to the STUN and TURN server. Their order matters: after a presence has ended, no introduction of it
+/// may follow.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub enum StunRequest {
-    /// Send this nonce there, from an address and port that never sent to it.
+    /// Send a nonce to a node, from an address and port that never sent anything to it.
     DialBack {
-        /// The one of several servers that is to do it; `None`: this one.
+        /// The id of the server that has to send it, if there are several; `None`: this server.
         server: Option<u64>,
-        /// An observed mapping.
+        /// The node's observed mapping.
         to: SocketAddr,
-        /// What to send.
+        /// The payload of the probe.
         nonce: DialBackNonce,
     },
-    /// Two nodes may meet at their relayed addresses. For every shard.
+    /// Two nodes may exchange packets through their relayed addresses. Goes to every shard.
     Introduced {
         /// The presence of the node that asked.
         a: PresenceId,
-        /// That of the node that was asked for.
+        /// The presence of the node that was asked for.
         b: PresenceId,
-        /// For so long at most.
+        /// How long the permission lasts at most.
         lifetime: Duration,
     },
-    /// A node's presence is over, and so is whatever it was introduced to. For every shard.
+    /// A node's presence has ended, and with it all its introductions. Goes to every shard.
     Ended {
-        /// The presence.
+        /// The presence that has ended.
         presence: PresenceId,
     },
 }
 
-/// The ends of the channels to the STUN server.
+/// The broker's ends of the channels to and from the STUN server.
 pub struct StunChannels {
     /// From the STUN server to the broker.
     pub observations: mpsc::Receiver<StunObservation>,

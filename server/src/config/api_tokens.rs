@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use super::{ConfigError, GivenToken, Secret};
 use crate::text_file::read_secret;
 
-/// A shorter admin token can be guessed.
+/// The shortest admin or viewer token, in characters. A shorter one can be guessed.
 pub const MIN_ADMIN_TOKEN_LEN: usize = 16;
-/// Bounds what is read and hashed.
+/// The longest admin or viewer token, in characters. This bounds the input that is read and hashed.
 pub const MAX_ADMIN_TOKEN_LEN: usize = 256;
 
 pub(super) fn admin_token(

@@ -53,26 +53,24 @@ pub struct ServeArgs {
     /// The server's certificate.
     #[command(flatten)]
     pub tls: TlsArgs,
-    /// Several servers that are one.
+    /// Replication between several servers.
     #[command(flatten)]
     pub raft: RaftArgs,
 }
 
-/// Several servers that are one.
+/// Replication between several servers.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Several servers")]
 pub struct RaftArgs {
-    /// Address at which other servers reach this one. They have one registry, and one of them leads: use three or
-    /// five.
+    /// Address at which the other servers reach this one. The servers replicate one registry and elect a leader: use three or five.
     #[arg(long, env = "MEETPOINT_RAFT_ADDR", value_name = "IP:PORT", value_parser = socket, requires = "secret_file")]
     pub raft_addr: Option<SocketAddr>,
     /// Host and port by which other servers reach this one, if its address may change, as in Kubernetes. Default:
     /// --raft-addr.
     #[arg(long, env = "MEETPOINT_RAFT_ADVERTISE", value_name = "HOST:PORT", value_parser = other_server, requires = "raft_addr")]
     pub raft_advertise: Option<String>,
-    /// The --raft-addr of all servers, the same list for each of them; a name may stand for several. A new server
-    /// joins the others. If all of them are new, the first one of the list founds the service. Without this flag, a
-    /// new server founds one at once.
+    /// The --raft-addr of all servers, the same list on each of them; a name may resolve to several. A new server joins the others. If all
+    /// of them are new, the first one of the list founds the service. Without this flag, a new server founds one at once.
     #[arg(
         long,
         env = "MEETPOINT_JOIN",
@@ -82,8 +80,8 @@ pub struct RaftArgs {
         requires = "raft_addr"
     )]
     pub join: Vec<String>,
-    /// Join as an edge server: it observes and relays nodes and has a copy of the registry, and does not vote. There may be any
-    /// number, also far from the others.
+    /// Join as an edge server, which serves STUN and the relay and has a copy of the registry, but does not vote. There may be any number
+    /// of edge servers, also far from the others.
     #[arg(long, env = "MEETPOINT_EDGE", requires = "join")]
     pub edge: bool,
     /// File with the secret that all servers share.
@@ -99,8 +97,8 @@ pub struct ListenArgs {
     /// Port 0, here and below, picks a free one. Default: port 8080 on all addresses, IPv4 and IPv6.
     #[arg(long, env = "MEETPOINT_HTTP", value_name = "IP:PORT", value_parser = socket)]
     pub http: Option<SocketAddr>,
-    /// Address of a listener for /metrics that asks for no token: choose one that only your monitoring can
-    /// reach. At --http, /metrics asks all other machines for one.
+    /// Address of a listener that serves /metrics without a token: choose one that only your monitoring can reach. At --http, /metrics
+    /// requires a token from all other machines.
     #[arg(long, env = "MEETPOINT_METRICS", value_name = "IP:PORT", value_parser = socket)]
     pub metrics: Option<SocketAddr>,
     /// UDP address of the STUN server, at most two per address family. With two, nodes can find out what
@@ -123,8 +121,8 @@ pub struct ListenArgs {
     /// on the addresses of --stun.
     #[arg(long, env = "MEETPOINT_STUN_TLS", value_name = "IP:PORT|off", value_delimiter = ',')]
     pub stun_tls: Vec<StreamAddr>,
-    /// Public address of this server, if the machine itself does not have it (1:1 NAT, a router at home). If it
-    /// changes, give a name that follows it (dynamic DNS): the name is looked up every 30 seconds.
+    /// Public address of this server, if the machine itself does not have it (1:1 NAT, a router at home). If the address changes, give a
+    /// dynamic DNS name: the name is looked up every 30 seconds.
     #[arg(long, env = "MEETPOINT_EXTERNAL_IP", value_name = "IP|NAME", value_parser = external)]
     pub external_ip: Option<Host>,
 }
@@ -133,9 +131,8 @@ pub struct ListenArgs {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Relay")]
 pub struct RelayArgs {
-    /// Address of this machine on which relayed addresses are opened, at most one per address family. If it
-    /// is not public, peers are told --external-ip instead. `auto` finds it, and follows it if it changes.
-    /// Without this flag the server relays nothing.
+    /// Address of this machine on which relayed addresses are opened, at most one per address family. If the address is not public, peers
+    /// are told --external-ip instead. `auto` finds the address, and follows its changes. Without this flag the server relays nothing.
     #[arg(long = "relay-ip", env = "MEETPOINT_RELAY_IP", value_name = "IP|auto", value_delimiter = ',')]
     pub relay_ips: Vec<RelayAddr>,
     /// UDP ports for relayed addresses. Each allocation uses one or two.
@@ -168,7 +165,7 @@ pub struct RelayArgs {
 pub enum RelayAddr {
     /// The addresses by which others reach this machine.
     Auto,
-    /// This one.
+    /// The given address.
     At(IpAddr),
 }
 
@@ -213,12 +210,11 @@ pub struct ClusterArgs {
     /// default@127.0.0.1:PORT, and only private nodes are accepted.
     #[arg(long = "seed", env = "MEETPOINT_SEEDS", value_name = "NAME@HOST:PORT", value_delimiter = ',')]
     pub seeds: Vec<SeedAddr>,
-    /// Network type of this server: PUBLIC or PRIVATE. It does not start if the address of its own seed
-    /// contradicts that.
+    /// Network type of this server: PUBLIC or PRIVATE. The server does not start if the address of its own seed contradicts this type.
     #[arg(long, env = "MEETPOINT_NODE_NETWORK_TYPE", value_name = "TYPE")]
     pub node_network_type: Option<NetworkType>,
-    /// Admit nodes that get no STUN answer over UDP and can only be relayed. Without it, the cluster's
-    /// setting stays as it is registered; a new cluster rejects such nodes.
+    /// Admit nodes that get no STUN answer over UDP and can only be relayed. Without this flag, the cluster keeps its registered setting; a
+    /// new cluster rejects such nodes.
     #[arg(
         long,
         env = "MEETPOINT_ADMIT_RELAYED",
@@ -253,8 +249,7 @@ pub struct AccessArgs {
     /// Admit any node, without a token.
     #[arg(long, env = "MEETPOINT_OPEN_JOIN")]
     pub open_join: bool,
-    /// Most nodes connected at the same time from one IPv4 address or IPv6 /64. This machine's own are not
-    /// counted.
+    /// Most nodes connected at the same time from one IPv4 address or IPv6 /64. Nodes on this machine are not counted.
     #[arg(long, env = "MEETPOINT_NODES_PER_SOURCE", value_name = "COUNT", default_value = "1024", value_parser = super::count)]
     pub nodes_per_source: NonZeroU32,
     /// Has no effect any more; accepted so that existing command lines and files keep working.
@@ -292,9 +287,9 @@ pub struct AccessArgs {
 /// A cluster whose home is another server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForeignCluster {
-    /// Its name.
+    /// The cluster's name.
     pub name: ClusterName,
-    /// The public half of its key.
+    /// The cluster's public key.
     pub public_key: PublicKey,
 }
 

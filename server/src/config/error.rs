@@ -1,4 +1,4 @@
-//! Why a configuration is refused, and what to do.
+//! The errors of a configuration, each with advice on how to mend it.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
@@ -18,7 +18,7 @@ use crate::text_file::is_wrong_path;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// The other servers would not get its changes.
+    /// The data directory belongs to one of several servers, but there is no `--raft-addr`: the others would not get its changes.
     #[error(
         "--data {0}: this is one of several servers; give --raft-addr and --secret-file; `meetpoint servers recover` has it go on without the others"
     )]
@@ -28,7 +28,7 @@ pub enum ConfigError {
         "--secret-file {0}: the secret has fewer than {MIN_SECRET_CHARS} characters; `openssl rand -hex 32` makes one"
     )]
     ShortSecret(PathBuf),
-    /// Other servers can't be told this address.
+    /// `--raft-addr` is an unspecified address, which other servers can't connect to.
     #[error("--raft-addr {0}: name an address of this machine that the other servers reach")]
     RaftAddr(SocketAddr),
     /// More than two STUN addresses of a family.
@@ -50,7 +50,7 @@ pub enum ConfigError {
     StunAltPort {
         /// The port.
         port: u16,
-        /// The address that has it already.
+        /// The address whose main port it is.
         addr: SocketAddr,
     },
     /// More than two TCP or TLS addresses of a family.
@@ -220,7 +220,7 @@ fn bind_value(flag: &str, addr: SocketAddr) -> String {
     if flag == STUN_ALT_PORT { addr.port().to_string() } else { addr.to_string() }
 }
 
-/// What to do if an address can't be bound.
+/// Advice for an address that can't be bound.
 fn bind_hint(flag: &str, error: &io::Error) -> String {
     match error.kind() {
         ErrorKind::AddrInUse => format!("another program uses this port; end it, or give {flag} another port"),

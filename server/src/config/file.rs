@@ -57,8 +57,8 @@ pub(super) fn arguments(arg: &Arg, key: &str, value: &Value) -> Result<Vec<OsStr
     }
 }
 
-/// The value as the flag's parser takes it: a list with nothing but commas between its entries, and `true` or `false` for
-/// what people also write for these.
+/// Converts a value to the form that the flag's parser takes: a list has only commas between its entries, and words such as `yes` or `0`
+/// become `true` or `false`.
 pub(super) fn normalize<'a>(arg: &Arg, text: &'a str) -> Cow<'a, str> {
     if let Some(delimiter) = arg.get_value_delimiter() {
         let entries = text.split([delimiter, '\n']).map(trim).filter(|entry| !entry.is_empty());

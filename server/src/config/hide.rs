@@ -1,5 +1,5 @@
-//! Takes secrets out of the parser's errors about a command line. They end up in logs: a service manager keeps what a service
-//! writes.
+//! Removes secrets from the parser's errors about a command line. Such errors end up in logs, because a service manager keeps a service's
+//! output.
 
 use std::ffi::OsString;
 
@@ -7,7 +7,7 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue, Error};
 use meetpoint_proto::shown::{HIDDEN, may_be_secret, without_passwords};
 
-/// Takes out of an error the value of a secret flag, a part of one that came after white space, and passwords in URLs.
+/// Removes from an error the value of a secret flag, any part of such a value that followed white space, and passwords in URLs.
 pub(super) fn secrets(mut error: Error, command: &Command, argv: &[OsString]) -> Error {
     let text = |kind: ContextKind| match error.get(kind) {
         Some(ContextValue::String(text)) => Some(text.clone()),
@@ -19,7 +19,7 @@ pub(super) fn secrets(mut error: Error, command: &Command, argv: &[OsString]) ->
         ContextValue::String(shown.into_owned())
     };
     if let Some(value) = value {
-        // An empty one is missing, which the error says.
+        // An empty value is missing, which the error says.
         let is_secret = !value.is_empty() && flag.as_deref().is_some_and(|flag| is_secret(command, flag));
         error.insert(ContextKind::InvalidValue, shown(&value, is_secret));
     } else if let Some(word) = flag.filter(|word| argv.iter().any(|given| given == &**word)) {
@@ -28,7 +28,7 @@ pub(super) fn secrets(mut error: Error, command: &Command, argv: &[OsString]) ->
         let is_secret = !is_flag(&word) && (may_be_secret(&word) || is_secret(command, last_flag));
         error.insert(ContextKind::InvalidArg, shown(&word, is_secret));
         if is_secret {
-            // A tip that repeats the word.
+            // The suggestion would repeat the word.
             error.remove(ContextKind::Suggested);
         }
     }
@@ -40,7 +40,7 @@ fn is_flag(word: &str) -> bool {
     !name.is_empty() && name.chars().all(|c| c.is_ascii_lowercase() || c == '-')
 }
 
-/// `flag` is as messages have it: `--admin-token <TOKEN>`.
+/// Whether a flag's value is secret. `flag` has the form of error messages: `--admin-token <TOKEN>`.
 fn is_secret(command: &Command, flag: &str) -> bool {
     let name = flag.trim_start_matches("--").split([' ', '=', '[']).next().unwrap_or_default();
     let mut args = command.get_arguments();

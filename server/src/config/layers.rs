@@ -39,9 +39,9 @@ const HELP_FLAGS: [&str; 2] = ["help", "version"];
 /// The command line and the environment of this process.
 #[derive(Debug, Clone)]
 pub struct Invocation {
-    /// For the help, which names the variables.
+    /// The command for the help, which names the variables.
     command: Command,
-    /// The same command, whose parser does not read the environment.
+    /// A copy of the command whose parser does not read the environment.
     parser: Command,
     argv: Vec<OsString>,
     /// The variables of all flags that are set and not empty.
@@ -51,7 +51,7 @@ pub struct Invocation {
 /// The values of flags, environment and file together.
 #[derive(Debug)]
 pub struct Layered {
-    /// For the command's own types.
+    /// The parsed arguments, from which the command's own types are made.
     pub matches: ArgMatches,
     /// The settings of the called subcommand, in the order of its help.
     pub settings: Vec<Setting>,
@@ -143,7 +143,7 @@ impl Invocation {
     }
 
     fn parse(&self, additions: &[Addition]) -> Result<ArgMatches, clap::Error> {
-        // Behind `--` there are no flags.
+        // Arguments after `--` are not flags, so the additions go before it.
         let end = self.argv.iter().position(|word| word == "--").unwrap_or(self.argv.len());
         let (before, behind) = self.argv.split_at(end);
         let added = additions.iter().flat_map(|addition| &addition.args);

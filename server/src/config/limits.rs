@@ -9,7 +9,7 @@ use meetpoint_turn::Cidr;
 use super::ConfigError;
 use crate::limits::{Block, Policy, Quota};
 
-/// Each forwarded address is compared with each of them, so they are few.
+/// The most networks of `--trusted-proxy`. Each forwarded address is compared with all of them.
 const MAX_TRUSTED_PROXIES: usize = 64;
 /// Time for the head of a request. An idle connection is closed after the same time.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(15);
@@ -80,9 +80,9 @@ pub struct AccessLimits {
     pub connections_per_source: usize,
     /// Open control connections of one source whose nodes have not joined yet.
     pub joins_per_source: usize,
-    /// From a connection's first byte, or the end of one request, to the complete head of the next one.
+    /// The longest time from a connection's first byte, or the end of one request, to the complete head of the next one.
     pub head_timeout: Duration,
-    /// Proxies that are believed whose connections they pass on.
+    /// The networks of the proxies that are trusted to name their clients.
     pub trusted_proxies: Vec<Cidr>,
 }
 

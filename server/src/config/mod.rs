@@ -1,8 +1,7 @@
 //! The server's configuration: parsed from flags, environment and file, then validated as a whole.
 //!
-//! Validation here reads the files that flags name, but touches no socket and no data directory. What depends on the
-//! machine's sockets and addresses is checked in [`crate::listen`] and [`crate::seeds`], also before anything is
-//! stored.
+//! Validation here reads the files that flags name, but touches no socket and no data directory. Settings that depend on the machine's
+//! sockets and addresses are checked in [`crate::listen`], [`crate::relay`] and [`crate::seeds`], also before anything is stored.
 
 mod api_tokens;
 mod args;
@@ -42,15 +41,15 @@ pub use settings::{
 };
 pub use streams::{StreamAddr, StreamAddrs};
 
-/// A shorter secret of several servers can be guessed.
+/// The shortest secret of several servers. A shorter one can be guessed.
 const MIN_SECRET_CHARS: usize = 16;
 /// RFC 5780 has a primary and an alternate address.
 const MAX_STUN_PER_FAMILY: usize = 2;
 /// Every node receives the list of its cluster's seeds, so it stays short.
 pub(crate) const MAX_SEEDS: usize = 64;
-/// Without `--http`: all addresses of both families.
+/// The default of `--http`: all addresses of both families.
 const DEFAULT_HTTP: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 8080);
-/// Without `--stun`: all addresses of both families, at the port of RFC 8489, section 8.
+/// The default of `--stun`: all addresses of both families, at the port of RFC 8489, section 8.
 const DEFAULT_STUN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 3478);
 /// Each thread has its own buffers and sockets, and no machine seen so far keeps more cores busy with packets.
 const MAX_STUN_THREADS: NonZeroU8 = NonZeroU8::new(64).unwrap();

@@ -8,7 +8,7 @@ use meetpoint_turn::{ByteRate, Limits, Rate, RelayLimits};
 
 /// The burst of a rate is a fifth of a second's worth, so that a little jitter loses no packets.
 const BURSTS_PER_S: u64 = 5;
-/// The longest datagram fits into any burst.
+/// The smallest burst: the longest datagram has to fit into it.
 const MIN_BURST_BYTES: u64 = 65_536;
 
 /// Quotas, counted over all threads together. None can be unlimited.
@@ -52,7 +52,7 @@ pub struct QuotaArgs {
 }
 
 impl QuotaArgs {
-    /// The same as limits of the STUN and TURN machine.
+    /// Converts the flags to the limits of the STUN and TURN machine.
     pub(super) fn limits(&self) -> Limits {
         let budget = self.stun_budget.get();
         let answers = |per_s: u32| Rate::new(per_s, per_s.saturating_mul(2));
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn grace_table() {
+    fn credential_grace_is_parsed_up_to_a_week() {
         let check = |text: &str, expect_s: Option<u64>| {
             assert_eq!(grace(text).ok(), expect_s.map(Duration::from_secs), "{text:?}");
         };
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn byte_table() {
+    fn byte_rates_are_parsed_with_suffixes() {
         let check = |text: &str, expect: Option<u64>| {
             assert_eq!(bytes(text).ok().map(NonZeroU64::get), expect, "{text:?}");
         };

@@ -16,13 +16,13 @@ use super::{AccessLimits, ForeignCluster, PortRange, Secret, StreamAddrs};
 pub struct ServeConfig {
     /// The control and REST address.
     pub http: SocketAddr,
-    /// No flag names any addresses to listen on: the server is at all that the machine has.
+    /// The listeners for which no flag names an address; they use all addresses of the machine.
     pub listens_by_default: ListensByDefault,
     /// The listener that serves metrics without a token, if any.
     pub metrics: Option<SocketAddr>,
     /// The STUN addresses: per family one primary and at most one alternate, in this order.
     pub stun: Vec<SocketAddr>,
-    /// The alternate port on each of them.
+    /// The alternate port on each STUN address.
     pub stun_alt_port: u16,
     /// The number of threads that serve STUN and the relay.
     pub stun_threads: NonZeroU8,
@@ -64,19 +64,19 @@ pub struct ServeConfig {
     pub data: PathBuf,
     /// Longest time to drain before the server stops.
     pub drain_timeout: Duration,
-    /// How long entries of the audit log are kept; for ever if not said.
+    /// How long entries of the audit log are kept; `None`: forever.
     pub audit_retention: Option<Duration>,
-    /// The broker's bounds.
+    /// The broker's limits.
     pub limits: meetpoint_broker::Limits,
     /// How often seeds are verified.
     pub seed_timing: SeedTiming,
-    /// How this server is one of several; `None` if it is alone.
+    /// The settings of replication; `None` if this server is alone.
     pub raft: Option<RaftSettings>,
-    /// The host and port by which the others reach it, if its address may change.
+    /// The host and port by which the other servers reach this one, if its address may change.
     pub raft_advertise: Option<String>,
 }
 
-/// Which listeners have no addresses of their own. If another program has one family's port, they do with the other one.
+/// The listeners that use their default addresses. If another program has such a port in IPv6, they use IPv4 alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListensByDefault {
     /// There is no `--http`.
@@ -106,10 +106,10 @@ pub struct RegisterWith {
 /// How often the server verifies that seeds are reachable and hold their keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SeedTiming {
-    /// From a seed's registration, or this server's start, to the first attempt. Servers that are started together
-    /// get time to come up.
+    /// The time from a seed's registration, or this server's start, to the first attempt. Servers that are started together get time to
+    /// come up.
     pub settle: Duration,
-    /// From one successful verification to the next, varied at random by a tenth.
+    /// The time from one successful verification to the next, varied at random by a tenth.
     pub interval: Duration,
     /// Timeout of one attempt.
     pub patience: Duration,
@@ -154,12 +154,12 @@ pub struct TlsFiles {
     pub key: PathBuf,
 }
 
-/// How a server is one of several.
+/// The settings of a server that replicates its registry with others by Raft.
 #[derive(Debug, Clone)]
 pub struct RaftSettings {
-    /// Where the other servers reach it.
+    /// The address at which the other servers reach this one.
     pub addr: SocketAddr,
-    /// The addresses of others, if it joins them. Without any it is the first one.
+    /// The addresses of the servers to join. If empty, this server is the first one.
     pub join: Vec<String>,
     /// The server does not vote.
     pub edge: bool,

@@ -32,7 +32,7 @@ impl std::str::FromStr for StreamAddr {
 /// The listening addresses of one transport.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamAddrs {
-    /// At most two of each family. Empty if the transport is switched off.
+    /// The addresses, at most two of each family. Empty if the transport is switched off.
     pub addrs: Vec<SocketAddr>,
     /// True if the operator set the flag. The server then does not start if it can't bind one of the addresses. A
     /// default address that can't be bound only causes a warning.

@@ -1,4 +1,4 @@
-//! What clients check of a certificate, and what the operator has to know about it in time.
+//! The checks that clients make of a certificate (validity, names, chain), so that the operator can be warned in time.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use rustls::{CertificateError, Error, RootCertStore};
 use crate::clock::UnixMs;
 use crate::warning::CertificateWarning;
 
-/// The longest time before its end at which a certificate should have been renewed. Renewal tools do it earlier.
+/// The warning about a certificate's expiry begins at most this long before it. Renewal tools renew earlier.
 const MAX_NOTICE_S: u64 = 21 * 24 * 3600;
-/// For short-lived certificates: the same as a part of the time for which they are valid.
+/// For a short-lived certificate, the warning begins its lifetime divided by this before the expiry.
 const NOTICE_DIVISOR: u64 = 4;
 
 /// The object identifier id-ad-caIssuers in DER (RFC 5280, section 4.2.2.1).
@@ -28,11 +28,11 @@ pub(crate) struct Validity {
 }
 
 impl Validity {
-    /// `None` if it is never valid.
+    /// The validity of a certificate; `None` if it is never valid.
     pub(super) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let parsed = ParsedCertificate::try_from(certificate).ok()?;
         let algorithms = default_provider().signature_verification_algorithms.all;
-        // The library tells the dates only to those who ask too early and too late.
+        // The library reveals the dates only in its errors about a time that is too early or too late.
         let refusal = |at_s| {
             let at = UnixTime::since_unix_epoch(Duration::from_secs(at_s));
             verify_server_cert_signed_by_trust_anchor(&parsed, &RootCertStore::empty(), &[], at, algorithms)
@@ -52,7 +52,7 @@ impl Validity {
         }
     }
 
-    /// What the operator has to know about it now.
+    /// The warning at this time, if the certificate is not valid or expires soon.
     pub(super) fn warning(self, now: UnixMs) -> Option<CertificateWarning> {
         let Self { not_before_s, not_after_s } = self;
         let now_s = now.unsigned() / 1000;
@@ -69,13 +69,13 @@ impl Validity {
     }
 }
 
-/// True for a chain of one certificate whose issuer has a certificate on the web, as all public authorities have for those between
-/// their root and the server. Clients don't fetch it.
+/// True if the chain is a single certificate that names a URL for its issuer's certificate, as those issued by the intermediates of public
+/// authorities do. Clients don't fetch that URL.
 pub(super) fn lacks_issuer(chain: &[CertificateDer<'_>]) -> bool {
     matches!(chain, [own] if own.windows(CA_ISSUERS.len()).any(|part| part == CA_ISSUERS))
 }
 
-/// Whether clients that reach the server by this host take the certificate for its own.
+/// Whether the certificate is valid for this host.
 pub(super) fn is_for(certificate: &CertificateDer<'_>, host: &Host) -> bool {
     let name = match host {
         Host::Ip(ip) => Ok(ServerName::from(*ip)),
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_operator_is_told_weeks_before_the_end_and_after_it() {
+    fn warning_begins_weeks_before_expiry_and_stays_after_it() {
         let days = |days| Duration::from_secs(days * DAY_S);
         for (valid, notice) in [(90, 21), (40, 10), (825, 21), (4, 1)] {
             let validity = Validity::of(&certificate(&["localhost"], valid)).unwrap();

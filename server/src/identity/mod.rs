@@ -38,15 +38,15 @@ use certificate::Validity;
 
 pub(crate) use reload::{Reloader, repin};
 
-/// The current certificate and key, and their files.
+/// The server's TLS identity: the current certificate and key, and their files.
 pub(crate) struct Identity {
     files: TlsFiles,
     current: RwLock<LoadedCertificate>,
     /// The stamps of the files when they were last read.
     last_read: Mutex<[Option<FileStamp>; 2]>,
-    /// Why the files that are there now are not in use.
+    /// Why the present files are not in use, if they were refused.
     refused: Mutex<Option<String>>,
-    /// Where browsers and programs reach the server. The operator's certificate should be for it.
+    /// The host by which clients reach the server. The operator's certificate should name it.
     host: OnceLock<Host>,
 }
 
@@ -126,7 +126,7 @@ enum FileFault {
 }
 
 impl Identity {
-    /// The operator's certificate.
+    /// Loads the operator's certificate.
     pub(crate) fn load(files: &TlsFiles) -> Result<Self, ConfigError> {
         let last_read = stamps(files);
         let read = |flag, path: &Path| {
@@ -142,7 +142,7 @@ impl Identity {
         Ok(Self::new(files.clone(), current, last_read))
     }
 
-    /// The self-signed certificate of the data directory. It is generated if there is none.
+    /// Loads the self-signed certificate of the data directory, and generates it if there is none.
     pub(crate) fn load_or_make(data: &DataDir) -> Result<Self, IdentityError> {
         match (data.read(TLS_CERT)?, data.read(TLS_KEY)?) {
             (Some(_), Some(_)) => {}
@@ -214,18 +214,18 @@ impl Identity {
         Ok(reloaded)
     }
 
-    /// Sets where browsers and programs reach the server.
+    /// Sets the host by which clients reach the server.
     pub(crate) fn set_host(&self, host: Host) {
-        // It is set once, at the start.
+        // The host is set once, at the start.
         let _ = self.host.set(host);
     }
 
-    /// When the certificate ends, in seconds since 1970.
+    /// When the certificate expires, in seconds since 1970.
     pub(crate) fn not_after_s(&self) -> Option<u64> {
         self.current.read().validity.map(|validity| validity.not_after_s)
     }
 
-    /// What the operator has to know about the certificate now.
+    /// The current warnings about the certificate.
     pub(crate) fn warnings(&self, now: UnixMs) -> Vec<Warning> {
         let refused = self.refused.lock().clone();
         let current = self.current.read();
@@ -320,7 +320,7 @@ fn make(data: &DataDir) -> Result<(), IdentityError> {
 fn mismatch_reason(error: &rustls::Error) -> String {
     let why = match error {
         rustls::Error::InconsistentKeys(_) => "does not match the key",
-        // What `openssl x509 -req` makes without extensions.
+        // `openssl x509 -req` makes such a certificate if it is given no extensions.
         _ => {
             "clients can't use it: TLS needs a certificate of version 3 with subjectAltName, as `openssl req -x509 -addext` makes it"
         }

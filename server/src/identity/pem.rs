@@ -1,4 +1,4 @@
-//! Reads certificates and keys as people save them. No error has a part of the file: it may be the key.
+//! Reads PEM certificates and keys in the forms in which people save them. No error quotes the file, which may be the key.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -7,12 +7,12 @@ use meetpoint_proto::text;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-/// How files in DER begin (X.690, section 8.9): certificates, keys and PKCS#12.
+/// The first byte of a file in DER (X.690, section 8.9): a certificate, a key or PKCS#12.
 const DER_SEQUENCE: u8 = 0x30;
 /// The longest label of a section that an error names.
 const MAX_LABEL_LEN: usize = 40;
 
-/// Reads a PEM file. What stands around its sections may have any encoding.
+/// Reads a PEM file. The text around its sections may have any encoding.
 pub(super) fn read(path: &Path) -> io::Result<String> {
     let bytes = std::fs::read(path)?;
     match text::decode(&bytes) {
@@ -25,7 +25,7 @@ pub(super) fn read(path: &Path) -> io::Result<String> {
     }
 }
 
-/// The certificates in a file, one at least.
+/// Parses the certificates in a file; there has to be at least one.
 pub(super) fn certificates(file: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let text = text::pem(file);
     let found = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();

@@ -1,5 +1,5 @@
-//! Reads the certificate again when its files have changed, because tools that renew certificates only replace the
-//! files, and logs what the operator has to know about it. A reload that the operator asks for is in [`crate::config_reload`].
+//! Reads the certificate again when its files have changed, because tools that renew certificates only replace the files, and logs the
+//! warnings about it. A reload that the operator asks for is in [`crate::config_reload`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,7 +37,7 @@ impl Reloader {
             let (identity, data) = (Arc::clone(&self.identity), Arc::clone(&self.data));
             // The files may be on a slow disk.
             let work = move || {
-                // A pair that is refused is among the warnings.
+                // If the files are refused, the warnings say so.
                 if identity.is_outdated()
                     && let Ok(reloaded) = identity.reload()
                 {
@@ -46,7 +46,7 @@ impl Reloader {
                 identity.warnings(UnixMs::now())
             };
             let Ok(warnings) = tokio::task::spawn_blocking(work).await else { return };
-            // The number of days in a text has it logged daily.
+            // A text with a number of days changes daily, and so is logged daily.
             let texts: Vec<String> = warnings.iter().map(ToString::to_string).collect();
             for (warning, text) in warnings.iter().zip(&texts).filter(|(_, text)| !logged.contains(text)) {
                 warn!(code = warning.code(), "{text}");
@@ -56,7 +56,7 @@ impl Reloader {
     }
 }
 
-/// Logs what has changed.
+/// Logs the result of a reload, and updates the join token if the key has changed.
 fn log_change(reloaded: Reloaded, data: &DataDir) {
     match reloaded {
         Reloaded::Same => {}
@@ -132,7 +132,7 @@ mod tests {
         assert_ne!(after, before);
     }
 
-    /// Made by `openssl x509 -req` without extensions, and its key, which is of no other use.
+    /// A certificate made by `openssl x509 -req` without extensions, and its key, which is used nowhere else.
     const VERSION_1_PAIR: [&str; 2] = [
         "-----BEGIN CERTIFICATE-----\n\
          MIIBJDCBywIUR305k8l7sH1LBBvhru/kfK3Q/A4wCgYIKoZIzj0EAwIwFDESMBAG\n\
@@ -151,7 +151,7 @@ mod tests {
     ];
 
     #[test]
-    fn a_certificate_of_version_1_is_not_said_to_have_another_key() {
+    fn version_1_certificate_is_refused_for_its_version() {
         let dir = tempfile::tempdir().unwrap();
         let files = TlsFiles { cert: dir.path().join("cert.pem"), key: dir.path().join("key.pem") };
         for (file, text) in [&files.cert, &files.key].into_iter().zip(VERSION_1_PAIR) {

@@ -1,4 +1,4 @@
-//! Rate limits as flags have them.
+//! The values of the `--limit-*` flags: quotas and blocks, with their parsers.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -7,28 +7,28 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-/// A longer time is a decision for a firewall.
+/// The longest window or block. Longer blocks are a firewall's job.
 const MAX_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// So many events in a window: `600/60s`.
+/// The number of events that are allowed in a time window: `600/60s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quota {
-    /// Events in one window.
+    /// The most events in one window.
     pub max: NonZeroU32,
-    /// Begins with the first event. Whole seconds, a day at most.
+    /// The window's length, in whole seconds and at most a day. The window begins with its first event.
     pub window: Duration,
 }
 
-/// The block of a caller that goes on although it is refused: `300/5m`, or `off`.
+/// When and how long a caller is blocked that keeps sending although it is refused: `300/5m`, or `off`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Block {
-    /// No block.
+    /// Callers are never blocked.
     Off,
-    /// A wait that is longer than the window.
+    /// Callers are blocked after a number of refusals. The block can outlast the window.
     After {
-        /// Events refused in one window.
+        /// The number of refusals in one window that causes the block.
         refused: NonZeroU32,
-        /// From the last of them. Whole seconds, a day at most.
+        /// The block's length from the last of these refusals, in whole seconds and at most a day.
         duration: Duration,
     },
 }
@@ -36,23 +36,23 @@ pub enum Block {
 /// A rate limit with its block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Policy {
-    /// What is allowed.
+    /// The allowed rate.
     pub quota: Quota,
-    /// The block of callers that go on although they are refused.
+    /// The block for callers that keep sending although they are refused.
     pub block: Block,
 }
 
-/// Why a text is no limit.
+/// Why a text is not a valid quota or block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ParsePolicyError {
-    /// Not of the form `NUMBER/TIME`.
+    /// The text is not of the form `NUMBER/TIME`.
     #[error("expected NUMBER/TIME, for example 600/60s")]
     Form,
-    /// Not a number of events.
+    /// The number of events is invalid.
     #[error("the number before the slash is a whole one from 1 to 4294967295")]
     Number,
-    /// Not a time.
+    /// The time is invalid.
     #[error("a time is from 1s to 24h: whole seconds (s), minutes (m) or hours (h)")]
     Time,
 }
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn policies_are_parsed_and_printed() {
         let check = |text: &str, expect: Result<&str, ParsePolicyError>| {
             assert_eq!(
                 text.parse::<Quota>().map(|quota| quota.to_string()).as_deref(),

@@ -51,7 +51,7 @@ impl Format {
         }
     }
 
-    /// Metrics in this format, from OpenMetrics without its end mark.
+    /// Converts OpenMetrics without its end mark to this format.
     pub(super) fn write(self, open_metrics: String) -> String {
         match self {
             Self::Text => as_text(&open_metrics),
@@ -80,7 +80,7 @@ fn preference(accept: &str, media_type: &str) -> Option<(Fit, u16)> {
     fitting.max()
 }
 
-/// Thousandths, of `q=0.5`. One that can't be read counts as 1, as if it were left out.
+/// Parses `q=0.5` as thousandths. An invalid weight counts as 1, as if it were left out.
 fn weight(parameters: &str) -> u16 {
     let parameters = parameters.split(';').filter_map(|parameter| parameter.split_once('='));
     let mut weights = parameters.filter(|(name, _)| name.trim().eq_ignore_ascii_case("q"));
@@ -118,9 +118,9 @@ fn as_text(open_metrics: &str) -> String {
 mod tests {
     use super::*;
 
-    /// What scrapers, tools and browsers send.
+    /// The values are those that scrapers, tools and browsers send.
     #[test]
-    fn accept_table() {
+    fn accept_header_selects_the_format() {
         let check = |accept: &str, expect: Format| assert_eq!(Format::accepted(accept), expect, "{accept:?}");
         for other in [
             "",

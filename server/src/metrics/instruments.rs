@@ -55,7 +55,7 @@ impl SqliteOp {
 
 impl Default for SqliteTimes {
     fn default() -> Self {
-        // From a cached page to a failing disk.
+        // The buckets range from a cached page to a failing disk.
         let buckets =
             || Histogram::new([0.000_05, 0.000_2, 0.001, 0.002, 0.005, 0.01, 0.025, 0.1, 0.5, 2.0, 5.0]);
         let times = Self(Family::new_with_constructor(buckets));
@@ -92,12 +92,12 @@ impl Default for StreamLag {
 }
 
 impl StreamLag {
-    /// A reader takes the next events, and `events` are waiting for it.
+    /// Records that a reader took the next events while `events` were waiting for it.
     pub(crate) fn behind(&self, events: u64) {
         self.behind.observe(events as f64);
     }
 
-    /// A reader was too slow, and events were overwritten before it read them.
+    /// Records that events were overwritten before a slow reader had read them.
     pub(crate) fn gap(&self) {
         self.gaps.inc();
     }
@@ -110,7 +110,7 @@ impl StreamLag {
     }
 }
 
-/// Joins and introductions.
+/// The instruments of joins and introductions.
 #[derive(Clone)]
 pub(crate) struct Meetings {
     joins: Family<Labels<2>, Counter>,
@@ -189,7 +189,7 @@ impl Meetings {
     }
 }
 
-/// A request with the template of its path, never the path itself.
+/// The labels of a request. They have the template of its path, never the path itself.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct RequestLabels {
     method: &'static str,
@@ -202,7 +202,7 @@ struct RouteLabels {
     route: Arc<str>,
 }
 
-/// Requests over HTTP.
+/// The instruments of HTTP requests.
 #[derive(Clone)]
 pub(crate) struct Requests {
     count: Family<RequestLabels, Counter>,

@@ -29,7 +29,7 @@ use instruments::{Labels, Meetings, Requests, SqliteTimes, StreamLag};
 /// The prefix of all names except the usual `process_` ones.
 const PREFIX: &str = "meetpoint";
 
-/// The instruments of the registry and of all who use it.
+/// The server's counters and histograms, and their export.
 pub(crate) struct Metrics {
     instruments: Registry,
     requests: Requests,
@@ -41,7 +41,7 @@ pub(crate) struct Snapshot {
     pub(crate) machines: Vec<ShardState>,
     pub(crate) members: Members,
     pub(crate) is_draining: bool,
-    /// Whether it can change the registry: of several servers one can.
+    /// Whether this server can change the registry. Of several servers only the leader can.
     pub(crate) is_leading: bool,
     pub(crate) certificate_ends_s: Option<u64>,
 }
@@ -55,7 +55,7 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    /// Counts them.
+    /// Counts the broker's members.
     pub(crate) fn of(broker: &Broker) -> Self {
         let mut members = Self::default();
         for (class, is_relayed) in broker.classes() {
@@ -121,7 +121,7 @@ impl Metrics {
 /// The metrics of a server that does not lead: its relay, its disk and its process.
 ///
 /// # Errors
-/// As of [`Metrics::text`].
+/// As for [`Metrics::text`].
 pub(crate) fn of_process(
     format: Format,
     machines: &[ShardState],
@@ -130,7 +130,7 @@ pub(crate) fn of_process(
     encode(format, &process_registries(machines, data, false))
 }
 
-/// What each server has, whether or not it leads others.
+/// The metrics that every server has, leader or not.
 fn process_registries(machines: &[ShardState], data: &Path, is_leading: bool) -> [Registry; 2] {
     let mut state = Registry::with_prefix(PREFIX);
     let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);

@@ -3,7 +3,7 @@
 use meetpoint_broker::TicketSide;
 use meetpoint_proto::{Allocator, Filtering, Mapping, NetworkClass};
 
-/// In the order of their names, as pairs are.
+/// The kinds of NAT, sorted by name, as the two kinds of a pair are.
 const KINDS: [&str; 11] = [
     "address_restricted",
     "cone",
@@ -18,7 +18,7 @@ const KINDS: [&str; 11] = [
     "unknown",
 ];
 
-/// All that [`pair_of`] can give.
+/// All pairs that [`pair_of`] can return.
 pub(super) fn pairs() -> impl Iterator<Item = [&'static str; 2]> {
     KINDS.iter().enumerate().flat_map(|(at, first)| KINDS[at..].iter().map(move |second| [*first, *second]))
 }
@@ -30,7 +30,7 @@ pub(super) fn pair_of(sides: &[TicketSide; 2]) -> [&'static str; 2] {
     kinds
 }
 
-/// By the class that the server found, and the NAT behavior that the node reports.
+/// A side's kind, from the class that the server found and the NAT behavior that the node reports.
 fn kind_of(side: &TicketSide) -> &'static str {
     if side.class == Some(NetworkClass::Unreachable) {
         return "udp_blocked";

@@ -8,7 +8,7 @@ use prometheus_client::registry::Registry;
 
 use crate::clock::UnixMs;
 
-/// When the process began to serve. One of several servers does not start anew when it begins to lead.
+/// When the process began to serve. The value stays when one of several servers becomes the leader.
 pub(super) static STARTED: LazyLock<UnixMs> = LazyLock::new(UnixMs::now);
 
 fn gauge(registry: &mut Registry, name: &str, help: &str, value: Option<u64>) {
@@ -18,7 +18,7 @@ fn gauge(registry: &mut Registry, name: &str, help: &str, value: Option<u64>) {
     registry.register(name, help, gauge);
 }
 
-/// Memory and file descriptors, as far as the system reports them.
+/// Registers memory and file descriptors, as far as the system reports them.
 pub(super) fn register(registry: &mut Registry) {
     let resident = resident_bytes();
     gauge(registry, "process_resident_memory_bytes", "Resident memory size in bytes", resident);
@@ -31,7 +31,7 @@ pub(super) fn register(registry: &mut Registry) {
     gauge(registry, "process_start_time_seconds", help, Some(STARTED.unsigned() / 1000));
 }
 
-/// From `/proc/self/status`, which counts kilobytes and not pages.
+/// Reads `/proc/self/status`, which counts kilobytes and not pages.
 fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
@@ -55,7 +55,7 @@ pub(super) fn register_disk(registry: &mut Registry, dir: &Path) {
     );
 }
 
-/// Registers when the server's certificate ends.
+/// Registers when the server's certificate expires.
 pub(super) fn register_certificate(registry: &mut Registry, ends_s: Option<u64>) {
     let help = "End of the server's certificate since unix epoch in seconds";
     gauge(registry, "certificate_not_after_seconds", help, ends_s);

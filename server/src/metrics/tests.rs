@@ -1,4 +1,4 @@
-//! The Grafana dashboard and the alert rules query only metrics and labels that the server exports.
+//! Tests that the Grafana dashboard and the alert rules query only metrics and labels that the server exports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Tells the operator in the log why the relay refuses clients: a quota, or bad credentials. A client itself is told only a number,
-//! and a browser's user nothing at all.
+//! Logs why the relay refuses clients: a quota, or bad credentials. The client gets only an error code, and a browser's user sees nothing
+//! at all.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -19,15 +19,15 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(60 * 60);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Reason {
     Quota(Quota),
-    /// The machine does not record whose packets it drops.
+    /// A rate limit. The machine does not record whose packets it drops.
     Rate,
     Login(LoginFault),
 }
 
-/// Reads how often something happened.
+/// Reads the counter of one cause.
 type Count = fn(&Counters) -> u64;
 
-/// A reason, with what the operator has to know about it.
+/// A reason for refusals, with its log message and its counter.
 struct Cause {
     reason: Reason,
     /// The flag that sets the limit.
@@ -129,11 +129,11 @@ const CAUSES: [Cause; 14] = [
     ),
 ];
 
-/// What the log says of a cause.
+/// Limits how often one cause is logged.
 struct CauseLog {
     cause: &'static Cause,
     bucket: TokenBucket,
-    /// How often it had happened when it was last logged.
+    /// The counter's value when the cause was last logged.
     logged: u64,
 }
 
@@ -158,7 +158,7 @@ impl CauseLog {
         Self { cause, bucket: TokenBucket::new(1, REPEAT_INTERVAL), logged: 0 }
     }
 
-    /// How often it happened since it was last logged, and the newest client if that is known. `None` if nothing is to be logged now.
+    /// The number of refusals since the last log line, and the newest client if that is known. `None` if nothing is to be logged now.
     fn due<'m>(&mut self, now: Instant, machines: &'m [ShardState]) -> Option<(u64, Option<Client<'m>>)> {
         let count: u64 = machines.iter().map(|machine| (self.cause.count)(&machine.counters)).sum();
         if count <= self.logged || self.bucket.pass(now).is_none() {

@@ -49,13 +49,13 @@ pub(crate) struct ListenAddrs {
     pub(crate) udp: Vec<(ListenerRole, SocketAddr)>,
     pub(crate) tcp: Vec<SocketAddr>,
     pub(crate) tls: Vec<SocketAddr>,
-    /// The addresses on which it should listen and can not.
+    /// Warnings about default addresses that could not be bound.
     pub(crate) missing: Vec<Warning>,
 }
 
 impl ListenAddrs {
-    /// Under which addresses this server relays, and where nodes reach its relay by TCP and TLS. Its UDP address is among the
-    /// STUN servers.
+    /// The relayed IP addresses, and the ports at which nodes reach the relay by TCP and TLS. The relay's UDP address is among the STUN
+    /// servers.
     pub(crate) fn relay_access(&self, addresses: &Addresses) -> RelayAccess {
         if addresses.relay.is_empty() {
             return RelayAccess::default();

@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use meetpoint_proto::seed::Host;
 
-/// What is wrong with the certificate, or soon will be.
+/// A present or imminent problem with the certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CertificateWarning {
-    /// The certificate ends soon.
+    /// The certificate expires after this time.
     Ends(Duration),
-    /// The certificate ended this long ago.
+    /// The certificate expired this long ago.
     Ended(Duration),
     /// The certificate is not valid yet.
     NotYetValid(Duration),
     /// The certificate is not for the host at which others reach this server.
     OtherName(Host),
-    /// The certificate of its issuer is missing.
+    /// The chain lacks the issuer's certificate.
     NoChain,
     /// The certificate's files have changed and can't be used, for this reason.
     Unusable(String),

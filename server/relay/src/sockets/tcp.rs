@@ -10,7 +10,7 @@ use super::{BindError, ListenerKind, StreamKind};
 /// The most connections that wait for accept. The kernel has a limit of its own.
 const BACKLOG: i32 = 1024;
 
-/// A bound socket.
+/// A bound TCP listener.
 pub(crate) struct StreamSocket {
     pub(crate) socket: TcpListener,
     pub(crate) kind: StreamKind,

@@ -13,12 +13,12 @@ use super::{BindError, ListenerKind};
 
 /// Attempts to find ports that are free on all addresses.
 const PORT_ATTEMPTS: usize = 16;
-/// Room in the kernel for a burst of Bindings from many nodes.
+/// The size of a listener's kernel buffers, for a burst of Bindings from many nodes.
 const STUN_BUFFER_BYTES: usize = 1 << 20;
 
-/// A STUN listener.
+/// A bound UDP listener.
 pub(crate) struct StunSocket {
-    /// One for each shard, all bound to the same address.
+    /// One socket for each shard, all bound to the same address.
     pub(crate) sockets: Vec<UdpSocket>,
     pub(crate) role: ListenerRole,
     /// The bound address.
@@ -46,7 +46,7 @@ pub(super) fn bind_stun(
     }
 }
 
-/// Binds all of them, or none. Where the port is 0, they all get the ports that the first address got.
+/// Binds all listeners, or none. Addresses with port 0 get the ports that the first address got.
 fn try_bind_stun(
     addrs: &[SocketAddr],
     alt_port: u16,

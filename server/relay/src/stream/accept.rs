@@ -29,7 +29,7 @@ use crate::udp::Inboxes;
 
 /// The most TLS handshakes at once. Signing takes about a millisecond of processor time for each.
 const MAX_HANDSHAKES: usize = 256;
-/// From accept to the end of the TLS handshake, or to the first byte of a client without TLS.
+/// The longest time from accept to the end of the TLS handshake, or to the first byte of a client without TLS.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after accept failed because there were no file descriptors left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -38,10 +38,10 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const KEEPALIVE_RETRIES: u32 = 4;
-/// Between two lines of the log about clients that refuse the certificate.
+/// The shortest time between two log lines about clients that refuse the certificate.
 const CERTIFICATE_LOG_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
-/// What the connections of all listeners share.
+/// The state that the connections of all listeners share.
 pub(super) struct Shared {
     inboxes: Inboxes,
     tls: TlsAcceptor,
@@ -64,7 +64,7 @@ pub(super) struct Port {
     pub(super) other: Option<ListenerId>,
 }
 
-/// A socket that accepts.
+/// The accept loop of one port.
 pub(super) struct Acceptor {
     pub(super) socket: TcpListener,
     pub(super) port: Port,
@@ -153,7 +153,7 @@ impl Shared {
                 trace!(%source, %error, "a connection failed before its first frame");
                 shared.log_refused_certificate(source, &error);
             }
-            // Not earlier, because until here the shard can get messages about this connection.
+            // The permit is held until here, because until here the shard can get messages about this connection.
             drop(permit);
         });
     }

@@ -21,27 +21,28 @@ use super::frames::FrameBuffer;
 use crate::sockets::StreamKind;
 use crate::udp::{Inbox, Message, ShardGone, StreamInput};
 
-/// The most messages that wait to be written. Of full packets this is 10 ms at 100 Mbit/s. More of them are lost, as they would be
-/// if a UDP socket's buffer was full.
+/// The most messages that wait to be written: with full packets, 10 ms at 100 Mbit/s. Further ones are lost, as they would be if a UDP
+/// socket's buffer was full.
 const MAX_WAITING_REPLIES: usize = 128;
 /// Small messages are written together up to this length, to save system calls.
 const MAX_COALESCED_BYTES: usize = 16 * 1024;
-/// From the start of the connection to the end of its first frame. A client that connects has a request to send.
+/// The longest time from the start of the connection to the end of its first frame. A client that connects has a request to send.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(10);
-/// From the first byte of a later frame to its last: enough for the longest one at 17 kbit/s.
+/// The longest time from the first byte of a later frame to its last: enough for the longest frame at 17 kbit/s.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
-/// Between two frames of a client without an allocation. It can connect again.
+/// The longest time between two frames of a client without an allocation, which can simply connect again.
 const IDLE_TIMEOUT_WITHOUT_ALLOCATION: Duration = Duration::from_secs(60);
-/// Between two frames of a client with an allocation: more than the longest lifetime of an allocation, which is an hour.
+/// The longest time between two frames of a client with an allocation: more than an allocation's longest lifetime, an hour.
 const IDLE_TIMEOUT_WITH_ALLOCATION: Duration = Duration::from_secs(3660);
-/// For one write. The kernel has a buffer of some hundred kilobytes, so a write waits for the client only when that is full.
+/// The longest time for one write. The kernel has a buffer of some hundred kilobytes, so a write waits for the client only when that is
+/// full.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// For the last responses and the end of the TLS session.
+/// The longest time for the last responses and the end of the TLS session.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The type of a success response to Allocate (RFC 8656, section 13).
 const ALLOCATE_SUCCESS: [u8; 2] = [0x01, 0x03];
 
-/// Which connection.
+/// The listener, the client's address and the transport of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ConnectionInfo {
     pub(super) listener: ListenerId,
@@ -108,7 +109,7 @@ where
     end
 }
 
-/// A connection that was announced to its shard. However it ends, the shard gets one `Closed` for it.
+/// A connection's registration with its shard. However the connection ends, the shard gets exactly one `Closed` for it.
 struct Registration {
     info: ConnectionInfo,
     inbox: Inbox,
@@ -141,7 +142,7 @@ impl Registration {
 }
 
 impl Drop for Registration {
-    /// Has something to do only if the connection's task panicked or was cancelled.
+    /// Sends `Closed` if the connection's task panicked or was cancelled before it could.
     fn drop(&mut self) {
         if self.is_closed || self.inbox.try_send(self.closed()) {
             return;
@@ -188,7 +189,7 @@ async fn read(
 struct IdleTimer {
     /// When the last complete frame came, or the connection began.
     last_frame_at: Instant,
-    /// There was a complete frame.
+    /// Whether a complete frame has come yet.
     has_frame: bool,
     /// When an incomplete frame began.
     begun: Option<Instant>,
@@ -199,12 +200,12 @@ impl IdleTimer {
         Self { last_frame_at: Instant::now(), has_frame: false, begun: None }
     }
 
-    /// A complete frame came.
+    /// Restarts the timer after a complete frame.
     fn on_frame(&mut self) {
         *self = Self { last_frame_at: Instant::now(), has_frame: true, begun: None };
     }
 
-    /// All complete frames have been read.
+    /// Called when all complete frames have been read: notes when an incomplete one began.
     fn wait(&mut self, is_in_frame: bool) {
         if is_in_frame {
             self.begun.get_or_insert_with(Instant::now);
@@ -234,8 +235,7 @@ async fn write(
 ) -> CloseReason {
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, MAX_WAITING_REPLIES).await > 0 {
-        // A client with an allocation may be silent for an hour, a stranger may not. The success response to Allocate shows which
-        // one it is.
+        // A client with an allocation may be silent for an hour, others may not. A success response to Allocate shows that it has one.
         if batch.iter().any(|reply| reply.starts_with(&ALLOCATE_SUCCESS)) {
             has_allocation.store(true, Ordering::Relaxed);
         }

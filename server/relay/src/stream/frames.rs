@@ -5,7 +5,7 @@ use meetpoint_turn::frame::{FrameError, MAX_FRAME_LEN, frame_len};
 /// The most bytes read at once: several packets. An idle connection keeps a buffer of this size.
 const READ_BYTES: usize = 4096;
 
-/// What was read and not returned as a frame yet: at most an incomplete frame and the bytes of one read.
+/// The bytes that were read and not yet returned as a frame: at most an incomplete frame and the bytes of one read.
 pub(super) struct FrameBuffer {
     buffer: Vec<u8>,
     /// Where the next frame begins.
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_found_whatever_is_read_at_once() {
+    fn frames_are_found_at_any_read_size() {
         let channel_data = vec![0x40, 0, 0, 5, 1, 2, 3, 4, 5, 0, 0, 0];
         let whole = vec![stun(0), channel_data, stun(8), stun(65_532), stun(0)];
         let bytes = whole.concat();
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_an_error() {
+    fn bytes_that_begin_no_frame_are_an_error() {
         assert_eq!(cut(b"\x16\x03\x01\x02\x00\x01\x00\x01", 1), Err(FrameError));
         assert_eq!(cut(b"\xFF", 1), Err(FrameError));
     }

@@ -1,11 +1,10 @@
 //! STUN and TURN over TCP and TLS (RFC 8489, sections 6.2.2 and 6.2.3; RFC 8656, section 3.1).
 //!
-//! The STUN server of `meetpoint_turn` handles datagrams. Here the bytes of a connection are cut into frames, each of which is one
-//! datagram for it. They are put into the inbox of the connection's shard, and the shard's responses are written back, many at a
-//! time.
+//! The machine of `meetpoint_turn` handles datagrams. This module cuts the bytes of a connection into frames, each of which is one datagram
+//! for the machine. The frames go to the inbox of the connection's shard, and the shard's responses are written back in batches.
 //!
-//! Each port takes connections with and without TLS, as those of coturn do: some clients speak plain TCP to the port for TLS, or the
-//! reverse. The first byte tells which it is. A transport that is switched off has no port, and is refused on that of the other.
+//! Each port accepts connections with and without TLS, as those of coturn do: some clients speak plain TCP to the port for TLS, or the
+//! reverse. The first byte tells them apart. A transport that is switched off has no port, and is refused on the other one's port.
 //!
 //! * `accept` accepts connections, with a TLS handshake if the client begins one;
 //! * `limiter` counts connections and limits them;
@@ -18,7 +17,7 @@
 //!   datagrams would be.
 //! * A connection waits for the shard: it does not read while the inbox is full, and so TCP slows the client down.
 //! * Each `Opened` is followed by exactly one `Closed`, whatever ends the connection.
-//! * Everything that a stranger can keep open is limited in number and time.
+//! * Everything that an unauthenticated client can keep open is limited in number and time.
 //!
 //! Deliberately absent: anything about STUN except where a frame ends, and whether the client has an allocation.
 
@@ -66,8 +65,7 @@ pub(crate) struct ListenerContext {
     pub(crate) inboxes: Inboxes,
     /// Owns the tasks of the connections.
     pub(crate) tasks: TaskTracker,
-    /// Cancelled when the server ends. Then no connections are accepted, and the existing ones end after the responses that are
-    /// on their way.
+    /// Cancelled when the server ends. Then no connections are accepted, and the open ones end after their pending responses.
     pub(crate) stop: CancellationToken,
 }
 
@@ -100,8 +98,8 @@ impl Streams {
         Self { sockets, first, tls, trusted_proxies, limits: StreamLimits::default() }
     }
 
-    /// The listeners for the STUN server's configuration, with the addresses that they are bound to: one of each socket for the transport
-    /// that its port is for, and then one of each for the other transport.
+    /// The listeners for the machine's configuration, with their bound addresses: first one for each socket's own transport, then one for
+    /// each socket's other transport.
     pub(crate) fn listeners(&self) -> Vec<StreamListener> {
         let of_ports = self.sockets.iter().map(|socket| (socket.kind, socket.addr));
         let others = self.sockets.iter().map(|socket| (socket.kind.other(), socket.addr));

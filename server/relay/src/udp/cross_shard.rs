@@ -1,5 +1,4 @@
-//! From shard to shard: packets between two clients of this server that are at different threads, and the messages of their
-//! STUN servers.
+//! Traffic between shards: packets between two clients that different threads serve, and the messages of the shards' machines.
 //!
 //! All packets of one round for another shard go there as one message. If that shard's inbox is full, they are lost, as they
 //! could be anywhere in the network.
@@ -11,7 +10,7 @@ use tracing::trace;
 
 use super::inbox::{Inboxes, Message};
 
-/// When so many bytes wait for one shard, they are sent before the round is over.
+/// When this many bytes wait for one shard, they are sent before the round is over.
 const MAX_WAITING_BYTES: usize = 256 * 1024;
 
 /// A packet whose bytes are in the batch.
@@ -31,7 +30,7 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// Gives each packet to `take`: the sender's relayed address, who has it, the receiver's relayed address, and the payload.
+    /// Calls `take` for each packet, with the sender's relayed address, its holder, the receiver's relayed address, and the payload.
     pub(super) fn unpack(&self, mut take: impl FnMut(SocketAddr, Holder, SocketAddr, &[u8])) {
         let mut rest = self.bytes.as_slice();
         for packet in &self.packets {
@@ -45,7 +44,7 @@ impl Batch {
 /// The links to all shards: their inboxes, and the packets that go there at the end of a round.
 pub(super) struct ShardLinks {
     inboxes: Inboxes,
-    /// By the index of the shard that they are for.
+    /// One batch for each shard, at the shard's index.
     batches: Vec<Batch>,
 }
 
@@ -95,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_gives_back_what_was_put_in() {
+    fn batch_delivers_its_packets_once_and_in_order() {
         let (inbox, mut messages) = Inbox::new().unwrap();
         let (other, _other_messages) = Inbox::new().unwrap();
         let mut links = ShardLinks::new(Inboxes::new(vec![other, inbox]));
@@ -115,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_a_shard_that_is_gone() {
+    fn packets_for_an_ended_or_unknown_shard_are_dropped() {
         let (inbox, messages) = Inbox::new().unwrap();
         drop(messages);
         let mut links = ShardLinks::new(Inboxes::new(vec![inbox]));

@@ -1,5 +1,5 @@
-//! The operator's view of the relay: its allocations and counters, and ending an allocation. The threads of the shards answer
-//! such questions, which come through their inboxes.
+//! The handle by which the rest of the program lists and ends allocations, reads counters and changes quotas. Each query goes through the
+//! inboxes, and is answered by the shards' threads.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -61,19 +61,19 @@ impl From<AllocationInfo<'_>> for AllocationSnapshot {
     }
 }
 
-/// A question to a shard.
+/// A query to a shard, with the channel for its answer.
 #[derive(Debug)]
 pub(crate) enum Query {
-    /// At most so many allocations after the one with this number.
+    /// List at most `limit` allocations whose numbers are greater than `after`.
     Allocations { after: Option<u64>, limit: usize, reply: oneshot::Sender<Vec<AllocationSnapshot>> },
     /// End an allocation. The answer says whether it existed.
     End { id: u64, reply: oneshot::Sender<bool> },
-    /// The counters.
+    /// Read the counters.
     State { reply: oneshot::Sender<ShardState> },
 }
 
 impl Query {
-    /// Answers it. If nobody waits for the answer any more, it is dropped.
+    /// Answers the query. If nobody waits for the answer any more, it is dropped.
     pub(super) fn answer(self, machine: &mut StunServer) {
         let now = Instant::now();
         match self {
@@ -111,7 +111,7 @@ impl Query {
     }
 }
 
-/// Asks all shards.
+/// Sends queries and commands to the shards of a running server. Clones refer to the same server.
 #[derive(Debug, Clone)]
 pub struct RelayHandle(Inboxes);
 
@@ -120,7 +120,7 @@ impl RelayHandle {
         Self(inboxes)
     }
 
-    /// At most so many allocations of all shards after the one with this number. Nothing if the server is ending.
+    /// At most `limit` allocations whose numbers are greater than `after`, in the order of their numbers. `None` if the server is ending.
     pub async fn allocations(&self, after: Option<u64>, limit: usize) -> Option<Vec<AllocationSnapshot>> {
         let mut all = Vec::new();
         for inbox in self.0.iter() {
@@ -132,7 +132,7 @@ impl RelayHandle {
         Some(all)
     }
 
-    /// The counters of each shard. Nothing if the server is ending.
+    /// The state of each shard. `None` if the server is ending.
     pub async fn states(&self) -> Option<Vec<ShardState>> {
         let mut all = Vec::new();
         for inbox in self.0.iter() {
@@ -141,15 +141,15 @@ impl RelayHandle {
         Some(all)
     }
 
-    /// Has all shards use this policy from now on.
+    /// Replaces the quotas and peer rules of all shards.
     pub async fn set_policy(&self, policy: &RelayPolicy) {
         for inbox in self.0.iter() {
-            // It fails only if the shard's thread has ended, and then the server ends too.
+            // Sending fails only if the shard's thread has ended, and then the server ends too.
             let _ = inbox.send(Message::Policy(Box::new(policy.clone()))).await;
         }
     }
 
-    /// Ends an allocation, and returns whether it existed. Nothing if the server is ending.
+    /// Ends an allocation, and returns whether it existed. `None` if the server is ending.
     pub async fn end(&self, id: u64) -> Option<bool> {
         match self.0.at(AllocationId::from_number(id).shard()) {
             Some(inbox) => ask(inbox, |reply| Query::End { id, reply }).await,

@@ -24,7 +24,7 @@ const CONTROL_BYTES: usize = 64;
 /// The ICMP error for a datagram that did not arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct IcmpError {
-    /// Where it was sent.
+    /// The datagram's destination.
     pub(super) peer: SocketAddr,
     pub(super) kind: u8,
     pub(super) code: u8,
@@ -32,7 +32,7 @@ pub(super) struct IcmpError {
     pub(super) data: [u8; 4],
 }
 
-/// Takes one entry from a socket's error queue. Nothing if it is not an ICMP error.
+/// Takes one entry from a socket's error queue. `None` if the entry is not an ICMP error.
 ///
 /// # Errors
 /// `EAGAIN` if the queue is empty, or another error of the socket.
@@ -51,7 +51,7 @@ pub(super) fn next(socket: BorrowedFd<'_>) -> Result<Option<IcmpError>, Errno> {
         _ => None,
     });
     Ok(error.and_then(|error| {
-        let told = match error.ee_origin {
+        let icmp = match error.ee_origin {
             ORIGIN_ICMP | ORIGIN_ICMP6 => Some((error.ee_type, error.ee_code)),
             ORIGIN_LOCAL if error.ee_errno == Errno::EMSGSIZE as u32 && peer.is_ipv4() => {
                 Some(FRAGMENTATION_NEEDED)
@@ -60,7 +60,7 @@ pub(super) fn next(socket: BorrowedFd<'_>) -> Result<Option<IcmpError>, Errno> {
             _ => None,
         };
         let data = error.ee_info.to_be_bytes();
-        told.map(|(kind, code)| IcmpError { peer, kind, code, data })
+        icmp.map(|(kind, code)| IcmpError { peer, kind, code, data })
     }))
 }
 
@@ -75,7 +75,7 @@ mod tests {
 
     use super::*;
 
-    /// The error for a port at which nobody listens.
+    /// Checks the error that a datagram to a closed port causes.
     fn check(local: &str, kind: u8, code: u8) {
         let closed = UdpSocket::bind(local).unwrap().local_addr().unwrap();
         let socket = UdpSocket::bind(local).unwrap();
@@ -86,17 +86,17 @@ mod tests {
         assert_eq!(next(socket.as_fd()), Err(Errno::EAGAIN));
         socket.send_to(b"knock", closed).unwrap();
         let deadline = Instant::now() + Duration::from_secs(10);
-        let told = loop {
+        let icmp = loop {
             match next(socket.as_fd()) {
                 Err(Errno::EAGAIN) => assert!(Instant::now() < deadline, "no answer"),
-                told => break told.unwrap().unwrap(),
+                icmp => break icmp.unwrap().unwrap(),
             }
         };
-        assert_eq!(told, IcmpError { peer: closed, kind, code, data: [0; 4] });
+        assert_eq!(icmp, IcmpError { peer: closed, kind, code, data: [0; 4] });
     }
 
     #[test]
-    fn a_closed_port_is_told() {
+    fn closed_port_is_reported_as_unreachable() {
         check("127.0.0.1:0", 3, 3);
         check("[::1]:0", 1, 4);
     }

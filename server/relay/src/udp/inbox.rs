@@ -1,5 +1,5 @@
-//! Messages to a shard's thread: a bounded channel, and an eventfd that wakes the thread. It waits for its sockets in `epoll`
-//! and not in the async runtime.
+//! Messages to a shard's thread: a bounded channel, and an eventfd that wakes the thread, which waits in `epoll` and not in the async
+//! runtime.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -19,25 +19,25 @@ use super::handle::Query;
 /// clients down.
 const MAX_WAITING_MESSAGES: usize = 1024;
 
-/// What a TCP or TLS connection tells its shard.
+/// An event of a TCP or TLS connection, for its shard.
 #[derive(Debug)]
 pub(crate) enum StreamInput {
-    /// It begins. What is to be written to the client goes to `replies`. If that is full, it is lost, as a datagram would be.
+    /// The connection is open. Messages for the client go to `replies`; if that is full, they are lost, as datagrams would be.
     Opened { listener: ListenerId, source: SocketAddr, replies: mpsc::Sender<Vec<u8>> },
     /// A whole STUN message, or ChannelData with its padding.
     Frame { listener: ListenerId, source: SocketAddr, bytes: Vec<u8> },
-    /// It has ended.
+    /// The connection has ended.
     Closed { listener: ListenerId, source: SocketAddr },
 }
 
 /// A message to a shard.
 #[derive(Debug)]
 pub(crate) enum Message {
-    /// From a connection.
+    /// An event of a TCP or TLS connection.
     Stream(StreamInput),
-    /// From the broker.
+    /// A request of the broker.
     Broker(StunRequest),
-    /// From the operator.
+    /// A query of a [`RelayHandle`](super::RelayHandle).
     Query(Query),
     /// The relay's policy from now on.
     Policy(Box<RelayPolicy>),
@@ -45,9 +45,9 @@ pub(crate) enum Message {
     Addresses(Box<Addresses>),
     /// Packets from clients of another shard to clients of this one.
     Inside(Batch),
-    /// From the STUN server of another shard.
+    /// A message from the STUN machine of another shard.
     FromShard(ShardMessage),
-    /// The same, with a relay socket for this shard.
+    /// A relay socket that another shard hands over to this one, with the message of its machine.
     Adopt(UdpSocket, ShardMessage),
 }
 
@@ -64,7 +64,7 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
-    /// Both ends of a channel.
+    /// Makes a channel, and returns both ends.
     pub(crate) fn new() -> io::Result<(Self, InboxReceiver)> {
         let flags = EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK;
         let wake = Arc::new(EventFd::from_flags(flags)?);
@@ -72,14 +72,14 @@ impl Inbox {
         Ok((Self { sender, wake: Arc::clone(&wake) }, InboxReceiver { receiver, wake }))
     }
 
-    /// Waits until there is room.
+    /// Sends a message, and waits for room if the channel is full.
     pub(crate) async fn send(&self, message: Message) -> Result<(), ShardGone> {
         self.sender.send(message).await.map_err(|_| ShardGone)?;
         self.wake();
         Ok(())
     }
 
-    /// False if there is no room, or the shard's thread has ended.
+    /// Sends a message without waiting. Returns false if there is no room, or the shard's thread has ended.
     pub(crate) fn try_send(&self, message: Message) -> bool {
         let is_sent = self.sender.try_send(message).is_ok();
         if is_sent {
@@ -128,7 +128,7 @@ impl Inboxes {
         Self(inboxes.into())
     }
 
-    /// All of them, by shard.
+    /// All inboxes, in the order of the shards' ids.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Inbox> {
         self.0.iter()
     }

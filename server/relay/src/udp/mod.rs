@@ -1,8 +1,8 @@
-//! The shell around the STUN and TURN server of `meetpoint_turn`: one thread for each core, each with a STUN server and sockets
-//! of its own ([`shard`]). The rest of the server sends messages to the threads through their inboxes ([`inbox`]).
+//! The shards: one thread for each core, each with its own STUN machine and sockets ([`shard`]). The rest of the server sends messages to
+//! the threads through their inboxes ([`inbox`]).
 //!
-//! What they observe goes to the broker by a bounded channel, and is dropped if that is full: a node repeats its Bindings
-//! anyway, and a flood of them must not fill memory.
+//! Observations go to the broker by a bounded channel, and are dropped if that is full: a node repeats its Bindings anyway, and a flood of
+//! them must not fill memory.
 
 mod cross_shard;
 mod handle;
@@ -38,7 +38,7 @@ pub(crate) use inbox::{Inbox, Inboxes, Message, ShardGone, StreamInput};
 use receive::SocketKind;
 use shard::{ListenerSocket, Shard, ShardChannels};
 
-/// The STUN server with its sockets.
+/// All shards, before their threads are started.
 pub(crate) struct Shards {
     shards: Vec<Shard>,
     inboxes: Inboxes,
@@ -46,8 +46,8 @@ pub(crate) struct Shards {
     stop_guard: StopGuard,
 }
 
-/// Ends all threads when it is dropped, for whatever reason. They have each other's inboxes, so none of them would notice by
-/// itself that the server has ended.
+/// Stops all threads when it is dropped. The threads hold each other's inboxes, so none of them would notice by itself that the server has
+/// ended.
 struct StopGuard {
     stop: CancellationToken,
     inboxes: Inboxes,
@@ -60,7 +60,7 @@ impl Drop for StopGuard {
     }
 }
 
-/// What the STUN server is set up with.
+/// The configuration that all shards share.
 pub(crate) struct ShardConfig {
     pub(crate) external_ip: Option<IpAddr>,
     pub(crate) streams: Vec<StreamListener>,
@@ -74,7 +74,7 @@ pub(crate) struct ShardConfig {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StunError {
-    /// It refuses the configuration.
+    /// The STUN machine refuses the configuration.
     #[error("the STUN server: {0}")]
     Config(#[from] meetpoint_turn::ConfigError),
     /// The system gives no `epoll` or eventfd.
@@ -83,7 +83,7 @@ pub enum StunError {
 }
 
 impl Shards {
-    /// With as many shards as each listener has sockets.
+    /// Makes as many shards as each listener has sockets.
     pub(crate) fn new(
         bound: Vec<StunSocket>,
         config: ShardConfig,
@@ -131,12 +131,12 @@ impl Shards {
         Ok(Self { shards, inboxes, requests, stop_guard })
     }
 
-    /// The inboxes of its shards.
+    /// The inboxes of all shards.
     pub(crate) fn inboxes(&self) -> Inboxes {
         self.inboxes.clone()
     }
 
-    /// Serves until told to stop, or until a thread ends unexpectedly.
+    /// Starts the threads, and stops them when `stop` is cancelled or one of them ends. Returns after all have ended.
     pub(crate) async fn run(self, stop: &CancellationToken) {
         let Self { shards, inboxes, requests, stop_guard } = self;
         let any_end = CancellationToken::new();
@@ -167,13 +167,13 @@ impl Shards {
 /// Passes the broker's requests on to the shards, in order.
 async fn forward_requests(mut requests: mpsc::Receiver<StunRequest>, inboxes: &Inboxes) {
     while let Some(request) = requests.recv().await {
-        // A probe is to be sent once; all shards have to know who was introduced.
+        // One shard sends a probe, but all shards have to know the introductions.
         let count = match request {
             StunRequest::DialBack { .. } => 1,
             StunRequest::Introduced { .. } | StunRequest::Ended { .. } => usize::MAX,
         };
         for inbox in inboxes.iter().take(count) {
-            // It fails only if the shard's thread has ended, and then the server ends too.
+            // Sending fails only if the shard's thread has ended, and then the server ends too.
             let _ = inbox.send(Message::Broker(request)).await;
         }
     }

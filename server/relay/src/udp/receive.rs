@@ -11,28 +11,29 @@ use nix::errno::Errno;
 use nix::libc::{in_pktinfo, in6_pktinfo};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, MultiHeaders, RecvMsg, SockaddrStorage, recvmmsg};
 
-/// Datagrams received by one call. More of them had no measurable effect, and the other sockets would wait longer.
+/// The most datagrams that one call receives. A higher number had no measurable effect, and the other sockets would wait longer.
 pub(super) const MAX_DATAGRAMS_PER_CALL: usize = 64;
 /// Room for the longest datagram, since a relayed one must not be cut off.
 const MAX_DATAGRAM_BYTES: usize = 65_536;
 /// The distance from one buffer to the next. Without the extra cache lines all buffers would start in the same set of the
 /// processor's cache.
 const BUFFER_STRIDE_BYTES: usize = MAX_DATAGRAM_BYTES + 3 * 64;
-/// What fits an Ethernet frame; longer datagrams come in fragments.
+/// The longest datagram that fits an Ethernet frame; longer ones come in fragments.
 const ETHERNET_MTU_BYTES: usize = 1500;
-/// How many datagrams are expected at first. Preparing a header takes about as long as looking up an allocation.
+/// The fewest datagrams for which a call prepares headers. The number follows the load, because preparing a header takes about as long as
+/// looking up an allocation.
 const MIN_DATAGRAMS_PER_CALL: usize = 8;
 
-/// What has to be known of a socket to receive from it.
+/// The properties of a socket that determine the lengths of its addresses and control messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SocketKind {
     pub(super) is_ipv6: bool,
-    /// It is bound to all addresses of the machine, and reports to which one a datagram was sent.
+    /// The socket is bound to all addresses of the machine, and reports to which one a datagram was sent.
     pub(super) has_local: bool,
 }
 
 impl SocketKind {
-    /// A kind for each set of headers.
+    /// All kinds, in the order of [`Self::index`].
     const ALL: [Self; 4] = [
         Self { is_ipv6: false, has_local: false },
         Self { is_ipv6: false, has_local: true },
@@ -58,8 +59,8 @@ impl SocketKind {
 /// comes.
 pub(super) struct Receiver {
     buffers: Box<[u8]>,
-    /// By [`SocketKind::index`]. The kernel writes the lengths of address and control message into a header, and the next
-    /// one that is received with it would be cut to these. So each kind, which always has the same lengths, has its own set.
+    /// One set of headers for each [`SocketKind`]. The kernel writes the lengths of address and control message into a header, and would
+    /// truncate the next datagram's to these lengths. Within one kind the lengths are always the same.
     headers: [MultiHeaders<SockaddrStorage>; 4],
     batch_len: usize,
 }
@@ -76,8 +77,8 @@ impl Receiver {
         Self { buffers, headers: SocketKind::ALL.map(headers), batch_len: MIN_DATAGRAMS_PER_CALL }
     }
 
-    /// Gives `take` the datagrams that wait at a socket, as many as one call receives: the machine's address that each was sent
-    /// to, if the socket reports it, its source and its payload. Returns how many there were.
+    /// Receives one batch, and calls `take` for each datagram: with the local address that it was sent to (if the socket reports that), its
+    /// source and its payload. Returns the number of datagrams.
     ///
     /// # Errors
     /// The socket's pending error, for example a peer's "port unreachable". The socket does not report it again.

@@ -16,7 +16,7 @@ pub(super) struct RelaySocket {
     id: RelayId,
     socket: UdpSocket,
     is_ipv6: bool,
-    /// How the socket is set now. Linux has this setting for a socket, not for a datagram.
+    /// The socket's current setting. Linux has this option for a socket, not for a datagram.
     dont_fragment: bool,
 }
 
@@ -25,7 +25,7 @@ impl RelaySocket {
         SocketKind { is_ipv6: self.is_ipv6, has_local: false }
     }
 
-    /// Has the kernel keep ICMP errors about sent datagrams (RFC 8656, section 11.5).
+    /// Makes the kernel queue ICMP errors about sent datagrams (RFC 8656, section 11.5).
     fn ask_for_errors(&self) {
         let set = if self.is_ipv6 {
             setsockopt(&self.socket, Ipv6RecvErr, &true)

@@ -1,9 +1,9 @@
 //! Sends datagrams in batches: many in one system call (`sendmmsg`), and many to one destination as one buffer that the kernel cuts into
 //! datagrams of equal size (UDP generic segmentation offload).
 //!
-//! Most of the time that a relayed packet takes is the kernel's, and most of that is spent for each call and each pass through the IP stack,
-//! not for each byte. So datagrams that were received together are also sent together, sorted by destination. Datagrams to one destination
-//! stay in their order.
+//! Most of the time that a relayed packet takes is the kernel's, and most of that is spent for each call and each pass through the IP
+//! stack, not for each byte. So datagrams that were received together are also sent together, sorted by destination. Datagrams to one
+//! destination stay in their order.
 //!
 //! If a listener is bound to all addresses of the machine, the control message IP_PKTINFO (or IPV6_PKTINFO) makes a response leave from the
 //! address that the request was sent to: a NAT lets nothing else pass. The message names no interface, so the routing table chooses one, as
@@ -21,7 +21,7 @@ use tracing::{debug, trace};
 
 use super::receive::MAX_DATAGRAMS_PER_CALL;
 
-/// When so many packets or bytes wait, they are sent before more are received.
+/// When this many packets or bytes wait, they are sent before more are received.
 const MAX_WAITING_PACKETS: usize = 4 * MAX_DATAGRAMS_PER_CALL;
 const MAX_WAITING_BYTES: usize = 1 << 20;
 /// The most datagrams that the kernel accepts as one buffer (its UDP_MAX_SEGMENTS before version 6.9).
@@ -30,16 +30,16 @@ const MAX_SEGMENTS: usize = 64;
 const MAX_SEGMENTED_BYTES: usize = 65_507;
 /// Longer datagrams may exceed the path's MTU, and a datagram that has to be fragmented can't be a segment.
 const MAX_SEGMENT_BYTES: usize = 1452;
-/// Messages of one sending call.
+/// The most messages of one `sendmmsg` call.
 const MAX_MESSAGES_PER_CALL: usize = 64;
 
-/// Which socket a packet leaves from.
+/// The socket that a packet leaves from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Via {
     /// A listener, by its index.
     Listener {
         index: u8,
-        /// From which of the machine's addresses, if it is bound to all of them.
+        /// The source address, if the listener is bound to all addresses of the machine.
         local: Option<IpAddr>,
     },
     /// A relay socket, by its index.
@@ -74,17 +74,17 @@ impl Outbox {
         self.packets.push(Packet { via, to, start, len: self.arena.len() - start });
     }
 
-    /// True if it is time to send.
+    /// Whether so much waits that it should be sent now.
     pub(super) fn is_full(&self) -> bool {
         self.packets.len() >= MAX_WAITING_PACKETS || self.arena.len() >= MAX_WAITING_BYTES
     }
 
-    /// Sends all packets. Those that the kernel does not accept now are lost, as they could be anywhere in the network.
+    /// Sends all packets. Packets that the kernel does not accept now are lost, as they could be anywhere in the network.
     pub(super) fn flush(&mut self, mut socket: impl FnMut(Via) -> Option<RawFd>) {
         if self.packets.is_empty() {
             return;
         }
-        // By socket and destination, and there in the order of arrival, which is that in the arena.
+        // Sorts by socket and destination, and then by the position in the arena, which is the order of arrival.
         self.packets.sort_unstable_by_key(|packet| (packet.via, packet.to, packet.start));
         for group in self.packets.chunk_by(|a, b| a.via == b.via) {
             let Some(via) = group.first().map(|packet| packet.via) else { continue };
@@ -101,28 +101,28 @@ impl Outbox {
     }
 }
 
-/// Where the packets of a group leave from.
+/// The socket and the address that a group of packets leaves from.
 #[derive(Clone, Copy)]
 struct Origin {
     socket: RawFd,
-    /// Of the machine's addresses, if the socket is bound to all of them.
+    /// The source address, if the socket is bound to all addresses of the machine.
     local: Option<IpAddr>,
 }
 
 /// A datagram, or several to one destination that go as one buffer.
 struct Outgoing {
-    /// Which packets of the group.
+    /// The indices of the packets in their group.
     packets: Range<usize>,
     /// The length of each datagram but the last, if there are several.
     segment: Option<u16>,
-    /// The longest datagram.
+    /// The length of the longest datagram.
     len: usize,
 }
 
 struct Sender {
-    /// By what control messages they have, see [`Self::headers`].
+    /// One set for each combination of control messages, see [`Self::headers`].
     headers: [Option<MultiHeaders<SockaddrStorage>>; 6],
-    /// Until the kernel says that it can't.
+    /// True until the kernel refuses segmentation offload.
     can_segment: bool,
 }
 
@@ -166,7 +166,7 @@ impl Sender {
                     &rest[sent..]
                 }
                 Err(Errno::EINTR) => rest,
-                // The socket's buffer is full, also for what follows.
+                // The socket's buffer is full, so the remaining packets are dropped too.
                 Err(Errno::EAGAIN) => return,
                 Err(_) if !is_repeated => {
                     is_repeated = true;
@@ -230,7 +230,7 @@ impl Sender {
         Ok(sent.max(1))
     }
 
-    /// Sends one by one what the kernel did not accept as one buffer. If that works, the kernel or the interface can't
+    /// Sends one by one the datagrams that the kernel did not accept as one buffer. If that works, the kernel or the interface can't
     /// segment.
     fn send_singly(
         &mut self,
@@ -327,7 +327,7 @@ mod tests {
         (socket, addr)
     }
 
-    /// What waits at a socket. On loopback everything has arrived when the sending call returns.
+    /// The datagrams that wait at a socket. On loopback everything has arrived when the sending call returns.
     fn arrived(receiver: &mut Receiver, socket: &UdpSocket) -> Vec<Vec<u8>> {
         let mut all = Vec::new();
         while receiver.receive(socket.as_fd(), PLAIN, |_, _, payload| all.push(payload.to_vec())).unwrap() > 0
@@ -371,9 +371,8 @@ mod tests {
         }
     }
 
-    /// What is sent to one of several addresses of a machine is answered from there, also if the responses are segments of
-    /// one buffer, or are sent one by one because there is no segmentation. Without the local address the kernel would choose
-    /// 127.0.0.1 each time.
+    /// A request to one of a machine's addresses is answered from that address, whether the responses are segments of one buffer or are
+    /// sent one by one. Without the local address the kernel would choose 127.0.0.1 each time.
     #[test]
     fn a_response_leaves_from_the_address_that_was_asked() {
         let check = |bind: &str, asked: &[&str]| {

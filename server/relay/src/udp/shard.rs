@@ -37,7 +37,7 @@ const WALL_INTERVAL: Duration = Duration::from_secs(1);
 /// A pause after an error of `epoll`, which could return at once again and again.
 const ERROR_PAUSE: Duration = Duration::from_millis(10);
 
-/// An event's number says what it is about: a listener by its index, the inbox, or a relay socket by its index.
+/// An `epoll` token is a listener's index, `INBOX_TOKEN`, or a relay socket's index with `RELAY_TOKEN_BIT` set.
 const INBOX_TOKEN: u64 = 1 << 32;
 const RELAY_TOKEN_BIT: u64 = 1 << 33;
 
@@ -61,7 +61,7 @@ pub(super) struct ShardChannels {
     pub(super) inboxes: Inboxes,
     pub(super) observations: mpsc::Sender<StunObservation>,
     pub(super) keys: watch::Receiver<RelayKeys>,
-    /// Checked in each round. Who cancels it also wakes the thread.
+    /// Checked in each round. The caller that cancels it also has to wake the thread.
     pub(super) stop: CancellationToken,
 }
 
@@ -78,25 +78,25 @@ struct RunningShard {
     stop: CancellationToken,
 }
 
-/// The sockets, and what is to be sent by them.
+/// A shard's sockets, and the packets that wait to be sent.
 struct Sockets {
     listeners: Vec<ListenerSocket>,
     relays: RelaySockets,
     out: Egress,
 }
 
-/// What waits to be sent.
+/// The queues of outgoing packets: to UDP sockets, to other shards, and to connections.
 struct Egress {
     outbox: Outbox,
     links: ShardLinks,
     /// Connections over TCP and TLS, by listener and remote address.
     streams: HashMap<(ListenerId, SocketAddr), mpsc::Sender<Vec<u8>>>,
-    /// The first of the listeners that are for streams.
+    /// The id of the first listener for TCP or TLS. All lower ids are those of UDP listeners.
     first_stream: u8,
 }
 
 impl Shard {
-    /// Takes the sockets, each at the index its [`ListenerId`] says.
+    /// `listeners` has each socket at the index of its [`ListenerId`].
     pub(super) fn new(
         machine: StunServer,
         listeners: Vec<ListenerSocket>,
@@ -177,7 +177,7 @@ impl RunningShard {
         let due = self.machine.poll_timeout().map_or(self.next_wall, |due| due.min(self.next_wall));
         let wait = due.saturating_duration_since(Instant::now());
         let wait_ms = wait.as_nanos().div_ceil(1_000_000);
-        // It is never longer than the interval of the wall time.
+        // The wait is never longer than `WALL_INTERVAL`, so it fits.
         EpollTimeout::try_from(wait_ms as u32).unwrap_or(EpollTimeout::ZERO)
     }
 
@@ -332,7 +332,7 @@ impl RunningShard {
         }
     }
 
-    /// Sends a dial-back from a port of its own. If that fails it is as if it got lost.
+    /// Sends a dial-back from a new socket. A failure is treated like a lost packet.
     fn probe(&self, from: ListenerId, to: SocketAddr, payload: &[u8]) {
         let Some(listener) = self.sockets.listeners.get(usize::from(from.0)) else { return };
         let sent = || {
@@ -369,7 +369,7 @@ impl RunningShard {
 
     /// Removes a relay socket. It is closed unless the caller keeps it.
     fn take_relay(&mut self, id: RelayId) -> Option<UdpSocket> {
-        // What waits to be sent from it is sent first.
+        // Packets that are queued for this socket are sent first.
         self.sockets.flush();
         self.sockets.relays.take(id)
     }
@@ -428,14 +428,14 @@ impl Egress {
     }
 }
 
-/// Has credentials checked with the current keys.
+/// Gives the machine the current keys for credentials.
 fn apply_keys(keys: &mut watch::Receiver<RelayKeys>, machine: &mut StunServer, now: Instant) {
     let RelayKeys { secrets, users } = keys.borrow_and_update().clone();
     machine.handle(now, Input::Secrets(secrets));
     machine.handle(now, Input::Users(users));
 }
 
-/// The same, if the keys have changed.
+/// Gives the machine the current keys if they have changed.
 fn apply_changed_keys(keys: &mut watch::Receiver<RelayKeys>, machine: &mut StunServer, now: Instant) {
     if keys.has_changed().unwrap_or(false) {
         apply_keys(keys, machine, now);

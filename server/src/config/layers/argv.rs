@@ -25,7 +25,7 @@ fn trimmed(word: OsString) -> OsString {
     }
 }
 
-/// The words without flags that have an empty value: compose files write `--external-ip=${EXTERNAL_IP}`.
+/// Removes flags that have an empty value: compose files write `--external-ip=${EXTERNAL_IP}`.
 fn without_empty(command: &Command, argv: Vec<OsString>) -> Vec<OsString> {
     let mut valued = BTreeSet::new();
     valued_flags(command, &mut valued);

@@ -26,7 +26,7 @@ pub enum LayerError {
     Syntax {
         /// The file.
         path: PathBuf,
-        /// Counted from 1.
+        /// The line number, counted from 1.
         line: usize,
         /// The syntax error.
         reason: String,
@@ -50,7 +50,7 @@ pub enum LayerError {
         flag: String,
         /// The value of the variable.
         value: String,
-        /// What is allowed.
+        /// The values that the flag accepts.
         reason: String,
     },
     /// A value in the file that its flag does not accept.
@@ -60,9 +60,9 @@ pub enum LayerError {
         path: PathBuf,
         /// The flag without its dashes.
         key: String,
-        /// As the file has it.
+        /// The value as the file has it.
         value: String,
-        /// What is allowed.
+        /// The values that the flag accepts.
         reason: String,
     },
 }

@@ -94,7 +94,7 @@ fn errors_name_file_key_and_value() {
     check("relay-ip = 5", &["--http", "x"], &["--http"]);
 }
 
-/// As compose files, editors and shells write them.
+/// The forms are those that compose files, editors and shells write.
 #[test]
 fn values_are_the_same_however_people_save_them() {
     let expect = |(args, _): (ServeArgs, Vec<Setting>)| {

@@ -1,4 +1,4 @@
-//! However a connection ends, the shard hears of it once.
+//! Tests that the shard gets exactly one `Closed`, however a connection ends.
 
 use std::io;
 use std::pin::Pin;
@@ -14,11 +14,11 @@ use crate::stream::connection::{self, ConnectionInfo};
 use crate::udp::{Message, StreamInput};
 
 #[tokio::test(start_paused = true)]
-async fn garbage_ends_it() {
+async fn garbage_closes_the_connection() {
     let reason = "neither a STUN message nor ChannelData begins here";
     for garbage in [&b"\x80"[..], b"\x16\x03\x01\x02\x00\x01\x00\x01\xFC", b"\0\x01\0\0HTTP"] {
         let mut piped = Piped::new();
-        // What came before it is answered.
+        // The request before the garbage is answered.
         piped.client.write_all(&[&binding(1), garbage].concat()).await.unwrap();
         piped.shard.settle().await;
         let mut answer = Vec::new();
@@ -28,9 +28,9 @@ async fn garbage_ends_it() {
     }
 }
 
-/// As `nc` does with its input's end.
+/// `nc` closes its sending side like this at the end of its input.
 #[tokio::test(start_paused = true)]
-async fn a_client_that_has_said_all_still_gets_its_answer() {
+async fn half_closed_client_still_gets_its_response() {
     let mut piped = Piped::new();
     piped.client.write_all(&binding(1)).await.unwrap();
     piped.client.shutdown().await.unwrap();
@@ -42,7 +42,7 @@ async fn a_client_that_has_said_all_still_gets_its_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_server_ends_it() {
+async fn stopping_server_closes_the_connection_after_pending_responses() {
     let mut piped = Piped::new();
     piped.client.write_all(&binding(1)).await.unwrap();
     piped.shard.settle().await;
@@ -55,17 +55,17 @@ async fn the_server_ends_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_shard_ends_it() {
+async fn shard_can_close_the_connection() {
     let mut piped = Piped::new();
     piped.shard.settle().await;
     let replies = piped.shard.replies.get_mut(&(LISTENER, source())).unwrap();
-    // Its own sender stays in the table, closed, until it hears the farewell.
+    // Replacing the sender closes the queue; the entry stays in the table until `Closed` comes.
     *replies = tokio::sync::mpsc::channel(1).0;
     assert_eq!(piped.end().await, "closed by the shard");
 }
 
 #[tokio::test]
-async fn a_shard_that_is_gone_ends_it() {
+async fn connection_closes_when_its_shard_is_gone() {
     let Piped { client, shard, served, .. } = Piped::new();
     drop(shard);
     assert_eq!(served.await.unwrap().to_string(), "the server is ending");
@@ -96,7 +96,7 @@ impl AsyncWrite for PanickingStream {
 }
 
 #[tokio::test]
-async fn a_panic_or_a_cancellation_ends_it_too() {
+async fn shard_is_told_of_a_panicked_or_cancelled_connection() {
     for (is_panic, is_full) in [(true, false), (true, true), (false, false), (false, true)] {
         let (inbox, mut shard) = Shard::new();
         let tasks = TaskTracker::new();
@@ -113,7 +113,7 @@ async fn a_panic_or_a_cancellation_ends_it_too() {
             }
         });
         if is_full {
-            // Everything behind the place that `Opened` takes. Nobody else runs meanwhile.
+            // Fills the inbox, except for one slot for `Opened`. No other task runs meanwhile.
             let other = || StreamInput::Frame { listener: LISTENER, source: source(), bytes: Vec::new() };
             let waiting = std::iter::from_fn(|| opening.try_send(Message::Stream(other())).then_some(()));
             let count = waiting.count();

@@ -1,17 +1,17 @@
-//! Full queues: who waits, and what is lost.
+//! Tests of backpressure: a client waits for a busy shard, and queued responses are written whole.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{Piped, binding, is_answer};
 
-/// More than the inbox and the pipe hold.
+/// More frames than the inbox and the pipe hold.
 const MAX_FRAMES: usize = 3000;
 
 #[tokio::test(start_paused = true)]
 async fn a_busy_shard_makes_the_client_wait_and_loses_nothing() {
     let mut piped = Piped::new();
     let mut sent = 0;
-    // The shard does not turn, so there is an end to what is taken from the client.
+    // The shard handles nothing, so the connection has to stop reading at some point.
     'full: loop {
         for byte in binding(1) {
             let mut waited = 0;

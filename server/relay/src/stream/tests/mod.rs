@@ -1,4 +1,4 @@
-//! Connections against a real machine, whose shard is turned by hand.
+//! Tests of connections against a real STUN machine, whose shard the test advances step by step.
 
 mod end;
 mod limits;
@@ -22,8 +22,7 @@ use super::connection::{self, CloseReason, ConnectionInfo};
 use crate::sockets::StreamKind;
 use crate::udp::{Inbox, InboxReceiver, Message, StreamInput};
 
-/// The machine's listeners: one for datagrams, which nobody uses, then those of a port for TCP and one for TLS, with the other transport
-/// of each behind them.
+/// The machine's listeners: an unused one for UDP, then a port for TCP and one for TLS, then the other transport of each port.
 const LISTENER: ListenerId = ListenerId(1);
 const STREAMS: [StreamListener; 4] = {
     let addr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(20, 0, 0, 1)), 3478);
@@ -50,7 +49,7 @@ fn is_answer(frame: &[u8], id: u8) -> bool {
     frame.starts_with(&[1, 1]) && frame[8..20] == [id; 12]
 }
 
-/// The end of a shard that its thread would hold.
+/// A shard without a thread, which counts the messages that it gets.
 struct Shard {
     machine: StunServer,
     messages: InboxReceiver,
@@ -81,7 +80,7 @@ impl Shard {
         (inbox, Self { machine, messages, replies, frames: 0, opened: 0, closed: 0 })
     }
 
-    /// Takes one message. False if there is none.
+    /// Handles one message. Returns false if there is none.
     fn step(&mut self) -> bool {
         let Some(Message::Stream(input)) = self.messages.next() else { return false };
         match input {
@@ -105,7 +104,7 @@ impl Shard {
         true
     }
 
-    /// Lets everybody do what they can do without time passing.
+    /// Runs all tasks and the shard until they wait for time to pass.
     async fn settle(&mut self) {
         for _ in 0..100 {
             tokio::task::yield_now().await;
@@ -113,7 +112,7 @@ impl Shard {
         }
     }
 
-    /// To the only connection.
+    /// Queues a message for the only connection. Returns false if its queue is full.
     fn reply(&self, bytes: Vec<u8>) -> bool {
         self.replies.values().next().unwrap().try_send(bytes).is_ok()
     }
@@ -143,10 +142,10 @@ impl Piped {
         Self { client, shard, stop, served }
     }
 
-    /// Why it ended, once it has. The shard has heard of it.
+    /// The reason why the connection ended. Checks that it has, and that the shard was told once.
     async fn end(mut self) -> String {
         self.shard.settle().await;
-        // For a writer that has to wait for the client.
+        // Lets a writer time out that waits for the client.
         tokio::time::advance(std::time::Duration::from_secs(2)).await;
         self.shard.settle().await;
         assert!(self.served.is_finished(), "the connection is still there");

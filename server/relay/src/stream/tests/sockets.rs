@@ -1,4 +1,4 @@
-//! Real TCP, real TLS.
+//! Tests of the listeners with real TCP and TLS connections on loopback.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -149,7 +149,7 @@ async fn bindings_are_answered_over_tcp_and_tls() {
         check(TcpStream::connect(rig.tcp).await.unwrap()).await;
         check(rig.handshake(rig.tls, &rustls::version::TLS12, &[]).await.unwrap()).await;
         check(rig.handshake(rig.tls, &rustls::version::TLS13, &[]).await.unwrap()).await;
-        // Each port takes both.
+        // Each port accepts both transports.
         check(TcpStream::connect(rig.tls).await.unwrap()).await;
         check(rig.handshake(rig.tcp, &rustls::version::TLS13, &[]).await.unwrap()).await;
         rig.end().await;
@@ -158,7 +158,7 @@ async fn bindings_are_answered_over_tcp_and_tls() {
 
 /// RFC 7443, section 3.
 #[tokio::test]
-async fn protocols_are_agreed_on_if_offered() {
+async fn alpn_is_negotiated_if_offered() {
     let rig = Rig::new(Ipv4Addr::LOCALHOST);
     for (offered, expected) in [
         (&[][..], Some(None)),
@@ -176,7 +176,7 @@ async fn protocols_are_agreed_on_if_offered() {
     rig.end().await;
 }
 
-/// `--stun-tcp off` means that nothing is taken without TLS, on whatever port.
+/// With TCP switched off, no port accepts a connection without TLS, and the reverse.
 #[test]
 fn a_transport_that_is_off_has_no_listener() {
     let check = |kinds: &[StreamKind], expect: &[Option<u8>]| {
@@ -217,16 +217,16 @@ async fn garbage_is_not_answered() {
         let mut stream = TcpStream::connect(addr).await.unwrap();
         stream.write_all(b"\xFF\xFE\xFD\xFC\xFB\xFA\xF9\xF8").await.unwrap();
         let mut rest = Vec::new();
-        // TLS may say in an alert what it thinks of it.
+        // The only allowed answer is a TLS alert.
         let end = stream.read_to_end(&mut rest).await;
         assert!(end.is_err() || rest.len() <= 7, "{rest:?}");
     }
     rig.end().await;
 }
 
-/// The clock jumps whenever everybody waits.
+/// The paused clock advances whenever all tasks wait.
 #[tokio::test(start_paused = true)]
-async fn a_stalled_handshake_ends() {
+async fn stalled_handshake_times_out() {
     let rig = Rig::new(Ipv4Addr::LOCALHOST);
     for begun in [&b""[..], b"\x16\x03\x01\x02\x00\x01"] {
         let started = tokio::time::Instant::now();
@@ -240,12 +240,12 @@ async fn a_stalled_handshake_ends() {
 }
 
 #[tokio::test]
-async fn a_source_has_so_many_connections() {
+async fn all_ports_share_the_limit_of_a_source() {
     let rig = Rig::with_limits(Ipv4Addr::LOCALHOST, StreamLimits { total: 3, per_source: 2 });
     let asks = async |addr| {
         let mut stream = TcpStream::connect(addr).await.unwrap();
         stream.write_all(&binding(1)).await.unwrap();
-        // One that is closed unheard is reset, or just ends.
+        // A refused connection is reset or closed.
         let is_served = matches!(stream.read(&mut [0; 64]).await, Ok(1..));
         is_served.then_some(stream)
     };

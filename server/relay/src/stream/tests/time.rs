@@ -1,4 +1,4 @@
-//! Nobody is waited for for ever. Time stands still here unless it is told to go on.
+//! Tests of a connection's timeouts, with a paused clock.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use tokio::time::advance;
 
 use super::{Piped, binding, is_answer};
 
-/// What the client does before it falls silent.
+/// The client's traffic before it falls silent.
 enum Before {
     Nothing,
     HalfAFrame,
@@ -29,7 +29,7 @@ async fn check(before: Before, limit_s: u64, reason: &str) {
     piped.client.write_all(&sent).await.unwrap();
     piped.shard.settle().await;
     if matches!(before, Before::Allocate) {
-        // What the machine says to whom it grants an allocation.
+        // The beginning of a success response to Allocate.
         assert!(piped.shard.reply(vec![0x01, 0x03, 0, 0]));
         piped.shard.settle().await;
     }
@@ -50,9 +50,9 @@ async fn silence_ends_a_connection() {
     check(Before::Allocate, 3660, idle).await;
 }
 
-/// A byte now and then is no frame.
+/// Single bytes do not restart the timeout; only a complete frame does.
 #[tokio::test(start_paused = true)]
-async fn dribbling_does_not_help() {
+async fn frame_sent_byte_by_byte_times_out() {
     let mut long = binding(2);
     long[3] = 200;
     long.resize(220, 0);
@@ -78,7 +78,7 @@ async fn dribbling_does_not_help() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_goes_on_asking_stays() {
+async fn active_client_stays_connected() {
     let mut piped = Piped::new();
     let mut answer = [0; 32];
     for id in 1..100 {
@@ -94,11 +94,11 @@ async fn who_goes_on_asking_stays() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_does_not_read_is_cut_off() {
+async fn slow_reader_is_disconnected() {
     let mut piped = Piped::new();
     piped.client.write_all(&binding(1)).await.unwrap();
     piped.shard.settle().await;
-    // A megabyte for one who reads nothing: what does not fit is lost, and the shard goes on.
+    // A megabyte for a client that reads nothing: the messages that do not fit are lost, and the shard does not wait.
     let taken = (0..1000).filter(|_| piped.shard.reply(vec![7; 1000])).count();
     assert!((128..=256).contains(&taken), "{taken}");
     piped.shard.settle().await;
