@@ -10,8 +10,6 @@
 
 mod argv;
 mod error;
-#[cfg(test)]
-mod tests;
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -309,3 +307,6 @@ fn attribute_error(error: clap::Error, additions: &[Addition]) -> LayerError {
         _ => LayerError::Variable { name: addition.name.clone(), flag, value, reason },
     }
 }
+
+#[cfg(test)]
+mod tests;

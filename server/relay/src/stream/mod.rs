@@ -25,8 +25,6 @@ mod accept;
 mod connection;
 mod frames;
 mod limiter;
-#[cfg(test)]
-mod tests;
 
 use std::io;
 use std::net::IpAddr;
@@ -144,3 +142,6 @@ impl Streams {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
