@@ -112,7 +112,7 @@ pub struct SeedTiming {
     /// The time from one successful verification to the next, varied at random by a tenth.
     pub interval: Duration,
     /// Timeout of one attempt.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// Shortest time between two attempts at one host or address, for all clusters and ports together.
     pub per_target: Duration,
 }
@@ -122,7 +122,7 @@ impl Default for SeedTiming {
         Self {
             settle: Duration::from_secs(1),
             interval: Duration::from_secs(5 * 60),
-            patience: Duration::from_secs(5),
+            timeout: Duration::from_secs(5),
             per_target: Duration::from_secs(60),
         }
     }

@@ -154,7 +154,7 @@ impl Verifier {
                 row: entry.row.clone(),
                 network: entry.facts.network,
                 number: entry.attempts,
-                patience: self.timing.patience,
+                patience: self.timing.timeout,
                 seed_identity: Arc::clone(&self.seed_identity),
                 cooldown: Arc::clone(&self.cooldown),
             };

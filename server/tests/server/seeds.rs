@@ -25,8 +25,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 fn asking(data: &Path, flags: &[&str]) -> ServeConfig {
     let short = Duration::from_millis(50);
     let mut config = config(data, flags);
-    config.seed_timing =
-        SeedTiming { settle: short, interval: short, patience: short * 4, per_target: short };
+    config.seed_timing = SeedTiming { settle: short, interval: short, timeout: short * 4, per_target: short };
     config
 }
 

@@ -41,7 +41,7 @@ impl Member {
         let mut config = config(&self.data, &["--http", &http, "--metrics", &metrics, "--seed", seeds]);
         let short = Duration::from_millis(50);
         config.seed_timing =
-            SeedTiming { settle: short, interval: short, patience: short * 20, per_target: short };
+            SeedTiming { settle: short, interval: short, timeout: short * 20, per_target: short };
         let secret = ClusterSecret::from_phrase("a phrase that both servers share");
         let join = join.iter().map(|other| other.raft.to_string()).collect();
         let settings = RaftSettings { addr: self.raft, join, edge: false, secret };
