@@ -19,7 +19,6 @@ use meetpoint_proto::ClusterName;
 use meetpoint_proto::directory::{Announcement, Heat, Held, MAX_FIELDS_LEN, Update};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 mod client;
 mod copies;
@@ -45,6 +44,7 @@ pub use sync::Synced;
 pub use watch::{MissingBlocks, Rarity};
 
 use crate::api::protocol::Connector;
+use crate::tasks::Tasks;
 use client::Client;
 use journal::Journal;
 use links::Links;
@@ -142,7 +142,7 @@ struct Inner {
     patience: Duration,
     policy: BatchPolicy,
     watch_interval: Duration,
-    tasks: TaskTracker,
+    tasks: Tasks,
     cancel: CancellationToken,
 }
 
@@ -175,14 +175,16 @@ impl Directory {
         let client = Client::new(connector.shared.server(), key, cluster);
         let (said, queue_of_said) = mpsc::channel(SAID_QUEUE);
         let worker = Worker::new(queue, journal, Arc::clone(&client), queue_of_said);
-        let tasks = TaskTracker::new();
+        let tasks = connector.tasks.new_group();
         let ended = connector.commands.clone();
-        tasks.spawn(worker.run(async move { ended.closed().await }));
+        tasks.spawn_essential("directory queue", worker.run(async move { ended.closed().await }));
         let (work, links, cancel) = (Arc::<Work>::default(), Arc::default(), cancel.clone());
         let telling =
             work::tell(Arc::clone(&work), Arc::clone(&client), Arc::clone(&connector.shared), about);
         let ended = cancel.clone();
-        tasks.spawn(async move { ended.run_until_cancelled(telling).await });
+        tasks.spawn_isolated("directory report", async move {
+            ended.run_until_cancelled(telling).await.unwrap_or_default()
+        });
         let serving = Arc::new(Serving::new(Arc::clone(&work)));
         let Settings { patience, policy, watch_interval, .. } = *settings;
         Ok(Self(Arc::new(Inner {
@@ -202,7 +204,6 @@ impl Directory {
 
     /// Waits until all that was said is in the file. Only once the node has ended.
     pub(crate) async fn ended(&self) {
-        self.0.tasks.close();
         self.0.tasks.wait().await;
     }
 

@@ -12,7 +12,6 @@ use meetpoint_proto::{NodeId, addr};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 mod idle;
 mod leases;
@@ -24,6 +23,7 @@ mod routes;
 mod usage;
 
 use crate::api::command::{Command, ConnectReply};
+use crate::api::event::Event;
 use crate::api::shared::{Shared, Unused};
 use crate::clock::Clocks;
 use crate::network::egress::Egress;
@@ -37,6 +37,7 @@ use crate::socket::demux::StunDatagram;
 use crate::socket::mux::Mux;
 use crate::sources::pool::{ConnectFailure, ConnectFailures, Pool, PoolChange};
 use crate::sources::{SourceEvent, Sources};
+use crate::tasks::{TaskFailure, Tasks};
 use idle::{Idle, IdlePaths};
 use leases::Leases;
 use meet::Meet;
@@ -99,7 +100,7 @@ type Route = (Option<IpAddr>, Option<Gateway>);
 
 pub(crate) struct Driver {
     parts: Parts,
-    tasks: TaskTracker,
+    tasks: Tasks,
     channel: Option<Channel>,
     channel_number: u64,
     /// The server that the channel goes to.
@@ -128,15 +129,15 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    pub(crate) fn new(parts: Parts, acceptor: Acceptor) -> Self {
+    pub(crate) fn new(parts: Parts, acceptor: Acceptor, tasks: Tasks) -> Self {
         let (control_events, control) = mpsc::channel(CONTROL_QUEUE);
         let (probe_datagrams, probed) = mpsc::channel(STUN_BATCH);
         let (trials, tried) = mpsc::channel(TRIAL_QUEUE);
         let (stream_events, streamed) = mpsc::channel(STUN_BATCH);
-        let tasks = TaskTracker::new();
         let port = parts.mux.local_addrs().find(SocketAddr::is_ipv4).map_or(0, |addr| addr.port());
         let (portmap, task) = PortMap::new(port, parts.port_lease, Arc::clone(&parts.egress));
-        tasks.spawn(task);
+        // A node works without a port mapping.
+        tasks.spawn_isolated("port mapping", task);
         let meet = Meet::new(&parts.quic, acceptor, parts.cancel.child_token(), &tasks);
         Self {
             parts,
@@ -167,6 +168,14 @@ impl Driver {
 
     /// Runs until the node has ended.
     pub(crate) async fn run(mut self) {
+        let tasks = self.tasks.clone();
+        if let Err(failure) = tasks.supervise("driver", self.event_loop()).await {
+            self.fail(failure);
+        }
+        self.shut_down().await;
+    }
+
+    async fn event_loop(&mut self) {
         let mut watch = interfaces::Watch::new();
         let mut usage = Usage::default();
         let mut readings = tokio::time::interval(usage::READ_INTERVAL);
@@ -241,7 +250,16 @@ impl Driver {
             }
             self.perform();
         }
-        self.shut_down().await;
+    }
+
+    /// Ends the node because a task has failed. The agent is not asked: the panic may have been its own.
+    fn fail(&mut self, failure: TaskFailure) {
+        tracing::error!(%failure, "the node ends");
+        self.parts.shared.publish(Event::TaskFailed(failure));
+        self.parts.cancel.cancel();
+        self.parts.quic.abort("the node has failed");
+        self.parts.mux.punch_sockets().close_others(&[]);
+        self.connects.clear();
     }
 
     async fn shut_down(mut self) {
@@ -258,7 +276,6 @@ impl Driver {
         self.streamed.close();
         self.parts.mux.streams().close_all();
         self.tried.close();
-        self.tasks.close();
         self.tasks.wait().await;
     }
 
@@ -444,10 +461,10 @@ impl Driver {
         self.feed(Input::Server { server, rank });
     }
 
-    /// Runs a task that ends with the node.
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    /// Starts a task that is cancelled with the node. The agent waits for its results, so its panic ends the node.
+    fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let cancel = self.parts.cancel.clone();
-        self.tasks.spawn(async move {
+        self.tasks.spawn(name, async move {
             tokio::select! {
                 () = task => {}
                 () = cancel.cancelled() => {}

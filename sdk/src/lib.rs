@@ -36,7 +36,7 @@
 //! * `server`: the control channel to a server, and why a node trusts it.
 //! * `network`: the gate that everything passes which leaves a node; the machine's addresses, the routers on the way, its NAT; one request
 //!   by HTTP.
-//! * `key`: the node's identity; `clock`: whether the machine's clock was set.
+//! * `key`: the node's identity; `clock`: whether the machine's clock was set; `tasks`: supervision of background tasks.
 //!
 //! Deliberately absent: decisions. The agent decides whom to send to, when, and by which path.
 
@@ -56,6 +56,8 @@ mod quic;
 mod server;
 mod socket;
 pub mod sources;
+#[doc(hidden)]
+pub mod tasks;
 
 pub use api::connection::{Connection, ConnectionStats};
 pub use api::event::{Classification, Event, Events, Peer};
@@ -91,6 +93,7 @@ pub use server::tls::Pins;
 pub use server::url::{ServerUrl, UrlError};
 pub use socket::mux::SocketStats;
 pub use sources::ServerError;
+pub use tasks::TaskFailure;
 
 /// The guide's examples compile.
 #[cfg(doctest)]

@@ -20,10 +20,13 @@ use crate::driver::Stage;
 use crate::node::start_error::{StartError, parse_secrets};
 use crate::quic::ProtocolError;
 use crate::socket::mux::{Mux, SocketStats};
+use crate::tasks::{TaskFailure, Tasks};
 
 pub(crate) mod builder;
 mod explain;
 pub(crate) mod start_error;
+#[cfg(test)]
+mod tests;
 
 /// How long leaving waits for the server's goodbye.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -120,6 +123,12 @@ impl Node {
         self.shared().server_error()
     }
 
+    /// The failure of a background task that has ended this node, if any. Calls then fail with `NodeEnded`.
+    #[must_use]
+    pub fn task_failure(&self) -> Option<TaskFailure> {
+        self.tasks().failure()
+    }
+
     /// By how many milliseconds this machine's clock is ahead of the server's; negative if it is behind. It is measured at each join and
     /// renewal of the membership, and soon after the clock was set.
     #[must_use]
@@ -181,6 +190,10 @@ impl Node {
 
     pub(crate) fn shared(&self) -> &Shared {
         &self.protocol.connector().shared
+    }
+
+    fn tasks(&self) -> &Tasks {
+        &self.protocol.connector().tasks
     }
 
     fn commands(&self) -> &mpsc::Sender<Command> {
@@ -267,6 +280,7 @@ impl Node {
     /// Leaves the cluster: closes all connections, says goodbye to the server and ends. Events and [`Node::accept`]
     /// then come to their end.
     pub async fn leave(&self) {
+        self.tasks().begin_shutdown();
         self.protocol.connector().quic.close("the node leaves the cluster").await;
         let mut stage = self.stage.clone();
         let goodbye = async {

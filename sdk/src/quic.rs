@@ -224,7 +224,12 @@ impl Quic {
     /// Ends all connections of a node that its cluster does not admit any more, and tells the peers why.
     pub(crate) fn end(&self, why: Code) {
         let (reason, _remedy) = why.reason_and_remedy();
-        self.endpoint.close(CLOSE_LOST, format!("the node had to leave its cluster: {reason}").as_bytes());
+        self.abort(&format!("the node had to leave its cluster: {reason}"));
+    }
+
+    /// Closes all connections as lost, without waiting.
+    pub(crate) fn abort(&self, reason: &str) {
+        self.endpoint.close(CLOSE_LOST, reason.as_bytes());
     }
 
     /// Ends all connections, and waits until their peers have been told.

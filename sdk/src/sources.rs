@@ -26,6 +26,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::network::egress::{Blocked, Egress};
+use crate::tasks::catch_panic;
 
 mod announcement;
 mod announcer;
@@ -313,15 +314,20 @@ impl Sources {
     }
 }
 
+/// Runs a source once. It may be the application's code, so a panic counts as its error.
+async fn search(source: &dyn SeedSource, seeds: &Seeds) -> Result<(), String> {
+    let searched = catch_panic("server source", async { source.search(seeds).await }).await;
+    searched.map_err(|failure| failure.reason)?.map_err(|error| error.to_string())
+}
+
 async fn ask(source: Arc<dyn SeedSource>, seeds: Seeds, failures: Failures) {
     let mut wait = RETRY_DELAY_RANGE.0;
     let mut begun = Instant::now();
-    while let Err(error) = source.search(&seeds).await {
+    while let Err(error) = search(&*source, &seeds).await {
         if begun.elapsed() > RETRY_DELAY_RANGE.1 {
             // The source has worked for a while, so this is another failure.
             wait = RETRY_DELAY_RANGE.0;
         }
-        let error = error.to_string();
         let known = failures.lock().insert(seeds.label.clone(), error.clone());
         if known.as_ref() == Some(&error) {
             tracing::debug!(source = %seeds.label, error, "no servers from there");

@@ -38,7 +38,7 @@ const CRATES: [(&str, &[&str]); 6] = [
     (
         "sdk/src",
         &[
-            "clock key",
+            "clock key tasks",
             "network",
             "server socket",
             "portmap quic sources",
@@ -74,7 +74,7 @@ const CRATES: [(&str, &[&str]); 6] = [
     (
         "sdk/cluster/src",
         &[
-            "clock details reader shared tasks",
+            "clock details reader shared",
             "links member",
             "event",
             "messages",

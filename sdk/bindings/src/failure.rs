@@ -55,8 +55,7 @@ impl Failure {
     /// What a caught panic was about.
     #[must_use]
     pub fn panicked(panic: &(dyn Any + Send)) -> Self {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("unknown");
+        let text = meetpoint::tasks::panic_message(panic);
         Self::new(Kind::Internal, format_args!("a mistake in this library: {text}"))
     }
 

@@ -12,6 +12,8 @@ mod restart;
 mod services;
 mod sessions;
 mod status;
+#[cfg(test)]
+mod tests;
 mod transactions;
 mod watch;
 
@@ -115,12 +117,18 @@ impl Inner {
         let (core, events) = (|| Arc::downgrade(&self.core), || self.core.events());
         let (services, keeper, health) = (&self.services, &self.keeper, &self.health);
         let tasks = &self.core.tasks;
-        tasks.spawn("seeds", seeds::follow(core(), events(), new_founder));
-        tasks.spawn("sessions", keeper.clone().follow(core(), events()));
-        tasks.spawn("services", services.clone().follow(core(), events()));
-        tasks.spawn("recovery", recovery::follow(core(), events(), keeper.clone(), self.recoveries.clone()));
-        tasks.spawn("health", link_health::measure(core(), health.clone()));
-        tasks.spawn("report", report::tell_server(core(), services.clone(), keeper.clone(), health.clone()));
+        tasks.spawn_essential("seeds", seeds::follow(core(), events(), new_founder));
+        tasks.spawn_essential("sessions", keeper.clone().follow(core(), events()));
+        tasks.spawn_essential("services", services.clone().follow(core(), events()));
+        tasks.spawn_essential(
+            "recovery",
+            recovery::follow(core(), events(), keeper.clone(), self.recoveries.clone()),
+        );
+        tasks.spawn_essential("health", link_health::measure(core(), health.clone()));
+        tasks.spawn_essential(
+            "report",
+            report::tell_server(core(), services.clone(), keeper.clone(), health.clone()),
+        );
     }
 }
 
@@ -224,7 +232,8 @@ impl Cluster {
     pub async fn stop(&self) {
         self.say_goodbye().await;
         self.0.core.node.leave().await;
-        self.0.core.tasks.stop().await;
+        self.0.core.tasks.cancel();
+        self.0.core.tasks.wait().await;
         #[cfg(feature = "seed")]
         if let Some(server) = &self.0.server {
             server.stop().await;

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use meetpoint::tasks::Tasks;
 use meetpoint::{Node, NodeId, PathInfo, ProtocolError};
 use meetpoint_cluster_machine::{Config, Input, MAX_DETAILS, Membership, Profile};
 use parking_lot::{Mutex, MutexGuard};
@@ -20,7 +21,6 @@ use crate::links::Paths;
 use crate::member::{Member, State};
 use crate::messages::{Gossip, Messenger};
 use crate::shared::SharedMembership;
-use crate::tasks::Tasks;
 
 /// The protocol (ALPN) by which members tell each other who is alive.
 const PROTOCOL: &str = "cluster/1";
@@ -93,11 +93,26 @@ impl Core {
         let event_sender = sender.downgrade();
         let gossip = Gossip::new(node.id(), process, clock.clone());
         let inputs = (receiver, node_events);
-        let driver = Driver::new(machine.clone(), protocol, inputs, sender, gossip.clone(), new_founder);
+        let tasks = Tasks::in_current_runtime();
+        let driver = Driver::new(
+            machine.clone(),
+            protocol,
+            inputs,
+            sender,
+            gossip.clone(),
+            new_founder,
+            tasks.clone(),
+        );
         let (paths, end_reason) = (driver.paths(), driver.end_reason());
-        let messenger = Messenger::start(&node, process, machine.clone(), events.resubscribe(), gossip)?;
-        let tasks = Tasks::default();
-        tasks.spawn("membership", driver.run());
+        let messenger = Messenger::start(
+            &node,
+            process,
+            machine.clone(),
+            events.resubscribe(),
+            gossip,
+            tasks.new_group(),
+        )?;
+        tasks.spawn("shutdown", driver.run());
         let core = Arc::new(Self {
             node,
             clock,
@@ -111,7 +126,7 @@ impl Core {
             paths,
             feature_metadata: Mutex::new(metadata),
         });
-        core.tasks.spawn("clock", follow_clock(Arc::downgrade(&core)));
+        core.tasks.spawn_essential("clock", follow_clock(Arc::downgrade(&core)));
         Ok(core)
     }
 
@@ -143,7 +158,7 @@ impl Core {
         self.commands.is_closed()
     }
 
-    /// The event that says why the others do not want this member.
+    /// The event that says why this member had to end.
     pub(crate) fn end_reason(&self) -> Option<Event> {
         self.end_reason.get().cloned()
     }

@@ -3,10 +3,10 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use meetpoint::tasks::Tasks;
 use meetpoint::{Code, Event as NodeEvent, Events, NodeId, Protocol, Refusal};
 use meetpoint_cluster_machine::{Event as Told, Input, Membership, Output, Reason};
 use tokio::sync::{broadcast, mpsc, oneshot};
-use tokio_util::task::TaskTracker;
 
 use crate::event::Event;
 use crate::links::{Arrived, Links, Paths, Side};
@@ -41,7 +41,7 @@ pub(crate) enum Command {
     Leave(oneshot::Sender<()>),
 }
 
-/// The event that says why the others do not want this member, for watches that begin after its end.
+/// The event that says why this member had to end, for watches that begin after its end.
 pub(crate) type EndReason = Arc<OnceLock<Event>>;
 
 pub(crate) struct Driver {
@@ -53,6 +53,7 @@ pub(crate) struct Driver {
     node_events: Events,
     events: broadcast::Sender<Event>,
     end_reason: EndReason,
+    tasks: Tasks,
     gossip: Arc<Gossip>,
     /// `None`: this member can't tell the founder's new cluster from that of a stranger.
     new_founder: Option<NewFounder>,
@@ -68,10 +69,11 @@ impl Driver {
         events: broadcast::Sender<Event>,
         gossip: Arc<Gossip>,
         new_founder: Option<NewFounder>,
+        tasks: Tasks,
     ) -> Self {
         let (sender, arrived) = mpsc::channel(MAX_ARRIVED);
         let own = machine.lock().id();
-        let links = Links::new(own, protocol.clone(), TaskTracker::new(), sender);
+        let links = Links::new(own, protocol.clone(), tasks.clone(), sender);
         Self {
             machine,
             protocol,
@@ -81,6 +83,7 @@ impl Driver {
             node_events,
             events,
             end_reason: EndReason::default(),
+            tasks,
             gossip,
             new_founder,
             is_following: false,
@@ -95,8 +98,18 @@ impl Driver {
         Arc::clone(&self.end_reason)
     }
 
-    /// Runs until the member leaves, the node ends or the last handle is dropped.
+    /// Runs until the member leaves, the node ends, the last handle is dropped or a task fails. The member's other tasks end when this one
+    /// drops the sender of the events.
     pub(crate) async fn run(mut self) {
+        let tasks = self.tasks.clone();
+        if let Err(failure) = tasks.supervise("membership", self.event_loop()).await {
+            // No goodbye: the panic may have been the machine's own.
+            tracing::error!(%failure, "this member ends");
+            self.tell(Event::TaskFailed(failure));
+        }
+    }
+
+    async fn event_loop(&mut self) {
         let mut tidy = tokio::time::interval(TIDY_INTERVAL);
         loop {
             self.carry_out();
@@ -138,6 +151,7 @@ impl Driver {
 
     /// The node has ended. Its last events say why.
     async fn node_ended(&mut self) {
+        self.tasks.begin_shutdown();
         while let Some(event) = self.node_events.next().await {
             if self.heard(event) {
                 return tokio::time::sleep(GOODBYE_TIMEOUT).await;
@@ -158,6 +172,13 @@ impl Driver {
             NodeEvent::Rejected(refusal) => {
                 self.rejected(refusal);
                 return true;
+            }
+            NodeEvent::TaskFailed(failure) => {
+                self.tasks.fail(failure);
+                return true;
+            }
+            NodeEvent::GivenUp(reason) => {
+                tracing::warn!(reason, "this member ends: its node has found no server")
             }
             _ => {}
         }
@@ -196,7 +217,7 @@ impl Driver {
 
     fn tell(&self, event: Event) {
         let ends_member = match event {
-            Event::Rejected(_) | Event::NameTaken { .. } => true,
+            Event::Rejected(_) | Event::NameTaken { .. } | Event::TaskFailed(_) => true,
             Event::FoundedAnew => self.new_founder == Some(NewFounder::Leave),
             _ => false,
         };
@@ -253,7 +274,7 @@ impl Driver {
         }
     }
 
-    async fn leave(mut self, done: oneshot::Sender<()>) {
+    async fn leave(&mut self, done: oneshot::Sender<()>) {
         self.handle(Input::Leave);
         self.carry_out();
         // QUIC sends datagrams in the background; the connections close with the links.

@@ -77,6 +77,9 @@ pub enum Event {
     FoundedAnew,
     /// The server does not take this member any more, for example because an operator has removed it. The last event.
     Rejected(meetpoint::Refusal),
+    /// A background task of this member or its node has failed, and the member has ended with it. To the others it looks like a crash. The
+    /// last event.
+    TaskFailed(meetpoint::TaskFailure),
     /// This reader was too slow and has missed so many events; [`Watch::members`](crate::Watch::members) has the present
     /// state.
     Missed(u64),

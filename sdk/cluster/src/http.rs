@@ -21,14 +21,13 @@ use axum::http::request::Parts;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use meetpoint::tasks::Tasks;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
-use tokio_util::task::TaskTracker;
 
 use crate::cluster::{Cluster, Inner};
-use crate::tasks::log_panic;
 
 /// Requests at a time. Others wait to be accepted.
 const MAX_REQUESTS: usize = 32;
@@ -48,9 +47,7 @@ impl Cluster {
     pub async fn serve_health(&self, addr: impl ToSocketAddrs) -> io::Result<SocketAddr> {
         let listener = TcpListener::bind(addr).await?;
         let addr = listener.local_addr()?;
-        let member = Arc::downgrade(&self.0);
-        let served = serve(member, Listener::Anyone(listener), look::for_anyone());
-        tokio::spawn(log_panic("health by HTTP", served));
+        self.listen("health listener", Listener::Anyone(listener), look::for_anyone());
         Ok(addr)
     }
 
@@ -72,11 +69,15 @@ impl Cluster {
         }
         let listener = tokio::net::UnixListener::bind(&file)?;
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600))?;
-        let member = Arc::downgrade(&self.0);
         let routes = look::for_anyone().merge(look::for_operator()).merge(talk::routes());
-        let served = serve(member, Listener::Operator(listener, file), routes);
-        tokio::spawn(log_panic("control socket", served));
+        self.listen("control socket", Listener::Operator(listener, file), routes);
         Ok(())
+    }
+
+    fn listen(&self, name: &'static str, listener: Listener, routes: Router<Weak<Inner>>) {
+        // A group that is never cancelled: a member that has stopped still answers with its state until the program drops it.
+        let tasks = self.core().tasks.new_group();
+        tasks.spawn(name, serve(Arc::downgrade(&self.0), listener, routes, tasks.new_group()));
     }
 }
 
@@ -119,10 +120,9 @@ impl Listener {
 }
 
 /// Answers one request on each connection, until the program drops the member and the last request has ended.
-async fn serve(member: Weak<Inner>, listener: Listener, routes: Router<Weak<Inner>>) {
+async fn serve(member: Weak<Inner>, listener: Listener, routes: Router<Weak<Inner>>, requests: Tasks) {
     let (most, longest) = listener.limits();
     let places = Arc::new(Semaphore::new(most));
-    let requests = TaskTracker::new();
     let routes = TowerToHyperService::new(routes.with_state(member.clone()));
     while member.strong_count() > 0 {
         let Ok(Ok(place)) = timeout(LISTENER_POLL_INTERVAL, places.clone().acquire_owned()).await else {
@@ -133,11 +133,11 @@ async fn serve(member: Weak<Inner>, listener: Listener, routes: Router<Weak<Inne
                 let mut http = http1::Builder::new();
                 http.timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT).keep_alive(false);
                 let served = http.serve_connection(TokioIo::new(stream), routes.clone());
-                requests.spawn(log_panic("request by HTTP", async move {
+                requests.spawn_isolated("HTTP request", async move {
                     let _place = place;
                     // The client may have gone.
                     let _ = timeout(longest, served).await;
-                }));
+                });
             }
             // Too many open files, for example.
             Ok(Err(_)) => tokio::time::sleep(LISTENER_POLL_INTERVAL).await,
@@ -145,7 +145,6 @@ async fn serve(member: Weak<Inner>, listener: Listener, routes: Router<Weak<Inne
         }
     }
     listener.close();
-    requests.close();
     requests.wait().await;
 }
 

@@ -24,7 +24,7 @@
 //! * `seed`: the server that a seed runs (feature `seed`). `seeds`: how the others learn of it.
 //! * `core`: what all features of a member work with; it knows none of them.
 //! * `driver`: the task that feeds the machine and does what it says. `clock`: what time it is for all members.
-//! * `tasks`: the owner of a member's tasks. `shared`: what they share.
+//! * `shared`: the state that a member's tasks share.
 //! * `links`: connections to other members, opened when there is something to send.
 //! * `member`, `event`, `details`: what programs are told, and tell. `reader`: how they read what is told to many.
 //! * `messages`: what members tell each other: messages, requests, streams; topics and shared state.
@@ -59,7 +59,6 @@ mod seeds;
 mod services;
 mod sessions;
 mod shared;
-mod tasks;
 mod transactions;
 
 pub use builder::{Builder, DEFAULT_PORT};
@@ -73,7 +72,7 @@ pub use driver::NewFounder;
 pub use error::StartError;
 pub use event::Event;
 pub use health::Problem;
-pub use meetpoint::{Detour, Directory, Lease, LeaseError};
+pub use meetpoint::{Detour, Directory, Lease, LeaseError, TaskFailure};
 pub use meetpoint_cluster_machine::{
     Candidate, Config, Counters, LinkHealth, Nearness, Quorum, Reason, SessionCounters, Strategy, Weights,
     WriteError,

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use meetpoint::tasks::Tasks;
 use meetpoint::{ConnectError, Connection, HandshakeError, NodeId, PathInfo, Protocol};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
-use tokio_util::task::TaskTracker;
 
 /// The paths to members with whom there is a connection.
 pub(crate) type Paths = Arc<Mutex<HashMap<NodeId, watch::Receiver<PathInfo>>>>;
@@ -62,17 +62,12 @@ pub(crate) struct Links {
     neighbours: BTreeSet<NodeId>,
     numbers: usize,
     paths: Paths,
-    tasks: TaskTracker,
+    tasks: Tasks,
     arrived: mpsc::Sender<Arrived>,
 }
 
 impl Links {
-    pub(crate) fn new(
-        own: NodeId,
-        protocol: Protocol,
-        tasks: TaskTracker,
-        arrived: mpsc::Sender<Arrived>,
-    ) -> Self {
+    pub(crate) fn new(own: NodeId, protocol: Protocol, tasks: Tasks, arrived: mpsc::Sender<Arrived>) -> Self {
         let (links, paths) = (HashMap::new(), Paths::default());
         Self { own, protocol, links, neighbours: BTreeSet::new(), numbers: 0, paths, tasks, arrived }
     }
@@ -105,7 +100,7 @@ impl Links {
     fn open(&mut self, to: NodeId, frame: Bytes) {
         self.links.insert(to, Link::Opening(vec![frame]));
         let (protocol, arrived) = (self.protocol.clone(), self.arrived.clone());
-        self.tasks.spawn(async move {
+        self.tasks.spawn("link connect", async move {
             let outcome = match protocol.connect(to).await {
                 Ok(connection) => Arrived::Connected(connection, Side::Ours),
                 Err(ConnectError::Handshake(HandshakeError::ProtocolNotAccepted)) => Arrived::NoMember(to),
@@ -163,7 +158,7 @@ impl Links {
 
     fn read(&self, connection: Connection, number: usize) {
         let arrived = self.arrived.clone();
-        self.tasks.spawn(async move {
+        self.tasks.spawn("link reader", async move {
             while let Ok(frame) = connection.read_datagram().await {
                 if arrived.send(Arrived::Frame(connection.clone(), number, frame)).await.is_err() {
                     return;

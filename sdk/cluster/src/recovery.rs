@@ -56,7 +56,7 @@ pub(crate) async fn follow(
                 let Some(running) = core.upgrade() else { return };
                 recoveries.failovers.fetch_add(1, Relaxed);
                 let (core, keeper) = (core.clone(), keeper.clone());
-                running.messenger.spawn(async move {
+                running.messenger.tasks().spawn_isolated("recovery report", async move {
                     // Sessions that have not moved by then can't.
                     let _ = timeout(RECOVERY_TIMEOUT, settled(&core, &keeper)).await;
                     let Some(core) = core.upgrade() else { return };

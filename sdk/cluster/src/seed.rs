@@ -12,6 +12,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
+use meetpoint::tasks::catch_panic;
 use meetpoint_proto::{AddressClass, ClusterSecret, NodeId, SeedAddr, addr};
 use meetpoint_server::{ClusterSecrets, Member, ServeArgs};
 use tempfile::TempDir;
@@ -108,7 +109,8 @@ impl Server {
         let stop = CancellationToken::new();
         let running = server.run(stop.clone());
         let task = tokio::spawn(async move {
-            if let Err(error) = running.await {
+            // A member works without its server, like one that is no seed. A panic is logged where it is caught.
+            if let Ok(Err(error)) = catch_panic("seed server", Box::pin(running)).await {
                 tracing::error!(%error, "the seed's server has ended; the member goes on");
             }
             drop(temporary);
@@ -167,7 +169,7 @@ impl Server {
         // A second caller waits too.
         let mut task = self.task.lock().await;
         if let Some(task) = task.take() {
-            // A panic is in the log.
+            // It fails only if the runtime is shutting down.
             let _ = task.await;
         }
     }

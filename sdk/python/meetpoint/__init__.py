@@ -41,6 +41,7 @@ from .events import (
     Peer,
     PeerJoined,
     PeerLeft,
+    TaskFailed,
 )
 
 # `Rejected` is the exception of a node that is not admitted.
@@ -86,4 +87,5 @@ __all__ = [
     "SendStream",
     "StartError",
     "StreamError",
+    "TaskFailed",
 ]

@@ -107,6 +107,14 @@ class GivenUp(Event):
 
 
 @dataclass(frozen=True)
+class TaskFailed(Event):
+    """A background task has failed, and the node or member has ended with it. This is a bug in the library. The last event."""
+
+    task: str
+    reason: str
+
+
+@dataclass(frozen=True)
 class Left(Event):
     """The node has left. The last event."""
 

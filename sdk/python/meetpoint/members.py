@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from .events import Event, Missed, Rejected, made
+from .events import Event, Missed, Rejected, TaskFailed, made
 
 __all__ = [
     "Down",
@@ -18,6 +18,7 @@ __all__ = [
     "Quorum",
     "Rejected",
     "Suspected",
+    "TaskFailed",
     "Trusted",
     "Up",
     "Updated",

@@ -32,6 +32,9 @@ pub(crate) fn named(event: &Event) -> (&'static str, String) {
         Event::Rejected(reason) => ("Rejected", refusal(reason)),
         Event::GivenUp(reason) => ("GivenUp", json!({ "reason": reason })),
         Event::Left => ("Left", json!({})),
+        Event::TaskFailed(failure) => {
+            ("TaskFailed", json!({ "task": failure.task, "reason": failure.reason }))
+        }
         Event::Missed(count) => ("Missed", json!({ "count": count })),
         _ => ("Event", json!({})),
     };

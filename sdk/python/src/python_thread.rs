@@ -5,6 +5,8 @@
 //! waits.)
 
 use std::io;
+use std::iter::once;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{Builder, JoinHandle};
 
@@ -50,8 +52,10 @@ pub(crate) fn send(callback: Callback) {
 fn run(queue: &Receiver<Callback>) {
     while let Ok(first) = queue.recv() {
         Python::attach(|py| {
-            first(py);
-            queue.try_iter().for_each(|callback| callback(py));
+            for callback in once(first).chain(queue.try_iter()) {
+                // All futures of the process depend on this thread. The panic hook has printed the reason.
+                let _ = catch_unwind(AssertUnwindSafe(|| callback(py)));
+            }
         });
     }
 }

@@ -14,6 +14,8 @@ use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::ReusableBoxFuture;
 
+use crate::tasks::TaskFailure;
+
 /// Something that happened to the node or its peers.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
@@ -61,6 +63,8 @@ pub enum Event {
     /// No server admitted the node for as long as it was to try
     /// ([`Builder::give_up_after`](crate::Builder::give_up_after)). The text says why, for each server. The last event.
     GivenUp(String),
+    /// A background task has failed, and the node has ended with it. The last event; a reader that begins later gets it too.
+    TaskFailed(TaskFailure),
     /// The node has left. The last event.
     Left,
     /// This reader was too slow and has missed so many events.

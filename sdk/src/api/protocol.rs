@@ -31,6 +31,7 @@ use super::event::Peer;
 use super::path_info::{PathInfo, PathKind};
 use super::shared::{PeerUse, Shared};
 use crate::quic::{Accepting, ConnectError as QuicError, Liveness, ProtocolError, Quic};
+use crate::tasks::Tasks;
 
 /// A peer that leaves takes no connections any more, but is present until it has said goodbye to the server. Who waits for
 /// the peer tries again this often, because the refusal may come from the presence that ends.
@@ -117,7 +118,7 @@ pub enum ConnectError {
     /// There is a path, but the handshake failed.
     #[error(transparent)]
     Handshake(#[from] QuicError),
-    /// This node has left, or was rejected.
+    /// This node has left, was rejected, or has failed ([`Node::task_failure`](crate::Node::task_failure)).
     #[error("this node has ended; start a new one")]
     NodeEnded,
 }
@@ -174,6 +175,7 @@ pub(crate) struct Connector {
     pub(crate) commands: mpsc::Sender<Command>,
     requests: Arc<AtomicU32>,
     pub(crate) quic: Quic,
+    pub(crate) tasks: Tasks,
     cancel: CancellationToken,
 }
 
@@ -183,9 +185,10 @@ impl Connector {
         shared: Arc<Shared>,
         commands: mpsc::Sender<Command>,
         quic: Quic,
+        tasks: Tasks,
         cancel: CancellationToken,
     ) -> Self {
-        Self { id, shared, commands, requests: Arc::new(AtomicU32::new(1)), quic, cancel }
+        Self { id, shared, commands, requests: Arc::new(AtomicU32::new(1)), quic, tasks, cancel }
     }
 
     /// A number for a request to the driver.

@@ -32,6 +32,8 @@ struct State {
     /// `None` once the node has ended: readers then see the end.
     events: Option<broadcast::Sender<Event>>,
     joined: Option<Event>,
+    /// The [`Event::TaskFailed`] that ended the node.
+    task_failed: Option<Event>,
     classification: Option<Classification>,
     behavior: Option<NatBehavior>,
     history: ConnectHistory,
@@ -108,6 +110,7 @@ impl Shared {
         let state = State {
             events: Some(broadcast::Sender::new(EVENT_QUEUE)),
             joined: None,
+            task_failed: None,
             classification: None,
             behavior: None,
             history: ConnectHistory::default(),
@@ -133,6 +136,7 @@ impl Shared {
                 // The class belongs to a presence, and this is a new one.
                 state.classification = None;
             }
+            Event::TaskFailed(_) => state.task_failed = Some(event.clone()),
             Event::Classified(found) => state.classification = Some(*found),
             Event::Behavior(found) => state.behavior = Some(*found),
             Event::ClusterChanged { effective: now } => {
@@ -186,7 +190,8 @@ impl Shared {
         let state = self.state.lock();
         let classified = state.classification.map(Event::Classified);
         let peers = state.peers.values().cloned().map(Event::PeerJoined);
-        let present = state.joined.clone().into_iter().chain(classified).chain(peers).collect();
+        let present = state.joined.clone().into_iter().chain(classified).chain(peers);
+        let present = present.chain(state.task_failed.clone()).collect();
         let receiver = match &state.events {
             Some(events) => events.subscribe(),
             // Its sender is dropped at once, so the reader gets the present state and then the end.

@@ -8,10 +8,11 @@ use meetpoint_proto::NodeId;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::api::connection::Connection;
 use crate::api::path_info::PathKind;
+use crate::tasks::Tasks;
 
 /// How long an unused connection is kept.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -24,7 +25,7 @@ pub(super) struct Links(Mutex<BTreeMap<NodeId, Kept>>);
 
 struct Kept {
     connection: Connection,
-    _watch: AbortOnDropHandle<()>,
+    _watch: AbortOnDropHandle<Option<()>>,
 }
 
 impl Links {
@@ -36,15 +37,10 @@ impl Links {
     }
 
     /// Keeps a connection that was used now.
-    pub(super) fn keep(
-        self: &Arc<Self>,
-        connection: Connection,
-        tasks: &TaskTracker,
-        cancel: &CancellationToken,
-    ) {
+    pub(super) fn keep(self: &Arc<Self>, connection: Connection, tasks: &Tasks, cancel: &CancellationToken) {
         let peer = connection.peer();
         let (links, cancel, ended) = (Arc::clone(self), cancel.clone(), connection.ended());
-        let watch = tasks.spawn(async move {
+        let watch = tasks.spawn_isolated("idle block connection", async move {
             tokio::select! {
                 // A peer that comes back may have another port, so nothing may hold the former path.
                 () = ended => {}

@@ -17,13 +17,13 @@ use quinn::{RecvStream, SendStream, VarInt};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use super::part::{CHUNK_LEN, blocking};
 use super::work::Work;
 use crate::api::connection::Connection;
 use crate::api::protocol::{Connector, Protocol};
 use crate::quic::ProtocolError;
+use crate::tasks::Tasks;
 
 /// The protocol's name. Names of this kind are the node's own, so no application has it.
 pub(super) const PROTOCOL: &str = "meetpoint-blocks/1";
@@ -90,14 +90,14 @@ impl Serving {
     pub(super) fn start(
         self: &Arc<Self>,
         connector: &Connector,
-        tasks: &TaskTracker,
+        tasks: &Tasks,
         cancel: &CancellationToken,
     ) -> Result<(), ProtocolError> {
         let mut is_started = self.is_started.lock();
         if !*is_started {
             let protocol = Protocol::new(PROTOCOL, connector.clone())?;
             let accepting = accept(Arc::clone(self), protocol, tasks.clone(), cancel.clone());
-            tasks.spawn(accepting);
+            tasks.spawn_essential("block acceptor", accepting);
             *is_started = true;
         }
         Ok(())
@@ -143,20 +143,22 @@ impl Serving {
 }
 
 /// Runs until the node ends.
-async fn accept(serving: Arc<Serving>, protocol: Protocol, tasks: TaskTracker, cancel: CancellationToken) {
+async fn accept(serving: Arc<Serving>, protocol: Protocol, tasks: Tasks, cancel: CancellationToken) {
     while let Some(connection) = protocol.accept().await {
         let (serving, cancel) = (Arc::clone(&serving), cancel.clone());
         let answers = answer_all(serving, connection, tasks.clone());
-        tasks.spawn(async move { cancel.run_until_cancelled(answers).await });
+        tasks.spawn_isolated("block connection", async move {
+            cancel.run_until_cancelled(answers).await.unwrap_or_default()
+        });
     }
 }
 
 /// Answers a peer until it closes the connection.
-async fn answer_all(serving: Arc<Serving>, connection: Connection, tasks: TaskTracker) {
+async fn answer_all(serving: Arc<Serving>, connection: Connection, tasks: Tasks) {
     while let Ok((send, recv)) = connection.accept_bi().await {
         let serving = Arc::clone(&serving);
         let connection = connection.clone();
-        tasks.spawn(async move {
+        tasks.spawn_isolated("block request", async move {
             tokio::select! {
                 () = serving.answer(send, recv) => {}
                 _ = connection.closed() => {}

@@ -10,11 +10,11 @@ use meetpoint_proto::NodeId;
 use meetpoint_proto::meet::{ALPN, GuestMessage};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use super::Driver;
 use crate::api::path_info::PathKind;
 use crate::quic::{Accepted, Accepting, Acceptor, Quic};
+use crate::tasks::Tasks;
 
 mod channel;
 #[cfg_attr(not(feature = "rendezvous"), path = "meet/introducer/none.rs")]
@@ -57,16 +57,11 @@ pub(super) struct Meet {
 }
 
 impl Meet {
-    pub(super) fn new(
-        quic: &Quic,
-        acceptor: Acceptor,
-        accepting: CancellationToken,
-        tasks: &TaskTracker,
-    ) -> Self {
+    pub(super) fn new(quic: &Quic, acceptor: Acceptor, accepting: CancellationToken, tasks: &Tasks) -> Self {
         let (tell, told) = mpsc::channel(EVENT_QUEUE);
         let guests = cfg!(feature = "rendezvous").then(|| quic.accept(ALPN).ok()).flatten();
         let stop = accepting.clone();
-        tasks.spawn(async move {
+        tasks.spawn_essential("acceptor", async move {
             tokio::select! {
                 () = acceptor.run() => {}
                 () = stop.cancelled() => {}
@@ -169,6 +164,9 @@ impl Driver {
         let (messages, outgoing) = mpsc::channel(LINE_QUEUE);
         self.meet.lines.insert(peer, Line { number, messages });
         let events = self.meet.tell.clone();
-        self.spawn(channel::guest(self.parts.quic.clone(), (peer, number, path.rtt), outgoing, events));
+        self.spawn(
+            "introducer connection",
+            channel::guest(self.parts.quic.clone(), (peer, number, path.rtt), outgoing, events),
+        );
     }
 }

@@ -51,7 +51,7 @@ impl Driver {
                 }
                 Output::TraceRoute { number, to, payload, most } => {
                     let task = self.routes.trace(number, to, payload, most, &self.parts.egress);
-                    self.spawn(task);
+                    self.spawn("route trace", task);
                 }
                 Output::OpenProbe { ipv6 } => {
                     self.probe = {
@@ -93,14 +93,14 @@ impl Driver {
         }
         let Some(options) = self.parts.servers.get(server).cloned() else { return };
         let (channel, task) = Channel::open(options, self.channel_number, self.control_events.clone());
-        self.spawn(task);
+        self.spawn("control channel", task);
         self.channel = Some(channel);
     }
 
     fn try_server(&self, server: usize) {
         let Some(options) = self.parts.servers.get(server).cloned() else { return };
         let trials = self.trials.clone();
-        self.spawn(async move {
+        self.spawn("server trial", async move {
             let ok = control::try_open(options).await;
             // The driver may be gone.
             let _ = trials.send((server, ok)).await;
@@ -122,7 +122,7 @@ impl Driver {
             mux: Arc::clone(&self.parts.mux),
             events: self.stream_events.clone(),
         });
-        self.spawn(task);
+        self.spawn("relay stream", task);
     }
 
     fn transmit(&self, socket: Socket, to: SocketAddr, payload: &[u8], ttl: Option<u8>) {

@@ -10,9 +10,9 @@ use std::time::Instant;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
 
 use crate::network::egress::{Egress, fresh_socket};
+use crate::tasks::Tasks;
 
 /// Larger than any STUN answer, which a network without fragments bounds.
 const MAX_DATAGRAM_LEN: usize = 2048;
@@ -41,7 +41,7 @@ impl Probe {
         ipv6: bool,
         egress: Arc<Egress>,
         datagrams: mpsc::Sender<ProbeDatagram>,
-        tasks: &TaskTracker,
+        tasks: &Tasks,
     ) -> Option<Self> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -53,7 +53,8 @@ impl Probe {
             }
         };
         let cancel = CancellationToken::new();
-        tasks.spawn(cancel.clone().run_until_cancelled_owned(read(Arc::clone(&socket), number, datagrams)));
+        let reader = cancel.clone().run_until_cancelled_owned(read(Arc::clone(&socket), number, datagrams));
+        tasks.spawn("probe socket", async { reader.await.unwrap_or_default() });
         Some(Self { socket, egress, number, _reader: cancel.drop_guard() })
     }
 

@@ -34,6 +34,7 @@ use crate::socket::paths::PathTable;
 use crate::sources::nearest;
 use crate::sources::pool::{self, ConnectFailures, Given, Known, Pool, Server};
 use crate::sources::{MAX_SOURCES, SeedSource, ServerError, Sources};
+use crate::tasks::Tasks;
 
 /// Commands waiting for the driver; more make their callers wait.
 const COMMAND_QUEUE: usize = 64;
@@ -364,7 +365,7 @@ impl Builder {
         let (started, driver) = self.assemble(&servers, sources, egress)?;
         let (mut stage, cancel) = (started.stage.clone(), started.cancel.clone());
         let node = Node::new(started);
-        tokio::spawn(driver.run());
+        node.tasks().spawn("shutdown", driver.run());
         // From here on dropping the node ends the driver.
         let mut is_told = false;
         let decided = stage.wait_for(|stage| match stage {
@@ -384,6 +385,9 @@ impl Builder {
             Ok(Ok(Stage::Starting(failures))) => Err(hopeless_error(&failures)),
             _ => {
                 cancel.cancel();
+                if let Some(failure) = node.task_failure() {
+                    return Err(StartError::Io(failure.to_string()));
+                }
                 let last = match &*stage.borrow() {
                     Stage::Starting(failures) | Stage::GivenUp(failures) => failures.to_string(),
                     Stage::Joined | Stage::Ended(_) => "the node ended".to_owned(),
@@ -442,7 +446,7 @@ impl Builder {
         let (commands, command_queue) = mpsc::channel(COMMAND_QUEUE);
         let failures = ConnectFailures::new(servers, !self.sources.is_empty());
         let (stage, stages) = watch::channel(Stage::Starting(failures.clone()));
-        let cancel = CancellationToken::new();
+        let (tasks, cancel) = (Tasks::in_current_runtime(), CancellationToken::new());
         let parts = Parts {
             agent: Agent::with_servers(config, servers.iter().map(|server| server.rank).collect(), seed),
             mux: Arc::clone(&mux),
@@ -463,13 +467,13 @@ impl Builder {
             port_lease: self.port_lease,
             detours: self.detours,
         };
-        let connector = Connector::new(key.id(), shared, commands, quic, cancel.clone());
+        let connector = Connector::new(key.id(), shared, commands, quic, tasks.clone(), cancel.clone());
         let protocol = Protocol::new(DEFAULT_PROTOCOL, connector.clone()).map_err(|e| io(&e))?;
         let directory = (&self.directory, key.signing_key().clone(), cluster);
         let directory = Directory::start(directory, datacenter, connector, &cancel).map_err(|e| io(&e))?;
         let (name, cluster) = (own_name, own_cluster);
         let started = Started { name, cluster, protocol, directory, mux, stage: stages, cancel };
-        Ok((started, Driver::new(parts, acceptor)))
+        Ok((started, Driver::new(parts, acceptor, tasks.new_group())))
     }
 }
 

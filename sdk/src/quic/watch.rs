@@ -20,6 +20,7 @@ use super::congestion;
 use super::datagrams::mark::NUDGE;
 use super::error::CLOSE_LOST;
 use crate::socket::paths::{PathTable, Route};
+use crate::tasks::catch_panic;
 
 /// How long a connection waits for a new path, unless the node is set to something else. That is enough to punch one a few times.
 pub(crate) const PATH_LOSS_TIMEOUT: Duration = Duration::from_secs(40);
@@ -60,7 +61,8 @@ impl Watch {
         path_loss_timeout: Duration,
     ) -> Self {
         let (table, route, process) = (Arc::clone(&paths), paths.route_to(&peer), paths.process(&peer));
-        let task = tokio::spawn(async move {
+        let unwatched = connection.clone();
+        let watching = async move {
             let reason: &[u8] = tokio::select! {
                 () = follow(&paths, &peer, &connection, route) => return,
                 _ = connection.closed() => return,
@@ -72,6 +74,11 @@ impl Watch {
                 () = unheard(&paths, &peer, &connection) => b"the peer has this connection no more",
             };
             connection.close(CLOSE_LOST, reason);
+        };
+        let task = tokio::spawn(async move {
+            if catch_panic("connection watch", Box::pin(watching)).await.is_err() {
+                unwatched.close(CLOSE_LOST, b"a task of the connection has failed");
+            }
         });
         Self { task: task.abort_handle(), paths: table, peer }
     }

@@ -19,10 +19,10 @@ use socket2::SockRef;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
 
 use super::demux::StunDatagram;
 use crate::network::egress::{Egress, fresh_socket};
+use crate::tasks::Tasks;
 
 /// Larger than any datagram of a peer's: QUIC's have 1,200 bytes.
 const MAX_DATAGRAM_LEN: usize = 2_048;
@@ -70,7 +70,7 @@ impl PunchSockets {
     }
 
     /// Opens `count` sockets, each on a fresh port. Returns how many there are: fewer if the system has no more.
-    pub(crate) fn open(&self, first: u16, count: u16, ipv6: bool, tasks: &TaskTracker) -> u16 {
+    pub(crate) fn open(&self, first: u16, count: u16, ipv6: bool, tasks: &Tasks) -> u16 {
         let mut table = self.table.write();
         for opened in 0..count {
             let number = first.wrapping_add(opened);
@@ -83,7 +83,8 @@ impl PunchSockets {
             };
             let cancel = CancellationToken::new();
             let reader = read(Arc::clone(&socket), number, self.stun.clone(), self.quic.clone());
-            tasks.spawn(cancel.clone().run_until_cancelled_owned(reader));
+            let reader = cancel.clone().run_until_cancelled_owned(reader);
+            tasks.spawn("punch socket", async { reader.await.unwrap_or_default() });
             table.sockets.insert(number, Extra { socket, _reader: cancel.drop_guard() });
         }
         count
@@ -184,10 +185,10 @@ mod tests {
     }
 
     /// A closed socket's port is free, and its reader is gone.
-    async fn left(punch_sockets: &PunchSockets, tasks: &TaskTracker, ports: &[u16], kept: usize) {
+    async fn left(punch_sockets: &PunchSockets, tasks: &Tasks, ports: &[u16], kept: usize) {
         assert_eq!(punch_sockets.read().sockets.len(), kept);
         let ended = async {
-            while tasks.len() > kept {
+            while tasks.count() > kept {
                 tokio::task::yield_now().await;
             }
         };
@@ -200,7 +201,7 @@ mod tests {
     async fn what_is_closed_leaves_neither_socket_nor_reader() {
         let (stun, _stun) = mpsc::channel(1);
         let (punch_sockets, _quic) = PunchSockets::new(Arc::new(Egress::new(false)), stun);
-        let tasks = TaskTracker::new();
+        let tasks = Tasks::in_current_runtime();
         assert_eq!(punch_sockets.open(0, MANY, false, &tasks), MANY);
         let ports = ports(&punch_sockets);
         let remote = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));

@@ -184,6 +184,9 @@ async fn print_events(node: &Node, printer: &EventPrinter) -> Result<(), Failure
         if let Event::GivenUp(obstacles) = &event {
             return Err(Failure::no_server(format!("no server: {obstacles}")));
         }
+        if let Event::TaskFailed(failure) = &event {
+            return Err(Failure::failed(format!("the node has ended: {failure}")));
+        }
         if let Event::Disconnected { retry_in, .. } = &event {
             let reason = node.server_error().unwrap_or_default();
             tracing::warn!(reason, retry_in_ms = retry_in.as_millis(), "disconnected from the server");

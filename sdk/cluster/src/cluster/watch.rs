@@ -11,8 +11,8 @@ use crate::member::Member;
 use crate::reader::{Read, Reader};
 
 impl Cluster {
-    /// The members now, and what happens from now on. If this member has ended because the others do not want it, the watch begins with the
-    /// reason.
+    /// The members now, and what happens from now on. If this member had to end, because it was rejected or a task failed, the watch begins
+    /// with the reason.
     #[must_use]
     pub fn watch(&self) -> Watch {
         // Subscribed first: what happens in between is told twice rather than not at all.

@@ -86,7 +86,7 @@ async fn restart(Here(cluster): Here, wanted: Bytes) -> Response {
         }
     };
     let (steps, told) = mpsc::unbounded_channel();
-    cluster.messenger().clone().spawn(async move {
+    cluster.messenger().tasks().clone().spawn_isolated("rolling restart", async move {
         let mut restart = cluster.rolling_restart().max_unavailable(wanted.max_unavailable);
         restart = restart.delay(Duration::from_millis(wanted.delay_ms));
         restart = restart.patience(Duration::from_millis(wanted.patience_ms));

@@ -136,6 +136,9 @@ pub(super) fn event(event: &Event) -> Value {
         Event::Rejected(refusal) => {
             json!({ "event": "rejected", "code": refusal.code, "hint": refusal.hint, "detail": refusal.detail })
         }
+        Event::TaskFailed(failure) => {
+            json!({ "event": "task_failed", "task": failure.task, "reason": failure.reason })
+        }
         Event::Missed(count) => json!({ "event": "missed", "count": count }),
     }
 }

@@ -99,7 +99,9 @@ impl Messenger {
                     answer.await
                 }
             };
-            answer.unwrap_or(Err(RequestError::MemberLost))
+            answer.unwrap_or_else(|_| {
+                Err(self.tasks().failure().map_or(RequestError::MemberLost, RequestError::TaskFailed))
+            })
         };
         match timeout(within, answered).await {
             Ok(answer) => answer,

@@ -76,7 +76,7 @@ impl Connections {
         self.missing.lock().remove(&peer);
         let shared = Arc::new(Shared { connection, is_low });
         *slot = Some(shared.clone());
-        messenger.spawn(accept_streams(messenger.clone(), shared.clone()));
+        messenger.tasks().spawn("message connection", accept_streams(messenger.clone(), shared.clone()));
         Ok(shared)
     }
 
@@ -125,7 +125,7 @@ impl Connections {
                     *slot = Some(shared.clone());
                 }
             }
-            messenger.spawn(accept_streams(messenger.clone(), shared));
+            messenger.tasks().spawn("message connection", accept_streams(messenger.clone(), shared));
         }
     }
 
@@ -135,7 +135,7 @@ impl Connections {
         self.missing.lock().remove(&peer);
         for is_low in [false, true] {
             let Some(slot) = self.slots.lock().remove(&(peer, is_low)) else { continue };
-            messenger.spawn(async move {
+            messenger.tasks().spawn("connection close", async move {
                 if let Some(shared) = slot.lock().await.take() {
                     shared.connection.close(0, "the member is gone");
                 }
@@ -150,7 +150,11 @@ async fn accept_streams(messenger: Messenger, shared: Arc<Shared>) {
     loop {
         tokio::select! {
             stream = shared.connection.accept_bi() => match stream {
-                Ok(stream) => messenger.spawn(receiver::receive(messenger.clone(), shared.clone(), stream)),
+                Ok(stream) => {
+                    // Isolated, because it calls the program's rules. The sender repeats its messages on a new stream.
+                    let receiving = receiver::receive(messenger.clone(), shared.clone(), stream);
+                    messenger.tasks().spawn_isolated("message receiver", receiving);
+                }
                 Err(_) => return,
             },
             () = sleep_until(idle_at) => {

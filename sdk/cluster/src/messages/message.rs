@@ -257,6 +257,9 @@ pub enum NotSent {
     /// This member has left.
     #[error("this member has left the cluster")]
     Left,
+    /// This member has ended because a background task failed.
+    #[error("this member has ended: {0}")]
+    TaskFailed(meetpoint::TaskFailure),
 }
 
 /// Why it is not certain that the other program has taken a message.
@@ -302,6 +305,9 @@ pub enum RequestError {
     /// The member is gone.
     #[error("the member was lost before it answered")]
     MemberLost,
+    /// This member has ended because a background task failed. The request may have been handled.
+    #[error("this member has ended: {0}")]
+    TaskFailed(meetpoint::TaskFailure),
 }
 
 impl RequestError {

@@ -35,15 +35,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use meetpoint::tasks::Tasks;
 use meetpoint::{ConnectionStats, Node, NodeId, PathInfo, ProtocolError};
 use meetpoint_cluster_machine::{Inbox, Member as Known, Standing};
 use meetpoint_proto::NodeName;
 use parking_lot::Mutex;
-use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, oneshot};
 use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::event::Event;
 use crate::member::Member;
@@ -108,12 +106,9 @@ struct Inner {
     waiting: Waiting,
     asked: Asked,
     gossip: Arc<Gossip>,
-    tasks: TaskTracker,
-    /// Programs may send, answer, and drop what they have received in any thread.
-    runtime: Handle,
+    tasks: Tasks,
     begun: Begun,
     is_leaving: AtomicBool,
-    cancel: CancellationToken,
 }
 
 impl Messenger {
@@ -123,6 +118,7 @@ impl Messenger {
         members: SharedMembership,
         events: broadcast::Receiver<Event>,
         gossip: Arc<Gossip>,
+        tasks: Tasks,
     ) -> Result<Self, ProtocolError> {
         let messenger = Self(Arc::new(Inner {
             own: (node.id(), node.name().to_owned()),
@@ -140,19 +136,18 @@ impl Messenger {
             waiting: Waiting::default(),
             asked: Asked::default(),
             gossip: gossip.clone(),
-            tasks: TaskTracker::new(),
-            runtime: Handle::current(),
+            tasks,
             begun: Begun::default(),
             is_leaving: AtomicBool::new(false),
-            cancel: CancellationToken::new(),
         }));
+        let tasks = messenger.tasks();
         for is_low in [false, true] {
-            messenger.spawn(Connections::accept(messenger.clone(), is_low));
+            tasks.spawn_essential("message acceptor", Connections::accept(messenger.clone(), is_low));
         }
-        messenger.spawn(messenger.0.mailboxes.clone().drop_unclaimed());
-        messenger.spawn(messenger.0.streams.clone().drop_unclaimed());
-        messenger.spawn(follow(messenger.clone(), events));
-        messenger.spawn(gossip.run(messenger.clone()));
+        tasks.spawn_essential("unclaimed messages", messenger.0.mailboxes.clone().drop_unclaimed());
+        tasks.spawn_essential("unclaimed streams", messenger.0.streams.clone().drop_unclaimed());
+        tasks.spawn_essential("messages", follow(messenger.clone(), events));
+        tasks.spawn_essential("gossip", gossip.run(messenger.clone()));
         Ok(messenger)
     }
 
@@ -200,7 +195,7 @@ impl Messenger {
 
     /// Ends all tasks. What was not taken is lost.
     pub(crate) fn stop(&self) {
-        self.0.cancel.cancel();
+        self.0.tasks.cancel();
         self.0.mailboxes.close();
         self.0.streams.close();
         self.0.gossip.close();
@@ -210,12 +205,9 @@ impl Messenger {
         self.waiting().clear();
     }
 
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let cancel = self.0.cancel.clone();
-        let task = async move {
-            let _ = cancel.run_until_cancelled(task).await;
-        };
-        self.0.tasks.spawn_on(task, &self.0.runtime);
+    /// The tasks that are cancelled when the member ends.
+    pub(crate) fn tasks(&self) -> &Tasks {
+        &self.0.tasks
     }
 
     fn process(&self) -> u64 {
@@ -318,7 +310,19 @@ impl Messenger {
 
     /// Fails if this member has ended.
     fn check_running(&self) -> Result<(), NotSent> {
-        if self.0.cancel.is_cancelled() { Err(NotSent::Left) } else { Ok(()) }
+        match self.0.tasks.failure() {
+            Some(failure) => Err(NotSent::TaskFailed(failure)),
+            None if self.0.tasks.is_cancelled() => Err(NotSent::Left),
+            None => Ok(()),
+        }
+    }
+
+    /// Names the true reason if a message was given up because a task has failed.
+    fn with_task_failure(&self, error: SendError) -> SendError {
+        match (error, self.0.tasks.failure()) {
+            (SendError::NotSent(_), Some(failure)) => NotSent::TaskFailed(failure).into(),
+            (error, _) => error,
+        }
     }
 
     /// The living member that a text means. Of two with one name, of which one has crashed, it is the one that answers.
@@ -416,7 +420,8 @@ impl Messenger {
         let to = self.find(to)?;
         if to == self.0.own.0 {
             let own = self.clone();
-            self.spawn(async move { drop(own.send_to_own(message, None).await) });
+            self.tasks()
+                .spawn("message to itself", async move { drop(own.send_to_own(message, None).await) });
             return Ok(());
         }
         let Message { name, payload, priority, .. } = message;
@@ -437,7 +442,7 @@ impl Messenger {
     ) -> Result<(), SendError> {
         check(&message.name, &message.payload)?;
         if to == self.0.own.0 {
-            return self.send_to_own(message, request).await;
+            return self.send_to_own(message, request).await.map_err(|error| self.with_task_failure(error));
         }
         let Message { name, payload, priority, key } = message;
         let head = match request {
@@ -454,7 +459,7 @@ impl Messenger {
         let head = frame::head(&head, trace.as_bytes());
         let (request, _begun) = (request.map(|(id, _)| id), Some(self.begun()));
         sender.push(self, Outgoing { head, payload, request, done: Some(done), _room: room, _begun });
-        outcome.await.unwrap_or(Err(NotSent::Left.into()))
+        outcome.await.unwrap_or(Err(NotSent::Left.into())).map_err(|error| self.with_task_failure(error))
     }
 
     async fn send_to_own(&self, message: Message, request: Option<(u64, Duration)>) -> Result<(), SendError> {

@@ -100,7 +100,7 @@ impl Sender {
         if std::mem::replace(&mut state.is_running, true) {
             self.wake.notify_one();
         } else {
-            messenger.spawn(run(self.clone(), messenger.clone()));
+            messenger.tasks().spawn("message sender", run(self.clone(), messenger.clone()));
         }
     }
 

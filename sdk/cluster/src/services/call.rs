@@ -144,6 +144,7 @@ impl Services {
                 }
                 // That is an answer too, and all members would give the same.
                 Err(error @ RequestError::Failed(_)) => return Err(error.into()),
+                Err(error @ RequestError::TaskFailed(_)) => return Err(error.into()),
                 Err(error) => {
                     attempt.outcome = Outcome::Failed;
                     if !call.is_repeatable && !is_unhandled(&error) {

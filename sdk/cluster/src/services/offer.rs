@@ -121,7 +121,7 @@ impl Services {
             return Err(error.into());
         }
         let (messenger, handler) = (core.messenger.clone(), Arc::new(handler));
-        core.messenger.spawn(async move {
+        core.messenger.tasks().spawn("service dispatcher", async move {
             while let Some(call) = calls.next().await {
                 dispatcher.take(&messenger, call, &handler);
             }
@@ -163,8 +163,7 @@ impl Dispatcher {
         let members = call.key.as_ref().map_or(1, |key| self.members_for(key, call.shared_by));
         let (cancelled, deadline) = (reply.cancelled(), reply.deadline());
         let (dispatcher, handler, begun) = (self.clone(), handler.clone(), Instant::now());
-        // Here a panic ends this call, and no other one.
-        messenger.spawn(async move {
+        messenger.tasks().spawn_isolated("service handler", async move {
             let handled = reply.trace.clone().carry(|| handler(call));
             let handled = cancelled.run_until_cancelled(handled);
             let handled = match deadline {

@@ -275,7 +275,7 @@ impl Keeper {
             Entry::Vacant(free) => drop(free.insert(letters)),
         }
         let keeper = self.clone();
-        self.messenger.spawn(async move {
+        self.messenger.tasks().spawn("session sender", async move {
             while let Some(letters) = keeper.next_letters(to) {
                 if let Ok(message) = Message::encode(NAME, &Talk::Letters(letters)) {
                     // The machine expects that some get lost.

@@ -115,6 +115,7 @@ impl Keeper {
         match core.messenger.request(owner, question, within).await {
             Ok(answer) => Ok(from_bytes(&answer).ok()),
             Err(RequestError::Send(SendError::NotSent(NotSent::Left))) => Err(SessionError::Left),
+            Err(_) if core.tasks.failure().is_some() => Err(SessionError::Left),
             Err(_) => Ok(None),
         }
     }

@@ -171,7 +171,7 @@ async fn tell(
 ) {
     let (messenger, transactions) = (core.messenger.clone(), transactions.clone());
     let (done, all) = oneshot::channel::<()>();
-    core.messenger.spawn(async move {
+    core.messenger.tasks().spawn("transaction outcome", async move {
         let told = parts.iter().map(|part| tell_participant(&messenger, part, id, is_committed));
         if join_all(told).await.into_iter().all(|is_done| is_done) {
             transactions.ended(id);

@@ -91,12 +91,14 @@ impl Transactions {
             let (decided, decision) = oneshot::channel();
             prepared.lock().insert(id, decided);
             let (member, participant, prepared) = (self.member(core), participant.clone(), prepared.clone());
-            core.messenger.spawn(async move {
+            core.messenger.tasks().spawn_isolated("transaction participant", async move {
                 recover(&member, &*participant, id, decision).await;
                 prepared.lock().remove(&id);
             });
         }
-        core.messenger.spawn(run(self.member(core), participant, mailbox, prepared));
+        core.messenger
+            .tasks()
+            .spawn("transaction dispatcher", run(self.member(core), participant, mailbox, prepared));
         Ok(())
     }
 
@@ -127,7 +129,7 @@ async fn run(member: Member, participant: Arc<impl Participant>, mut mailbox: Ma
                     decision,
                 };
                 let (member, participant, prepared) = (member.clone(), participant.clone(), prepared.clone());
-                core.messenger.spawn(async move {
+                core.messenger.tasks().spawn_isolated("transaction participant", async move {
                     job.run(&member, &*participant, received, part).await;
                     prepared.lock().remove(&id);
                 });

@@ -21,6 +21,9 @@ pub(super) fn named(event: &Event) -> (&'static str, String) {
         Event::NameTaken { by, .. } => ("NameTaken", json!({ "by": by.to_string() })),
         Event::FoundedAnew => ("FoundedAnew", json!({})),
         Event::Rejected(reason) => ("Rejected", refusal(reason)),
+        Event::TaskFailed(failure) => {
+            ("TaskFailed", json!({ "task": failure.task, "reason": failure.reason }))
+        }
         Event::Missed(count) => ("Missed", json!({ "count": count })),
         // Those of sessions and of keys with too many calls.
         _ => ("Event", json!({})),

@@ -9,10 +9,10 @@ use meetpoint_broker::{Introducer, IntroducerConfig, IntroducerInput, Introducer
 use meetpoint_proto::NodeId;
 use meetpoint_proto::meet::{GuestMessage, IntroducerMessage};
 use tokio::sync::mpsc;
-use tokio_util::task::TaskTracker;
 
 use super::channel::{self, LINE_QUEUE};
 use crate::quic::Accepted;
+use crate::tasks::Tasks;
 
 /// Events of all guests waiting for the driver; each is at most 8 KiB.
 const EVENT_QUEUE: usize = 64;
@@ -79,7 +79,7 @@ impl Serving {
         terms: meetpoint_agent::Serving,
         (peer, connection): Accepted,
         observed: SocketAddr,
-        tasks: &TaskTracker,
+        tasks: &Tasks,
     ) {
         if self.introducer.is_none() {
             let mut seed = [0; 32];
@@ -94,7 +94,7 @@ impl Serving {
         let (messages, outgoing) = mpsc::channel(LINE_QUEUE);
         self.lines.insert(peer, Line { number, observed, messages });
         let tell = self.tell.clone();
-        tasks.spawn(async move {
+        tasks.spawn("guest connection", async move {
             let said = |message| Served { peer, number, message: Some(message) };
             channel::host(connection, outgoing, &tell, said).await;
             // The driver may be gone.

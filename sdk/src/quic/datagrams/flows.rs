@@ -12,6 +12,7 @@ use tokio::task::AbortHandle;
 
 use super::mark::{APPLICATION, read};
 use super::packets::Assembler;
+use crate::tasks::catch_panic;
 
 /// Bytes waiting in one queue, as much as QUIC buffers for the whole connection.
 const MAX_QUEUED_LEN: usize = 1 << 20;
@@ -89,7 +90,7 @@ impl Flows {
         let runtime = Handle::try_current().map_err(|_| OpenError::NoRuntime)?;
         self.task.get_or_init(|| {
             let (quic, queues) = (quic.clone(), Arc::clone(&self.queues));
-            runtime.spawn(deal(quic, queues)).abort_handle()
+            runtime.spawn(run(quic, queues)).abort_handle()
         });
         Ok(())
     }
@@ -104,7 +105,7 @@ impl Drop for Flows {
     }
 }
 
-async fn deal(quic: quinn::Connection, queues: Arc<Queues>) {
+async fn dispatch(quic: &quinn::Connection, queues: &Queues) {
     while let Ok(datagram) = quic.read_datagram().await {
         let (number, bytes) = read(datagram);
         if number == APPLICATION {
@@ -116,6 +117,12 @@ async fn deal(quic: quinn::Connection, queues: Arc<Queues>) {
             flow.queue.push(packet);
         }
     }
+}
+
+/// Sorts datagrams into the queues, and closes these when the connection ends.
+async fn run(quic: quinn::Connection, queues: Arc<Queues>) {
+    // Readers must see the end after a panic too.
+    let _ = catch_panic("datagram reader", dispatch(&quic, &queues)).await;
     queues.plain.close();
     for flow in queues.flows.lock().values() {
         flow.queue.close();

@@ -115,6 +115,7 @@ pub(super) async fn follow_own(socket: &Socket, as_json: bool) -> Result<(), Fai
     let last = follow(socket, as_json).await?;
     match last["event"].as_str().unwrap_or_default() {
         "rejected" | "name_taken" | "founded_anew" => Err(Failure::rejected(event_text(&last))),
+        "task_failed" => Err(Failure::failed(event_text(&last))),
         _ => Ok(()),
     }
 }
@@ -188,6 +189,9 @@ fn event_text(event: &Value) -> String {
         "founded_anew" => "the founder has lost its data folder, and has founded the cluster anew".to_owned(),
         "rejected" => format!("rejected: {} ({})", text(&event["code"]), text(&event["hint"])),
         "name_taken" => format!("the member {} has this name already", text(&event["by"])),
+        "task_failed" => {
+            format!("the member has ended: the task {} {}", event["task"], text(&event["reason"]))
+        }
         "missed" => format!("{} events were missed", event["count"]),
         _ => event.to_string(),
     }

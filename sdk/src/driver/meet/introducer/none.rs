@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use meetpoint_proto::NodeId;
-use tokio_util::task::TaskTracker;
 
 use super::channel;
 use crate::quic::Accepted;
+use crate::tasks::Tasks;
 
 /// Never made.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl Serving {
         _terms: meetpoint_agent::Serving,
         (_peer, connection): Accepted,
         _observed: SocketAddr,
-        _tasks: &TaskTracker,
+        _tasks: &Tasks,
     ) {
         channel::turn_away(&connection);
     }

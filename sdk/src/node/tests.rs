@@ -1,0 +1,36 @@
+//! The failure of a task of a running node.
+
+use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
+use tokio::time::timeout;
+
+use crate::{ConnectError, Event, Events, Node};
+
+async fn last(mut events: Events) -> Option<Event> {
+    let mut last = None;
+    while let Some(event) = events.next().await {
+        last = Some(event);
+    }
+    last
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_task_ends_the_node_and_all_that_wait() {
+    let data = tempfile::tempdir().unwrap();
+    let server = Server::on_loopback(&data.path().join("data"), &[]);
+    let node =
+        Node::builder(&server.url()).name("ada").join_token(server.join_token()).start().await.unwrap();
+    let events = node.events();
+    let fail = async { node.tasks().spawn_essential("broken", async { panic!("a bug") }) };
+    let all = async {
+        tokio::join!(biased; node.connect_when_present("nobody"), node.accept(), last(events), fail)
+    };
+    let (connected, accepted, event, ()) = timeout(STEP_TIMEOUT, all).await.expect("nothing hangs");
+
+    let failure = node.task_failure().expect("the node knows the reason");
+    assert_eq!(failure.to_string(), "the task \"broken\" panicked: a bug");
+    assert!(matches!(connected, Err(ConnectError::NodeEnded)), "{connected:?}");
+    assert!(accepted.is_none());
+    assert_eq!(event, Some(Event::TaskFailed(failure)));
+    assert_eq!(last(node.events()).await, event, "a late reader gets the reason too");
+    timeout(STEP_TIMEOUT, node.leave()).await.expect("leaving ends");
+}

@@ -1,0 +1,267 @@
+//! Supervision of the tasks of a node or a cluster member (their "owner"). Public only for `meetpoint-cluster` and the bindings.
+//!
+//! | started by | a panic | a return |
+//! |---|---|---|
+//! | [`Tasks::spawn_essential`] | ends the owner | ends the owner |
+//! | [`Tasks::spawn`] | ends the owner | is normal |
+//! | [`Tasks::spawn_isolated`] | is logged | is normal |
+//!
+//! This module only logs and records a failure. The owner's driver waits for it in [`Tasks::supervise`], tells the application and shuts down.
+
+use std::any::Any;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use thiserror::Error;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// How long after an essential task has returned its owner may begin to shut down, for the return to count as part of the shutdown. Both
+/// react to the same cause, such as a closed channel, in any order.
+const SHUTDOWN_NOTICE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The unexpected end of a background task, without which a node or a cluster member cannot go on. It indicates a bug in this library.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("the task \"{task}\" {reason}")]
+#[non_exhaustive]
+pub struct TaskFailure {
+    /// The task's name.
+    pub task: &'static str,
+    /// How the task ended: `panicked: ` and the panic's message, or `returned early`.
+    pub reason: String,
+}
+
+/// A group of tasks that are cancelled and waited for together. Clones are the same group.
+#[derive(Debug, Clone)]
+pub struct Tasks {
+    running: TaskTracker,
+    cancel: CancellationToken,
+    owner: Arc<Owner>,
+}
+
+/// The state that all groups of one owner share.
+#[derive(Debug)]
+struct Owner {
+    /// The application may cause a spawn from any thread.
+    runtime: Handle,
+    failure: OnceLock<TaskFailure>,
+    failed: CancellationToken,
+    shutting_down: CancellationToken,
+}
+
+impl Tasks {
+    /// The first group of a new owner, whose tasks run in the current runtime.
+    ///
+    /// # Panics
+    /// Outside a runtime.
+    #[must_use]
+    pub fn in_current_runtime() -> Self {
+        let owner = Owner {
+            runtime: Handle::current(),
+            failure: OnceLock::new(),
+            failed: CancellationToken::new(),
+            shutting_down: CancellationToken::new(),
+        };
+        Self { running: TaskTracker::new(), cancel: CancellationToken::new(), owner: Arc::new(owner) }
+    }
+
+    /// Another group of the same owner, which is cancelled and waited for separately.
+    #[must_use]
+    pub fn new_group(&self) -> Self {
+        Self { running: TaskTracker::new(), cancel: CancellationToken::new(), owner: Arc::clone(&self.owner) }
+    }
+
+    /// Starts a task that has to run as long as its owner does.
+    pub fn spawn_essential(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        let owner = Arc::clone(&self.owner);
+        self.spawn(name, async move {
+            task.await;
+            if timeout(SHUTDOWN_NOTICE_TIMEOUT, owner.shutting_down.cancelled()).await.is_err() {
+                tracing::error!(task = name, "a task has returned early");
+                owner.fail(TaskFailure { task: name, reason: "returned early".to_owned() });
+            }
+        });
+    }
+
+    /// Starts a task that returns when its work is done. Others rely on that work, so a panic ends the owner.
+    pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        // Boxed, because each wrapper would double the size of the task's future.
+        let (owner, task) = (Arc::clone(&self.owner), Box::pin(task));
+        self.start(async move {
+            if let Err(failure) = catch_panic(name, task).await {
+                owner.fail(failure);
+            }
+        });
+    }
+
+    /// Starts a task whose panic affects nothing else, such as one that runs the application's code or serves a single request.
+    pub fn spawn_isolated(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> JoinHandle<Option<()>> {
+        self.start(catch_panic(name, Box::pin(task)).map(drop))
+    }
+
+    fn start(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<Option<()>> {
+        self.running.spawn_on(self.cancel.clone().run_until_cancelled_owned(task), &self.owner.runtime)
+    }
+
+    /// Runs the owner's main loop until it returns or a task fails. The owner is shutting down afterwards.
+    ///
+    /// # Errors
+    /// The first failure of a task of any group, or the panic of the loop itself.
+    pub async fn supervise(
+        &self,
+        name: &'static str,
+        main_loop: impl Future<Output = ()>,
+    ) -> Result<(), TaskFailure> {
+        let ended = self.owner.failed.run_until_cancelled(catch_panic(name, Box::pin(main_loop))).await;
+        if let Some(Err(failure)) = ended {
+            self.owner.fail(failure);
+        }
+        self.begin_shutdown();
+        self.failure().map_or(Ok(()), Err)
+    }
+
+    /// Ends the owner because of the failure of something that it depends on.
+    pub fn fail(&self, failure: TaskFailure) {
+        self.owner.fail(failure);
+    }
+
+    /// Announces that the owner is shutting down: from now on essential tasks may return.
+    pub fn begin_shutdown(&self) {
+        self.owner.shutting_down.cancel();
+    }
+
+    /// The first failure of a task of any group.
+    #[must_use]
+    pub fn failure(&self) -> Option<TaskFailure> {
+        self.owner.failure.get().cloned()
+    }
+
+    /// Cancels the tasks of this group, also those that are started later.
+    pub fn cancel(&self) {
+        self.cancel.cancel();
+    }
+
+    /// Whether this group is cancelled.
+    #[must_use]
+    pub fn is_cancelled(&self) -> bool {
+        self.cancel.is_cancelled()
+    }
+
+    /// Waits until no task of this group is running.
+    pub async fn wait(&self) {
+        self.running.close();
+        self.running.wait().await;
+    }
+
+    /// The number of running tasks in this group.
+    #[cfg(test)]
+    pub(crate) fn count(&self) -> usize {
+        self.running.len()
+    }
+}
+
+impl Owner {
+    fn fail(&self, failure: TaskFailure) {
+        // Later failures are usually consequences of the first.
+        let _ = self.failure.set(failure);
+        self.failed.cancel();
+    }
+}
+
+/// Runs a future to its end.
+///
+/// # Errors
+/// If it panics. The panic is logged with the task's name.
+pub async fn catch_panic<T>(name: &'static str, task: impl Future<Output = T>) -> Result<T, TaskFailure> {
+    AssertUnwindSafe(task).catch_unwind().await.map_err(|panic| {
+        let reason = panic_message(&*panic);
+        tracing::error!(task = name, reason, "a task has panicked");
+        TaskFailure { task: name, reason: format!("panicked: {reason}") }
+    })
+}
+
+/// The message of a panic, from its payload.
+#[must_use]
+pub fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("unknown")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use tokio::time::sleep;
+
+    use super::*;
+
+    async fn panics() {
+        panic!("a bug");
+    }
+
+    /// Checks how an owner ends whose main loop would run for a minute.
+    async fn check(start: impl FnOnce(&Tasks), expected: Option<&str>) {
+        let tasks = Tasks::in_current_runtime();
+        start(&tasks.new_group());
+        let ended = tasks.supervise("driver", sleep(Duration::from_secs(60))).await;
+        assert_eq!(ended.err().map(|failure| failure.to_string()).as_deref(), expected);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn kind_of_task_decides_whether_its_end_fails_the_owner() {
+        let panicked = Some("the task \"a\" panicked: a bug");
+        check(|tasks| tasks.spawn_essential("a", panics()), panicked).await;
+        check(|tasks| tasks.spawn_essential("a", async {}), Some("the task \"a\" returned early")).await;
+        check(|tasks| tasks.spawn("a", panics()), panicked).await;
+        check(|tasks| tasks.spawn("a", async {}), None).await;
+        check(|tasks| drop(tasks.spawn_isolated("a", panics())), None).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn essential_task_may_return_just_before_the_shutdown() {
+        let start = |tasks: &Tasks| {
+            tasks.spawn_essential("a", async {});
+            let owner = tasks.clone();
+            tasks.spawn("b", async move {
+                sleep(SHUTDOWN_NOTICE_TIMEOUT / 2).await;
+                owner.begin_shutdown();
+            });
+        };
+        check(start, None).await;
+    }
+
+    #[tokio::test]
+    async fn panic_of_the_main_loop_is_a_failure() {
+        let tasks = Tasks::in_current_runtime();
+        let failure = tasks.supervise("driver", panics()).await.unwrap_err();
+        assert_eq!((failure.task, failure.reason.as_str()), ("driver", "panicked: a bug"));
+        assert_eq!(tasks.failure(), Some(failure));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn cancelling_ends_one_group_without_a_failure() {
+        let tasks = Tasks::in_current_runtime();
+        let other = tasks.new_group();
+        tasks.spawn_essential("a", pending());
+        other.spawn_essential("b", pending());
+        tasks.cancel();
+        tasks.wait().await;
+        assert_eq!((tasks.count(), other.count(), tasks.failure()), (0, 1, None));
+    }
+
+    #[test]
+    fn panic_message_is_read_from_both_kinds_of_text() {
+        assert_eq!(panic_message(&"a bug"), "a bug");
+        assert_eq!(panic_message(&String::from("a bug")), "a bug");
+        assert_eq!(panic_message(&7), "unknown");
+    }
+}
