@@ -211,7 +211,7 @@ impl Node {
         self.protocol.connect(peer).await
     }
 
-    /// Connects to a peer, and waits for it to join if it is not present.
+    /// Connects to a peer, and waits for it to join if it is not present. If it leaves during the attempt, this waits for its return.
     ///
     /// # Errors
     /// [`ConnectError`]; nothing is left behind.

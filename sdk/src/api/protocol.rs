@@ -12,11 +12,13 @@
 //!
 //! Deliberately absent: priorities between protocols. Streams of one connection have priorities (`SendStream::set_priority`).
 
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::explain::Outcome;
+use meetpoint_proto::name::means_node;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{Code, NodeId};
@@ -27,16 +29,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::command::Command;
 use super::connection::Connection;
-use super::event::Peer;
+use super::event::{Event, Events, Peer};
 use super::path_info::{PathInfo, PathKind};
 use super::shared::{PeerUse, Shared};
 use crate::quic::{Accepting, ConnectError as QuicError, Liveness, ProtocolError, Quic};
 use crate::tasks::Tasks;
 
-/// A peer that leaves takes no connections any more, but is present until it has said goodbye to the server. Who waits for
-/// the peer tries again this often, because the refusal may come from the presence that ends.
-const LEAVING_RETRIES: u32 = 30;
-const LEAVING_RETRY: Duration = Duration::from_millis(100);
+/// A peer that leaves closes its connections and refuses new ones, but is present until it has said goodbye to the server. A connect
+/// that waits for the peer repeats such a failed handshake this many times, because it may come from the presence that ends.
+const MAX_HANDSHAKE_RETRIES: u32 = 30;
+const HANDSHAKE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A protocol that this node accepts, besides the one of [`Node::connect`](crate::Node::connect) and
 /// [`Node::accept`](crate::Node::accept). Made by [`Node::protocol`](crate::Node::protocol).
@@ -79,7 +81,7 @@ impl Protocol {
         self.0.connector.connect(&self.0.name, peer.into(), false).await
     }
 
-    /// Connects to a peer, and waits for it to join if it is not present.
+    /// Connects to a peer, and waits for it to join if it is not present. If it leaves during the attempt, this waits for its return.
     ///
     /// # Errors
     /// As [`Protocol::connect`].
@@ -203,12 +205,31 @@ impl Connector {
         peer: PeerRef,
         wait: bool,
     ) -> Result<Connection, ConnectError> {
-        let mut refusals = 0;
+        if !wait {
+            return self.try_connect(protocol, peer, false).await;
+        }
+        let mut retries = 0;
         loop {
-            match self.try_connect(protocol, peer.clone(), wait).await {
-                Err(ConnectError::Handshake(QuicError::Refused)) if wait && refusals < LEAVING_RETRIES => {
-                    refusals += 1;
-                    sleep(LEAVING_RETRY).await;
+            let mut has_left = false;
+            let watching = async {
+                departure(self.shared.subscribe(), trim(&peer.0)).await;
+                // The attempt goes on: a peer that has only lost its server may still answer.
+                has_left = true;
+                pending().await
+            };
+            let outcome = tokio::select! {
+                biased;
+                never = watching => never,
+                outcome = self.try_connect(protocol, peer.clone(), true) => outcome,
+            };
+            match outcome {
+                // The failure concerns a presence that has ended, so wait for the next one.
+                Err(ConnectError::Refused(_) | ConnectError::Handshake(_)) if has_left => {}
+                Err(ConnectError::Handshake(QuicError::Refused | QuicError::Lost(_) | QuicError::NoPath))
+                    if retries < MAX_HANDSHAKE_RETRIES =>
+                {
+                    retries += 1;
+                    sleep(HANDSHAKE_RETRY_INTERVAL).await;
                 }
                 outcome => return outcome,
             }
@@ -267,5 +288,47 @@ impl Connector {
         let identity = self.shared.identity(&peer).unwrap_or_default();
         let watch = self.quic.watch(peer, &quic);
         Ok(Connection::new(self.id, (peer, identity), quic, path, (in_use, watch)))
+    }
+}
+
+/// Waits until the peer with this name or id leaves its server. Never returns if the events end first.
+async fn departure(mut events: Events, name_or_id: &str) {
+    let mut id = None;
+    while let Some(event) = events.next().await {
+        match event {
+            Event::PeerJoined(peer) if means_node(name_or_id, &peer.id, &peer.name) => id = Some(peer.id),
+            Event::PeerLeft(left) if id == Some(left) => return,
+            _ => {}
+        }
+    }
+    pending().await
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+    use crate::NodeKey;
+
+    #[test]
+    fn only_the_wanted_peer_counts_as_departed() {
+        let (shared, _) = Shared::new();
+        let [bob, carol] = ["bob", "carol"].map(|name| {
+            let id = NodeKey::ephemeral().unwrap().id();
+            shared.publish(Event::PeerJoined(Peer {
+                id,
+                name: name.to_owned(),
+                class: None,
+                relayed: false,
+            }));
+            id
+        });
+        let wanted = [("BOB".to_owned(), true), (bob.to_string(), true), (carol.to_string(), false)];
+        let readers = wanted.map(|(peer, has_left)| (shared.subscribe(), peer, has_left));
+        shared.publish(Event::PeerLeft(bob));
+        for (events, peer, has_left) in readers {
+            assert_eq!(departure(events, &peer).now_or_never().is_some(), has_left, "{peer}");
+        }
     }
 }

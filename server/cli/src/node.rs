@@ -297,7 +297,7 @@ async fn meet(
         let connection = match node.connect_when_present(&peer).await {
             Ok(connection) => connection,
             Err(ConnectError::NodeEnded) => return Ok(()),
-            // The peer may be leaving at this moment, or be on its way to another network.
+            // The peer is present but can't be reached, as on its way to another network. Only the first connect has to succeed.
             Err(error) if has_met => {
                 tracing::warn!(%peer, %error, "no path to the peer now; trying again");
                 tokio::time::sleep(RECONNECT_INTERVAL).await;
