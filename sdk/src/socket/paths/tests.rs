@@ -1,0 +1,175 @@
+//! Tests of the path table.
+
+use super::*;
+
+fn node(number: u16) -> NodeId {
+    let mut bytes = [0; 32];
+    bytes[..2].copy_from_slice(&number.to_be_bytes());
+    NodeId::from_bytes(bytes)
+}
+
+fn remote(port: u16) -> SocketAddr {
+    SocketAddr::from(([20, 0, 0, 1], port))
+}
+
+fn heard(paths: &PathTable, ports: impl IntoIterator<Item = u16>) -> Vec<u16> {
+    let sources = paths.sources();
+    ports.into_iter().filter(|port| sources.verified(remote(*port)).is_some()).collect()
+}
+
+#[test]
+fn a_change_keeps_the_last_addresses_and_no_more() {
+    let (paths, peer) = (PathTable::default(), node(1));
+    let newest = 2 + REMOTES_PER_PEER as u16;
+    for port in 1..=newest {
+        paths.set(&peer, CandidatePair::main(remote(port))).unwrap();
+        assert_eq!(paths.route_to(&peer), Some(Route::Direct(remote(port))));
+    }
+    let kept: Vec<u16> = (3..=newest).collect();
+    assert_eq!(heard(&paths, 1..=newest + 1), kept);
+
+    paths.set(&peer, CandidatePair::main(remote(3))).unwrap();
+    assert_eq!(paths.route_to(&peer), Some(Route::Direct(remote(3))));
+    assert_eq!(heard(&paths, 1..=newest + 1), kept, "going back displaces nothing");
+
+    paths.remove(&peer);
+    assert_eq!(paths.route_to(&peer), None);
+    assert_eq!(heard(&paths, 1..=newest), [0; 0]);
+    paths.set(&peer, CandidatePair::main(remote(3))).unwrap();
+    assert_eq!(heard(&paths, 1..=newest), kept, "the peer may not know that the former path has ended");
+}
+
+#[tokio::test]
+async fn a_peer_that_has_left_is_lost_sooner_than_one_that_is_silent() {
+    const SOON: Duration = Duration::from_millis(20);
+    let (paths, peer) = (PathTable::default(), node(1));
+    let is_lost = async || timeout(SOON * 5, paths.left_for(&peer, SOON)).await.is_ok();
+    paths.set(&peer, CandidatePair::main(remote(1))).unwrap();
+    paths.set_departure(&peer, Some(Departure::Left));
+    assert!(!is_lost().await, "it still answers");
+    paths.remove(&peer);
+    assert!(is_lost().await);
+    paths.set_departure(&peer, None);
+    assert!(!is_lost().await, "it is back");
+}
+
+#[tokio::test]
+async fn another_process_is_a_restart() {
+    let (paths, peer) = (PathTable::default(), node(1));
+    let is_restart = async |before| timeout(Duration::ZERO, paths.restarted(&peer, before)).await.is_ok();
+    assert!(!is_restart(None).await);
+    paths.set_process(&peer, 1);
+    assert!(!is_restart(None).await, "the server has told of one process only");
+    assert!(!is_restart(Some(1)).await);
+    let restarted = paths.restarted(&peer, None);
+    let changes = async {
+        tokio::task::yield_now().await;
+        paths.set_process(&peer, 2);
+    };
+    timeout(Duration::from_secs(10), async { tokio::join!(restarted, changes) }).await.unwrap();
+    assert!(is_restart(Some(1)).await);
+    for number in 2..u16::MAX {
+        paths.set_process(&node(number), 1);
+    }
+    assert!(paths.read().processes.len() <= MAX_PEERS);
+}
+
+#[test]
+fn hearing_is_not_sending() {
+    let (paths, peer) = (PathTable::default(), node(1));
+    paths.hear(&peer, CandidatePair::main(remote(1))).unwrap();
+    assert_eq!((paths.route_to(&peer), heard(&paths, [1])), (None, vec![]), "no answer could go out yet");
+    paths.set(&peer, CandidatePair::main(remote(2))).unwrap();
+    paths.hear(&peer, CandidatePair::main(remote(3))).unwrap();
+    assert_eq!(paths.route_to(&peer), Some(Route::Direct(remote(2))));
+    assert_eq!(heard(&paths, 1..=4), [1, 2, 3]);
+}
+
+#[test]
+fn a_relayed_way_is_a_channel() {
+    let (paths, peer) = (PathTable::default(), node(1));
+    let server: SocketAddr = "20.0.0.9:3478".parse().unwrap();
+    let channel = |number| Channel { socket: Socket::Main, server, number };
+    let pair = CandidatePair { base: Base::Relay(meetpoint_agent::AllocationId(1)), remote: remote(1) };
+    paths.set_channel(pair, Some(channel(0x4000)));
+    paths.set(&peer, pair).unwrap();
+    assert_eq!(paths.route_to(&peer), Some(Route::Relayed(channel(0x4000))));
+    let addr = SyntheticAddr::of(&peer);
+    let relayed = |number| paths.sources().relayed(channel(number));
+    assert_eq!((relayed(0x4000), relayed(0x4001)), (Some(addr), None));
+    assert!(paths.sources().is_relay(server) && !paths.sources().is_relay(remote(1)));
+    assert_eq!(heard(&paths, [1]), [0; 0], "the same address is somebody else by the main socket");
+
+    paths.set(&peer, CandidatePair::main(remote(2))).unwrap();
+    assert_eq!(relayed(0x4000), Some(addr), "what is under way still arrives");
+    paths.set(&peer, pair).unwrap();
+    paths.set_channel(pair, None);
+    assert_eq!((paths.route_to(&peer), relayed(0x4000)), (None, None));
+}
+
+#[test]
+fn the_newest_check_owns_an_address() {
+    let (paths, old, new) = (PathTable::default(), node(1), node(2));
+    paths.set(&old, CandidatePair::main(remote(1))).unwrap();
+    paths.set(&new, CandidatePair::main(remote(1))).unwrap();
+    assert_eq!(paths.route_to(&old), None);
+    assert_eq!(paths.sources().verified(remote(1)), Some(SyntheticAddr::of(&new)));
+
+    paths.remove(&old);
+    assert_eq!(heard(&paths, [1]), [1], "the address is no longer the old peer's to remove");
+}
+
+#[test]
+fn one_endpoint_has_one_spelling() {
+    let cases = [
+        ("20.0.0.1:5", "[::ffff:20.0.0.1]:5", true),
+        ("[2606:4700::1]:5", "[2606:4700::1%7]:5", true),
+        ("[fe80::1%2]:5", "[fe80::1%3]:5", false),
+        ("20.0.0.1:5", "20.0.0.1:6", false),
+    ];
+    for (set, seen, expect) in cases {
+        let paths = PathTable::default();
+        paths.set(&node(1), CandidatePair::main(set.parse().unwrap())).unwrap();
+        let verified = paths.sources().verified(seen.parse().unwrap());
+        assert_eq!(verified.is_some(), expect, "{set} heard as {seen}");
+    }
+}
+
+#[test]
+fn the_table_is_bounded_and_fails_closed() {
+    let paths = PathTable::default();
+    for number in 0..u16::try_from(MAX_PEERS).unwrap() {
+        paths.set(&node(number), CandidatePair::main(remote(number))).unwrap();
+    }
+    assert_eq!(paths.set(&node(u16::MAX), CandidatePair::main(remote(65_000))), Err(PathError::Full));
+    assert_eq!(
+        paths.set(&node(7), CandidatePair::main(remote(65_000))),
+        Ok(()),
+        "a known peer may always move"
+    );
+
+    let mut twin = *node(7).as_bytes();
+    twin[31] ^= 1;
+    let twin = NodeId::from_bytes(twin);
+    assert_eq!(paths.set(&twin, CandidatePair::main(remote(65_001))), Err(PathError::Collision));
+    assert_eq!(paths.route_to(&twin), None);
+    paths.remove(&twin);
+    assert!(paths.route_to(&node(7)).is_some());
+
+    paths.remove(&node(8));
+    assert_eq!(paths.set(&node(u16::MAX), CandidatePair::main(remote(65_002))), Ok(()));
+    assert_eq!(heard(&paths, [8]), [0; 0]);
+    assert_eq!(paths.set(&node(8), CandidatePair::main(remote(8))), Err(PathError::Full));
+}
+
+#[test]
+fn only_synthetic_addresses_are_peers() {
+    let paths = PathTable::default();
+    paths.set(&node(1), CandidatePair::main(remote(1))).unwrap();
+    let addr = SyntheticAddr::of(&node(1)).socket_addr();
+    assert_eq!(paths.peer_at(addr), Some(node(1)));
+    assert_eq!(paths.route(addr), Some(Route::Direct(remote(1))));
+    for other in [remote(1), SocketAddr::new(addr.ip(), 2), "[fd00::1]:1".parse().unwrap()] {
+        assert_eq!(paths.route(other), None, "{other}");
+    }
+}
