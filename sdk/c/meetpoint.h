@@ -1,13 +1,13 @@
 /* Meetpoint for programs in C: join a cluster, and talk to its members directly. docs/c.md is the tutorial.
  *
  * Errors. A function that can fail returns a `meetpoint_status`: MEETPOINT_OK, or what went wrong. Then meetpoint_error_text()
- * says what is wrong and what to do, and no result was written. A null pointer
- * where one is not allowed, and text that is not UTF-8, are such errors.
+ * says what is wrong and what to do, and no result was written. A null pointer where one is not allowed, and text that is not
+ * UTF-8, are such errors.
  *
- * Ownership. Who gets a handle through a pointer owns it, and gives it back to the function of its type that ends in `_free`,
+ * Ownership. The caller owns each handle that it gets through a pointer, and passes it to the `_free` function of its type,
  * once, in any order: streams keep their connection, and connections their node's sockets, for as long as they need them. A null
- * pointer may be freed. The library copies what it is given, and never keeps a pointer. It may overwrite all of a buffer. A text that it returns belongs to the
- * handle, and ends with it.
+ * pointer may be freed. The library copies what it is given, and never keeps a pointer. It may overwrite all of a buffer.
+ * A text that it returns belongs to the handle, and is valid until that is freed.
  *
  * Threads. Every function may be called in any thread, also with a handle that other threads use at this moment. Only
  * `_free` has to be the last call with its handle. A stream takes one operation at a time, in the order of the calls.
@@ -37,7 +37,7 @@ typedef enum meetpoint_status {
     MEETPOINT_NODE_ENDED = 8,            /* this node has left, or was rejected; start a new one */
     MEETPOINT_CONNECTION = 9,            /* the connection has ended; connect again */
     MEETPOINT_STREAM = 10,               /* one side gave the stream up, or it was used after its end */
-    MEETPOINT_INTERNAL = 11,             /* a mistake in the library */
+    MEETPOINT_INTERNAL = 11,             /* a bug in the library */
     MEETPOINT_TIMEOUT = 12               /* the time of meetpoint_set_timeout() is over */
 } meetpoint_status;
 
@@ -49,7 +49,7 @@ typedef struct meetpoint_recv meetpoint_recv;
 /* The text of the last error in this thread; never null. Valid until the next error in this thread. */
 const char *meetpoint_error_text(void);
 
-/* The stable code that the server gave with it, as in "peer_offline", or null. Valid as long. */
+/* The stable code of the last error in this thread, as in "peer_offline", or null. Valid until the next error in this thread. */
 const char *meetpoint_error_code(void);
 
 /* Limits each later call of this thread that waits; 0, as at first, for no limit. After MEETPOINT_TIMEOUT the call can be
@@ -79,7 +79,7 @@ const char *meetpoint_node_id(const meetpoint_node *node);
 /* Connects to a peer that is present, by its name or id. Waits. */
 meetpoint_status meetpoint_node_connect(const meetpoint_node *node, const char *peer, meetpoint_connection **connection);
 
-/* The same, but waits for the peer to join. */
+/* Like meetpoint_node_connect(), but waits for the peer to join. */
 meetpoint_status meetpoint_node_connect_when_present(const meetpoint_node *node, const char *peer,
                                                      meetpoint_connection **connection);
 
@@ -108,7 +108,7 @@ const char *meetpoint_connection_peer(const meetpoint_connection *connection);
 /* The peer's name. Another node may have it later. Null for a null pointer. */
 const char *meetpoint_connection_peer_name(const meetpoint_connection *connection);
 
-/* The path that it uses now. It may change while streams go on. */
+/* The connection's present path. The path may change while streams go on. */
 meetpoint_status meetpoint_connection_path(const meetpoint_connection *connection, meetpoint_path *path);
 
 /* Opens a stream in both directions. The peer hears of it with the first byte sent. Waits while there are too many. */
@@ -119,7 +119,7 @@ meetpoint_status meetpoint_connection_open_bi(const meetpoint_connection *connec
 meetpoint_status meetpoint_connection_accept_bi(const meetpoint_connection *connection, meetpoint_send **send,
                                                 meetpoint_recv **recv);
 
-/* The same for streams in one direction. */
+/* Like the two functions above, for streams in one direction. */
 meetpoint_status meetpoint_connection_open_uni(const meetpoint_connection *connection, meetpoint_send **send);
 meetpoint_status meetpoint_connection_accept_uni(const meetpoint_connection *connection, meetpoint_recv **recv);
 
@@ -133,11 +133,11 @@ meetpoint_status meetpoint_connection_read_datagram(const meetpoint_connection *
 /* The largest message in bytes; 0 if the peer takes none. */
 size_t meetpoint_connection_max_datagram_size(const meetpoint_connection *connection);
 
-/* Ends it. The peer gets the code and the reason; what is still in flight may be lost (meetpoint_send_stopped()). Calls in other
- * threads that wait for the connection end with an error. */
+/* Closes the connection. The peer gets the code and the reason; data in flight may be lost (meetpoint_send_stopped()). Calls in
+ * other threads that wait for the connection end with an error. */
 meetpoint_status meetpoint_connection_close(const meetpoint_connection *connection, uint32_t code, const char *reason);
 
-/* Closes the connection as well, unless a stream of it is left. */
+/* Frees the handle, and closes the connection unless a stream of it is left. */
 void meetpoint_connection_free(meetpoint_connection *connection);
 
 /* ---- The sending half of a stream ---- */
@@ -159,7 +159,7 @@ void meetpoint_send_free(meetpoint_send *send);
 
 /* ---- The receiving half of a stream ---- */
 
-/* Between 1 and `size` bytes, as soon as there are some. Waits. `length` gets their number; 0 at the stream's end. */
+/* Reads between 1 and `size` bytes, as soon as there are some. Waits. `length` gets their number; 0 at the stream's end. */
 meetpoint_status meetpoint_recv_read(const meetpoint_recv *recv, void *buffer, size_t size, size_t *length);
 
 /* Reads no more: the peer's writer gets an error. */

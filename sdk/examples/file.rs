@@ -6,8 +6,7 @@
 //! cargo run -p meetpoint --example file -- send bob report.pdf
 //! ```
 //!
-//! What is received lies in the working directory, under the sender's key: a name that the other side chooses is never
-//! used as a path.
+//! Received files are stored in the working directory, under the sender's key: a name that the other side chooses is never used as a path.
 
 use std::env;
 use std::error::Error;
@@ -85,7 +84,7 @@ async fn take(connection: &Connection) -> Result<()> {
     }
     file.sync_all()?;
     println!("{total} bytes in {path}");
-    // Who has sent it closes the connection.
+    // The sender closes the connection.
     connection.closed().await;
     Ok(())
 }

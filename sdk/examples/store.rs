@@ -81,7 +81,7 @@ async fn copy(directory: &Directory, file: &RareBlock, path: PathBuf) -> Result<
     }
     let holder = directory.fetch(name, &path).await?;
     directory.serve(name, move || Content::file(&path))?;
-    // What is known of the file stays as it is.
+    // The file's metadata stays as it is.
     directory.announce(name, None).await?;
     directory.flush().await?;
     println!("a copy of {name} from {}", holder.name);

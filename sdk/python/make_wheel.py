@@ -85,12 +85,12 @@ def build(directory: Path, library: Path) -> str:
 
 
 def digest(data: bytes) -> str:
-    """As RECORD has it."""
+    """The digest in the format of the RECORD file."""
     return "sha256=" + base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b"=").decode()
 
 
 def build_wheel(wheel_directory: str, config_settings: Optional[dict] = None, metadata_directory: Optional[str] = None) -> str:
-    """What pip calls."""
+    """The PEP 517 hook that pip calls."""
     return build(Path(wheel_directory), build_library())
 
 

@@ -1,5 +1,5 @@
-//! What the application holds and reads of a node: connections, protocols, leases and events. Application and driver share a state and a queue
-//! of commands.
+//! The types that the application holds and reads of a node: connections, protocols, leases and events. Application and driver share a
+//! state and a queue of commands.
 
 pub(crate) mod command;
 pub(crate) mod connect_history;

@@ -50,10 +50,10 @@ mod tests {
         for (steady_s, wall_s, expect) in [
             (3_600, 3_600, false),
             (3_601, 3_610, false),
-            // It sleeps for an hour.
+            // The machine sleeps for an hour.
             (3_602, 7_202, true),
             (3_603, 7_203, false),
-            // Its clock is set back, and then by fifty years.
+            // The clock is set back, and then by fifty years.
             (3_604, 100, true),
             (3_605, 1_576_800_000, true),
             (3_606, 1_576_800_001, false),

@@ -1,14 +1,14 @@
 //! The directory: which node has which block, how hot each block is, and getting a block from whoever has it.
 //!
-//! A *block* is whatever an application gives an id: a file, a chunk, a model. The server keeps the directory; the blocks themselves go from
-//! node to node. [`Node::directory`](crate::Node::directory) gives a [`Directory`].
+//! A *block* is whatever an application gives an id: a file, a chunk, a model. The server keeps the directory; the blocks themselves go
+//! from node to node. [`Node::directory`](crate::Node::directory) gives a [`Directory`].
 //!
-//! * `queue`, `journal`, `worker`: what the application says, until the server has acknowledged it.
-//! * `sync`: what has changed while the node was away.
+//! * `queue`, `journal`, `worker`: the application's updates, until the server has acknowledged them.
+//! * `sync`: reports the changes made while the node was away.
 //! * `client`: requests to the server that the node is connected to.
 //! * `serve`, `fetch`, `links`, `part`: blocks between nodes, by a protocol of their own.
 //! * `watch`: the blocks that too few nodes have.
-//! * `work`: what this node does, and where it is.
+//! * `work`: reports of this node's region and activity.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -56,7 +56,7 @@ use worker::{Said, Worker};
 /// Calls that wait until they are in the queue, which has the real limit.
 const SAID_QUEUE: usize = 64;
 
-/// How a node talks with the directory. For [`Builder::directory`](crate::Builder::directory).
+/// The settings of a node's directory client. For [`Builder::directory`](crate::Builder::directory).
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct Settings {
@@ -113,15 +113,15 @@ impl Settings {
         self
     }
 
-    /// Where this node is, in the operator's words: 1 to 64 bytes. The [datacenter](crate::Builder::datacenter) if not set. Holders in the same region
-    /// are asked before others.
+    /// Where this node is, in the operator's words: 1 to 64 bytes. The [datacenter](crate::Builder::datacenter) if not set. Holders in the
+    /// same region are asked before others.
     pub fn region(mut self, region: impl Into<String>) -> Self {
         self.region = Some(region.into());
         self
     }
 
-    /// The file in which updates outlive a restart of the program until the server has acknowledged them. It is made if it is missing. Use it
-    /// with [`Builder::key_file`](crate::Builder::key_file): a node with a new key is another holder.
+    /// The file in which updates outlive a restart of the program until the server has acknowledged them. It is made if it is missing. Use
+    /// it with [`Builder::key_file`](crate::Builder::key_file): a node with a new key is another holder.
     pub fn file(mut self, path: impl Into<PathBuf>) -> Self {
         self.file = Some(path.into());
         self
@@ -202,15 +202,15 @@ impl Directory {
         })))
     }
 
-    /// Waits until all that was said is in the file. Only once the node has ended.
+    /// Waits until all updates are in the file. To be called only once the node has ended.
     pub(crate) async fn ended(&self) {
         self.0.tasks.wait().await;
     }
 
     /// Tells the directory that this node has a block. `metadata` replaces what is known of the block; `None` leaves it as it is.
     ///
-    /// This and the other updates return at once: they are sent in batches. Of more than 10,000 that wait for the server, the next ones wait for
-    /// room.
+    /// This and the other updates return at once: they are sent in batches. Of more than 10,000 that wait for the server, the next ones
+    /// wait for room.
     ///
     /// # Errors
     /// [`DirectoryError`], if it can't be sent.
@@ -255,7 +255,8 @@ impl Directory {
         self.say(vec![Update::Temperature { block_id, data: Heat { amount } }]).await
     }
 
-    /// Counts storage operations of the application, so that the operator sees them with those of [`Directory::serve`] and [`Directory::fetch`].
+    /// Counts storage operations of the application, so that the operator sees them with those of [`Directory::serve`] and
+    /// [`Directory::fetch`].
     pub fn count(&self, done: u64, failed: u64) {
         self.0.work.count(done, failed);
         self.0.work.used();
@@ -266,7 +267,7 @@ impl Directory {
         self.0.said.send(Said::Updates(updates)).await.map_err(|_| DirectoryError::NodeEnded)
     }
 
-    /// Sends what is collected now, and waits until the server has acknowledged all that was said before.
+    /// Sends the collected updates now, and waits until the server has acknowledged all earlier updates.
     ///
     /// # Errors
     /// [`DirectoryError::Lost`] if the server did not take something since the last flush.
@@ -331,9 +332,9 @@ impl Directory {
 
     /// Gets a block from the nearest node that has it, as a new file. Gives the node that has sent it.
     ///
-    /// **When this returns, the file is whole:** it has the size and the SHA-256 that the directory has, and gets its name last. If a holder
-    /// fails, is slow or sends something else, the next one is asked. Holders with a direct path come first, and the server's relay is used only
-    /// if there is none. A block that was announced without a checksum is taken as it comes.
+    /// **When this returns, the file is whole:** it has the size and the SHA-256 that the directory has, and gets its name last. If a
+    /// holder fails, is slow or sends something else, the next one is asked. Holders with a direct path come first, and the server's relay
+    /// is used only if there is none. A block that was announced without a checksum is taken as it comes.
     ///
     /// # Errors
     /// [`FetchError`]. Then there is no file, or the one that was there before: none is ever replaced.
@@ -347,7 +348,7 @@ impl Directory {
     }
 }
 
-/// A number that no other run of a program has.
+/// A random number that no other run of a program has.
 fn chance() -> u128 {
     let mut bytes = [0; 16];
     // Without randomness the node would have no key, and would not have got here.

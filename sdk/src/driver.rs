@@ -56,7 +56,7 @@ const TRIAL_QUEUE: usize = 4;
 /// Datagrams handled in one turn, before other inputs have theirs.
 const STUN_BATCH: usize = 32;
 
-/// How far the node has come.
+/// The stage of the node's life.
 #[derive(Debug, Clone)]
 pub(crate) enum Stage {
     /// The node has not been a member yet, for these reasons.

@@ -17,7 +17,7 @@ pub fn announcement(datagram: &[u8], source: IpAddr) -> Option<FoundSeed> {
     sources::announced(datagram, source)
 }
 
-/// What an mDNS service amounts to: its full name, the name that it says, its addresses, its port.
+/// The seeds of an mDNS service, from its full name, the name that it gives itself, its addresses and its port.
 #[cfg(feature = "mdns")]
 #[must_use]
 pub fn service(full_name: &str, named: Option<&str>, ips: &[IpAddr], port: u16) -> Vec<FoundSeed> {
@@ -37,7 +37,7 @@ pub fn http_answer(answer: &[u8]) -> Option<(u16, String)> {
     Some((response.status.as_u16(), response.text().into_owned()))
 }
 
-/// Where an answer to UPnP's search says that the router's description is.
+/// The location of the router's description, from an answer to UPnP's search.
 #[cfg(feature = "portmap")]
 #[must_use]
 pub fn upnp_location(answer: &str) -> Option<(SocketAddr, String)> {

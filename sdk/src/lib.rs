@@ -21,17 +21,18 @@
 //! direct paths to peers by UDP hole punching. A [`Connection`] is QUIC over such a path, with the peer's key proven. Other
 //! protocols can run beside it ([`Node::protocol`]).
 //!
-//! The modules, from the public ones down to the sockets. Each uses only those below it; a test holds that order (`layers.rs` of the package `meetpoint-tests`).
+//! The modules, from the public ones down to the sockets. Each uses only those below it; a test holds that order (`layers.rs` of the
+//! package `meetpoint-tests`).
 //!
 //! * `node`: the node, how it starts, and why a peer is reached as it is.
 //! * `directory`: which node has which block, and getting blocks from each other.
-//! * `driver`: the task that owns the agent (`meetpoint-agent`, which decides) and carries out what it decides. Introductions by peers while
-//!   no server can be reached.
-//! * `api`: what the application holds and reads of a node: connections, protocols, leases, events. The state and the commands that it
+//! * `driver`: the task that owns the agent (`meetpoint-agent`, which decides) and carries out what it decides. Introductions by peers
+//!   while no server can be reached.
+//! * `api`: the types that the application holds and reads: connections, protocols, leases, events. The state and the commands that it
 //!   shares with the driver.
 //! * `sources`: where a node learns of servers, those that it knows, and announcing one.
 //! * `quic`: connections between nodes, by key, and their datagrams.
-//! * `portmap`: has the router lead a port to the node.
+//! * `portmap`: port mapping at the router.
 //! * `socket`: UDP sockets for STUN, checks, TURN and QUIC, and which address carries which peer's data.
 //! * `server`: the control channel to a server, and why a node trusts it.
 //! * `network`: the gate that everything passes which leaves a node; the machine's addresses, the routers on the way, its NAT; one request

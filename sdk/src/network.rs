@@ -1,5 +1,5 @@
-//! This machine's way to the network: the gate that everything passes which leaves a node, its addresses, the routers on the way, and one
-//! request by HTTP.
+//! This machine's access to the network: the gate that all outgoing traffic of a node passes, the machine's addresses, the routers on the
+//! way, and a small HTTP client.
 
 pub(crate) mod dial;
 pub(crate) mod egress;

@@ -98,9 +98,9 @@ impl Node {
         self.shared().classification()
     }
 
-    /// The newest membership certificate and the cluster's key, in one line. With it this node can join at a server that is not
-    /// the cluster's home ([`Builder::membership`](crate::Builder::membership)). It is no secret, and of use only with this node's key. It is valid for a day
-    /// and renewed in time while the node is at the cluster's home server.
+    /// The newest membership certificate and the cluster's key, in one line. With it this node can join at a server that is not the
+    /// cluster's home ([`Builder::membership`](crate::Builder::membership)). It is no secret, and of use only with this node's key. It is
+    /// valid for a day and renewed in time while the node is at the cluster's home server.
     #[must_use]
     pub fn membership(&self) -> Option<String> {
         self.shared().membership().map(|membership| membership.to_string())
@@ -116,8 +116,8 @@ impl Node {
         self.commands().send(Command::Secrets(secrets)).await.map_err(ended)
     }
 
-    /// Why this node has no server ([`Event::Disconnected`](crate::Event::Disconnected)): what happened when each was last tried. `None` while it
-    /// has one.
+    /// Why this node has no server ([`Event::Disconnected`](crate::Event::Disconnected)): what happened when each was last tried. `None`
+    /// while it has one.
     #[must_use]
     pub fn server_error(&self) -> Option<String> {
         self.shared().server_error()
@@ -137,8 +137,8 @@ impl Node {
     }
 
     /// Lets this node join the next cluster of its cluster's name. Without this it refuses a server that shows another cluster key than
-    /// before ([`Event::Disconnected`](crate::Event::Disconnected) with [`Code::BadSignature`](crate::Code::BadSignature)), as one does that has
-    /// lost its registry. Nothing happens while the node is at a server.
+    /// before ([`Event::Disconnected`](crate::Event::Disconnected) with [`Code::BadSignature`](crate::Code::BadSignature)), as one does
+    /// that has lost its registry. Nothing happens while the node is at a server.
     pub async fn forget_cluster(&self) {
         let _ = self.commands().send(Command::ForgetCluster).await;
     }
@@ -152,7 +152,7 @@ impl Node {
     /// Tells the server that this node is a member of a cluster layer, such as `meetpoint-cluster`, and how the other members look
     /// from here. The server shows what all members say on its dashboard and at `GET /v1/clusters/{cluster}/members`.
     ///
-    /// It replaces what was said before, and is repeated after each reconnect. Each list is cut off after 250 nodes. Servers of the
+    /// Each report replaces the previous one, and is repeated after each reconnect. Each list is cut off after 250 nodes. Servers of the
     /// first release are not told. Nothing happens if the node has ended.
     pub async fn report_members(&self, report: MemberReport) {
         let _ = self.commands().send(Command::Members(report)).await;
@@ -161,8 +161,8 @@ impl Node {
     /// Tells the server what other nodes can use here, and who uses it, for the operator: the server shows it on its dashboard and at
     /// `GET /v1/clusters/{cluster}/nodes`. It gives nobody a right to anything.
     ///
-    /// It replaces what was said before, and is repeated after each reconnect. Changes are sent once a second at most, so this can be
-    /// called at each change. Names have the form of node names (others are left out); 64 offers and 128 users in all are shown. Servers
+    /// Each call replaces the previous offers, which are repeated after each reconnect. Changes are sent once a second at most, so this can
+    /// be called at each change. Names have the form of node names (others are left out); 64 offers and 128 users in all are shown. Servers
     /// of the first release are not told. Nothing happens if the node has ended.
     pub async fn set_offers(&self, offers: Vec<Offer>) {
         let _ = self.commands().send(Command::Offers(offers)).await;

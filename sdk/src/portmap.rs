@@ -1,12 +1,12 @@
-//! Has the router lead a port of its own to the node's socket: by PCP or NAT-PMP (RFC 6887, RFC 6886), or by UPnP (IGD).
+//! Asks the router to map one of its ports to the node's socket: by PCP or NAT-PMP (RFC 6887, RFC 6886), or by UPnP (IGD).
 //!
 //! One task, told by the agent whether a mapping is of use: it is not in an effectively PRIVATE cluster, nor for a node with
 //! a public address. All protocols are asked at once, and one of them makes the mapping. A lease is renewed at half of its
 //! life, and made again at once when the router has lost it. It is taken back when the node leaves, when the cluster becomes
 //! PRIVATE, or when the machine has another router. If the router can't be told, the mapping ends with its lease.
 //!
-//! What a router says is a claim: the server counts a mapped address only if it observes the node at the same IP, and
-//! calls the node reachable only when a dial-back has come in by it.
+//! A router's answer is only a claim: the server counts a mapped address only if it observes the node at the same IP, and calls the node
+//! reachable only when a dial-back has come in by it.
 //!
 //! The protocols are spoken by this module and not by crates: `crab_nat` was measured at 13 crates more, does not tell that
 //! a router has restarted, and has sockets of its own, which would go around the gate ([`crate::network::egress`]).
@@ -36,8 +36,8 @@ pub(crate) use upnp::{upnp_external, upnp_location, upnp_service};
 /// Bounds on the time between renewals, whatever the router grants: half of the shortest lease that may be asked for,
 /// and no more than an hour, since routers forget.
 const RENEWAL_INTERVAL_RANGE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60 * 60));
-/// The first delay between two attempts without a mapping; each next one is twice as long. After a power cut the router starts together with the
-/// machine, and answers later.
+/// The first delay between two attempts without a mapping; each next one is twice as long. After a power cut the router starts together
+/// with the machine, and answers later.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(15);
 /// The longest such delay for a router that has made a mapping before: it may be restarting.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
@@ -76,7 +76,7 @@ impl PortMap {
         (Self { wish, mapped }, task.run())
     }
 
-    /// A mapping is of use, or no more. Said again when the machine's router may be another one.
+    /// Sets whether a mapping is wanted. Called again when the machine's router may have changed.
     pub(crate) fn want(&self, wanted: bool) {
         let wish = wanted.then(|| Wish { gateway: interfaces::default_gateway() });
         self.wish.send_if_modified(|known| {
@@ -86,7 +86,7 @@ impl PortMap {
         });
     }
 
-    /// The machine's router may be another one.
+    /// Checks the router again, because it may have changed.
     pub(crate) fn look_again(&self) {
         let is_wanted = self.wish.borrow().is_some();
         self.want(is_wanted);

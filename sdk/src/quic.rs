@@ -8,8 +8,8 @@
 //! The path changes below QUIC, which sees one address for each peer ([`crate::socket::paths`]). QUIC's own migration is off, so a packet
 //! from a wrong synthetic address is dropped. There is no resumption and no early data: each connection proves both keys.
 //!
-//! QUIC keeps congestion window, round trip and MTU when the path changes, and takes many round trips to find out that longer packets do not
-//! pass any more. Therefore MTU discovery is off: 1,200 bytes pass everywhere (RFC 9000, section 14), also behind a relay's header.
+//! QUIC keeps congestion window, round trip and MTU when the path changes, and takes many round trips to find out that longer packets do
+//! not pass any more. Therefore MTU discovery is off: 1,200 bytes pass everywhere (RFC 9000, section 14), also behind a relay's header.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +64,7 @@ const MTU: u16 = 1200;
 /// same to the other.
 const KEEP_ALIVE: Duration = Duration::from_secs(100);
 
-/// When a connection shows that its peer is there, and when it is lost by silence.
+/// The keepalive interval of a connection, and the silence after which it is lost.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Liveness {
     keep_alive: Duration,
@@ -189,7 +189,7 @@ impl Quic {
             return Err(ConnectError::NoPath);
         }
         let config = self.client_config(peer, rtt, protocol, liveness).map_err(|error| {
-            // The same settings served the endpoint's start, so this is a bug made visible.
+            // These settings worked at the endpoint's start, so this is a bug.
             tracing::error!(%error, "no client configuration");
             ConnectError::Closing
         })?;

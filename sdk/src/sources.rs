@@ -5,9 +5,9 @@
 //! remembers the others. While it has no server, it takes the one that answers first. A source that fails is started again,
 //! after a delay that grows.
 //!
-//! **What a source tells is a hint.** The server has to prove itself like any other: by a fingerprint that the node was
-//! given, or by a public authority. A fingerprint that a source tells counts only if nobody else can change what it says: a
-//! file, the environment, a list fetched by https. On a LAN any machine may announce anything.
+//! **A source gives only hints.** The server has to prove itself like any other: by a fingerprint that the node was given, or by a public
+//! authority. A fingerprint from a source counts only if nobody else can change the source: a file, the environment, a list fetched by
+//! https. On a LAN any machine may announce anything.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -143,12 +143,12 @@ impl From<std::io::Error> for SourceError {
     }
 }
 
-/// What [`SeedSource::search`] gives.
+/// The future that [`SeedSource::search`] returns.
 pub type Search<'a> = Pin<Box<dyn Future<Output = Result<(), SourceError>> + Send + 'a>>;
 
 /// Tells a node of servers. The module [`sources`](self) has several.
 pub trait SeedSource: fmt::Debug + Send + Sync {
-    /// Its name in messages.
+    /// The source's name in messages.
     fn label(&self) -> String;
 
     /// Tells each server that it finds, and runs for as long as there may be more. After `Ok` it is not called again, after

@@ -6,7 +6,8 @@
 //! | [`Tasks::spawn`] | ends the owner | is normal |
 //! | [`Tasks::spawn_isolated`] | is logged | is normal |
 //!
-//! This module only logs and records a failure. The owner's driver waits for it in [`Tasks::supervise`], tells the application and shuts down.
+//! This module only logs and records a failure. The owner's driver waits for it in [`Tasks::supervise`], tells the application and shuts
+//! down.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;

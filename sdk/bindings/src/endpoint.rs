@@ -1,4 +1,4 @@
-//! What connects and accepts.
+//! An endpoint: a node or one of its protocols, which connects and accepts.
 
 use std::sync::Arc;
 
@@ -15,13 +15,13 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Of the protocol that [`Node::connect`] and [`Node::accept`] use.
+    /// The endpoint of the protocol that [`Node::connect`] and [`Node::accept`] use.
     #[must_use]
     pub fn new(node: Node) -> Self {
         Self { node: Arc::new(node), protocol: None }
     }
 
-    /// Of another protocol of the same node, which accepts it as long as a clone of this is held.
+    /// The endpoint of another protocol of the same node. The node accepts that protocol as long as a clone of the result is held.
     ///
     /// # Errors
     /// [`Kind::Argument`](crate::Kind::Argument)
@@ -32,7 +32,7 @@ impl Endpoint {
     /// Connects to a peer that is present, or waits for it first.
     ///
     /// # Errors
-    /// Those of [`Node::connect`].
+    /// As [`Node::connect`].
     pub async fn connect(&self, peer: &str, wait: bool) -> Result<Connection, Failure> {
         Ok(match (&self.protocol, wait) {
             (None, false) => self.node.connect(peer).await,

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use meetpoint::{Code, ConnectError, ConnectionError, HandshakeError, ProtocolError, Refusal, StartError};
 use quinn::{ClosedStream, ReadError, SendDatagramError, StoppedError, WriteError};
 
-/// What went wrong, as far as a program decides by it.
+/// The category of an error, by which a program decides what to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// An argument is wrong. The same call fails again.
@@ -29,20 +29,20 @@ pub enum Kind {
     Connection,
     /// The stream has ended irregularly: one side gave it up, or it was used after its end.
     Stream,
-    /// A mistake in this library.
+    /// A bug in this library.
     Internal,
-    /// The caller's time for this is over.
+    /// The caller's timeout has expired.
     Timeout,
 }
 
 /// An error of the SDK.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// What went wrong.
+    /// The error's category.
     pub kind: Kind,
     /// The stable code of the server or the peer, if it gave one, as in `peer_offline`.
     pub code: Option<Code>,
-    /// What is wrong and what to do, in the SDK's words.
+    /// The SDK's message, which says what is wrong and what to do.
     pub text: String,
 }
 
@@ -52,7 +52,7 @@ impl Failure {
         Self { kind, code: None, text: text.to_string() }
     }
 
-    /// What a caught panic was about.
+    /// The error for a caught panic.
     #[must_use]
     pub fn panicked(panic: &(dyn Any + Send)) -> Self {
         let text = meetpoint::tasks::panic_message(panic);

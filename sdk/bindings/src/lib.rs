@@ -1,6 +1,6 @@
-//! What the bindings of the SDK for other languages share:
+//! The code that the SDK's bindings for other languages share:
 //!
-//! * [`Endpoint`]: what connects and accepts.
+//! * [`Endpoint`]: a node or one of its protocols, which connects and accepts.
 //! * [`Failure`]: every error of the SDK as a [`Kind`], a stable code and a text.
 //! * [`builder`]: the settings of a node by their names.
 //! * [`Sender`] and [`Receiver`]: streams that several threads or tasks may use, and whose operations can be cancelled

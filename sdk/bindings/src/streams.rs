@@ -12,13 +12,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::failure::{Failure, Kind};
 
-/// So much of a stream's data is copied at once.
+/// The maximum number of chunks of a stream that one read copies.
 const MOST_PACKETS: usize = 50;
 
-/// What the task of a sending half does, in this order.
+/// An operation for the task of a sending half, which runs them in order.
 enum Order {
     Write(Bytes, oneshot::Sender<Result<(), WriteError>>),
-    /// Something that does not wait.
+    /// An operation that does not wait.
     Call(Box<dyn FnOnce(&mut SendStream) + Send>),
 }
 
@@ -33,10 +33,10 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// Of a stream of this connection. Has to be called in the runtime.
+    /// Wraps a stream of this connection. Must be called within the runtime.
     #[must_use]
     pub fn new(stream: SendStream, connection: &Connection) -> Self {
-        // What bounds the queue is that callers wait for their data.
+        // The queue is bounded in effect, because callers wait until their data is written.
         let (orders, queue) = mpsc::unbounded_channel();
         let given_up = CancellationToken::new();
         tokio::spawn(send(stream, queue, given_up.clone(), connection.clone()));
@@ -133,7 +133,7 @@ struct Receiving {
 }
 
 impl Receiver {
-    /// Of a stream of this connection.
+    /// Wraps a stream of this connection.
     #[must_use]
     pub fn new(stream: RecvStream, connection: &Connection) -> Self {
         let (stream, given_up) = (Mutex::new(stream), CancellationToken::new());
@@ -160,7 +160,7 @@ impl Receiver {
         Ok(packets[..count].concat())
     }
 
-    /// Reads once nobody else does, until the stream is given up.
+    /// Runs a read with exclusive access to the stream. Stopping the stream cancels it.
     async fn turn<T>(
         &self,
         read: impl AsyncFnOnce(&mut RecvStream) -> Result<T, ReadError>,

@@ -10,7 +10,7 @@ use meetpoint_bindings::{Failure, Kind};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(C)]
 pub(crate) enum Status {
-    /// It worked.
+    /// Success.
     Ok = 0,
     /// See [`Kind::Argument`].
     Argument = 1,

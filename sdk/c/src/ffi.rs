@@ -16,7 +16,7 @@ pub(crate) fn enter(body: impl FnOnce() -> Result<(), Failure>) -> Status {
         let _context = runtime()?.enter();
         body()
     };
-    // What a panic leaves behind is behind locks, or is not used again.
+    // State that a panic leaves behind is protected by locks, or is not used again.
     let done =
         catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|panic| Err(Failure::panicked(panic.as_ref())));
     done.map_or_else(keep, |()| Status::Ok)
@@ -30,12 +30,12 @@ pub(crate) fn free<T>(handle: Option<Box<T>>) {
     });
 }
 
-/// What an argument refers to.
+/// Unwraps a pointer argument; a null pointer is an error.
 pub(crate) fn given<T>(argument: Option<T>, name: &str) -> Result<T, Failure> {
     argument.ok_or_else(|| Failure::new(Kind::Argument, format_args!("{name} is a null pointer")))
 }
 
-/// Where a function puts a result. C does not have to initialise it.
+/// An output parameter. C does not have to initialise it.
 pub(crate) type Out<'a, T> = Option<&'a mut MaybeUninit<T>>;
 
 /// A new handle. C may use it in any thread, and gives it back to a function that ends in `_free`.
@@ -98,12 +98,12 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Where a function puts bytes, `void *`.
+/// An output buffer, `void *`.
 #[repr(transparent)]
 pub(crate) struct Buffer<'a>(*mut u8, PhantomData<&'a mut u8>);
 
 impl<'a> Buffer<'a> {
-    /// All of it, with zeros in it.
+    /// Fills the buffer with zeros and returns it as a slice.
     pub(crate) fn clear(self, size: usize) -> Result<&'a mut [u8], Failure> {
         check(self.0, size, "buffer")?;
         // SAFETY: the pointer is not null, and the header wants room for `size` bytes there, which nobody else uses during the call.
@@ -115,7 +115,7 @@ impl<'a> Buffer<'a> {
     }
 }
 
-/// What a slice demands of its pointer and length.
+/// Checks that a pointer and a length can form a slice.
 fn check(pointer: *const u8, length: usize, name: &str) -> Result<(), Failure> {
     given((!pointer.is_null()).then_some(()), name)?;
     if length == 0 || isize::try_from(length).is_err() {

@@ -4,8 +4,8 @@
 //! which needs the feature `seed`. All others join by any of the seeds that they name. With that feature each member that has a
 //! port is a seed too.
 //!
-//! Members have a new key at each start, unless they are told to keep theirs, and so no claim to their name once they are gone. The one that
-//! comes back in a new container or from another address gets it at once.
+//! Members have a new key at each start, unless they are told to keep theirs, and so no claim to their name once they are gone. The one
+//! that comes back in a new container or from another address gets it at once.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -168,15 +168,15 @@ impl Builder {
         self
     }
 
-    /// What this member does when the founder has come back without its data folder: it joins the cluster that the founder has founded anew,
-    /// if it is not set. One that has joined by a token goes on without the founder.
+    /// What this member does when the founder has come back without its data folder: it joins the cluster that the founder has founded
+    /// anew, if it is not set. One that has joined by a token goes on without the founder.
     pub fn new_founder(mut self, does: NewFounder) -> Self {
         self.new_founder = Some(does);
         self
     }
 
-    /// Whether this member keeps [sessions](Cluster::sessions) of others' users: yes, if it is not set. One that uses sessions itself always
-    /// does.
+    /// Whether this member keeps [sessions](Cluster::sessions) of others' users: yes, if it is not set. One that uses sessions itself
+    /// always does.
     pub fn keeps_sessions(mut self, keeps: bool) -> Self {
         self.keeps_sessions = keeps;
         self
@@ -189,8 +189,8 @@ impl Builder {
         self
     }
 
-    /// Founds the cluster or joins it. Then this member knows the others, and can send them something. Only if none of them can be reached, it
-    /// returns after ten seconds all the same, and goes on trying.
+    /// Founds the cluster or joins it. Then this member knows the others, and can send them something. Only if none of them can be reached,
+    /// it returns after ten seconds all the same, and goes on trying.
     ///
     /// # Errors
     /// [`StartError`]; nothing is left behind.
@@ -220,7 +220,8 @@ impl Builder {
         Ok(cluster)
     }
 
-    /// The settings that outlive the start. By its secret a member can tell the founder from a stranger; without a secret it trusts any server.
+    /// The settings that outlive the start. By its secret a member can tell the founder from a stranger; without a secret it trusts any
+    /// server.
     fn setup(&self) -> Setup {
         let follows = (!self.has_token).then(NewFounder::default);
         Setup {
@@ -253,7 +254,7 @@ impl Builder {
         match join(node).await {
             Ok(node) => Cluster::assemble(node, Setup { server: Some(server), ..setup }),
             Err(error) => {
-                // Its port is free again when this returns.
+                // The server's port is free again when this returns.
                 server.stop().await;
                 Err(error)
             }
@@ -304,7 +305,7 @@ impl Builder {
             let home = embedded::Home { cluster: node.cluster(), key, seeds };
             let addr = SocketAddr::new(ip, port);
             let server = embedded::Server::start(&self.name, addr, secrets, &self.server, Some(home)).await?;
-            // Where the member itself goes while the founder is away.
+            // The member's node uses its own server while the founder is away.
             node.add_server(server.url()).await;
             return Cluster::assemble(node, Setup { server: Some(server), ..setup });
         }

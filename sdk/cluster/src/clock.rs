@@ -1,25 +1,24 @@
 //! The cluster's time. Members decide by it which of two writes is the last one, and who had a name first.
 //!
-//! That is this machine's clock as long as it agrees with the server's. A clock that is wrong is told of, and the server's time is taken
-//! instead.
+//! This is the machine's clock as long as it agrees with the server's. A wrong clock is reported, and the server's time is used instead.
 
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use meetpoint::Node;
 
-/// A clock is right if it differs from the server's by less. Those that are synchronised agree better than a node can measure.
+/// A clock counts as right if it differs from the server's by less. Synchronised clocks agree better than a node can measure.
 const MAX_ERROR_MS: u64 = 5_000;
 
 /// This machine's clock.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
-    /// By how much it is ahead; 0 if it is right.
+    /// How far the clock is ahead; 0 if it is right.
     error_ms: AtomicI64,
 }
 
 impl Clock {
-    /// Learns from the node what the server's clock says. True if that is news.
+    /// Reads the offset to the server's clock from the node. Returns true if the offset has changed.
     pub(crate) fn compare(&self, node: &Node) -> bool {
         let error = node.clock_ahead_ms().filter(|ahead| ahead.unsigned_abs() >= MAX_ERROR_MS);
         let error = error.unwrap_or_default();
@@ -41,7 +40,7 @@ impl Clock {
     }
 }
 
-/// How wrong a clock is.
+/// The offset of this machine's clock from the server's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockError {
     /// The difference to the server's clock, in whole seconds.

@@ -1,5 +1,5 @@
-//! The public API: a member of a cluster. Here is how a member is put together and ends; the rest of the API is in the files of this folder,
-//! by subject.
+//! The public API: a member of a cluster. Here is how a member is put together and ends; the rest of the API is in the files of this
+//! folder, by subject.
 
 mod health;
 mod leases;
@@ -91,12 +91,11 @@ impl Setup {
     }
 }
 
-/// This member's place in its cluster. Clones are the same member. One that ends without [`Cluster::stop`] looks to the
-/// others as if it had crashed.
+/// A running member of a cluster. Clones are the same member. If it ends without [`Cluster::stop`], the others see a crash.
 #[derive(Debug, Clone)]
 pub struct Cluster(pub(crate) Arc<Inner>);
 
-/// What the clones of a member share: its core, and the state of each feature.
+/// The state that the clones of a member share: its core, and the state of each feature.
 #[derive(Debug)]
 pub(crate) struct Inner {
     core: Arc<Core>,
@@ -112,7 +111,7 @@ pub(crate) struct Inner {
 }
 
 impl Inner {
-    /// Starts the tasks that follow what happens, and end with the member.
+    /// Starts the background tasks of the features, which end with the member.
     fn start_followers(&self, new_founder: Option<NewFounder>) {
         let (core, events) = (|| Arc::downgrade(&self.core), || self.core.events());
         let (services, keeper, health) = (&self.services, &self.keeper, &self.health);
@@ -217,7 +216,7 @@ impl Cluster {
         Ok(self.0.core.node.set_cluster_secrets(&secrets).await?)
     }
 
-    /// For [`Cluster::add_node`].
+    /// Stores the secrets for [`Cluster::add_node`].
     pub(crate) fn remember(&self, secrets: &[ClusterSecret]) {
         let secrets = Secrets(secrets.iter().map(ClusterSecret::reveal).collect());
         *self.0.secrets.lock() = secrets;

@@ -32,7 +32,7 @@ const MAX_COMMANDS: usize = 16;
 const RETURN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Once one member has answered, this one waits so long for the others that it was told of.
 const CONTACTS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time between two looks whether another member has answered.
+/// Interval between two checks whether another member has answered.
 const JOIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Time between two comparisons of this machine's clock with the server's.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -130,7 +130,7 @@ impl Core {
         Ok(core)
     }
 
-    /// The membership machine, to look at.
+    /// Locks the membership machine.
     pub(crate) fn machine(&self) -> MutexGuard<'_, Membership> {
         self.machine.lock()
     }

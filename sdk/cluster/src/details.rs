@@ -9,15 +9,15 @@ use thiserror::Error;
 /// The description of a member. Set by [`Cluster::describe`](crate::Cluster::describe).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Details {
-    /// Its data center.
+    /// The member's data center.
     pub datacenter: Option<String>,
-    /// Its rack.
+    /// The member's rack.
     pub rack: Option<String>,
-    /// How much work it can take, in a unit of the program's choice.
+    /// How much work the member can take, in a unit of the program's choice.
     pub capacity: Option<u32>,
-    /// How many tasks it has now.
+    /// How many tasks the member has now.
     pub processes: Option<u32>,
-    /// Anything else.
+    /// Any other data, as keys and values.
     pub metadata: BTreeMap<String, String>,
 }
 
@@ -32,6 +32,6 @@ impl Details {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("the metadata has {len} bytes, and a member can tell {MAX_DETAILS}")]
 pub struct MetadataError {
-    /// Its length as it would travel.
+    /// The encoded length in bytes.
     pub len: usize,
 }

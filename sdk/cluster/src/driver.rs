@@ -16,15 +16,15 @@ use crate::shared::SharedMembership;
 
 /// Frames and connections that wait for the driver.
 const MAX_ARRIVED: usize = 1_024;
-/// Time between two looks for connections that nobody needs.
+/// Interval between two sweeps for unused connections.
 const TIDY_INTERVAL: Duration = Duration::from_secs(10);
 /// Time for a goodbye to leave the machine.
 const GOODBYE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// What a member does when the founder has come back without its data, and founds the cluster anew.
+/// A member's reaction when the founder has come back without its data, and founds the cluster anew.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum NewFounder {
-    /// The member joins the new cluster. What it has in its memory stays.
+    /// The member joins the new cluster, and keeps the state in its memory.
     #[default]
     Join,
     /// The member leaves.
@@ -34,7 +34,7 @@ pub enum NewFounder {
 /// A command of the program to the driver.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// The machine has something to do.
+    /// The machine has outputs to carry out.
     Look,
     /// An operator says that this dead member will not be back.
     GiveUp(NodeId),
@@ -159,7 +159,7 @@ impl Driver {
         }
     }
 
-    /// The node tells something. True if this member ends by that.
+    /// Handles an event of the node. Returns true if it ends this member.
     fn heard(&mut self, event: NodeEvent) -> bool {
         match event {
             NodeEvent::Joined { .. } => self.is_following = false,
@@ -185,7 +185,8 @@ impl Driver {
         false
     }
 
-    /// The server has another cluster key than before, and that was in the founder's data folder.
+    /// Handles a change of the server's cluster key, which means that the founder has lost its data folder. Returns true if the member
+    /// leaves.
     fn founded_anew(&mut self) -> bool {
         if self.is_following {
             return false;
@@ -251,7 +252,7 @@ impl Driver {
         }
     }
 
-    /// Does what the machine says.
+    /// Carries out the machine's outputs.
     fn carry_out(&mut self) {
         let now = Instant::now();
         let mut machine = self.machine.lock();

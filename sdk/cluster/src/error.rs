@@ -20,9 +20,9 @@ pub enum StartError {
     /// A seed is not in the right form.
     #[error("seed {given}: {source}. A seed is name@host:port, for example seed1@192.168.1.10:4369")]
     Seed {
-        /// What was given.
+        /// The text that was given.
         given: String,
-        /// What is wrong with it.
+        /// The parse error.
         r#source: ParseSeedError,
     },
     /// The host is no address of an interface.
@@ -50,7 +50,7 @@ pub enum StartError {
         "the cluster secret has only {chars} characters: make one by `meetpoint secrets create`, or `openssl rand -hex 32`"
     )]
     ShortSecret {
-        /// Its length.
+        /// The secret's length in characters.
         chars: usize,
     },
     /// An environment variable can't be used.
@@ -58,7 +58,7 @@ pub enum StartError {
     Variable {
         /// The variable.
         name: &'static str,
-        /// What is wrong with it.
+        /// The reason why its value can't be used.
         reason: String,
     },
     /// There is no seed, and this program can't be one.

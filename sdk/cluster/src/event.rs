@@ -62,7 +62,7 @@ pub enum Event {
         key: Bytes,
         /// On average over the last minute, at all members together.
         calls_per_second: u32,
-        /// So many members share them.
+        /// The number of members that share the calls.
         members: u8,
     },
     /// A living member that started earlier has this member's name. This one has left the cluster again.

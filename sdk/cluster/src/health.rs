@@ -1,4 +1,4 @@
-//! How good the connections to other members are, and what is wrong with this member and its cluster.
+//! The quality of the connections to other members, and the problems of this member and its cluster.
 
 use std::collections::HashMap;
 use std::fmt;

@@ -1,8 +1,8 @@
-//! A member by HTTP. `/health` and `/metrics` are for load balancers and Prometheus, at any address. A socket file adds what an
-//! operator and scripts need: who the members are (`look`), and the member's messages (`talk`, `receive`). Only the user that the member
-//! runs as can open it.
+//! A member's HTTP interfaces. `/health` and `/metrics` are for load balancers and Prometheus, at any address. A socket file adds the
+//! routes for operators and scripts: the members and their events (`status`), and messages (`send`, `receive`). Only the user that the
+//! member runs as can open it.
 //!
-//! Deliberately absent: TLS and tokens. What `/health` and `/metrics` tell names no member.
+//! Deliberately absent: TLS and tokens. The answers of `/health` and `/metrics` name no member.
 
 mod look;
 mod receive;
@@ -35,7 +35,7 @@ const MAX_REQUESTS: usize = 32;
 const MAX_OPERATOR_REQUESTS: usize = 1_024;
 /// Timeout for the head of a request to arrive; and for the answer to leave, if anybody may ask.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time between two looks of an unused listener whether its member is gone.
+/// Interval at which an idle listener checks whether its member is gone.
 const LISTENER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Cluster {
@@ -148,7 +148,7 @@ async fn serve(member: Weak<Inner>, listener: Listener, routes: Router<Weak<Inne
     requests.wait().await;
 }
 
-/// The member that a request is about. It goes on at least until the handler has ended, so streams don't keep it.
+/// Extracts the member that a request is about. The extractor keeps it alive until the handler returns; response streams don't.
 struct Here(Cluster);
 
 impl FromRequestParts<Weak<Inner>> for Here {

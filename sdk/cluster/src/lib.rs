@@ -22,18 +22,18 @@
 //!
 //! * `cluster`: the API, by subject. `builder`, `secrets`, `error`: how a member starts.
 //! * `seed`: the server that a seed runs (feature `seed`). `seeds`: how the others learn of it.
-//! * `core`: what all features of a member work with; it knows none of them.
-//! * `driver`: the task that feeds the machine and does what it says. `clock`: what time it is for all members.
+//! * `core`: the state that all features of a member use; it knows none of them.
+//! * `driver`: the task that feeds the machine and carries out its outputs. `clock`: the time that all members share.
 //! * `shared`: the state that a member's tasks share.
 //! * `links`: connections to other members, opened when there is something to send.
-//! * `member`, `event`, `details`: what programs are told, and tell. `reader`: how they read what is told to many.
-//! * `messages`: what members tell each other: messages, requests, streams; topics and shared state.
-//! * `services`: what several members can do, and which of them is asked.
+//! * `member`, `event`, `details`: the types that describe members and their changes. `reader`: reading of broadcast channels.
+//! * `messages`: messages, requests and streams between members; topics and shared state.
+//! * `services`: calls that any of several members can answer, and their routing.
 //! * `sessions`: state that outlives any one member.
-//! * `transactions`: what several members do together or not at all.
-//! * `health`: how good the connections are. `recovery`: what happens after a member is lost.
-//! * `report`: what the server is told, for its dashboard.
-//! * `http`: what load balancers, Prometheus, operators and scripts see and use.
+//! * `transactions`: two-phase commit over several members.
+//! * `health`: the quality of the connections. `recovery`: measures the recovery from the loss of a member.
+//! * `report`: reports to the server, for its dashboard.
+//! * `http`: routes for load balancers, Prometheus, operators and scripts.
 
 mod builder;
 mod clock;

@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, watch};
 /// The paths to members with whom there is a connection.
 pub(crate) type Paths = Arc<Mutex<HashMap<NodeId, watch::Receiver<PathInfo>>>>;
 
-/// Frames that wait for a connection. They are news, and late ones are worth little.
+/// Frames that may wait for a connection. Few, because late frames are of little use.
 const MAX_WAITING: usize = 16;
 /// Time after the last frame until the connection to a member that is no neighbour is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -29,7 +29,7 @@ const CLOSE_IDLE: u32 = 0;
 pub(crate) enum Arrived {
     /// A connection is there: ours, or accepted.
     Connected(Connection, Side),
-    /// None could be made.
+    /// No connection could be made.
     Failed(NodeId),
     /// The node is there, and runs no member.
     NoMember(NodeId),

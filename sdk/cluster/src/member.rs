@@ -13,13 +13,13 @@ use crate::details::Details;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Member {
-    /// Its key.
+    /// The member's key.
     pub id: NodeId,
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Where its datagrams come from, as long as this member has a connection to it. A NAT may change it.
+    /// The source address of the member's datagrams, as long as this member has a connection to it. A NAT may change it.
     pub address: Option<SocketAddr>,
-    /// How it is.
+    /// The member's state.
     pub state: State,
     /// For how long it has been in this state.
     pub in_state_for: Duration,
@@ -29,23 +29,23 @@ pub struct Member {
     pub started_unix_ms: u64,
     /// How long ago this member last heard from it directly; only neighbours do.
     pub last_heard: Option<Duration>,
-    /// Its data center, if it tells ([`Cluster::describe`](crate::Cluster::describe)).
+    /// The member's data center, if it has set one ([`Cluster::describe`](crate::Cluster::describe)).
     pub datacenter: Option<String>,
-    /// Its rack.
+    /// The member's rack.
     pub rack: Option<String>,
-    /// How much work it can take, in a unit of the program's choice.
+    /// How much work the member can take, in a unit of the program's choice.
     pub capacity: Option<u32>,
-    /// How many tasks it has.
+    /// How many tasks the member has.
     pub processes: Option<u32>,
-    /// Whatever else it tells of itself.
+    /// The member's other metadata.
     pub metadata: BTreeMap<String, String>,
     /// The third member that carries what both send each other, if that is quicker.
     pub detour: Option<Detour>,
-    /// How good the connection to it is, if this member has one.
+    /// The quality of the connection to the member, if this member has one.
     pub link: Option<LinkHealth>,
 }
 
-/// How a member is.
+/// The state of a member in the failure detector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
     /// This member itself, until another one has answered it. The others are told of once they are alive.
@@ -102,7 +102,7 @@ impl Member {
         }
     }
 
-    /// For how long its process has been running, as far as both clocks agree. Of one that is gone: since its start.
+    /// How long the member's process has been running, as far as both clocks agree. For a member that is gone: the time since its start.
     #[must_use]
     pub fn uptime(&self) -> Duration {
         let started = SystemTime::UNIX_EPOCH + Duration::from_millis(self.started_unix_ms);

@@ -1,4 +1,4 @@
-//! Readers of what is told to many. Each has its own place, and a slow one delays nobody: it hears how much it has missed.
+//! Readers of broadcast channels. Each has its own position; a slow one delays nobody, and learns how many items it has missed.
 
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};

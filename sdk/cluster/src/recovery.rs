@@ -15,7 +15,7 @@ use crate::core::Core;
 use crate::event::Event;
 use crate::sessions::Keeper;
 
-/// Time between two looks whether all sessions have moved, and how long that may take.
+/// Interval between two checks whether all sessions have moved, and the timeout for that.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -30,7 +30,7 @@ pub(crate) struct Recoveries {
 /// Since when a member does not answer, and how many sessions had moved here then.
 type Silent = HashMap<NodeId, (Instant, u64)>;
 
-/// Tells how this member has made up for others that are gone.
+/// Reports how this member has taken over the work of lost members.
 pub(crate) async fn follow(
     core: Weak<Core>,
     mut events: broadcast::Receiver<Event>,

@@ -13,11 +13,11 @@ use crate::health::Health;
 use crate::services::{OfferedService, Services};
 use crate::sessions::Keeper;
 
-/// Time between two looks at the members, so the server is told once a second at most.
+/// Interval between two samples of the members, so the server gets one report a second at most.
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 /// The least change of the connections' score that is told: it always changes a little, and all members have one.
 const LINKS_STEP: u8 = 5;
-/// Time between two looks at the work of this member, which changes all the time.
+/// Interval between two samples of this member's work, which changes all the time.
 const WORK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until this member ends.
@@ -77,7 +77,7 @@ impl Work {
     }
 }
 
-/// The work of a service between two looks.
+/// The work of a service between two samples.
 fn work_since(before: Option<&OfferedService>, now: &OfferedService, since: Option<Duration>) -> ServiceWork {
     let (answered, busy) = before.map_or((0, Duration::ZERO), |before| (before.answered, before.busy));
     // A service that is offered anew counts from zero.

@@ -7,18 +7,19 @@ use crate::error::StartError;
 
 /// The one in use and the next, or the one before.
 const MAX_SECRETS: usize = 2;
-/// How a secret begins that `meetpoint secrets create` has made.
+/// The prefix of secrets that `meetpoint secrets create` has made.
 const MADE: &str = "mps1";
 /// A secret of a person's own is warned of below this: 32 hexadecimal digits are 128 random bits.
 const MIN_SECRET_CHARS: usize = 32;
-/// A secret in a file can't be shorter: whoever answers one connection in place of a seed would guess it within seconds.
+/// The minimum length of a secret in a file. An attacker who answers one connection in place of a seed would guess a shorter one within
+/// seconds.
 const MIN_CHARS_IN_FILE: usize = 8;
-/// `openssl rand -base64` and `base64` break their output after 64 and 76 characters. A line with fewer characters than the second number beside
-/// such a long one is the rest of it, rather than a secret of its own.
+/// `openssl rand -base64` and `base64` break their output after 64 and 76 characters. A line with fewer characters than the second number
+/// beside such a long one is the rest of it, rather than a secret of its own.
 const BROKEN_LINE_CHARS: usize = 64;
 const MIN_CHARS_BESIDE: usize = 16;
 
-/// Their `Debug` hides them.
+/// Cluster secrets as text. `Debug` hides them.
 #[derive(Clone, Default)]
 pub(crate) struct Secrets(pub(crate) Vec<String>);
 

@@ -7,7 +7,8 @@
 //! its members return to it. With a temporary folder it founds another cluster each time, and its members have to be started
 //! anew.
 //!
-//! Deliberately absent: a relay, unless [`Builder::server_flags`](crate::Builder::server_flags) asks for it, and more than one thread for STUN.
+//! Deliberately absent: a relay, unless [`Builder::server_flags`](crate::Builder::server_flags) asks for it, and more than one thread for
+//! STUN.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -22,7 +23,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::error::StartError;
 
-/// Where the registry is, and what else the server is told.
+/// The settings of a seed's server: the registry's folder, and further flags.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Settings {
     pub(crate) data: Data,
@@ -130,8 +131,8 @@ impl Server {
         })
     }
 
-    /// Where the member itself reaches it: by an address that others reach too, because a member that comes by loopback counts as
-    /// one that nobody else can reach.
+    /// The URL by which the member reaches its own server. It has an address that others reach too, because a member that comes by loopback
+    /// counts as unreachable for others.
     pub(crate) fn url(&self) -> String {
         format!("https://{}", self.addr)
     }
@@ -151,7 +152,7 @@ impl Server {
         self.awaits_others
     }
 
-    /// The node in which the server runs, for those who ask the server what it is.
+    /// Tells the server which node it runs in, for clients that ask the server for its identity.
     pub(crate) fn runs_in(&self, id: NodeId) {
         if let Ok(name) = self.name.parse() {
             self.member.set(id, name);

@@ -1,4 +1,4 @@
-//! What the tasks of a member share, and how they look at it.
+//! The state that the tasks of a member share.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-"""What comes from peers, one thing after the other."""
+"""Queues of arrivals from peers, taken one at a time."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ async def next_of(arrivals: _native.Arrivals) -> Any:
 
 
 class Arrivals(AsyncIterator[T]):
-    """What arrives from now on, for `async for`.
+    """The items that arrive from now on, for `async for`.
 
     No generator, because a generator ends when a task that waits for it is cancelled, as by `asyncio.wait_for`. This goes on.
     """

@@ -279,7 +279,7 @@ class Cluster:
 
         def begin(received: Received) -> None:
             task = self._spawn(handle(received, handler))
-            # It also ends when nobody waits for the answer any more.
+            # The handler also ends when nobody waits for the answer any more.
             received._own_reply().ended().add_done_callback(lambda _: task.cancel())
 
         self._spawn(take())
@@ -320,7 +320,7 @@ class SharedState:
 
 
 class Sessions:
-    """What a program keeps for its users. Each state of up to 1 MiB is at two members, and forgotten an hour after its last use."""
+    """State that a program keeps for its users. Each state of up to 1 MiB is at two members, and forgotten an hour after its last use."""
 
     def __init__(self, native: _native.Cluster) -> None:
         self._native = native

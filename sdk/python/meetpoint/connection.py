@@ -12,12 +12,12 @@ from .streams import Data, RecvStream, SendStream, as_bytes
 
 @dataclass(frozen=True)
 class PathInfo:
-    """How a peer is reached now."""
+    """The present path to a peer."""
 
     kind: str
     """`direct`, `relayed` or `detour`."""
     remote: str
-    """Where the peer's datagrams come from: its own address, or its NAT's."""
+    """The source address of the peer's datagrams: its own, or its NAT's."""
     rtt: float
     """The round trip in seconds."""
     elapsed: float

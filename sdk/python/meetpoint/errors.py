@@ -1,4 +1,4 @@
-"""What can go wrong. The text of each exception says what is wrong and what to do."""
+"""The exceptions of this package. The text of each exception says what is wrong and what to do."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What happens to a node. `Node.events` gives one object of these classes after the other."""
+"""The events of a node. `Node.events` gives one object of these classes after the other."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ class Peer:
     id: str
     name: str
     class_: str | None
-    """How it can be reached; None until the server knows."""
+    """The peer's network class; None until the server knows it."""
     relayed: bool
-    """It can only be relayed."""
+    """Whether the node can only be reached through a relay."""
 
 
 @dataclass(frozen=True)
 class Event:
-    """What has happened."""
+    """The base class of all events."""
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,7 @@ class Classified(Event):
     observed: str | None
     """The node's public address."""
     relayed: bool
-    """It can only be relayed."""
+    """Whether the node can only be reached through a relay."""
 
 
 @dataclass(frozen=True)
@@ -86,7 +86,7 @@ class Disconnected(Event):
     """The node has no server now. It tries again by itself; paths to peers stay."""
 
     code: str | None
-    """Why the server has ended it, if it said so."""
+    """Why the server has ended the connection, if it said so."""
     hint: str | None
     retry_in: float
 

@@ -27,15 +27,15 @@ __all__ = [
 
 @dataclass(frozen=True)
 class Member:
-    """What one member knows of another, or of itself."""
+    """A member of the cluster, as this one knows it."""
 
     id: str
-    """Its key."""
+    """The member's key."""
     name: str
     state: str
     """`joining`, `alive`, `suspect`, `dead` or `left`."""
     address: str | None
-    """Where its datagrams come from, as long as there is a connection to it."""
+    """The source address of the member's datagrams, as long as there is a connection to it."""
     uptime: float
     """Seconds since its process started."""
     datacenter: str | None

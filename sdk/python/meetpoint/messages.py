@@ -1,4 +1,4 @@
-"""What members of a cluster send each other, and how a program handles it."""
+"""Messages between the members of a cluster, and their handlers."""
 
 from __future__ import annotations
 
@@ -60,10 +60,10 @@ class TopicMessage:
 
 
 class Subscription(Arrivals[T]):
-    """What is told to many, from now on. A slow reader delays nobody: it misses what it is more than 1,024 behind."""
+    """Broadcast items from now on. A slow reader delays nobody: it misses items when it is more than 1,024 behind."""
 
     missed = 0
-    """How many this reader has missed so far."""
+    """How many items this reader has missed so far."""
 
     def __init__(self, native: _native.Arrivals, make: Callable[..., T]) -> None:
         def counted(missed: int, *fields: object) -> T:

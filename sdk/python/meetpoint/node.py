@@ -29,7 +29,7 @@ class Protocol:
         return Connection(await self._endpoint.connect(peer, False))
 
     async def connect_when_present(self, peer: str) -> Connection:
-        """The same, but waits for the peer to join."""
+        """Like `connect`, but waits for the peer to join."""
         return Connection(await self._endpoint.connect(peer, True))
 
     async def accept(self) -> Connection | None:
@@ -112,7 +112,7 @@ class Node(Protocol):
 
     @property
     def membership(self) -> str | None:
-        """What lets this node join at a server that is not the cluster's home. It is no secret."""
+        """The certificate that lets this node join at a server that is not the cluster's home. It is no secret."""
         return self._endpoint.membership()
 
     def protocol(self, name: str) -> Protocol:
@@ -124,7 +124,7 @@ class Node(Protocol):
         return Lease(await self._endpoint.lease(name, ttl, True))
 
     async def try_lease(self, name: str, ttl: float) -> Lease:
-        """The same, but does not wait: raises LeaseError, which says who holds the lease."""
+        """Like `lease`, but does not wait: raises LeaseError, which says who holds the lease."""
         return Lease(await self._endpoint.lease(name, ttl, False))
 
     def events(self) -> AsyncIterator[Event]:

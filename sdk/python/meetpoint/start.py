@@ -1,4 +1,4 @@
-"""What nodes and members have in common before they start."""
+"""Code for the settings and the start that nodes and members share."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-//! What comes from peers: connections, streams, data, events.
+//! Queues of arrivals from peers: connections, streams, data, events.
 //!
 //! `asyncio` may cancel a task after the future that it awaits has its result, which is lost then. So a future only says that
 //! something is there. It stays here until [`Arrivals::take`], after which a task can't be cancelled before it has it.
@@ -15,7 +15,7 @@ use tokio::sync::Mutex as Turn;
 
 use crate::futures::{Make, future};
 
-/// What [`Arrivals`] wait for: the next thing, or `None` at the end.
+/// The next item of [`Arrivals`], or `None` at the end.
 pub(crate) type Next = Result<Option<Make>, Failure>;
 
 /// Something has arrived.
@@ -25,14 +25,14 @@ pub(crate) fn arrival(what: impl for<'py> IntoPyObject<'py> + Send + 'static) ->
 
 type Waiting = Pin<Box<dyn Future<Output = Next> + Send>>;
 
-/// One thing after the other.
+/// A sequence of items that Python takes one at a time.
 #[pyclass(frozen)]
 pub(crate) struct Arrivals(Arc<Inner>);
 
 struct Inner {
     next: Box<dyn Fn() -> Waiting + Send + Sync>,
     arrived: Mutex<Option<Make>>,
-    /// Of those who wait at the same time.
+    /// Serialises the tasks that wait at the same time.
     turn: Turn<()>,
 }
 
@@ -83,7 +83,7 @@ impl Arrivals {
         future(py, async move { inner.wait().await })
     }
 
-    /// What has arrived, or `None`: then wait, because another task may have been quicker.
+    /// The item that has arrived. After `None` wait again: another task may have been quicker.
     fn take(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
         let arrived = self.0.arrived().take();
         arrived.map(|arrival| arrival(py)).transpose()

@@ -65,7 +65,7 @@ fn reached<T>(
     })
 }
 
-/// What other members want handled, in the order in which it came.
+/// Incoming calls for Python's handlers, in the order of their arrival.
 fn received(calls: mpsc::UnboundedReceiver<reply::Fields>) -> Arrivals {
     Arrivals::new(Arc::new(Mutex::new(calls)), async |calls| match calls.lock().await.recv().await {
         Some(call) => arrival(call),
@@ -74,7 +74,7 @@ fn received(calls: mpsc::UnboundedReceiver<reply::Fields>) -> Arrivals {
 }
 
 impl Cluster {
-    /// A future of what this member does.
+    /// An `asyncio` future of an operation of this member.
     fn future<'py, T, W>(
         &self,
         py: Python<'py>,
@@ -103,7 +103,7 @@ impl Cluster {
         self.0.has_quorum()
     }
 
-    /// What happens: the name of an event, and its fields as JSON.
+    /// The cluster's events: each has a name, and its fields as JSON.
     fn events(&self) -> Arrivals {
         Arrivals::new(Arc::new(Mutex::new(self.0.watch())), async |events| {
             match events.lock().await.next().await {
@@ -166,7 +166,7 @@ impl Cluster {
         }))
     }
 
-    /// The same for handlers: those of requests that nobody waits for any more are ended.
+    /// Like `receive`, for handlers: a handler is cancelled when nobody waits for its answer any more.
     fn serve(&self, py: Python<'_>, name: &str) -> PyResult<Arrivals> {
         let _context = runtime().map_err(|failure| exception(py, failure))?.enter();
         let (calls, queue) = mpsc::unbounded_channel();

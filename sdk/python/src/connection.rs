@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 use crate::arrivals::{Arrivals, arrival};
 use crate::futures::{exception, future};
 
-/// Its kind, the remote address, the round trip, and the time until it was found. Times are seconds.
+/// A path: its kind, the remote address, the round trip, and the time until it was found. Times are seconds.
 type Path = (&'static str, String, f64, f64);
 
 fn fields(path: PathInfo) -> Path {
@@ -149,7 +149,7 @@ impl Receiver {
 
 #[pymethods]
 impl Receiver {
-    /// Its data, in pieces.
+    /// The stream's data, in chunks.
     fn data(&self) -> Arrivals {
         Arrivals::new(self.0.clone(), async |receiver| {
             let data = receiver.read_some().await?;

@@ -24,7 +24,7 @@ pub(crate) struct Exception {
 }
 
 impl Exception {
-    /// One without a code.
+    /// An exception without a code.
     pub(crate) fn new(class: &'static str, text: impl Display) -> Self {
         Self { class, code: None, text: text.to_string() }
     }
@@ -47,7 +47,7 @@ where
     future_or_exception(py, async move { work.await.map_err(Exception::from) })
 }
 
-/// The same for errors that are no [`Failure`].
+/// Like [`future`], for errors that are no [`Failure`].
 pub(crate) fn future_or_exception<'py, T>(
     py: Python<'py>,
     work: impl Future<Output = Result<T, Exception>> + Send + 'static,
@@ -69,7 +69,7 @@ where
         });
         let result = FutureResult { future: to_future, make: Mutex::new(Some(make)) };
         python_thread::send(Box::new(move |py| {
-            // It fails if the loop is closed. Then nobody waits any more.
+            // The call fails if the loop is closed. Then nobody waits any more.
             let _ = to_loop.call_method1(py, "call_soon_threadsafe", (result,));
         }));
     });

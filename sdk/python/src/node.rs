@@ -74,7 +74,7 @@ impl Endpoint {
         })
     }
 
-    /// What happens: the name of an event, and its fields as JSON.
+    /// The node's events: each has a name, and its fields as JSON.
     fn events(&self) -> Arrivals {
         let events = Arc::new(Mutex::new(self.0.node.events()));
         Arrivals::new(events, async |events| match events.lock().await.next().await {

@@ -42,7 +42,7 @@ pub(crate) fn start() -> io::Result<()> {
     Ok(())
 }
 
-/// Has the thread call this. Nothing happens if the interpreter ends.
+/// Runs a callback on the thread. Nothing happens if the interpreter is ending.
 pub(crate) fn send(callback: Callback) {
     if let Some(thread) = &*thread() {
         let _ = thread.callbacks.send(callback);

@@ -43,7 +43,7 @@ def free_port() -> int:
 
 
 class Stock(Participant):
-    """Its disk fails at the first commit."""
+    """A participant whose disk fails at the first commit."""
 
     def __init__(self) -> None:
         self.steps: list[tuple[str, str]] = []
@@ -263,7 +263,7 @@ class Members(unittest.IsolatedAsyncioTestCase):
 
 
 class Alone(unittest.IsolatedAsyncioTestCase):
-    """What needs no server."""
+    """Tests that need no server."""
 
     async def test_founding_a_cluster(self) -> None:
         port = free_port()

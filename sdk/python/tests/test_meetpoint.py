@@ -225,7 +225,7 @@ class Pair(unittest.IsolatedAsyncioTestCase):
 
 
 class Alone(unittest.IsolatedAsyncioTestCase):
-    """What needs no peer."""
+    """Tests that need no peer."""
 
     def test_the_package(self) -> None:
         self.assertEqual(meetpoint.__version__, version("meetpoint"))

@@ -59,7 +59,7 @@ pub(crate) struct Granted {
     pub(crate) hold: Hold,
 }
 
-/// Has the driver release the lease when it is dropped.
+/// Makes the driver release the lease when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Hold {
     pub(crate) lease: u32,

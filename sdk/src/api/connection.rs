@@ -53,7 +53,7 @@ pub struct ConnectionStats {
     pub rtt: Duration,
     /// Packets sent.
     pub sent_packets: u64,
-    /// Of these, lost.
+    /// Sent packets that were lost.
     pub lost_packets: u64,
     /// Bytes sent, headers of QUIC included.
     pub sent_bytes: u64,
@@ -111,7 +111,7 @@ impl Connection {
         &self.identity.capabilities
     }
 
-    /// The path that it uses, now and whenever that changes.
+    /// The connection's path, now and whenever it changes.
     #[must_use]
     pub fn path(&self) -> watch::Receiver<PathInfo> {
         self.path.clone()
@@ -197,18 +197,18 @@ impl Connection {
         DATAGRAM_BUFFER_LEN.saturating_sub(self.quic.datagram_send_buffer_space())
     }
 
-    /// Ends it. The peer gets the code and the reason, what is still in flight may be lost.
+    /// Closes the connection. The peer gets the code and the reason; data that is still in flight may be lost.
     pub fn close(&self, code: u32, reason: &str) {
         self.quic.close(VarInt::from_u32(code), reason.as_bytes());
     }
 
-    /// Why it has ended; `None` while it lasts.
+    /// Why the connection has ended; `None` while it lasts.
     #[must_use]
     pub fn close_reason(&self) -> Option<ConnectionError> {
         self.quic.close_reason()
     }
 
-    /// Waits for its end, and tells why.
+    /// Waits until the connection ends, and returns the reason.
     pub async fn closed(&self) -> ConnectionError {
         self.quic.closed().await
     }

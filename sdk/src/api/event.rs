@@ -26,7 +26,7 @@ pub enum Event {
         id: NodeId,
         /// The cluster's name.
         cluster: String,
-        /// Its type.
+        /// The cluster's network type.
         kind: ClusterNetwork,
         /// The effective network that follows from it now.
         effective: EffectiveNetwork,
@@ -53,7 +53,7 @@ pub enum Event {
     PeerRemoved(NodeId),
     /// The node has no server now. It tries again by itself; paths to peers stay.
     Disconnected {
-        /// Why the server has ended it, if it said so.
+        /// Why the server has ended the connection, if it said so.
         refusal: Option<Refusal>,
         /// When the next attempt starts.
         retry_in: Duration,
@@ -87,11 +87,11 @@ pub struct Classification {
 /// A member of the cluster that is present.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// Its key.
+    /// The peer's key.
     pub id: NodeId,
-    /// Its name.
+    /// The peer's name.
     pub name: String,
-    /// How it can be reached; absent until the server knows.
+    /// The peer's network class; `None` until the server knows it.
     pub class: Option<NetworkClass>,
     /// Whether the node can only be relayed.
     pub relayed: bool,

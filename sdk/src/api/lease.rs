@@ -16,8 +16,8 @@ use super::protocol::Connector;
 
 /// A name that this node holds, and no other node of the cluster. Made by [`Node::lease`](crate::Node::lease).
 ///
-/// It is renewed by itself, also after a reconnect, and released when it is dropped. If the server can't be reached for too long, the
-/// lease is [lost](Self::lost).
+/// The lease is renewed automatically, also after a reconnect, and released when it is dropped. If the server can't be reached for too
+/// long, the lease is [lost](Self::lost).
 ///
 /// A program that was paused (by its system, a debugger, a machine that sleeps) may go on before it notices that its lease is lost. So
 /// give the [token](Self::token) along with everything that the lease protects, and refuse what comes with a smaller token than the
@@ -36,7 +36,7 @@ pub struct Lease {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum LeaseError {
-    /// Not a name.
+    /// The lease's name is invalid.
     #[error("the lease's name: {0}")]
     Name(NameError),
     /// The TTL is out of bounds.
@@ -45,7 +45,7 @@ pub enum LeaseError {
     /// The state is too long.
     #[error("the state of a lease has at most {MAX_LEASE_STATE_BYTES} bytes, this one has {len}")]
     State {
-        /// Its length in bytes.
+        /// The state's length in bytes.
         len: usize,
     },
     /// The value of a decision is too long, or too many are to be forgotten at once.
@@ -56,9 +56,9 @@ pub enum LeaseError {
     /// Another node holds the lease, or this node by another [`Lease`].
     #[error("the node {name} holds the lease")]
     Held {
-        /// Its key.
+        /// The holder's key.
         id: NodeId,
-        /// Its name.
+        /// The holder's name.
         name: String,
     },
     /// The lease has ended, and nothing was stored.
@@ -159,7 +159,7 @@ impl Lease {
         self.token
     }
 
-    /// What was stored with the lease last, by this holder or an earlier one. Empty if nothing was.
+    /// The state that was stored with the lease last, by this holder or an earlier one. Empty if none was.
     #[must_use]
     pub fn state(&self) -> &[u8] {
         &self.state

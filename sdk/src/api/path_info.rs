@@ -1,4 +1,4 @@
-//! How a peer is reached, as the application sees it.
+//! The path to a peer, as the application sees it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,24 +6,24 @@ use std::time::Duration;
 use meetpoint_agent::Base;
 use meetpoint_proto::NodeId;
 
-/// How a peer is reached now.
+/// The present path to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PathInfo {
     /// Direct or relayed.
     pub kind: PathKind,
-    /// Where the peer's datagrams come from: its own address, or its NAT's; of a detour the carrier's.
+    /// The source address of the peer's datagrams: its own, its NAT's, or on a detour the carrier's.
     pub remote: SocketAddr,
     /// The round trip of the newest check; an estimate until the first one is answered.
     pub rtt: Duration,
     /// Time from the connect call to the first verified packet. If the call had to wait for the peer to join, it is counted
     /// from then, and on the accepting side from the introduction.
     pub elapsed: Duration,
-    /// What a detour saves.
+    /// The carrier and the time saved, if the path is a detour.
     pub detour: Option<Detour>,
 }
 
-/// A way through another node, which carries the datagrams because that is quicker.
+/// A path through another node, which carries the datagrams because that is quicker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Detour {

@@ -65,7 +65,7 @@ impl Protocol {
         &self.0.connector
     }
 
-    /// Its name (ALPN, RFC 7301).
+    /// The protocol's name (ALPN, RFC 7301).
     #[must_use]
     pub fn name(&self) -> &str {
         &self.0.name

@@ -50,7 +50,7 @@ struct State {
 }
 
 impl State {
-    /// The peer of this name. Of two, which only an older registry has, it is the one whose name is written like this.
+    /// The peer of this name. If two names differ only in case, which only an older registry allows, the exact spelling wins.
     fn named(&self, name: &str) -> Option<&Peer> {
         let namesakes = self.peers.values().filter(|peer| is_same_name(&peer.name, name));
         namesakes.max_by_key(|peer| peer.name == name)
@@ -194,7 +194,7 @@ impl Shared {
         let present = present.chain(state.task_failed.clone()).collect();
         let receiver = match &state.events {
             Some(events) => events.subscribe(),
-            // Its sender is dropped at once, so the reader gets the present state and then the end.
+            // The sender is dropped at once, so the reader gets the present state and then the end.
             None => broadcast::Sender::new(1).subscribe(),
         };
         Events::new(present, receiver)

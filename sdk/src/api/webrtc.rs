@@ -60,7 +60,7 @@ impl FlowId {
     /// For programs that need only one.
     pub const FIRST: Self = Self(NonZeroU8::MIN);
 
-    /// Of a number from 1 to 255.
+    /// The flow with this number, from 1 to 255.
     #[must_use]
     pub const fn new(number: NonZeroU8) -> Self {
         Self(number)
@@ -86,7 +86,7 @@ impl Connection {
     }
 }
 
-/// A flow of packets to the peer of a connection. See the module.
+/// A flow of packets to the peer of a connection, as a `webrtc_util::Conn`.
 #[derive(Debug)]
 pub struct WebRtcConn {
     flow: FlowId,

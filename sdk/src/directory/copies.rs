@@ -9,8 +9,8 @@ use super::{Directory, DirectoryError};
 use crate::network::http::HttpError;
 
 impl Directory {
-    /// Brings a copy of the metadata of all blocks of the cluster up to date. Begin with an empty one, and keep it: the next call gets only what has
-    /// changed.
+    /// Brings a copy of the metadata of all blocks of the cluster up to date. Begin with an empty one, and keep it: the next call gets only
+    /// what has changed.
     ///
     /// # Errors
     /// [`DirectoryError`]. Another call goes on where this one has ended.

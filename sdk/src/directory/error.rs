@@ -33,12 +33,12 @@ pub enum DirectoryError {
     /// Not a number of uses.
     #[error("a block is used more than 0 times and at most {MAX_HEAT} times at once, not {0}")]
     Amount(f64),
-    /// The server did not take some of what was said since the last flush. It is not sent again.
+    /// The server did not take some of the updates since the last flush. They are not sent again.
     #[error("the directory did not take {updates} of the updates, the first because of: {reason}")]
     Lost {
-        /// How many.
+        /// The number of lost updates.
         updates: usize,
-        /// Why, for the first of them.
+        /// The reason why the first of them was lost.
         reason: String,
     },
     /// The node is not connected to a server.
@@ -57,9 +57,9 @@ pub enum DirectoryError {
         status: u16,
         /// The stable code, as on the server's page of problems.
         code: String,
-        /// What is wrong in this case.
+        /// The server's description of this case.
         detail: String,
-        /// What to do about it.
+        /// The server's advice.
         hint: String,
     },
     /// The server's answers do not tell what differs.
@@ -68,9 +68,9 @@ pub enum DirectoryError {
     /// A file can't be read or written.
     #[error("{}: {source}", path.display())]
     File {
-        /// Which.
+        /// The file's path.
         path: PathBuf,
-        /// What the system says.
+        /// The operating system's error.
         r#source: io::Error,
     },
     /// The node runs too many protocols to serve blocks too.
@@ -137,9 +137,9 @@ pub enum FetchError {
     /// The file can't be written, or is there already.
     #[error("{}: {source}", path.display())]
     File {
-        /// Which.
+        /// The file's path.
         path: PathBuf,
-        /// What the system says.
+        /// The operating system's error.
         r#source: io::Error,
     },
 }

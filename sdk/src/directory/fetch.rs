@@ -109,7 +109,7 @@ async fn is_direct(connection: &Connection) -> bool {
 }
 
 impl Wanted<'_> {
-    /// True if the file is there. What is wrong with the holder is added to the misses; an error is one of the file.
+    /// Returns true if the file is there. A holder's failure is added to the misses; the only errors are those of the file.
     fn judge(
         &self,
         outcome: Result<(), Miss>,

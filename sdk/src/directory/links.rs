@@ -56,7 +56,7 @@ impl Links {
         }
     }
 
-    /// Does not give the connection to a node any more. Whoever uses it goes on.
+    /// Removes the connection to a node from the cache. Transfers that use it go on.
     pub(super) fn forget(&self, peer: &NodeId) {
         self.0.lock().remove(peer);
     }

@@ -3,8 +3,8 @@
 //! Updates are collected into batches, which are sent one at a time and in their order. A batch keeps its id when it is sent again, so
 //! it counts once. While a batch waits for the server, the updates after it go on being collected, up to a full batch.
 //!
-//! Each change is also told as a [`Note`]: whoever keeps the notes can [restore](Queue::restore) the queue from them. Deliberately absent:
-//! signatures, which need the time of sending.
+//! Each change is also emitted as a [`Note`], from which the queue can be [restored](Queue::restore). Deliberately absent: signatures,
+//! which need the time of sending.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub(super) use open::{MAX_BATCH_LEN, MAX_HEAT, len_in_batch};
 
 /// Updates that wait, in all batches. At 150 bytes each this is 1.5 MB.
 const MAX_WAITING: usize = 10_000;
-/// Flushes that wait. Whoever waited for one may have lost interest, which nobody tells the queue.
+/// The maximum number of pending flushes. The queue does not learn when a caller stops waiting for one.
 const MAX_FLUSHES: usize = 10_000;
 /// The delay doubles with each failure in a row, up to this.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -45,13 +45,13 @@ pub(super) struct Now {
 pub(super) enum Input {
     /// Updates that belong together: they travel in one batch.
     Say(Vec<Update>),
-    /// Tell under this number when all that was said so far is acknowledged.
+    /// Report under this number when all updates so far are acknowledged.
     Flush(u32),
     /// The result of the batch that was sent last.
     Answer(Answer),
 }
 
-/// See [`Input::Answer`].
+/// The result of sending a batch.
 #[derive(Debug)]
 pub(super) enum Answer {
     Accepted(Accepted),
@@ -78,9 +78,9 @@ pub(super) enum Output {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Note {
-    /// This was said.
+    /// These updates were added.
     Said(Vec<Update>),
-    /// All that was said since the last batch is a batch.
+    /// All updates since the last batch form a batch.
     Batch { id: String, timestamp: u64 },
     /// The first batch is acknowledged, or given up.
     Done,
@@ -90,7 +90,7 @@ pub(super) enum Note {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Loss {
     pub(super) updates: usize,
-    /// Why, for the first of them.
+    /// The reason why the first of them was lost.
     pub(super) reason: String,
 }
 
@@ -111,7 +111,7 @@ pub(super) struct Queue {
     made: u64,
     open: Open,
     batches: VecDeque<Arc<Batch>>,
-    /// Their updates.
+    /// The number of updates in these batches.
     batched: usize,
     /// Batches that have left the queue.
     done: u64,
@@ -167,7 +167,7 @@ impl Queue {
         batches.chain(open)
     }
 
-    /// False if whoever says more has to wait.
+    /// False if further updates have to wait.
     pub(super) fn has_room(&self) -> bool {
         self.batched + self.open.updates.len() < MAX_WAITING && self.flushes.len() < MAX_FLUSHES
     }

@@ -1,7 +1,7 @@
-//! Blocks for other nodes.
+//! Serves blocks to other nodes.
 //!
-//! A peer opens a stream and sends a block's id. It gets the length (8 bytes, the highest first) and the content. If the node can't send it, the
-//! stream is reset.
+//! A peer opens a stream and sends a block's id. It gets the length (8 bytes, the highest first) and the content. If the node can't send
+//! it, the stream is reset.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -24,8 +24,8 @@ pub struct Synced {
 impl Directory {
     /// Gives the ids of all blocks that this node has now. The directory then knows exactly these of it.
     ///
-    /// Only the differences are sent, and a sketch of some 30 bytes for each of them. The ids are gone through twice, and not kept. Metadata stays
-    /// as it is. What is announced or withdrawn while this runs may be undone by it.
+    /// Only the differences are sent, and a sketch of some 30 bytes for each of them. The ids are gone through twice, and not kept.
+    /// Metadata stays as it is. What is announced or withdrawn while this runs may be undone by it.
     ///
     /// # Errors
     /// [`DirectoryError`], also that of [`Directory::flush`]. Some differences may have been told then, and another call tells the others.

@@ -38,8 +38,8 @@ impl Directory {
     /// Tells which blocks fewer present nodes have than should, first those of now, and which of them enough have again. So a node can
     /// [fetch](Directory::fetch) and [share](Directory::share) a copy.
     ///
-    /// All nodes that watch hear of a block at about the same time: let each wait for a moment of its own, and then look whether the block is
-    /// still rare. If more than 1,000 are rare, the others follow as the first ones are well again.
+    /// All nodes that watch hear of a block at about the same time: let each wait for a moment of its own, and then look whether the block
+    /// is still rare. If more than 1,000 are rare, the others follow as the first ones are well again.
     #[must_use]
     pub fn watch_missing(&self) -> MissingBlocks {
         MissingBlocks {

@@ -1,4 +1,4 @@
-//! The queue's shell: takes what the application says, keeps the file, sends the batches.
+//! The queue's shell: takes the application's updates, keeps the file, sends the batches.
 
 use std::collections::HashMap;
 use std::future::pending;
@@ -48,7 +48,7 @@ impl Worker {
         Self { queue, journal, client, said, flushes: HashMap::new(), flush: 0, sending: None }
     }
 
-    /// Runs until the node ends. Whatever was said before is then in the file.
+    /// Runs until the node ends. All earlier updates are then in the file.
     pub(super) async fn run(mut self, ended: impl Future<Output = ()>) {
         let mut ended = pin!(ended);
         self.queue.handle_timeout(now());

@@ -9,7 +9,7 @@ use super::Driver;
 use crate::api::command::{DecisionReply, Granted, Hold, LeaseReply, WriteReply};
 use crate::api::lease::LeaseError;
 
-/// Where the news of each lease goes.
+/// The channels to the application, for each lease.
 pub(super) struct Leases {
     ends: HashMap<u32, End>,
     dropped: mpsc::UnboundedReceiver<u32>,

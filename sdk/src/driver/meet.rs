@@ -1,6 +1,6 @@
 //! Introductions without a server: this node's connections to peer introducers, and its own guests.
 //!
-//! They are a protocol of this node like those of the application ([`crate::quic`]).
+//! These connections are a protocol of this node like those of the application ([`crate::quic`]).
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -92,7 +92,7 @@ impl Meet {
         self.lines.remove(peer);
     }
 
-    /// Ends all of it.
+    /// Closes all connections and stops accepting.
     pub(super) fn end(&mut self) {
         self.accepting.cancel();
         self.lines.clear();

@@ -62,7 +62,7 @@ impl Probe {
         self.number
     }
 
-    /// Its local port.
+    /// The socket's local port.
     pub(super) fn port(&self) -> Option<u16> {
         self.socket.local_addr().ok().map(|addr| addr.port())
     }

@@ -120,7 +120,7 @@ mod tests {
             // A keepalive, answered; and one whose packets had to be repeated.
             (&[(1, 1), (0, 0), (0, 0), (0, 0), (0, 0)], &[(4, Quiet)]),
             (&[(1, 0), (2, 1), (0, 0), (0, 0), (0, 0), (0, 0)], &[(5, Quiet)]),
-            // One by a way that has died, until it is met again.
+            // A keepalive on a path that has died, until a new path is found.
             (
                 &[(5, 0), (2, 0), (2, 0), (0, 0), (2, 1), (0, 0), (0, 0), (0, 0), (0, 0)],
                 &[(0, Unheard), (2, Unheard), (8, Quiet)],
@@ -129,7 +129,7 @@ mod tests {
             (&[(2, 2), (0, 0), (2, 2), (0, 0), (2, 2)], &[(2, Busy)]),
             // A transfer, told again after five seconds.
             (&[(50, 50); 12], &[(0, Busy), (10, Busy)]),
-            // A dead way: QUIC repeats ever more slowly.
+            // A dead path: QUIC repeats ever more slowly.
             (&[(20, 20), (5, 0), (2, 0), (0, 0), (1, 0), (1, 0)], &[(0, Busy), (2, Unheard), (5, Unheard)]),
             // An answer that is a little late.
             (&[(1, 0), (0, 1), (1, 0), (0, 1)], &[]),

@@ -129,7 +129,7 @@ impl Egress {
     /// Sends one datagram without waiting.
     ///
     /// # Errors
-    /// What the system says; `PermissionDenied` with [`Blocked`] inside if nothing may go there.
+    /// The operating system's error; `PermissionDenied` with [`Blocked`] inside if nothing may go there.
     #[allow(clippy::disallowed_methods, reason = "this is the gate")]
     pub(crate) fn send_to(&self, socket: &Socket, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
         self.check(to)?;
@@ -157,7 +157,7 @@ impl Egress {
     /// Connects by TCP.
     ///
     /// # Errors
-    /// What the system says; `PermissionDenied` with [`Blocked`] inside if nothing may go there.
+    /// The operating system's error; `PermissionDenied` with [`Blocked`] inside if nothing may go there.
     #[allow(clippy::disallowed_methods, reason = "this is the gate")]
     pub(crate) async fn connect(&self, to: SocketAddr) -> io::Result<TcpStream> {
         self.check(to)?;
@@ -390,7 +390,7 @@ mod tests {
         let own = socket.local_addr().unwrap();
         sealed.send_to(&socket2::SockRef::from(&socket), own, b"x").unwrap();
         assert!(!sealed.resolve("localhost", 9).await.unwrap().is_empty());
-        // What stays is used, whatever else a name stands for.
+        // The private addresses of a name are used, whatever other addresses it has.
         let passing = sealed.passing(&[public, own]).unwrap();
         assert_eq!(passing, [own]);
         assert_eq!(sealed.blocked(), 5);

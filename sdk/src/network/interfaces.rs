@@ -90,7 +90,7 @@ pub(crate) fn default_gateway() -> Option<Gateway> {
     None
 }
 
-/// See [`default_gateway`].
+/// A default router for IPv4, and its interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Gateway {
     pub(crate) ip: Ipv4Addr,

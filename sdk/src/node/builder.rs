@@ -1,4 +1,4 @@
-//! How a node starts.
+//! The settings of a node, and its start.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::path::PathBuf;
@@ -40,7 +40,7 @@ use crate::tasks::Tasks;
 const COMMAND_QUEUE: usize = 64;
 /// Shortest delay between attempts: less is a busy loop.
 const MIN_RETRY: Duration = Duration::from_millis(10);
-/// Timeout for the port of an earlier attempt to be free again, and time between two looks.
+/// Timeout for the port of an earlier attempt to be free again, and the interval between two attempts.
 const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 const PORT_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a start waits for servers that do not answer.
@@ -308,7 +308,7 @@ impl Builder {
         self
     }
 
-    /// Joins.
+    /// Starts the node and joins the cluster.
     ///
     /// # Errors
     /// [`StartError`]; nothing is left behind.

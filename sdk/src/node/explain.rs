@@ -1,7 +1,7 @@
 //! Why this node has a direct path to a peer, a relayed one, or none, from what the node itself knows.
 //!
-//! What the peer found out about its own NAT is known from the last introduction to it. The server knows both sides at any time
-//! (`meetpoint explain`). The same function makes both sentences.
+//! The peer's NAT behavior is known from the last introduction to it. The server knows both sides at any time (`meetpoint explain`). The
+//! same function makes both sentences.
 
 use std::time::{Duration, Instant};
 

@@ -17,39 +17,39 @@ use crate::sources::ServerError;
 
 /// Why a node did not start. Nothing is left behind.
 ///
-/// Its text names the cause, which therefore is no [`source`](std::error::Error::source): programs that print all sources would
+/// The error's text names the cause, which therefore is no [`source`](std::error::Error::source): programs that print all sources would
 /// print it twice.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// A server's address is not one, or there is none.
+    /// A server's address is invalid, or there is none.
     #[error(transparent)]
     Server(#[from] ServerError),
-    /// The node's name is not one.
+    /// The node's name is invalid.
     #[error("node name: {0}")]
     Name(NameError),
-    /// The cluster's name is not one.
+    /// The cluster's name is invalid.
     #[error("cluster name: {0}")]
     Cluster(NameError),
-    /// The join token is not one.
+    /// The join token is invalid.
     #[error("join token: {0}")]
     Token(ParseTokenError),
-    /// A cluster secret is not one.
+    /// A cluster secret is invalid.
     #[error("cluster secret: {0}")]
     Secret(ParseSecretError),
-    /// More of them than a node may hold.
+    /// There are more cluster secrets than a node may hold.
     #[error("cluster secrets: at most {MAX_SECRETS}")]
     TooManySecrets,
-    /// The membership is not one.
+    /// The membership is invalid.
     #[error("membership: {0}")]
     Membership(ParseMembershipCertificateError),
-    /// What the node says of itself is not within its bounds.
+    /// The node's profile exceeds its limits.
     #[error(transparent)]
     Profile(#[from] ProfileError),
-    /// The key can't be had.
+    /// The key can't be loaded or created.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The join token would travel in the open.
+    /// The join token would travel unencrypted.
     #[error("{0}")]
     PlainHttp(Arc<OpenError>),
     /// The node insists on a PRIVATE cluster, and the server is not in the private network. Nothing was sent.
@@ -61,7 +61,7 @@ pub enum StartError {
     /// No server let the node join in time.
     #[error("no server: {last}")]
     NoServer {
-        /// The newest obstacle of each server.
+        /// The newest failure of each server.
         last: String,
     },
     /// The system refused a socket, or a secure random number.

@@ -150,7 +150,7 @@ impl Client {
 #[derive(Debug)]
 struct Hello {
     protocol: Protocol,
-    /// Its address on the internet; only NAT-PMP says it here.
+    /// The router's address on the internet; only NAT-PMP says it here.
     external: Option<IpAddr>,
     epoch: Epoch,
 }
@@ -163,7 +163,7 @@ pub(super) struct Lease {
     nonce: Nonce,
     /// The node's own port.
     port: u16,
-    /// Where the router leads to it.
+    /// The external address that the router maps to the port.
     external: SocketAddr,
     /// The lifetime that is asked for, and the one that the router has granted.
     asked_s: u32,

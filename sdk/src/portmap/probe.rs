@@ -1,4 +1,4 @@
-//! Which port-mapping protocols a router knows. Nothing is mapped.
+//! Finds out which port-mapping protocols a router supports. Nothing is mapped.
 
 use std::io;
 use std::net::IpAddr;
@@ -118,7 +118,7 @@ mod tests {
             (pcp(0x80, 0, 1_104), (false, false, None)),
             (pcp(0x80, 0, 25), (false, false, None)),
             (vec![0, 0x80, 0, 0, 0, 0, 0, 9, 20, 0, 9, 1], (false, true, external)),
-            // It has no address now, or does not say it; it knows only the other version.
+            // The router has no address now, or does not say it; it knows only the other version.
             (vec![0, 0x80, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0], (false, true, None)),
             (vec![0, 0x80, 0, 3, 0, 0, 0, 9, 20, 0, 9, 1], (false, true, None)),
             (vec![0, 0x80, 0, 1, 0, 0, 0, 9], (false, true, None)),

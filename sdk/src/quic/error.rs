@@ -79,13 +79,13 @@ pub(crate) fn is_refusal(error: &ConnectionError) -> bool {
     }
 }
 
-/// How a handshake ends if one side does not accept the other's key: the TLS alert `access_denied` (RFC 8446, section 6.2) as a
+/// The error of a handshake in which one side does not accept the other's key: the TLS alert `access_denied` (RFC 8446, section 6.2) as a
 /// QUIC error (RFC 9001, section 4.8).
 fn access_denied() -> TransportErrorCode {
     TransportErrorCode::crypto(rustls::AlertDescription::AccessDenied.into())
 }
 
-/// How a handshake ends if the accepting side does not know the protocol (RFC 7301, section 3.2).
+/// The error of a handshake whose accepting side does not know the protocol (RFC 7301, section 3.2).
 fn no_application_protocol() -> TransportErrorCode {
     TransportErrorCode::crypto(rustls::AlertDescription::NoApplicationProtocol.into())
 }

@@ -1,4 +1,4 @@
-//! Which protocols this node accepts, and where peers' connections go.
+//! The protocols that this node accepts, and their queues of incoming connections.
 //!
 //! A protocol is an ALPN name (RFC 7301), so a peer that does not know it refuses the handshake, also a peer of the first
 //! release, and no connection comes of it.
@@ -29,13 +29,13 @@ const MAX_NAME_LEN: usize = 255;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
-    /// Not a name.
+    /// The protocol's name is empty or too long.
     #[error("a protocol's name has 1 to {MAX_NAME_LEN} bytes")]
     Name,
     /// Another handle of this node has the name; clone that one.
     #[error("this node accepts the protocol already: clone its handle, or drop it first")]
     InUse,
-    /// Drop one first.
+    /// The node accepts as many protocols as it can. Drop one first.
     #[error("a node accepts at most {MAX_PROTOCOLS} protocols")]
     TooMany,
 }
@@ -76,14 +76,14 @@ impl Protocols {
         Ok(Accepting { connections, name: name.to_owned(), protocols: Arc::clone(self) })
     }
 
-    /// Has the next handshakes choose among these protocols.
+    /// Offers these protocols in the next handshakes.
     fn offer(&self, queues: &Queues) {
         if queues.is_empty() {
             return self.endpoint.set_server_config(None);
         }
         match self.settings.config(queues.keys().cloned().collect()) {
             Ok(config) => self.endpoint.set_server_config(Some(config)),
-            // The same settings served the endpoint's start, so this is a bug made visible.
+            // These settings worked at the endpoint's start, so this is a bug.
             Err(error) => tracing::error!(%error, "the protocols have not changed"),
         }
     }
@@ -93,7 +93,7 @@ impl Protocols {
         let data = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok());
         let queue = data.and_then(|data| self.queues().get(&data.protocol?).cloned());
         let Some(queue) = queue else {
-            // It was dropped during the handshake.
+            // The protocol was dropped during the handshake.
             return connection.close(CLOSE_NOT_ACCEPTED, b"this node does not accept the protocol any more");
         };
         if let Err(error) = queue.try_send((peer, connection)) {

@@ -1,4 +1,4 @@
-//! When the connection to a peer is lost.
+//! Closes a connection when its peer is lost.
 //!
 //! A connection outlives what TCP's outlive: a laptop that sleeps, a router that starts again, a change of address. QUIC's idle timeout
 //! can't decide that, because it knows nothing of the path. So it is longer than any of these times, and a task for each connection ends it

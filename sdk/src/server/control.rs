@@ -69,7 +69,7 @@ impl Channel {
 pub(crate) async fn try_open(options: OpenOptions) -> bool {
     match websocket::open(&options).await {
         Ok(mut control) => {
-            // It is open, whatever becomes of the goodbye.
+            // The channel has opened, whether or not the goodbye succeeds.
             let _ = timeout(SEND_TIMEOUT, control.socket.close(None)).await;
             true
         }

@@ -37,7 +37,7 @@ pub(crate) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Addresses of one name that are tried.
 const MAX_ADDRESSES: usize = 8;
 
-/// What to open, and what to insist on.
+/// The server to connect to, and the requirements for trusting it.
 #[derive(Debug, Clone)]
 pub(crate) struct OpenOptions {
     /// The server.
@@ -114,7 +114,7 @@ pub(crate) async fn stream(options: &OpenOptions) -> Result<(ServerStream, bool)
     }
 }
 
-/// See [`open_stream`].
+/// A byte stream to a server, with TLS or without. Made by [`open_stream`].
 pub struct ServerStream(Box<dyn ByteStream>);
 
 impl std::fmt::Debug for ServerStream {

@@ -70,7 +70,7 @@ impl std::fmt::Display for ServerUrl {
 }
 
 impl ServerUrl {
-    /// Where a seed is met. In the open only on this machine, unless the user insists.
+    /// The URL of a seed. It has plain HTTP only on this machine, unless the user allows more.
     pub(crate) fn of_seed(seed: &SeedAddr, insecure_http: bool) -> Self {
         let (host, is_here) = match &seed.host {
             Host::Ip(ip) => (ip.to_string(), ip.to_canonical().is_loopback()),
@@ -79,7 +79,7 @@ impl ServerUrl {
         Self::of_host(!is_here && !insecure_http, host, seed.port)
     }
 
-    /// From its parts, which are what they should be.
+    /// A URL from parts that are already checked.
     pub(crate) fn of_host(tls: bool, host: String, port: u16) -> Self {
         Self { tls, host, port }
     }

@@ -1,4 +1,4 @@
-//! Opens the control channel: a WebSocket to a server. What is said on it is the business of [`crate::server::control`].
+//! Opens the control channel: a WebSocket to a server. [`crate::server::control`] carries the messages on it.
 //!
 //! A server that the node trusts by the cluster secret alone proves it here: both proofs travel in headers of the upgrade.
 

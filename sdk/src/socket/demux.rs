@@ -18,7 +18,7 @@ use super::paths::SyntheticAddr;
 /// One STUN message, copied out of the socket's buffer.
 #[derive(Debug, Clone)]
 pub(crate) struct StunDatagram {
-    /// On which socket.
+    /// The socket that received it.
     pub(crate) socket: Socket,
     /// Where it came from, as received: nothing is known about this address yet.
     pub(crate) source: SocketAddr,

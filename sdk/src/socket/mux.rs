@@ -146,8 +146,8 @@ impl Mux {
     /// Sends one datagram of the driver's, without waiting. With a `ttl` it gets no farther than so many routers.
     ///
     /// # Errors
-    /// What the system says, `WouldBlock` among it; `Unsupported` for IPv6 without IPv6; what the gate says. The
-    /// datagram is then lost, as any may be.
+    /// The operating system's error, `WouldBlock` included; `Unsupported` for IPv6 without IPv6; the gate's refusal. The datagram is then
+    /// lost, as any may be.
     pub(crate) fn send_to(&self, remote: SocketAddr, bytes: &[u8], ttl: Option<u8>) -> io::Result<()> {
         let remote = addr::unmap(remote);
         let family = self.family_of(remote).ok_or(io::ErrorKind::Unsupported)?;

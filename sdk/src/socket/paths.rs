@@ -82,7 +82,7 @@ struct Table {
     processes: HashMap<NodeId, u32>,
 }
 
-/// How a peer has gone.
+/// The way in which a peer has gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Departure {
     /// The peer's node has ended, and may come back.
@@ -192,7 +192,7 @@ impl PathTable {
         }
     }
 
-    /// Waits until this has been so for so long without a break.
+    /// Waits until the condition has held for `duration` without a break.
     async fn lasting(&self, duration: Duration, is_so: impl Fn() -> bool) {
         loop {
             self.until(&is_so).await;

@@ -47,7 +47,7 @@ pub(crate) struct PunchSockets {
 #[derive(Debug, Default)]
 struct Table {
     sockets: HashMap<u16, Extra>,
-    /// Which of them carries the data to a remote address.
+    /// The socket that carries the data to each remote address.
     carriers: HashMap<SocketAddr, u16>,
 }
 
@@ -101,7 +101,7 @@ impl PunchSockets {
     /// Sends a datagram of the driver's.
     ///
     /// # Errors
-    /// What the system or the gate says; `NotFound` for a socket that is closed.
+    /// The error of the operating system or the gate; `NotFound` for a socket that is closed.
     pub(crate) fn send_to(
         &self,
         number: u16,

@@ -1,4 +1,4 @@
-//! What a server says of itself on the LAN, and which interfaces are used for that.
+//! A server's announcement on the LAN, and the interfaces that are used for it.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -18,24 +18,24 @@ const MAX_CAPABILITIES: usize = 16;
 /// The version of the format.
 const FORM: u32 = 1;
 
-/// What a server says of itself on a LAN. Any machine there may send one, so a node has the server prove itself.
+/// A server's description of itself on a LAN. Any machine there may send one, so a node has the server prove itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     /// The version of the format.
     meetpoint: u32,
     /// The fingerprint of the server, or the id of the node.
     pub id: String,
-    /// Its name as a seed.
+    /// The server's name as a seed.
     pub name: String,
-    /// Its address; if there is none, the address that the announcement comes from.
+    /// The server's address; if there is none, the address that the announcement comes from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
     /// The port of its control channel.
     pub port: u16,
-    /// What it offers.
+    /// The server's capabilities.
     #[serde(default)]
     pub capabilities: Vec<String>,
-    /// Its software.
+    /// The version of the server's software.
     #[serde(default)]
     pub version: String,
 }
@@ -55,14 +55,14 @@ impl Announcement {
         }
     }
 
-    /// Its capabilities. At most 16 are announced.
+    /// Sets the server's capabilities. At most 16 are announced.
     #[must_use]
     pub fn capabilities(mut self, capabilities: impl IntoIterator<Item = String>) -> Self {
         self.capabilities = capabilities.into_iter().take(MAX_CAPABILITIES).collect();
         self
     }
 
-    /// Its address, if that is not the one that it announces itself from.
+    /// Sets the server's address, if that is not the one that it announces itself from.
     #[must_use]
     pub fn address(mut self, address: IpAddr) -> Self {
         self.address = Some(address);
@@ -86,8 +86,8 @@ const UNNAMED: &str = "server";
 /// Servers on the LAN are tried after those that the user named.
 const LAN_PRIORITY: u16 = 10;
 
-/// The name of a seed that somebody else has named, by rules of his own: what a name here can't have becomes a hyphen, and
-/// what is too long is left out. `None` if nothing of it is left.
+/// A valid seed name from a name that follows other rules: invalid characters become hyphens, and the excess length is cut off. `None` if
+/// nothing is left.
 pub(super) fn seed_name(given: &str) -> Option<SeedName> {
     let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let name: String = given

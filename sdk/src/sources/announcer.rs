@@ -25,10 +25,10 @@ pub enum AnnouncerError {
     /// The system refuses a socket.
     #[error("no multicast on this machine: {0}")]
     Io(io::Error),
-    /// It does not fit into a datagram.
+    /// The announcement does not fit into a datagram.
     #[error("the announcement has more than {MAX_LEN} bytes")]
     TooLong,
-    /// By mDNS.
+    /// The mDNS daemon has failed.
     #[cfg(feature = "mdns")]
     #[error("mDNS: {0}")]
     Mdns(mdns_sd::Error),

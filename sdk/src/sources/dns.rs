@@ -1,9 +1,9 @@
 //! The servers that a domain names by SRV records (RFC 2782).
 //!
-//! They are looked up again and again for as long as a node runs, because what a domain names at a node's start may be
-//! gone when the node needs it. A server that the domain does not name any more is withdrawn: the node does not go there
-//! again. A look-up that fails withdraws nothing, and neither does an answer without any record: a network that lies about
-//! names must not take a node's servers away. A domain that offers no server says so by a record with the target `.`.
+//! The records are looked up repeatedly for as long as a node runs, because the servers that a domain names at a node's start may be gone
+//! when the node needs them. A server that the domain does not name any more is withdrawn: the node does not go there again. A look-up that
+//! fails withdraws nothing, and neither does an answer without any record: a network that lies about names must not take a node's servers
+//! away. A domain that offers no server says so by a record with the target `.`.
 //!
 //! DNS proves nothing, so a server that is found this way has to be the domain's: its certificate is for the domain, or
 //! its key is one that was pinned (RFC 6125, section 6.4).
@@ -37,9 +37,9 @@ pub(crate) enum DomainError {
 /// The servers of one look-up, each with its weight, in the order in which they are to be tried.
 pub(crate) type Named = Vec<(FoundSeed, u16)>;
 
-/// The servers that the SRV records `_meetpoint._tcp.DOMAIN` name (RFC 2782), looked up again every five minutes, and every 15
-/// seconds while the node has no server. A server that they no longer name is not tried again. Their certificates have to be for the domain, or of a fingerprint that the
-/// node was given.
+/// The servers that the SRV records `_meetpoint._tcp.DOMAIN` name (RFC 2782), looked up again every five minutes, and every 15 seconds
+/// while the node has no server. A server that they no longer name is not tried again. Their certificates have to be for the domain, or of
+/// a fingerprint that the node was given.
 #[derive(Clone)]
 pub struct Dns {
     domain: String,

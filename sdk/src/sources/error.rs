@@ -11,10 +11,10 @@ use crate::server::url::{MAX_SERVERS, UrlError};
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ServerError {
-    /// None was given.
+    /// No server was given.
     #[error("no server: give a URL or a seed, NAME@HOST:PORT")]
     None,
-    /// More than a node can know.
+    /// More servers were given than a node can know.
     #[error("more than {MAX_SERVERS} servers")]
     TooMany,
     /// More sources than a node can have.
@@ -23,23 +23,23 @@ pub enum ServerError {
     /// Not a URL.
     #[error("rendezvous {}: {source}", without_passwords(given))]
     Url {
-        /// What was given.
+        /// The text that was given.
         given: String,
-        /// What is wrong with it.
+        /// The parse error.
         r#source: UrlError,
     },
     /// Not a seed.
     #[error("seed {}: {source}", without_passwords(given))]
     Seed {
-        /// What was given.
+        /// The text that was given.
         given: String,
-        /// Which part is missing or wrong.
+        /// The part that is missing or wrong.
         r#source: ParseSeedError,
     },
     /// Not a domain.
     #[error("seeds of {given}: not a DNS name")]
     Domain {
-        /// What was given.
+        /// The text that was given.
         given: String,
     },
 }

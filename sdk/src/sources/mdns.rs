@@ -74,7 +74,7 @@ impl Daemon {
 
 impl Drop for Daemon {
     fn drop(&mut self) {
-        // It may have ended before.
+        // The daemon may have ended before.
         let _ = self.0.shutdown();
     }
 }

@@ -1,6 +1,6 @@
 //! Prefers the servers that are near, by the time that a TCP connection takes. The others come after them.
 //!
-//! Only servers of equal rank are compared: who gives them weights wants the nodes spread by these.
+//! Only servers of equal rank are compared: an operator who gives them weights wants the nodes spread by these.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -33,13 +33,13 @@ pub(crate) enum Given {
 /// One server.
 #[derive(Debug, Clone)]
 pub(crate) struct Server {
-    /// Its name in messages.
+    /// The server's name in messages.
     pub(crate) label: String,
     pub(crate) url: ServerUrl,
     pub(crate) rank: ServerRank,
     /// As in `OpenOptions`.
     tls_name: Option<String>,
-    /// Its own fingerprint, besides those that any server may have.
+    /// The server's own fingerprint, besides those that any server may have.
     fingerprint: Option<Fingerprint>,
     /// The label of the source that names it; `None`: the user does.
     source: Option<String>,
@@ -48,9 +48,9 @@ pub(crate) struct Server {
 /// The servers that a node starts with.
 #[derive(Debug, Default)]
 pub(crate) struct Known {
-    /// Each once. Those that need no name server come first.
+    /// The servers, each once. Those that need no name server come first.
     pub(crate) servers: Vec<Server>,
-    /// Which domains could not be looked up, and why.
+    /// The domains that could not be looked up, each with the reason.
     pub(crate) failures: Vec<String>,
     /// The domains, to be looked up again while the node runs.
     pub(crate) domains: Vec<Arc<dyn SeedSource>>,
@@ -123,7 +123,7 @@ impl Server {
         Self { label, url, rank: ServerRank::default(), tls_name: None, fingerprint: None, source: None }
     }
 
-    /// One that a source names; `None` if that is no address of a server.
+    /// A server that a source names; `None` if the address is invalid.
     fn of_source(source: &str, seed: &FoundSeed, weight: u16, insecure_http: bool) -> Option<Self> {
         let FoundSeed { address, fingerprint, priority, tls_name } = seed;
         Some(Self {
@@ -164,7 +164,7 @@ pub(crate) struct Pool {
     egress: Arc<Egress>,
 }
 
-/// See [`Pool`].
+/// One server of a [`Pool`].
 struct Member {
     options: OpenOptions,
     /// The server's rank at each that names it: the user (`None`), or a source by its label. Empty once it was withdrawn.
@@ -402,7 +402,7 @@ mod tests {
             ("b", withdrawn("two"), Some((2, rank(5), false))),
             ("a", withdrawn("two"), Some((2, None, false))),
             ("a", withdrawn("two"), None),
-            // What the user has named stays, whoever withdraws it.
+            // A server that the user has named stays, whichever source withdraws it.
             ("a", found("user", 1), None),
             ("a", withdrawn("user"), None),
             // The node may be a member at the second one, so only the first one's number is free.

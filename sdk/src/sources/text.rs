@@ -24,22 +24,22 @@ const MAX_SEEDS: usize = 256;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SeedTextError {
-    /// It is in no encoding of text.
+    /// The bytes are in no known text encoding.
     #[error(transparent)]
     NotText(#[from] NotText),
     /// Neither kind of address.
     #[error("'{given}' is neither NAME@HOST:PORT nor a URL")]
     Address {
-        /// What was given.
+        /// The text that was given.
         given: String,
     },
-    /// What follows the address is neither a fingerprint nor a priority.
+    /// The text after the address is neither a fingerprint nor a priority.
     #[error("after the address comes a fingerprint, a priority, or both, and not '{given}'")]
     Rest {
-        /// What was given.
+        /// The text that was given.
         given: String,
     },
-    /// It looks like JSON and is not this.
+    /// The text begins like JSON, but is no valid list.
     #[error("not a list of servers: {0}")]
     Json(#[from] serde_json::Error),
 }

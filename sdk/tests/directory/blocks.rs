@@ -119,7 +119,7 @@ async fn a_holder_that_starts_anew_is_found_at_once() {
         }
         bob.kill().expect("SIGKILL");
     }
-    // One that ends by itself says so.
+    // A node that ends by itself says so.
     for run in ["dropped", "again"] {
         let key = folder.path().join("films.key");
         let bob = rig.builder("bob").key_file(key).start().await.expect("a member");

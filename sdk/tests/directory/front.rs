@@ -12,15 +12,15 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
-/// What nodes say of themselves meanwhile. It has no faults.
+/// The request by which nodes report on themselves meanwhile. No faults are injected into it.
 const ANNOUNCE: &str = "POST /v1/clusters/default/peers/announce ";
 
-/// What the directory does with a request, instead of answering it.
+/// A fault that the directory injects instead of answering a request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Fault {
     /// Closes the connection.
     Away,
-    /// Does what it says, and closes the connection.
+    /// Applies the request, and closes the connection.
     LosesAnswer,
     /// Answers by this status and does nothing.
     Status(u16),
@@ -28,7 +28,7 @@ pub(crate) enum Fault {
 
 #[derive(Default)]
 pub(crate) struct State {
-    /// Those of the next requests.
+    /// The faults for the next requests.
     pub(crate) faults: VecDeque<Fault>,
     /// The ids of all batches that came, and whose they were.
     pub(crate) batches: Vec<(NodeId, String)>,
@@ -46,7 +46,7 @@ struct Block {
     holders: Vec<NodeId>,
 }
 
-/// See the module.
+/// A proxy before a real server that answers the requests about blocks itself.
 pub(crate) struct Front {
     pub(crate) url: String,
     state: Arc<Mutex<State>>,

@@ -74,7 +74,7 @@ async fn a_batch_counts_once_whatever_happens_on_the_way() {
         directory.announce("films/a b", None).await.expect("it is said");
         flush(&alice).await.expect("it is taken");
     }
-    // That of what the node says of itself may be the second one.
+    // The node's report on itself may use a second connection.
     assert!(rig.front.state().connections <= connections + 1, "they stay open");
     directory.withdraw("films/a b").await.expect("it is said");
     flush(&alice).await.expect("it is taken");

@@ -1,4 +1,4 @@
-//! What a member has written down: how much there is, and what payments have reserved. It outlives the member.
+//! A member's ledger: the balance, and the amounts that payments have reserved. The file outlives the member.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -48,7 +48,7 @@ impl Book {
         self.pages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes it whole or not at all.
+    /// Changes the ledger atomically.
     fn write(&self, change: impl FnOnce(&mut Pages)) -> io::Result<()> {
         let mut pages = self.pages();
         change(&mut pages);

@@ -4,9 +4,10 @@
 //! cargo run -p meetpoint-cluster --features seed --example shop
 //! ```
 //!
-//! starts five members on this machine, and kills one of them every few seconds. A supervisor starts it again. Customers put goods into their
-//! carts, which are sessions, and pay, which is a transaction over two members. One member at a time leads the night shift. It ends with
-//! Ctrl-C, or after `SECONDS`, and then counts whether anything was lost. It prints where the dashboard is; see the page Members there.
+//! starts five members on this machine, and kills one of them every few seconds. A supervisor starts it again. Customers put goods into
+//! their carts, which are sessions, and pay, which is a transaction over two members. One member at a time leads the night shift. It ends
+//! with Ctrl-C, or after `SECONDS`, and then counts whether anything was lost. It prints where the dashboard is; see the page Members
+//! there.
 
 mod book;
 mod member;
@@ -32,7 +33,7 @@ const IN_DOUBT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time between two kills.
 const KILL_INTERVAL: Duration = Duration::from_secs(7);
 
-/// What the customers have seen.
+/// The sales as the customers have seen them.
 #[derive(Default)]
 struct Sales {
     carts: AtomicU64,
@@ -137,7 +138,7 @@ async fn shop(number: u64, owner: Cluster, sales: Arc<Sales>) {
         if sales.is_closed.load(Relaxed) {
             return;
         }
-        // To say twice how many things should be there does no harm.
+        // Setting the number of items is idempotent.
         let call = Call::new("cart", wanted.to_string()).key(name.clone()).repeatable();
         match owner.call_with(call).await.map(|answer| String::from_utf8_lossy(&answer).into_owned()) {
             Ok(before) if before == (wanted - 1).to_string() || before == wanted.to_string() => {
@@ -152,14 +153,14 @@ async fn shop(number: u64, owner: Cluster, sales: Arc<Sales>) {
         let payment = owner.transaction().add(seller, "shelf", "-1").add(cashier, "till", "1");
         match payment.within(Duration::from_secs(2)).commit().await {
             Ok(_) => sales.sold.fetch_add(1, Relaxed),
-            // It may be committed, and is counted in the end.
+            // The payment may be committed; the final count includes it.
             Err(TransactionError::Unknown(error)) => panic!("the owner is here: {error}"),
             Err(_) => sales.declined.fetch_add(1, Relaxed),
         };
     }
 }
 
-/// Prints how it goes, and what happens among the members.
+/// Prints the progress and the cluster's events.
 async fn report(owner: &Cluster, sales: &Sales) {
     let mut watch = owner.watch();
     let mut next = Instant::now();

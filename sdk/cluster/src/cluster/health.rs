@@ -20,8 +20,8 @@ impl Cluster {
         self.why_unreachable(member).map_or(path.clone(), |why| format!("{why}; {path}"))
     }
 
-    /// Why messages don't reach a member, by its name or id, in words: it is dead, cut off, has left, or no connection can be made. `None` if
-    /// nothing is known to be wrong with it, or if there was none of this name.
+    /// Why messages don't reach a member, by its name or id, in words: it is dead, cut off, has left, or no connection can be made. `None`
+    /// if nothing is known to be wrong with it, or if there was none of this name.
     #[must_use]
     pub fn why_unreachable(&self, member: &str) -> Option<String> {
         let machine = self.core().machine();
@@ -90,7 +90,7 @@ impl Cluster {
         problems
     }
 
-    /// Counts a look at the health by `/health`.
+    /// Counts a request for `/health`.
     #[cfg(feature = "http")]
     pub(crate) fn health_checked(&self, is_healthy: bool) {
         self.0.health.checked(is_healthy);

@@ -1,4 +1,4 @@
-//! Leases and leader election, which the server decides. They are those of the node below.
+//! Leases and leader election. The server decides them; the member uses its node's leases.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -11,7 +11,8 @@ use super::Cluster;
 const LEADER_TTL: Duration = Duration::from_secs(10);
 
 impl Cluster {
-    /// Takes a lease: a name that no other member holds at the same time. Waits until it is free. See [`Node::lease`](meetpoint::Node::lease).
+    /// Takes a lease: a name that no other member holds at the same time. Waits until it is free. See
+    /// [`Node::lease`](meetpoint::Node::lease).
     ///
     /// # Errors
     /// [`LeaseError`]; then this member does not hold it.

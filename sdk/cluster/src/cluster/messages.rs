@@ -17,7 +17,7 @@ use crate::messages::{
     SendError, SharedState, Streams, Subscription, TopicMessage, TransferError, from_bytes,
 };
 
-/// Handlers of one name at the same time.
+/// The maximum number of concurrent handlers for one name.
 const MAX_HANDLERS: usize = 100;
 
 impl Cluster {
@@ -74,8 +74,8 @@ impl Cluster {
         self.messenger().receive(name)
     }
 
-    /// Has requests and messages of this name handled, up to 100 at the same time. A handler ends early when nobody waits for its answer
-    /// any more.
+    /// Runs a handler for requests and messages of this name, up to 100 concurrently. A handler is cancelled when nobody waits for its
+    /// answer any more. A panic ends only that handler.
     ///
     /// # Errors
     /// [`NameInUse`].
@@ -107,7 +107,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Asks with a value that serde knows, and gets one.
+    /// Sends a request and receives its answer as values that serde encodes.
     ///
     /// # Errors
     /// [`RequestError`].

@@ -12,11 +12,11 @@ use crate::member::{Member, State};
 use crate::messages::{Message, NotSent, REQUEST_TIMEOUT, RequestError, SendError};
 use crate::seeds;
 
-/// Timeout for a member to leave. It needs up to ten seconds to hand over its sessions, and as many for its messages.
+/// Timeout for a member to leave. A member needs up to ten seconds to hand over its sessions, and as long for its messages.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Why there is nothing that would make a program a member.
+/// Why [`Cluster::add_node`] can't give the settings for a new member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum AddError {
@@ -28,7 +28,7 @@ pub enum AddError {
     NoSeed,
 }
 
-/// Why a member was not taken out.
+/// Why a member was not removed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RemoveError {
@@ -66,8 +66,8 @@ impl Cluster {
     }
 
     /// Has a member leave for good, and waits until it has: it hands over its sessions, finishes what it has begun, and says goodbye. Its
-    /// program has to wait for [`Cluster::ending_requested`]. A dead member is no longer counted for the majority; should it come back all the
-    /// same, it is a member again.
+    /// program has to wait for [`Cluster::ending_requested`]. A dead member is no longer counted for the majority; should it come back all
+    /// the same, it is a member again.
     ///
     /// # Errors
     /// [`RemoveError`].

@@ -1,7 +1,7 @@
 //! Restarting members one after the other, while the others do their work.
 //!
-//! A member is asked to restart. Its program ends in order, which hands its work over, and whatever supervises it (systemd, Docker, Kubernetes)
-//! starts it again. Only then it is the next one's turn.
+//! A member is asked to restart. Its program ends in order, which hands its work over, and whatever supervises it (systemd, Docker,
+//! Kubernetes) starts it again. Only then it is the next one's turn.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,11 +17,11 @@ use crate::health::Problem;
 use crate::member::{Member, State};
 use crate::messages::{Message, NameInUse, REQUEST_TIMEOUT, RequestError};
 
-/// The request that a member end.
+/// The name of the request that asks a member to end.
 pub(crate) const ENDING: &str = "cluster:end";
 /// Timeout for a member to end and be back, unless the program sets another one.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
-/// Time between two looks whether a member is back.
+/// Interval between two checks whether a member is back.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A rolling restart that is about to begin. Made by [`Cluster::rolling_restart`].
@@ -39,7 +39,7 @@ pub struct RollingRestart {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Ending {
-    /// Its supervisor should start it again.
+    /// The program's supervisor should start it again.
     Restart,
     /// The member is not needed any more.
     Leave,
@@ -53,9 +53,9 @@ pub enum RestartStep {
     Asked(String),
     /// A member is back, and offers what it did before.
     Back {
-        /// Its name.
+        /// The member's name.
         member: String,
-        /// From the request on.
+        /// The time since the request.
         after: Duration,
     },
     /// This member was the last one to be asked. It restarts now.
@@ -72,9 +72,9 @@ pub enum RestartError {
     /// A member does not restart.
     #[error("{member} was not restarted: {error}. Does its program wait for Cluster::ending_requested?")]
     Refused {
-        /// Its name.
+        /// The member's name.
         member: String,
-        /// Why.
+        /// The error of the request.
         error: RequestError,
     },
     /// A member has not come back.
@@ -82,11 +82,11 @@ pub enum RestartError {
         "{member} was asked to restart and is not back after {after:?}: it is {state}. Look at its log, and whether its supervisor starts it again"
     )]
     NotBack {
-        /// Its name.
+        /// The member's name.
         member: String,
-        /// So long was waited.
+        /// The time that was waited.
         after: Duration,
-        /// How it is.
+        /// The member's state.
         state: &'static str,
     },
 }
@@ -124,7 +124,7 @@ impl Cluster {
 }
 
 impl RollingRestart {
-    /// So many members may be away at the same time; one if it is not set.
+    /// The number of members that may be away at the same time; one if not set.
     pub fn max_unavailable(self, members: usize) -> Self {
         Self { max_unavailable: members.max(1), ..self }
     }
@@ -144,7 +144,7 @@ impl RollingRestart {
         Self { patience, ..self }
     }
 
-    /// Does it, and tells each step.
+    /// Runs the restart, and reports each step to the callback.
     ///
     /// # Errors
     /// [`RestartError`].
@@ -210,7 +210,7 @@ fn has_tag(member: &Member, tag: &str) -> bool {
 /// Waits until a member was started anew, and does for the others what it did before.
 async fn is_back(cluster: Cluster, before: Member, patience: Duration) -> Result<RestartStep, RestartError> {
     let begun = Instant::now();
-    // Its clock may have been set meanwhile. Those that have left are earlier ones.
+    // The member's clock may have been set meanwhile. Processes that have left are earlier ones.
     let is_another = |member: &Member| {
         member.name == before.name
             && member.state != State::Left

@@ -35,8 +35,8 @@ impl Cluster {
         self.0.services.call(self.core(), &call).await
     }
 
-    /// Calls with a value that serde knows, and gets one. The service's handler reads it by [`Received::decode`](crate::Received::decode), or is
-    /// one of [`Service::serve_as`](crate::Service::serve_as).
+    /// Calls with a value that serde knows, and gets one. The service's handler reads it by [`Received::decode`](crate::Received::decode),
+    /// or is one of [`Service::serve_as`](crate::Service::serve_as).
     ///
     /// # Errors
     /// [`CallError`].
@@ -49,12 +49,12 @@ impl Cluster {
         Ok(from_bytes(&answer).map_err(RequestError::from)?)
     }
 
-    /// How members for calls are picked from now on, for all services that this member calls.
+    /// Sets how this member picks the target of a call, for all services.
     pub fn set_routing_strategy(&self, strategy: Strategy) {
         self.0.services.set_strategy(strategy);
     }
 
-    /// Where calls went so far.
+    /// Counters of this member's calls.
     #[must_use]
     pub fn service_counters(&self) -> ServiceCounters {
         self.0.services.counters()
@@ -82,7 +82,7 @@ pub struct Service {
 }
 
 impl Service {
-    /// So many calls at the same time; 100 if not set. Further ones are refused at once, and their callers ask another member.
+    /// The maximum number of concurrent calls; 100 if not set. Further calls are refused at once, and their callers ask another member.
     pub fn limit(mut self, calls: usize) -> Self {
         self.offering.limit = calls.max(1);
         self
@@ -95,7 +95,8 @@ impl Service {
         self
     }
 
-    /// Has calls handled as long as this member runs. The handler gives the answer. It ends early when nobody waits for that any more.
+    /// Runs a handler for calls as long as this member runs. The handler returns the answer. It is cancelled when nobody waits for the
+    /// answer any more.
     ///
     /// # Errors
     /// [`OfferError`]; then nothing is offered.
@@ -112,7 +113,7 @@ impl Service {
         .await
     }
 
-    /// Has calls handled whose question and answer are values that serde knows, for callers that use [`Cluster::call_as`].
+    /// Runs a handler whose question and answer are values that serde encodes, for callers that use [`Cluster::call_as`].
     ///
     /// # Errors
     /// [`OfferError`]; then nothing is offered.
@@ -134,8 +135,8 @@ impl Service {
         .await
     }
 
-    /// Has calls handled by a handler that can fail. The caller gets the text of its error, as [`RequestError::Failed`](crate::RequestError::Failed),
-    /// and no other member is asked.
+    /// Runs a handler that can fail. The caller gets the text of its error, as [`RequestError::Failed`](crate::RequestError::Failed), and
+    /// no other member is asked.
     ///
     /// # Errors
     /// [`OfferError`]; then nothing is offered.

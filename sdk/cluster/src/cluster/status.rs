@@ -1,21 +1,21 @@
-//! How the members are, as this one sees them.
+//! The status of the cluster and its members, as this member sees it.
 
 use meetpoint_cluster_machine::{Counters, Standing};
 
 use super::Cluster;
 use crate::member::{Member, State};
 
-/// How a member and its cluster are.
+/// A summary of a member's state and of its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Status {
-    /// How this member is.
+    /// This member's state.
     pub state: State,
     /// Members that answer, this one included.
     pub alive: usize,
-    /// Members that don't, and may be dead.
+    /// Members that don't answer, and may be dead.
     pub suspect: usize,
-    /// Members that have not for too long.
+    /// Members that have not answered for too long.
     pub dead: usize,
     /// This side of the cluster may go on ([`Cluster::has_quorum`]).
     pub has_quorum: bool,
@@ -32,7 +32,7 @@ impl Status {
 }
 
 impl Cluster {
-    /// How this member and its cluster are.
+    /// A summary of this member's state and of its cluster.
     #[must_use]
     pub fn status(&self) -> Status {
         let own = self.core().own_state();

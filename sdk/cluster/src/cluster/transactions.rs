@@ -49,8 +49,8 @@ impl Transaction {
         Self { within, ..self }
     }
 
-    /// Does all parts, or none. When this returns, the transaction is committed, also if a member is lost now. Participants that are not there
-    /// do their parts when they are back.
+    /// Does all parts, or none. When this returns, the transaction is committed, also if a member is lost now. Participants that are not
+    /// there do their parts when they are back.
     ///
     /// # Errors
     /// [`TransactionError`]. Only after [`TransactionError::Unknown`] it may be committed.

@@ -15,7 +15,7 @@ impl Cluster {
     /// with the reason.
     #[must_use]
     pub fn watch(&self) -> Watch {
-        // Subscribed first: what happens in between is told twice rather than not at all.
+        // Subscribe first: an event in between is reported twice rather than not at all.
         let events = Reader::new(self.0.core.events());
         Watch { end_reason: self.0.core.end_reason(), events, members: self.members() }
     }

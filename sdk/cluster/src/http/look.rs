@@ -1,4 +1,4 @@
-//! How the member is, and whom it sees.
+//! Routes for a member's health, status, members and events, and for stopping and restarting members.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -101,7 +101,7 @@ async fn restart(Here(cluster): Here, wanted: Bytes) -> Response {
     reply::lines(unfold(told, async |mut told| told.recv().await.map(|step| (step, told))))
 }
 
-/// Its program sees the end of the events, and ends the rest.
+/// Says goodbye to the members. The program sees the end of the events, and stops the rest.
 async fn leave(Here(cluster): Here) -> Json<Value> {
     cluster.say_goodbye().await;
     Json(reply::status(&cluster.status()))

@@ -1,4 +1,4 @@
-//! How scripts take messages and answer requests.
+//! Routes by which scripts receive messages and answer requests.
 //!
 //! A message is on its way to a script for as long as nobody has read it from the connection, and what a script has read when it ends is
 //! gone with it. So a script says by `/taken` when it has a message, and only then the sender hears that it was taken. The next message
@@ -41,7 +41,7 @@ pub(super) fn routes() -> Router<Weak<Inner>> {
 #[derive(Deserialize)]
 struct Incoming {
     name: String,
-    /// The script answers requests by `/answer`. Those of others fail at once.
+    /// The script answers requests by `/answer`. Requests to other scripts fail at once.
     #[serde(default)]
     answers: bool,
     /// The script says by `/taken` what it has. To one of an earlier release all that is sent counts as taken.
@@ -214,7 +214,7 @@ impl Drop for Script {
         });
         // There is one at most.
         sent.into_iter().for_each(|(_, sent)| self.mailbox.give_back(sent.held));
-        // Their senders are told, for which the lock has to be free.
+        // Dropping the requests notifies their senders, which needs the lock.
         drop(requests);
     }
 }

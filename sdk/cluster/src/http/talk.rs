@@ -1,4 +1,5 @@
-//! The member's messages, for scripts: a payload is the body of a request or an answer, all else is in the query.
+//! Routes by which scripts send messages and use topics and shared state. A payload is the body of a request or an answer; everything else
+//! is in the query.
 
 use std::error::Error;
 use std::sync::Weak;
@@ -32,7 +33,7 @@ pub(super) fn routes() -> Router<Weak<Inner>> {
         .layer(DefaultBodyLimit::max(MAX_PAYLOAD_LEN))
 }
 
-/// Why the member could not do it, in words.
+/// The reason why an operation failed, as text for the script.
 pub(super) struct Failure(String);
 
 impl<E: Error> From<E> for Failure {

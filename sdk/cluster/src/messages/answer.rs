@@ -1,4 +1,4 @@
-//! Requests: who waits for an answer, here and at other members.
+//! Requests: the pending ones of this member, and those of other members that it is answering.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ use super::{Begun, Messenger};
 /// Bytes that an answer may have besides the program's payload: a service adds how much its member has to do.
 const MAX_ENVELOPE_LEN: usize = 64;
 
-/// An answer is too long for a message. Whoever waits for it is told so.
+/// An answer is too long for a message. The requester is told so.
 #[derive(Debug, Error)]
 #[error("the answer has {0} bytes, and {MAX_PAYLOAD_LEN} is the limit: send it in parts, or as a stream")]
 pub(super) struct AnswerTooLong(usize);
@@ -172,7 +172,8 @@ impl Answer {
         Ok(())
     }
 
-    /// The request fails for this reason. Whoever does not know such an answer learns by the next one that there is none.
+    /// Fails the request with this reason. An earlier release does not know this kind of answer, and learns from the next one that there is
+    /// none.
     pub(super) fn fail(self, reason: String) {
         let mut reason = Bytes::from(reason);
         reason.truncate(MAX_PAYLOAD_LEN);

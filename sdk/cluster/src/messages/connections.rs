@@ -80,7 +80,7 @@ impl Connections {
         Ok(shared)
     }
 
-    /// Those that are open. One that is being opened does not count yet.
+    /// The open connections. A connection that is being opened does not count yet.
     fn open(&self) -> Vec<Arc<Shared>> {
         let is_open = |shared: &Arc<Shared>| shared.connection.close_reason().is_none();
         let open = |slot: &Slot| slot.try_lock().ok()?.as_ref().filter(|shared| is_open(shared)).cloned();
@@ -129,8 +129,8 @@ impl Connections {
         }
     }
 
-    /// Ends what there is to a member that is gone, or was started anew. One that is being opened ends later: who is gone may take long to
-    /// be given up, and other members are waited for meanwhile.
+    /// Closes the connections to a member that is gone or was restarted. This happens in a task, because a connect to a lost member may
+    /// take long to fail and must not delay the handling of other members.
     pub(super) fn close(&self, messenger: &Messenger, peer: NodeId) {
         self.missing.lock().remove(&peer);
         for is_low in [false, true] {

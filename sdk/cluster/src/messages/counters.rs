@@ -10,17 +10,17 @@ use super::message::Priority;
 pub struct MessageCounters {
     /// Messages sent, each counted once.
     pub sent: [u64; 4],
-    /// Bytes of their payloads.
+    /// Payload bytes of the sent messages.
     pub sent_bytes: [u64; 4],
     /// Messages received.
     pub received: [u64; 4],
-    /// Bytes of their payloads.
+    /// Payload bytes of the received messages.
     pub received_bytes: [u64; 4],
     /// Messages that other programs have not taken yet.
     pub waiting: [usize; 4],
     /// Connections for messages.
     pub active_connections: usize,
-    /// Those that could not be opened.
+    /// Connections that could not be opened.
     pub connection_errors: u64,
     /// Streams that were lost, or could not be opened: what was not taken is sent again.
     pub retries: u64,

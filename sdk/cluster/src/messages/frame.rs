@@ -52,7 +52,7 @@ pub(super) struct Welcome {
 /// The outcome of messages.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Notice {
-    /// The program has taken them.
+    /// The program has taken the messages with these numbers.
     Taken(Vec<u64>),
     /// The receiver does not take it.
     Refused { number: u64, refusal: Refusal },

@@ -1,4 +1,4 @@
-//! Topics and shared state among neighbours: feeds the two machines, and gives programs what comes of them.
+//! Topics and shared state among neighbours: feeds the two machines, and passes their outputs to the program.
 
 use std::collections::{BTreeSet, HashMap};
 use std::pin::Pin;
@@ -62,7 +62,7 @@ pub(crate) struct Gossip {
     topics: Mutex<Topics>,
     state: Mutex<SharedState>,
     neighbours: Mutex<BTreeSet<NodeId>>,
-    /// Those of them with whom the shared state was not compared yet.
+    /// The neighbours with which the shared state has not been compared yet.
     fresh: Mutex<BTreeSet<NodeId>>,
     subscribers: Mutex<HashMap<String, broadcast::Sender<TopicMessage>>>,
     changes: Mutex<broadcast::Sender<StateChange>>,
@@ -96,7 +96,7 @@ impl Gossip {
         self.wake.notify_one();
     }
 
-    /// Asks for what does not come, and compares the shared state, with a new neighbour at once.
+    /// Requests missing messages, and compares the shared state with neighbours; with a new neighbour at once.
     pub(crate) async fn run(self: Arc<Self>, messenger: Messenger) {
         let mut compare = interval(COMPARE_INTERVAL);
         compare.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -138,7 +138,7 @@ impl Gossip {
         }
     }
 
-    /// A neighbour says something.
+    /// Handles a neighbour's message.
     pub(crate) fn heard(&self, messenger: &Messenger, from: NodeId, payload: &[u8]) {
         let Ok((talk, _)) = postcard::take_from_bytes::<Talk>(payload) else { return };
         match talk {

@@ -1,4 +1,4 @@
-//! Where a program takes messages of one name, and how their senders learn that it has.
+//! Mailboxes, from which a program takes the messages of one name, and the receipts for their senders.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -76,12 +76,12 @@ impl Drop for Receipt {
 pub(super) struct Delivery {
     pub(super) received: Received,
     pub(super) receipt: Receipt,
-    /// Of the memory for messages that wait.
+    /// The message's share of the memory for waiting messages.
     pub(super) _room: OwnedSemaphorePermit,
 }
 
-/// Messages of one name, also as a [`Stream`]. Made by [`Cluster::receive`](crate::Cluster::receive). When it is dropped, messages that wait
-/// in it, and later ones, wait five seconds for the next one of its name. Then they are refused.
+/// Messages of one name, also as a [`Stream`]. Made by [`Cluster::receive`](crate::Cluster::receive). When it is dropped, messages that
+/// wait in it, and later ones, wait five seconds for the next one of its name. Then they are refused.
 #[derive(Debug)]
 pub struct Mailbox(Queue<Delivery>);
 

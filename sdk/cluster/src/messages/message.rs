@@ -19,7 +19,7 @@ pub const MAX_NAME_LEN: usize = 255;
 /// The longest payload of a message, in bytes.
 pub const MAX_PAYLOAD_LEN: usize = 16 << 20;
 
-/// Which messages go first.
+/// The priority of a message. Messages of a higher priority go first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[repr(u8)]
@@ -39,9 +39,9 @@ impl Priority {
     const ALL: [Self; 4] = [Self::Low, Self::Normal, Self::High, Self::Critical];
 }
 
-/// Which stream a message takes. Messages wait until the program takes them, and all behind them on the stream wait too. Answers and
-/// gossip wait for no program, so they have streams of their own: else a program that waits for an answer before it takes
-/// another message could wait for ever.
+/// The stream that a message takes. Messages wait until the program takes them, and all behind them on the stream wait too. Answers and
+/// gossip wait for no program, so they have streams of their own: else a program that waits for an answer before it takes another message
+/// could wait for ever.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Lane {
     pub(super) priority: Priority,
@@ -156,7 +156,7 @@ impl Received {
         self.answer.as_ref().map(Answer::cancelled).unwrap_or_default()
     }
 
-    /// The way to answer, for whoever does that in the handler's place. This is no request any more.
+    /// Moves the right to answer into a new value, for code that answers in the handler's place. `self` is no request afterwards.
     pub(crate) fn take_reply(&mut self) -> Self {
         let (from_name, name) = (self.from_name.clone(), self.name.clone());
         let (answer, trace) = (self.answer.take(), self.trace.clone());
@@ -211,11 +211,11 @@ pub(crate) fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecEr
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// Its program does not receive messages of this name.
+    /// The receiver's program does not receive messages of this name.
     NoReceiver,
-    /// Its software is older and does not know this kind of message.
+    /// The receiver's software is older and does not know this kind of message.
     Unsupported,
-    /// Its program does not allow this member to send messages of this name.
+    /// The receiver's program does not allow this member to send messages of this name.
     NotAllowed,
     /// The member is about to leave the cluster.
     Leaving,
@@ -251,7 +251,7 @@ pub enum NotSent {
         /// Bytes of its payload.
         len: usize,
     },
-    /// As much waits for the member as may.
+    /// The queue of messages to the member is full.
     #[error("too many messages wait for the member")]
     Full,
     /// This member has left.

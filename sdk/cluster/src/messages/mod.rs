@@ -1,16 +1,16 @@
 //! Messages and requests between members.
 //!
-//! * `message`: what programs send and get, and the errors.
+//! * `message`: the types that programs send and receive, and the errors.
 //! * `mailbox`: where a program takes messages of one name.
 //! * `sender`, `receiver`: the two ends of a stream. Which message is sent again, and which came before, is decided in
 //!   `meetpoint_cluster_machine` (`delivery`).
 //! * `answer`: requests.
-//! * `connections`: what the streams are on.
-//! * `transfer`: streams for what is longer than a message.
+//! * `connections`: the QUIC connections that carry the streams.
+//! * `transfer`: streams for data that is longer than a message.
 //! * `gossip`: topics and shared state.
 //! * `names`, `rules`: which names the program takes, and from whom.
 //! * `counters`: for metrics. `trace`: OpenTelemetry's context.
-//! * `frame`: the bytes.
+//! * `frame`: the wire format.
 //!
 //! A message stays with its sender until the other program has taken it, so a slow receiver slows its senders down, and nobody's
 //! memory fills.
@@ -74,13 +74,14 @@ pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RECEIVED_LEN: usize = 64 << 20;
 /// How long a member that stops waits for what it has begun.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time between two looks at what is left.
+/// Interval between two checks whether a drain is complete.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Streams come and go, and their inbox stays.
+/// The inbox of one lane of a peer. It outlives the lane's streams.
 type SharedInbox = Arc<Mutex<Inbox>>;
 
-/// Counts, by its clones, what a member that stops waits for: messages, answers, streams. Gossip is repaired by others.
+/// A guard for work that a stopping member waits for: messages, answers, streams. Its clones are the count. Gossip has none, because others
+/// repair it.
 type Begun = Arc<()>;
 
 /// The messages of one member. Clones are the same.
@@ -169,7 +170,7 @@ impl Messenger {
         self.0.is_leaving.load(Relaxed)
     }
 
-    /// For what has to be done before the member stops, as long as it is not.
+    /// A guard that delays [`Messenger::drain`] as long as it is held.
     fn begun(&self) -> Begun {
         self.0.begun.clone()
     }
@@ -193,7 +194,7 @@ impl Messenger {
         counters
     }
 
-    /// Ends all tasks. What was not taken is lost.
+    /// Cancels all tasks. Messages that were not taken are lost.
     pub(crate) fn stop(&self) {
         self.0.tasks.cancel();
         self.0.mailboxes.close();
@@ -325,7 +326,7 @@ impl Messenger {
         }
     }
 
-    /// The living member that a text means. Of two with one name, of which one has crashed, it is the one that answers.
+    /// Finds a living member by name or id. If two have the name, because one of them has crashed, the one that answers is preferred.
     pub(crate) fn find(&self, member: &str) -> Result<NodeId, NotSent> {
         self.check_running()?;
         let members = self.0.members.lock();
@@ -519,7 +520,7 @@ async fn follow(messenger: Messenger, mut events: broadcast::Receiver<Event>) {
             }
             Ok(_) => {}
             Err(broadcast::error::RecvError::Lagged(_)) => {
-                // Some of them may have been told in what was missed.
+                // The missed events may have reported members as gone.
                 let peers: BTreeSet<NodeId> =
                     messenger.0.senders.lock().keys().map(|(peer, _)| *peer).collect();
                 for peer in peers.into_iter().filter(|peer| messenger.is_gone(peer)) {

@@ -1,7 +1,7 @@
-//! Queues of what has come for the program: one for each name.
+//! Queues of incoming messages and streams, one for each name.
 //!
-//! A program registers its receivers one after the other, and a script that takes one message at a time comes back for the next one. So what
-//! comes meanwhile waits for [`RECEIVER_TIMEOUT`]: after the member's start, and after a receiver has gone. At any other time a name
+//! A program registers its receivers one after the other, and a script that takes one message at a time comes back for the next one. So
+//! what comes meanwhile waits for [`RECEIVER_TIMEOUT`]: after the member's start, and after a receiver has gone. At any other time a name
 //! without a receiver is a mistake, and its sender is told at once.
 
 use std::collections::hash_map::Entry;
@@ -53,7 +53,7 @@ struct Items<T> {
 }
 
 impl<T> Items<T> {
-    /// Nothing, for ever.
+    /// An empty queue that is closed.
     fn none() -> Self {
         Self { returned: VecDeque::new(), items: mpsc::channel(1).1 }
     }
@@ -164,7 +164,7 @@ impl<T> Names<T> {
             Some(queues) => queues.extract_if(|_, queue| is_over(queue)).map(|(_, queue)| queue).collect(),
             None => Vec::new(),
         };
-        // Their senders are told, for which the lock has to be free.
+        // Dropping the items notifies their senders, which needs the lock.
         drop(dropped);
     }
 
@@ -223,7 +223,7 @@ impl<T> Drop for Queue<T> {
                 queue.unclaimed = items.take().map(|items| (items, until));
             }
         }
-        // Their senders are told, for which the lock has to be free.
+        // Dropping the items notifies their senders, which needs the lock.
         drop(items);
         self.names.changed.notify_waiters();
     }

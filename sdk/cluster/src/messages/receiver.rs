@@ -20,7 +20,7 @@ use super::message::{Lane, Priority, Received, Refusal, RequestError};
 use super::trace::Trace;
 use super::{Messenger, transfer};
 
-/// Outcomes told at once.
+/// The maximum number of outcomes in one notice.
 const MAX_TOLD: usize = 1_024;
 
 pub(super) async fn receive(messenger: Messenger, shared: Arc<Shared>, stream: (SendStream, RecvStream)) {

@@ -1,4 +1,4 @@
-//! Which members may send messages and requests of which names.
+//! Access rules: the members that may send messages and requests of a name.
 
 use std::fmt;
 use std::sync::Arc;

@@ -109,9 +109,9 @@ impl Sender {
         self.state.lock().outbox.withdraw(|message| message.request == Some(request)).is_some()
     }
 
-    /// The stream is lost, or there was none. Gives the messages that are given up: those that have seen too many losses, and requests if no path
-    /// to the member was found, since whoever asks wants to know that soon.
-    fn lost(&self, error: &Lost) -> Vec<(Outgoing, DeliveryOutcome)> {
+    /// Handles a stream that was lost or could not be opened. Returns the messages that are given up: those that have seen too many losses,
+    /// and requests if no path to the member was found, since a requester wants to know that soon.
+    fn lost(&self, error: &Lost) -> Vec<(Outgoing, Fate)> {
         let outbox = &mut self.state.lock().outbox;
         let mut given_up = outbox.lost(MAX_LOSSES);
         if matches!(error, Lost::Connect(ConnectError::Refused(refusal)) if refusal.code == Code::NoPath) {

@@ -43,7 +43,7 @@ impl Trace {
 
 #[cfg(feature = "opentelemetry")]
 impl Trace {
-    /// That of the caller.
+    /// The caller's context.
     pub(super) fn current() -> Self {
         let mut fields = HashMap::new();
         global::get_text_map_propagator(|propagator| propagator.inject(&mut fields));
@@ -67,7 +67,7 @@ impl Trace {
         })
     }
 
-    /// Has a handler run with it.
+    /// Runs a handler within this context.
     pub(crate) fn carry<F>(self, handle: impl FnOnce() -> F) -> WithContext<F> {
         let context = self.context();
         let handled = {

@@ -1,4 +1,4 @@
-//! Streams for what is longer than a message: a file, a backup, a video.
+//! Streams for data that is longer than a message: a file, a backup, a video.
 //!
 //! Each has a QUIC stream of its own on the connection for low priority. The receiver's program reads at its own pace, and its sender is
 //! slowed down to that.
@@ -112,7 +112,7 @@ pub(super) async fn receive(
     Ok(())
 }
 
-/// Waits for the other side's word.
+/// Waits for the receiver's confirmation.
 async fn agreed(reader: &mut Reader) -> Result<(), SendError> {
     match reader.next_as().await {
         Ok(Notice::Taken(_)) => Ok(()),

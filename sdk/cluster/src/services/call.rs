@@ -142,7 +142,7 @@ impl Services {
                     attempt.outcome = Outcome::Overloaded;
                     CallError::Overloaded(call.service.clone())
                 }
-                // That is an answer too, and all members would give the same.
+                // An error of the handler is an answer too, and all members would give the same.
                 Err(error @ RequestError::Failed(_)) => return Err(error.into()),
                 Err(error @ RequestError::TaskFailed(_)) => return Err(error.into()),
                 Err(error) => {
@@ -166,12 +166,12 @@ impl Services {
         };
     }
 
-    /// How members for calls are picked from now on.
+    /// Sets how the target of a call is picked.
     pub(crate) fn set_strategy(&self, strategy: Strategy) {
         *self.strategy.write() = Arc::new(strategy);
     }
 
-    /// Where calls went so far.
+    /// Counters of this member's calls.
     pub(crate) fn counters(&self) -> ServiceCounters {
         let Services { counters, offered, .. } = self;
         let offered = offered.lock();

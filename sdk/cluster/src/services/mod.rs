@@ -1,4 +1,4 @@
-//! Services: what several members can do, and who of them is asked.
+//! Services: calls that any of several members can answer, and their routing.
 //!
 //! A member that offers a service says so in its metadata, so everybody knows who does. The caller picks one of them; how is decided in
 //! `meetpoint_cluster_machine` (`routing`). An answer tells how much its member has to do.
@@ -127,7 +127,7 @@ impl Services {
         let _ = self.silent.subscribe().wait_for(|silent| silent.contains(&member)).await;
     }
 
-    /// So many members share the calls with this key.
+    /// The number of members that share the calls with this key.
     fn shared_by(&self, service: &str, key: &Bytes) -> u8 {
         let hotspots = self.hotspots.read();
         if hotspots.is_empty() {
@@ -137,7 +137,7 @@ impl Services {
         known.filter(|(_, until)| Instant::now() < *until).map_or(1, |(members, _)| *members)
     }
 
-    /// A member says that so many should share them.
+    /// Notes that a member wants the calls with this key shared by so many members.
     fn share(&self, service: &str, key: &Bytes, members: u8) {
         let mut hotspots = self.hotspots.write();
         let now = Instant::now();
@@ -168,7 +168,7 @@ impl Services {
         routers.entry(service.to_owned()).or_insert(router).clone()
     }
 
-    /// Has calls go to the members that are there, until this one ends.
+    /// Keeps the routers up to date with the members, until this member ends.
     pub(crate) async fn follow(self: Arc<Self>, core: Weak<Core>, mut events: broadcast::Receiver<Event>) {
         loop {
             match events.recv().await {

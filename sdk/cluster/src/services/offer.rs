@@ -32,7 +32,7 @@ pub(crate) struct Offering {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OfferedService {
-    /// Its name.
+    /// The service's name.
     pub name: String,
     /// Calls that the member is working on.
     pub in_flight: usize,
@@ -46,7 +46,7 @@ pub struct OfferedService {
     pub busy: Duration,
 }
 
-/// Where the calls of a service are handled.
+/// Runs the handler of one service, and counts its calls.
 #[derive(Debug)]
 pub(super) struct Dispatcher {
     name: String,

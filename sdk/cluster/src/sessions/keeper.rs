@@ -37,11 +37,11 @@ const LEAVING: &str = "leaving";
 const MAX_LETTERS_LEN: usize = 4 << 20;
 /// Members that have greeted this one, before those are forgotten that are no members any more.
 const MAX_GREETED: usize = 4_096;
-/// Time between a change of the members and the next look at them, since they often come or change together.
+/// Delay between a change of the members and the next reading of them, since they often come or change together.
 const SETTLE_DELAY: Duration = Duration::from_millis(20);
 /// Timeout for others to say whether they keep sessions.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a member that leaves tries to hand over its sessions, and between two looks at what is left.
+/// Timeout for a leaving member to hand over its sessions, and the interval between two checks of what is left.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -328,7 +328,7 @@ impl Keeper {
                     machine.handle(Instant::now(), from, letter);
                 }
             }),
-            // Of a newer program.
+            // A message of a newer release.
             Err(_) => {}
         }
     }

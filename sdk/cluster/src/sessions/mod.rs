@@ -32,7 +32,7 @@ const OWNER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time until a session that has just moved is asked for again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A state is stored.
+/// The result of storing a session's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stored {

@@ -44,7 +44,7 @@ pub enum TransactionError {
     Twice {
         /// The member.
         member: String,
-        /// Its participant.
+        /// The participant's name.
         participant: String,
     },
     /// A participant can't do its part. Nothing was done.
@@ -52,9 +52,9 @@ pub enum TransactionError {
     Refused {
         /// The member.
         member: String,
-        /// Its participant.
+        /// The participant's name.
         participant: String,
-        /// As it says.
+        /// The reason that the participant gave.
         reason: String,
     },
     /// A participant has not answered. Nothing was done.
@@ -62,9 +62,9 @@ pub enum TransactionError {
     NoAnswer {
         /// The member.
         member: String,
-        /// Its participant.
+        /// The participant's name.
         participant: String,
-        /// Why.
+        /// The error of the request.
         error: RequestError,
     },
     /// The transaction took too long, and a participant has given up. Nothing was done.

@@ -1,8 +1,8 @@
 //! Transactions over several members: all of them do their part, or none.
 //!
-//! This is two-phase commit, without its weakness. The members are asked whether they can do their parts. If all can, "commit" is decided in
-//! the server's registry, before anybody is told; the first decision stays. So nobody depends on the member that began: whoever waits for
-//! too long writes "abort" there, and learns what is decided.
+//! This is two-phase commit, without its weakness. The members are asked whether they can do their parts. If all can, "commit" is decided
+//! in the server's registry, before anybody is told; the first decision stays. So nobody depends on the member that began: whoever waits
+//! for too long writes "abort" there, and learns what is decided.
 //!
 //! * `coordinator`: the member that begins a transaction. `participant`: those that do its parts.
 
@@ -43,7 +43,7 @@ pub struct TransactionId {
 pub struct ParseTransactionError;
 
 impl TransactionId {
-    /// Of a transaction that begins now, by the cluster's time.
+    /// The id of a transaction that begins now, by the cluster's time.
     fn new(unix_ms: u64) -> Self {
         Self { began_unix_s: unix_ms / 1_000, chance: getrandom::u64().unwrap_or_default() }
     }
@@ -93,7 +93,7 @@ fn message_name(participant: &str) -> String {
 /// A member's state for transactions, its own and those of others.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
-    /// Those that all participants have ended. The registry may forget them.
+    /// Transactions that all participants have ended. The registry may forget them.
     ended: Mutex<Vec<TransactionId>>,
     /// Participants that had to find out themselves what is decided.
     pub(crate) recoveries: AtomicU64,
@@ -107,7 +107,7 @@ impl Transactions {
         }
     }
 
-    /// Some of them, which are now forgotten here.
+    /// Removes and returns up to `most` of the ended transactions.
     fn take_ended(&self, most: usize) -> Vec<String> {
         let mut ended = self.ended.lock();
         let rest = ended.len().saturating_sub(most);

@@ -29,8 +29,8 @@ const ASK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// For each transaction `prepare` is called first. If it gives `Ok`, either `commit` or `abort` follows, sooner or later. A program that
 /// stores its data notes in `prepare` what it has promised, and gives that in `unfinished` when it is started again.
 pub trait Participant: Send + Sync + 'static {
-    /// Makes sure that the part can be done, but does not do it. From `Ok` on it has to stay possible, so what it needs is reserved. Or why it
-    /// can't be done.
+    /// Makes sure that the part can be done, but does not do it. From `Ok` on it has to stay possible, so what it needs is reserved. Or why
+    /// it can't be done.
     fn prepare(&self, id: TransactionId, part: Bytes) -> impl Future<Output = Result<(), String>> + Send;
 
     /// Does the part. After a restart it may be called for one that is done already.
@@ -139,7 +139,7 @@ async fn run(member: Member, participant: Arc<impl Participant>, mut mailbox: Ma
                 // The part is done already.
                 None => answer(received, &Ok(())),
             },
-            // Of a newer program. The sender learns that there is no answer.
+            // A message of a newer release. The sender learns that there is no answer.
             Err(_) => {}
         }
     }
@@ -200,8 +200,8 @@ async fn is_lost(events: &mut broadcast::Receiver<Event>, node: NodeId) {
     }
 }
 
-/// Ends a transaction as the registry says. If nothing is decided, it is aborted now. The coordinator, which may tell the same, gets its answer
-/// only after that: it then lets the registry forget the transaction.
+/// Ends a transaction as the registry says. If nothing is decided, it is aborted now. The coordinator, which may tell the same, gets its
+/// answer only after that: it then lets the registry forget the transaction.
 async fn recover(
     member: &Member,
     participant: &impl Participant,

@@ -31,7 +31,7 @@ fn threads_without_a_runtime_may_use_a_member() {
     ada.try_send("bea", Message::new("job", "a job")).expect("there is room");
     assert_eq!(&runtime.block_on(jobs.next()).expect("a job").payload[..], b"a job");
 
-    // What outlives the runtime says so, and waits for nothing.
+    // A member that outlives its runtime fails calls at once.
     drop(runtime);
     let other = Runtime::new().expect("a runtime");
     other.block_on(async {

@@ -85,7 +85,7 @@ async fn nobody_notices_a_rolling_restart() {
         caller.await.expect("no call has failed");
     }
 
-    // Their supervisors start them no more.
+    // The supervisors do not start these members again.
     until(|| boss.health_check().is_empty()).await;
     let stopped = boss.rolling_restart().only("services").patience(Duration::from_secs(3)).run(drop).await;
     assert!(

@@ -21,7 +21,7 @@ enum Step {
     Commit,
 }
 
-/// What an account has on its disk: it outlives the member.
+/// The persistent state of an account, which outlives the member.
 #[derive(Debug, Default)]
 struct Disk {
     balance: i64,
@@ -185,7 +185,7 @@ async fn all_do_their_parts_or_none_does_whoever_crashes() {
     }
 }
 
-/// As the coordinator says it.
+/// The coordinator's request, as it is on the wire.
 #[derive(serde::Serialize)]
 enum Ask {
     #[allow(dead_code, reason = "it comes first")]
@@ -218,7 +218,7 @@ async fn who_is_back_answers_when_its_part_is_done() {
         let answer: Result<Result<(), String>, _> = ada.request_as("bea", "transaction:account", &end).await;
         (answer, disk.lock().balance)
     });
-    // Nothing comes yet.
+    // No answer comes yet.
     let early = timeout(Duration::from_millis(200), &mut told).await;
     assert!(early.is_err(), "{early:?}");
     done.cancel();

@@ -25,7 +25,7 @@ pub(super) fn named(event: &Event) -> (&'static str, String) {
             ("TaskFailed", json!({ "task": failure.task, "reason": failure.reason }))
         }
         Event::Missed(count) => ("Missed", json!({ "count": count })),
-        // Those of sessions and of keys with too many calls.
+        // Events of sessions and hotspots have no class of their own.
         _ => ("Event", json!({})),
     };
     (name, fields.to_string())

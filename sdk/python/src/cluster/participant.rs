@@ -38,7 +38,7 @@ impl Participant {
         answer.given().await.map(drop)
     }
 
-    /// What is decided has to be done, however often that fails. The transaction stays unfinished if the program ends before.
+    /// Commits or aborts, and repeats that however often it fails. The transaction stays unfinished if the program ends before.
     async fn end(&self, step: &str, id: TransactionId) {
         while self.step(step, id, Bytes::new()).await.is_err() {
             if self.steps.is_closed() {

@@ -15,7 +15,7 @@ type Given = Result<Bytes, String>;
 /// The fields of `Received` in Python: the sender's key and name, the message's name, its payload, and the way to answer.
 pub(super) type Fields = (String, String, String, Vec<u8>, Reply);
 
-/// How Python answers. If it drops this before, there is no answer.
+/// The handle by which Python answers. If Python drops it unused, there is no answer.
 #[pyclass(frozen)]
 pub(crate) struct Reply {
     answer: Mutex<Option<oneshot::Sender<Given>>>,
@@ -23,7 +23,7 @@ pub(crate) struct Reply {
 }
 
 impl Reply {
-    /// The way to answer, and where the answer comes.
+    /// A handle to answer with, and the receiver of that answer.
     pub(super) fn new() -> (Self, Answer) {
         let (answer, given) = oneshot::channel();
         let ended = CancellationToken::new();
@@ -71,7 +71,7 @@ pub(super) struct Answer {
     _ended: DropGuard,
 }
 
-/// What Python gets of a message, and its answer.
+/// The fields that Python gets of a message, and the receiver of its answer.
 pub(super) fn hand_over(received: &Received) -> (Fields, Answer) {
     let (reply, answer) = Reply::new();
     let (from, from_name) = (received.from.to_string(), received.from_name.clone());
@@ -79,12 +79,12 @@ pub(super) fn hand_over(received: &Received) -> (Fields, Answer) {
 }
 
 impl Answer {
-    /// Waits for it.
+    /// Waits for the answer.
     pub(super) async fn given(self) -> Given {
         self.given.await.unwrap_or_else(|_| Err("it was dropped without an answer".to_owned()))
     }
 
-    /// Waits for it, and answers the message by it.
+    /// Waits for Python's answer, and sends it as the answer to the message.
     pub(super) async fn pass_on(self, received: Received) {
         match self.given.await {
             Ok(Ok(payload)) => received.answer(payload),

@@ -5,7 +5,8 @@ use std::time::Instant;
 
 use meetpoint_proto::directory::{BlockId, Heat, Update};
 
-/// Bytes of a batch, as text within JSON. The server's limit is 64 KiB for a request, of which the signature and sums of uses take a part.
+/// The maximum length of a batch, as text within JSON. The server's limit is 64 KiB for a request, of which the signature and sums of uses
+/// take a part.
 pub(in crate::directory) const MAX_BATCH_LEN: usize = 56 << 10;
 /// By so many bytes a sum of uses may be longer than the first of them.
 const SUM_GROWTH_LEN: usize = 16;
@@ -16,11 +17,11 @@ pub(in crate::directory) const MAX_HEAT: f64 = 1e9;
 #[derive(Debug, Default)]
 pub(super) struct Open {
     pub(super) updates: Vec<Update>,
-    /// Their bytes.
+    /// The length of the updates in bytes.
     pub(super) len: usize,
     /// When the first of them came.
     pub(super) since: Option<Instant>,
-    /// Where the uses of a block are counted.
+    /// The index of the update that counts the uses of each block.
     heats: BTreeMap<BlockId, usize>,
 }
 

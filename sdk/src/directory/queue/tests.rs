@@ -46,7 +46,7 @@ impl Rig {
         self.now.at = end;
     }
 
-    /// What was sent and flushed since the last time.
+    /// The batches sent and the flushes finished since the last call.
     fn seen(&mut self) -> (Vec<Sent>, Vec<Flushed>) {
         let (mut sent, mut flushed) = (Vec::new(), Vec::new());
         while let Some(output) = self.queue.poll_output() {

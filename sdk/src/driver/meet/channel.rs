@@ -46,7 +46,7 @@ pub(crate) async fn guest(
             }
             connection.close(CLOSE_DONE, b"");
         }
-        // That is usual: a peer introduces others only if it is publicly reachable.
+        // This is normal: a peer introduces others only if it is publicly reachable.
         Err(error) => tracing::debug!(%peer, %error, "no introducer"),
     }
     // The driver may be gone.

@@ -110,7 +110,7 @@ impl Serving {
         let Some(line) = self.lines.get(&peer).filter(|line| line.number == number) else { return };
         let has_moved = observed != Some(line.observed);
         match message {
-            // Its observed address is no longer right. The guest connects again, from its new one.
+            // The guest's observed address is no longer right. The guest connects again, from its new one.
             Some(_) if has_moved => {
                 self.lines.remove(&peer);
                 self.feed(now, IntroducerInput::Closed { peer });

@@ -8,11 +8,11 @@ use super::*;
 
 const LEASE: Duration = Duration::from_secs(600);
 
-/// What the router does with a PCP request.
+/// The router's reaction to a PCP request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::portmap) enum Pcp {
     Known,
-    /// It says that it knows NAT-PMP only.
+    /// The router answers that it knows NAT-PMP only.
     Refused,
     Silent,
 }
@@ -25,7 +25,7 @@ pub(in crate::portmap) struct State {
     epoch_s: u32,
 }
 
-/// Its address on the internet is 20.0.0.1, and it maps each port to the next number.
+/// A model router. Its address on the internet is 20.0.0.1, and it maps each port to the next number.
 #[derive(Debug, Clone)]
 pub(in crate::portmap) struct Model {
     socket: Arc<UdpSocket>,

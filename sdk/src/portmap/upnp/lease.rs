@@ -23,8 +23,8 @@ struct Terms {
 }
 
 impl Terms {
-    /// What to ask for after this was refused, if anything may help. The errors are those of AddPortMapping
-    /// (WANIPConnection:1, section 2.4.16; WANIPConnection:2, section 2.5.16).
+    /// The terms to try after these were refused, if any may help. The errors are those of AddPortMapping (WANIPConnection:1, section
+    /// 2.4.16; WANIPConnection:2, section 2.5.16).
     ///
     /// Two errors are left as they are on purpose. 727 wants the wildcard as external port, which would lead every free
     /// port of the router to this machine. 728 says that the router has no place for one more mapping.
@@ -51,7 +51,7 @@ pub(in crate::portmap) struct Lease {
 }
 
 impl Lease {
-    /// Has the router map a port, at best of the same number.
+    /// Asks the router to map a port, preferably to the same number.
     pub(in crate::portmap) async fn ask(
         router: Router,
         port: u16,

@@ -15,7 +15,7 @@ const LEASE: Duration = Duration::from_secs(600);
 #[derive(Default)]
 struct Model {
     services: Vec<(&'static str, &'static str)>,
-    /// What AddPortMapping is refused with, in this order.
+    /// The errors with which AddPortMapping is refused, in this order.
     refusals: VecDeque<u16>,
     /// Port, address and port of the node, and seconds, by the external port and the service that was asked.
     mappings: BTreeMap<(u16, usize), (String, u16, u32)>,

@@ -23,7 +23,7 @@ const MAX_QUEUED: usize = 4_096;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// It is in use at this side of the connection.
+    /// The flow is in use at this side of the connection.
     #[error("this flow is open already; close it, or take another one")]
     Taken,
     /// The peer takes no unreliable messages.

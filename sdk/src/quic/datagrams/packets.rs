@@ -94,7 +94,7 @@ impl Assembler {
         if let Some(place) = self.partial.iter().position(|partial| partial.number == number) {
             return place;
         }
-        // Far from this one, as the crow flies round the numbers: its own parts will not come any more.
+        // Packets whose numbers are far from this one, modulo 2^32, will get no more parts.
         let is_near = |other: u32| number.wrapping_sub(other).wrapping_add(MAX_LAG) <= 2 * MAX_LAG;
         self.partial.retain(|partial| is_near(partial.number));
         if self.partial.len() >= MAX_PARTIAL {
@@ -116,7 +116,7 @@ mod tests {
         (0..len).map(|at| at.to_le_bytes()[0]).collect()
     }
 
-    /// What is behind mark and flow.
+    /// The datagrams of a packet, without mark and flow.
     fn sent(number: u32, packet: &[u8]) -> Vec<Bytes> {
         let parts = parts(FLOW, number, packet, ROOM).unwrap();
         assert!(parts.iter().all(|part| part.len() <= ROOM && part[..2] == [MARK, FLOW]));

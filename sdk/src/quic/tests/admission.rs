@@ -1,4 +1,4 @@
-//! Who is connected, and who is refused.
+//! Tests of which peers are accepted and which are refused.
 
 use super::*;
 

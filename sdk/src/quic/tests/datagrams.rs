@@ -1,4 +1,4 @@
-//! What else arrives at the socket: STUN, strays, and what is sent again.
+//! Tests of other traffic at the socket: STUN, stray datagrams and replays.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -99,7 +99,7 @@ async fn the_socket_says_what_it_cannot() {
     assert!(error.to_string().contains("choose another port"), "{error}");
 }
 
-/// Who carries datagrams from `from` to `to` and sends each again: at once, and after all that follow it for a while.
+/// A forwarder from `from` to `to` that replays each datagram: at once, and again after those that follow it for a while.
 fn replayer(from: Arc<UdpSocket>, to: Arc<UdpSocket>, remote: SocketAddr, replayed: Arc<AtomicU64>) {
     const KEPT: usize = 64;
     tokio::spawn(async move {
@@ -119,8 +119,8 @@ fn replayer(from: Arc<UdpSocket>, to: Arc<UdpSocket>, remote: SocketAddr, replay
     });
 }
 
-/// Whoever carries the datagrams of a connection, a relay for one, can repeat them and gains nothing by it: each of
-/// QUIC's packets has a number that counts once (RFC 9000, section 12.3).
+/// A carrier of a connection's datagrams, such as a relay, gains nothing by replaying them: each of QUIC's packets has a number that counts
+/// once (RFC 9000, section 12.3).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_replayed_is_delivered_once() {
     const SENT: u32 = 200;

@@ -1,4 +1,4 @@
-//! What a connection takes no notice of, and what ends it.
+//! Tests of the path changes that a connection survives, and of those that end it.
 
 use super::*;
 use crate::socket::paths::Departure;
@@ -58,7 +58,7 @@ async fn a_broken_or_missing_path_is_only_a_pause() {
     tokio::join!(echo_between(&ab, &ba, &data, |_| ()), restored);
 }
 
-/// So that the other side says what it has not got.
+/// The nudge makes the other side report which packets it lacks.
 #[tokio::test]
 async fn a_new_path_is_used_at_once() {
     let (a, mut b) = (Node::new(1), Node::new(2));
@@ -180,7 +180,7 @@ async fn a_peer_that_was_killed_resets_what_is_left_of_its_connections() {
     assert_eq!(timeout(TEST_TIMEOUT, ab.closed()).await.unwrap(), ConnectionError::Reset);
 }
 
-/// A way by a third node, which carries only if it is told to.
+/// A path through a third node, which forwards only if that is switched on.
 #[tokio::test]
 async fn a_stream_goes_on_through_another_node() {
     let (a, mut b, c) = (Node::new(1), Node::new(2), Node::new(3));

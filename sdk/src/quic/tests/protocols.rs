@@ -46,7 +46,7 @@ async fn each_protocol_has_its_own_connections() {
         held.push(accepted);
     }
 
-    // What nobody has taken ends with its protocol, and there is no other.
+    // Connections that nobody has accepted end with their protocol, and there is no other.
     drop(files);
     assert!(matches!(
         timeout(TEST_TIMEOUT, to_files.closed()).await,

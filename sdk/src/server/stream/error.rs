@@ -15,7 +15,7 @@ use crate::server::url::ServerUrl;
 /// Where the server's control channel is.
 pub(crate) const CONTROL_PATH: &str = "/v1/control";
 
-/// What an attempt was doing.
+/// The stage of an attempt to connect to a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OpenStage {
@@ -49,7 +49,7 @@ pub enum OpenError {
     Resolve {
         /// The name.
         host: String,
-        /// What the resolver said.
+        /// The resolver's error.
         r#source: io::Error,
     },
     /// The node insists on a PRIVATE cluster, and the server, or the name server that would have to be asked for it,
@@ -58,7 +58,7 @@ pub enum OpenError {
     Sealed {
         /// The server.
         server: ServerUrl,
-        /// What is not private.
+        /// The address or look-up that was blocked.
         r#source: Blocked,
     },
     /// Unprotected traffic to another machine.
@@ -83,7 +83,7 @@ pub enum OpenError {
     TimedOut {
         /// The server.
         server: ServerUrl,
-        /// What was awaited.
+        /// The stage that timed out.
         stage: OpenStage,
     },
     /// The server is not the one that the token is for.
@@ -106,7 +106,7 @@ pub enum OpenError {
     Untrusted {
         /// The server.
         server: ServerUrl,
-        /// What is wrong with the certificate.
+        /// The certificate's fault.
         r#source: rustls::Error,
     },
     /// The node trusts servers by the cluster secret, and the server has another one.
@@ -134,7 +134,7 @@ pub enum OpenError {
     Tls {
         /// The server.
         server: ServerUrl,
-        /// What failed.
+        /// The TLS error.
         r#source: io::Error,
     },
     /// An HTTP server that opens no control channel.
@@ -142,7 +142,7 @@ pub enum OpenError {
     Status {
         /// The server.
         server: ServerUrl,
-        /// Its answer.
+        /// The HTTP status of the answer.
         status: u16,
     },
     /// Not HTTP, or not a WebSocket.
@@ -150,7 +150,7 @@ pub enum OpenError {
     Upgrade {
         /// The server.
         server: ServerUrl,
-        /// What failed.
+        /// The WebSocket error.
         r#source: Box<tungstenite::Error>,
     },
 }

@@ -165,7 +165,7 @@ async fn a_mismatch_says_so_and_what_to_do() {
     assert!(text.contains(&server.fingerprint.to_string()), "{text}");
 }
 
-/// One that knows nothing of cluster secrets, as the first release.
+/// A server that knows nothing of cluster secrets, like the first release.
 #[tokio::test]
 async fn a_server_that_does_not_prove_the_secret_is_told_nothing() {
     let server = server().await;
@@ -174,11 +174,11 @@ async fn a_server_that_does_not_prove_the_secret_is_told_nothing() {
     options.secrets = Arc::new(SecretTrust::new("default".parse().unwrap(), &[secret]));
     let error = open(&options).await.unwrap_err();
     assert!(matches!(error, OpenError::SecretUnproven { .. }), "{error}");
-    // Whom the roots vouch for does not have to.
+    // A server that the roots vouch for does not have to prove the secret.
     options.server = format!("https://localhost:{}", server.port).parse().unwrap();
     options.roots = server.roots.clone();
     assert_eq!(outcome(&options).await, Outcome::Secure);
-    // Nor whom the node knows by its fingerprint.
+    // Nor does a server that the node knows by its fingerprint.
     options.pins = [server.fingerprint].into_iter().collect();
     assert_eq!(outcome(&options).await, Outcome::Secure);
 }

@@ -20,7 +20,7 @@ impl Mux {
         self.forwarding.set(is_on);
     }
 
-    /// Has a peer forward a datagram of the driver's. It is lost if there is no direct path to the carrier.
+    /// Sends a datagram of the driver's through a carrier. It is lost if there is no direct path to the carrier.
     pub(crate) fn send_by(&self, carrier: &NodeId, to: SyntheticAddr, bytes: &[u8]) -> io::Result<()> {
         match self.paths.route_to(carrier) {
             Some(Route::Direct(remote)) => {
@@ -32,7 +32,7 @@ impl Mux {
         }
     }
 
-    /// Has a peer forward a batch of QUIC's datagrams.
+    /// Sends a batch of QUIC's datagrams through a carrier.
     pub(super) fn send_forwarded(
         &self,
         carrier: &NodeId,
@@ -66,7 +66,7 @@ impl Mux {
                 let remote = sources.direct(peer).filter(|_| self.forwarding.take(received));
                 let Some((_, remote)) = remote else { return count(&self.counters.no_path, 1) };
                 let frame = [&ForwardHeader::From(sender).header()[..], bytes].concat();
-                // What can't be sent is lost, as in any network.
+                // A datagram that can't be sent is lost, as in any network.
                 if self.send_to(remote, &frame, None).is_ok() {
                     count(&self.counters.carried, 1);
                 }

@@ -22,8 +22,8 @@ pub struct SocketStats {
     pub send_failed: u64,
     /// Reads that failed.
     pub receive_failed: u64,
-    /// What was stopped because it would have left the private network, at a node that insists on a PRIVATE cluster: sends,
-    /// connections and look-ups of names. Counted for the whole node, not only for its socket.
+    /// Sends, connections and look-ups of names that were stopped because they would have left the private network, at a node that insists
+    /// on a PRIVATE cluster. Counted for the whole node, not only for its socket.
     pub blocked: u64,
     /// Datagrams that this node has carried from one peer to another.
     pub carried: u64,
