@@ -24,7 +24,7 @@ enum Order {
 
 /// The sending half of a stream. It ends regularly once it is dropped and everything is sent.
 ///
-/// Its operations take place in the order of the calls, and also if their futures are dropped or never polled. So a caller that is
+/// The operations run in the order of the calls, also if their futures are dropped or never polled. So a caller that is
 /// cancelled does not leave half a message.
 #[derive(Debug, Clone)]
 pub struct Sender {

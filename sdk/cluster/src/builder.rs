@@ -168,7 +168,7 @@ impl Builder {
         self
     }
 
-    /// What this member does when the founder has come back without its data folder: it joins the cluster that the founder has founded
+    /// This member's reaction when the founder has come back without its data folder: it joins the cluster that the founder has founded
     /// anew, if it is not set. One that has joined by a token goes on without the founder.
     pub fn new_founder(mut self, does: NewFounder) -> Self {
         self.new_founder = Some(does);

@@ -170,7 +170,7 @@ impl Server {
         // A second caller waits too.
         let mut task = self.task.lock().await;
         if let Some(task) = task.take() {
-            // It fails only if the runtime is shutting down.
+            // Joining fails only if the runtime is shutting down.
             let _ = task.await;
         }
     }

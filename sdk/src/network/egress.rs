@@ -48,7 +48,7 @@ pub enum Blocked {
          cluster: give the server's address, or put its name into {HOSTS_FILE}"
     )]
     NameServer(IpAddr),
-    /// It is not known which name servers a look-up would ask.
+    /// The name servers that a look-up would ask are not known.
     #[error(
         "it is not known which name servers this machine asks, and this node insists on a PRIVATE cluster: give the \
          server's address, or put its name into {HOSTS_FILE}"

@@ -155,7 +155,7 @@ async fn requests_end_with_an_answer_or_the_reason() {
     let within = Duration::from_millis(300);
     let late = ada.request_within("bea", Message::new("sum", "slow"), within).await;
     assert_eq!(late, Err(RequestError::Late(within)));
-    // Its handler goes on because it has heard so.
+    // The worker goes on, because it has heard that the request was cancelled.
     assert_eq!(ada.request("bea", "sum", vec![4]).await.as_deref(), Ok(&b"4"[..]));
 
     // An answer does not wait behind messages that the program has not taken.

@@ -1,4 +1,4 @@
-//! What a server shows of the members, with real connections and a member that crashes.
+//! A server's view of the members, with real connections and a member that crashes.
 
 use std::time::Duration;
 
