@@ -51,10 +51,10 @@ use links::Links;
 use queue::{BatchPolicy, MAX_BATCH_LEN, MAX_HEAT, Queue, len_in_batch};
 use serve::Serving;
 use work::Work;
-use worker::{Said, Worker};
+use worker::{Worker, WorkerCommand};
 
 /// Calls that wait until they are in the queue, which has the real limit.
-const SAID_QUEUE: usize = 64;
+const COMMAND_QUEUE: usize = 64;
 
 /// The settings of a node's directory client. For [`Builder::directory`](crate::Builder::directory).
 #[derive(Debug, Clone)]
@@ -133,7 +133,7 @@ impl Settings {
 pub struct Directory(Arc<Inner>);
 
 struct Inner {
-    said: mpsc::Sender<Said>,
+    said: mpsc::Sender<WorkerCommand>,
     client: Arc<Client>,
     connector: Connector,
     serving: Arc<Serving>,
@@ -163,7 +163,7 @@ impl Directory {
         let region = settings.region.clone().or(datacenter);
         let about = Announcement { region, connected: true, ..Announcement::default() };
         about.check()?;
-        let mut queue = Queue::new(settings.policy, chance());
+        let mut queue = Queue::new(settings.policy, random_id());
         let mut journal = None;
         if let Some(path) = &settings.file {
             let opened = Journal::open(path);
@@ -173,8 +173,8 @@ impl Directory {
             journal = Some(file);
         }
         let client = Client::new(connector.shared.server(), key, cluster);
-        let (said, queue_of_said) = mpsc::channel(SAID_QUEUE);
-        let worker = Worker::new(queue, journal, Arc::clone(&client), queue_of_said);
+        let (said, command_queue) = mpsc::channel(COMMAND_QUEUE);
+        let worker = Worker::new(queue, journal, Arc::clone(&client), command_queue);
         let tasks = connector.tasks.new_group();
         let ended = connector.commands.clone();
         tasks.spawn_essential("directory queue", worker.run(async move { ended.closed().await }));
@@ -264,7 +264,7 @@ impl Directory {
 
     async fn say(&self, updates: Vec<Update>) -> Result<(), DirectoryError> {
         self.0.work.used();
-        self.0.said.send(Said::Updates(updates)).await.map_err(|_| DirectoryError::NodeEnded)
+        self.0.said.send(WorkerCommand::Updates(updates)).await.map_err(|_| DirectoryError::NodeEnded)
     }
 
     /// Sends the collected updates now, and waits until the server has acknowledged all earlier updates.
@@ -273,7 +273,7 @@ impl Directory {
     /// [`DirectoryError::Lost`] if the server did not take something since the last flush.
     pub async fn flush(&self) -> Result<(), DirectoryError> {
         let (reply, done) = oneshot::channel();
-        self.0.said.send(Said::Flush(reply)).await.map_err(|_| DirectoryError::NodeEnded)?;
+        self.0.said.send(WorkerCommand::Flush(reply)).await.map_err(|_| DirectoryError::NodeEnded)?;
         done.await.map_err(|_| DirectoryError::NodeEnded)?
     }
 
@@ -349,7 +349,7 @@ impl Directory {
 }
 
 /// A random number that no other run of a program has.
-fn chance() -> u128 {
+fn random_id() -> u128 {
     let mut bytes = [0; 16];
     // Without randomness the node would have no key, and would not have got here.
     let _ = getrandom::fill(&mut bytes);

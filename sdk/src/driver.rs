@@ -426,7 +426,7 @@ impl Driver {
             self.route = route;
             tracing::info!(?source, "the way to the server has changed");
             if let Some(portmap) = &self.portmap {
-                portmap.look_again();
+                portmap.recheck_gateway();
             }
             self.feed(Input::Rerouted { source });
         }

@@ -52,14 +52,14 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The mapping that the task is to keep.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Wish {
+struct WantedMapping {
     gateway: Option<Gateway>,
 }
 
 /// The driver's end. Dropping it takes the mapping back.
 #[derive(Debug)]
 pub(crate) struct PortMap {
-    wish: watch::Sender<Option<Wish>>,
+    wish: watch::Sender<Option<WantedMapping>>,
     mapped: mpsc::Receiver<Option<SocketAddr>>,
 }
 
@@ -78,7 +78,7 @@ impl PortMap {
 
     /// Sets whether a mapping is wanted. Called again when the machine's router may have changed.
     pub(crate) fn want(&self, wanted: bool) {
-        let wish = wanted.then(|| Wish { gateway: interfaces::default_gateway() });
+        let wish = wanted.then(|| WantedMapping { gateway: interfaces::default_gateway() });
         self.wish.send_if_modified(|known| {
             let is_news = *known != wish;
             *known = wish;
@@ -87,7 +87,7 @@ impl PortMap {
     }
 
     /// Checks the router again, because it may have changed.
-    pub(crate) fn look_again(&self) {
+    pub(crate) fn recheck_gateway(&self) {
         let is_wanted = self.wish.borrow().is_some();
         self.want(is_wanted);
     }
@@ -203,7 +203,7 @@ struct Task {
     /// The lifetime that a mapping is asked for.
     lease: Duration,
     egress: Arc<Egress>,
-    wishes: watch::Receiver<Option<Wish>>,
+    wishes: watch::Receiver<Option<WantedMapping>>,
     told: mpsc::Sender<Option<SocketAddr>>,
 }
 
@@ -282,7 +282,12 @@ impl Task {
 }
 
 /// Asks by all protocols at once, and has the first that answers make the mapping.
-async fn find(port: u16, lease: Duration, wish: &Wish, egress: &Arc<Egress>) -> Result<Lease, MapError> {
+async fn find(
+    port: u16,
+    lease: Duration,
+    wish: &WantedMapping,
+    egress: &Arc<Egress>,
+) -> Result<Lease, MapError> {
     let gateway = wish.gateway.as_ref().map(|gateway| IpAddr::V4(gateway.ip));
     egress.check_port_mapping()?;
     let pmp = async {

@@ -76,7 +76,7 @@ impl Liveness {
     /// The usual times.
     pub(crate) const WATCHED: Self = Self { keep_alive: KEEP_ALIVE, idle_timeout: None };
     /// For connections to a peer introducer: the node has to know soon whether it still serves.
-    pub(crate) const SOON: Self =
+    pub(crate) const INTRODUCER: Self =
         Self { keep_alive: Duration::from_secs(20), idle_timeout: Some(Duration::from_secs(45)) };
 }
 

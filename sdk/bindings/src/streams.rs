@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 use crate::failure::{Failure, Kind};
 
 /// The maximum number of chunks of a stream that one read copies.
-const MOST_PACKETS: usize = 50;
+const MAX_CHUNKS_PER_READ: usize = 50;
 
 /// An operation for the task of a sending half, which runs them in order.
-enum Order {
+enum Operation {
     Write(Bytes, oneshot::Sender<Result<(), WriteError>>),
     /// An operation that does not wait.
     Call(Box<dyn FnOnce(&mut SendStream) + Send>),
@@ -28,7 +28,7 @@ enum Order {
 /// cancelled does not leave half a message.
 #[derive(Debug, Clone)]
 pub struct Sender {
-    orders: mpsc::UnboundedSender<Order>,
+    orders: mpsc::UnboundedSender<Operation>,
     given_up: CancellationToken,
 }
 
@@ -49,7 +49,7 @@ impl Sender {
     /// [`Kind::Stream`] or [`Kind::Connection`]; a part may have been sent.
     pub fn write(&self, data: Bytes) -> impl Future<Output = Result<(), Failure>> + Send + use<> {
         let (done, written) = oneshot::channel();
-        let _ = self.orders.send(Order::Write(data, done));
+        let _ = self.orders.send(Operation::Write(data, done));
         async { Ok(written.await??) }
     }
 
@@ -87,7 +87,7 @@ impl Sender {
     ) -> oneshot::Receiver<T> {
         let (done, result) = oneshot::channel();
         let call = Box::new(|stream: &mut SendStream| drop(done.send(call(stream))));
-        let _ = self.orders.send(Order::Call(call));
+        let _ = self.orders.send(Operation::Call(call));
         result
     }
 }
@@ -101,13 +101,13 @@ impl From<RecvError> for Failure {
 
 async fn send(
     mut stream: SendStream,
-    mut orders: mpsc::UnboundedReceiver<Order>,
+    mut orders: mpsc::UnboundedReceiver<Operation>,
     given_up: CancellationToken,
     _connection: Connection,
 ) {
     while let Some(order) = orders.recv().await {
         match order {
-            Order::Write(data, done) => {
+            Operation::Write(data, done) => {
                 let written = tokio::select! {
                     written = stream.write_chunk(data) => written,
                     () = given_up.cancelled() => Err(WriteError::ClosedStream),
@@ -115,7 +115,7 @@ async fn send(
                 // Nobody may wait for it any more.
                 let _ = done.send(written);
             }
-            Order::Call(call) => call(&mut stream),
+            Operation::Call(call) => call(&mut stream),
         }
     }
 }
@@ -155,7 +155,7 @@ impl Receiver {
     /// # Errors
     /// As [`Receiver::read`].
     pub async fn read_some(&self) -> Result<Vec<u8>, Failure> {
-        let mut packets = [const { Bytes::new() }; MOST_PACKETS];
+        let mut packets = [const { Bytes::new() }; MAX_CHUNKS_PER_READ];
         let count = self.turn(async |stream| stream.read_chunks(&mut packets).await).await?.unwrap_or(0);
         Ok(packets[..count].concat())
     }

@@ -225,7 +225,7 @@ impl Core {
             machine.handle(Instant::now(), Input::Details(bytes));
         }
         // The driver has ended if the node has; then there is nobody to tell.
-        let _ = self.commands.send(Command::Look).await;
+        let _ = self.commands.send(Command::Wake).await;
         Ok(())
     }
 

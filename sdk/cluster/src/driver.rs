@@ -5,17 +5,17 @@ use std::time::{Duration, Instant};
 
 use meetpoint::tasks::Tasks;
 use meetpoint::{Code, Event as NodeEvent, Events, NodeId, Protocol, Refusal};
-use meetpoint_cluster_machine::{Event as Told, Input, Membership, Output, Reason};
+use meetpoint_cluster_machine::{Event as MachineEvent, Input, Membership, Output, Reason};
 use tokio::sync::{broadcast, mpsc, oneshot};
 
 use crate::event::Event;
-use crate::links::{Arrived, Links, Paths, Side};
+use crate::links::{LinkEvent, Links, Paths, Side};
 use crate::member::{Member, State};
 use crate::messages::Gossip;
 use crate::shared::SharedMembership;
 
 /// Frames and connections that wait for the driver.
-const MAX_ARRIVED: usize = 1_024;
+const MAX_LINK_EVENTS: usize = 1_024;
 /// Interval between two sweeps for unused connections.
 const TIDY_INTERVAL: Duration = Duration::from_secs(10);
 /// Time for a goodbye to leave the machine.
@@ -35,7 +35,7 @@ pub enum NewFounder {
 #[derive(Debug)]
 pub(crate) enum Command {
     /// The machine has outputs to carry out.
-    Look,
+    Wake,
     /// An operator says that this dead member will not be back.
     GiveUp(NodeId),
     Leave(oneshot::Sender<()>),
@@ -48,7 +48,7 @@ pub(crate) struct Driver {
     machine: SharedMembership,
     protocol: Protocol,
     links: Links,
-    arrived: mpsc::Receiver<Arrived>,
+    arrived: mpsc::Receiver<LinkEvent>,
     commands: mpsc::Receiver<Command>,
     node_events: Events,
     events: broadcast::Sender<Event>,
@@ -71,7 +71,7 @@ impl Driver {
         new_founder: Option<NewFounder>,
         tasks: Tasks,
     ) -> Self {
-        let (sender, arrived) = mpsc::channel(MAX_ARRIVED);
+        let (sender, arrived) = mpsc::channel(MAX_LINK_EVENTS);
         let own = machine.lock().id();
         let links = Links::new(own, protocol.clone(), tasks.clone(), sender);
         Self {
@@ -131,7 +131,7 @@ impl Driver {
                     None => return self.node_ended().await,
                 },
                 command = self.commands.recv() => match command {
-                    Some(Command::Look) => {}
+                    Some(Command::Wake) => {}
                     Some(Command::GiveUp(member)) => self.handle(Input::Gone(member)),
                     Some(Command::Leave(done)) => return self.leave(done).await,
                     // The program has dropped the member without a goodbye, as if its process had ended.
@@ -234,21 +234,21 @@ impl Driver {
         self.machine.lock().handle(Instant::now(), input);
     }
 
-    fn arrived(&mut self, arrived: Arrived) {
+    fn arrived(&mut self, arrived: LinkEvent) {
         let now = Instant::now();
         match arrived {
-            Arrived::Connected(connection, side) => self.links.connected(now, connection, side),
-            Arrived::Failed(peer) => self.links.failed(now, peer),
-            Arrived::NoMember(peer) => {
+            LinkEvent::Connected(connection, side) => self.links.connected(now, connection, side),
+            LinkEvent::Failed(peer) => self.links.failed(now, peer),
+            LinkEvent::NoMember(peer) => {
                 self.links.failed(now, peer);
                 self.handle(Input::NoMember(peer));
             }
-            Arrived::Frame(connection, number, bytes) => {
+            LinkEvent::Frame(connection, number, bytes) => {
                 let from = connection.peer();
                 self.links.heard(now, connection, number);
                 self.handle(Input::Frame { from, bytes: &bytes });
             }
-            Arrived::Closed(peer, number) => self.links.closed(peer, number),
+            LinkEvent::Closed(peer, number) => self.links.closed(peer, number),
         }
     }
 
@@ -267,7 +267,7 @@ impl Driver {
                     if let Some(event) = event(now, &machine, &told) {
                         self.tell(event);
                     }
-                    if told == (Told::Down { node: machine.id(), reason: Reason::Removed }) {
+                    if told == (MachineEvent::Down { node: machine.id(), reason: Reason::Removed }) {
                         self.tell(Event::Rejected(Refusal::new(Code::Removed)));
                     }
                 }
@@ -285,13 +285,13 @@ impl Driver {
     }
 }
 
-fn event(now: Instant, machine: &Membership, told: &Told) -> Option<Event> {
+fn event(now: Instant, machine: &Membership, told: &MachineEvent) -> Option<Event> {
     let member = |node| machine.member(node).map(|known| Member::new(now, known));
     Some(match told {
-        Told::Up { node, returned } => Event::Up { member: member(node)?, returned: *returned },
-        Told::Suspected(node) => Event::Suspected(member(node)?),
-        Told::Trusted(node) => Event::Trusted(member(node)?),
-        Told::Down { node, reason } => {
+        MachineEvent::Up { node, returned } => Event::Up { member: member(node)?, returned: *returned },
+        MachineEvent::Suspected(node) => Event::Suspected(member(node)?),
+        MachineEvent::Trusted(node) => Event::Trusted(member(node)?),
+        MachineEvent::Down { node, reason } => {
             let mut member = member(node)?;
             if member.state == State::Alive {
                 // Another process has its key now.
@@ -299,11 +299,11 @@ fn event(now: Instant, machine: &Membership, told: &Told) -> Option<Event> {
             }
             Event::Down { member, reason: *reason }
         }
-        Told::Updated(node) => Event::Updated(member(node)?),
-        Told::Partition { here, there } => Event::Partition { here: *here, there: *there },
-        Told::Healed => Event::Healed,
-        Told::Quorum(has_quorum) => Event::Quorum(*has_quorum),
-        Told::NameTaken { by, started_unix_ms } => {
+        MachineEvent::Updated(node) => Event::Updated(member(node)?),
+        MachineEvent::Partition { here, there } => Event::Partition { here: *here, there: *there },
+        MachineEvent::Healed => Event::Healed,
+        MachineEvent::Quorum(has_quorum) => Event::Quorum(*has_quorum),
+        MachineEvent::NameTaken { by, started_unix_ms } => {
             Event::NameTaken { by: *by, started_unix_ms: *started_unix_ms }
         }
     })

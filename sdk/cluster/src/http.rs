@@ -4,10 +4,10 @@
 //!
 //! Deliberately absent: TLS and tokens. The answers of `/health` and `/metrics` name no member.
 
-mod look;
 mod receive;
 mod reply;
-mod talk;
+mod send;
+mod status;
 
 use std::io;
 use std::net::SocketAddr;
@@ -47,7 +47,7 @@ impl Cluster {
     pub async fn serve_health(&self, addr: impl ToSocketAddrs) -> io::Result<SocketAddr> {
         let listener = TcpListener::bind(addr).await?;
         let addr = listener.local_addr()?;
-        self.listen("health listener", Listener::Anyone(listener), look::for_anyone());
+        self.listen("health listener", Listener::Anyone(listener), status::for_anyone());
         Ok(addr)
     }
 
@@ -69,7 +69,7 @@ impl Cluster {
         }
         let listener = tokio::net::UnixListener::bind(&file)?;
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600))?;
-        let routes = look::for_anyone().merge(look::for_operator()).merge(talk::routes());
+        let routes = status::for_anyone().merge(status::for_operator()).merge(send::routes());
         self.listen("control socket", Listener::Operator(listener, file), routes);
         Ok(())
     }
@@ -122,10 +122,10 @@ impl Listener {
 /// Answers one request on each connection, until the program drops the member and the last request has ended.
 async fn serve(member: Weak<Inner>, listener: Listener, routes: Router<Weak<Inner>>, requests: Tasks) {
     let (most, longest) = listener.limits();
-    let places = Arc::new(Semaphore::new(most));
+    let permits = Arc::new(Semaphore::new(most));
     let routes = TowerToHyperService::new(routes.with_state(member.clone()));
     while member.strong_count() > 0 {
-        let Ok(Ok(place)) = timeout(LISTENER_POLL_INTERVAL, places.clone().acquire_owned()).await else {
+        let Ok(Ok(permit)) = timeout(LISTENER_POLL_INTERVAL, permits.clone().acquire_owned()).await else {
             continue;
         };
         match timeout(LISTENER_POLL_INTERVAL, listener.accept()).await {
@@ -134,7 +134,7 @@ async fn serve(member: Weak<Inner>, listener: Listener, routes: Router<Weak<Inne
                 http.timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT).keep_alive(false);
                 let served = http.serve_connection(TokioIo::new(stream), routes.clone());
                 requests.spawn_isolated("HTTP request", async move {
-                    let _place = place;
+                    let _permit = permit;
                     // The client may have gone.
                     let _ = timeout(longest, served).await;
                 });
@@ -149,9 +149,9 @@ async fn serve(member: Weak<Inner>, listener: Listener, routes: Router<Weak<Inne
 }
 
 /// Extracts the member that a request is about. The extractor keeps it alive until the handler returns; response streams don't.
-struct Here(Cluster);
+struct CurrentMember(Cluster);
 
-impl FromRequestParts<Weak<Inner>> for Here {
+impl FromRequestParts<Weak<Inner>> for CurrentMember {
     type Rejection = (StatusCode, &'static str);
 
     async fn from_request_parts(_: &mut Parts, member: &Weak<Inner>) -> Result<Self, Self::Rejection> {

@@ -26,7 +26,7 @@ const CLOSE_IDLE: u32 = 0;
 
 /// An event of a connection.
 #[derive(Debug)]
-pub(crate) enum Arrived {
+pub(crate) enum LinkEvent {
     /// A connection is there: ours, or accepted.
     Connected(Connection, Side),
     /// No connection could be made.
@@ -63,11 +63,16 @@ pub(crate) struct Links {
     numbers: usize,
     paths: Paths,
     tasks: Tasks,
-    arrived: mpsc::Sender<Arrived>,
+    arrived: mpsc::Sender<LinkEvent>,
 }
 
 impl Links {
-    pub(crate) fn new(own: NodeId, protocol: Protocol, tasks: Tasks, arrived: mpsc::Sender<Arrived>) -> Self {
+    pub(crate) fn new(
+        own: NodeId,
+        protocol: Protocol,
+        tasks: Tasks,
+        arrived: mpsc::Sender<LinkEvent>,
+    ) -> Self {
         let (links, paths) = (HashMap::new(), Paths::default());
         Self { own, protocol, links, neighbours: BTreeSet::new(), numbers: 0, paths, tasks, arrived }
     }
@@ -102,11 +107,11 @@ impl Links {
         let (protocol, arrived) = (self.protocol.clone(), self.arrived.clone());
         self.tasks.spawn("link connect", async move {
             let outcome = match protocol.connect(to).await {
-                Ok(connection) => Arrived::Connected(connection, Side::Ours),
-                Err(ConnectError::Handshake(HandshakeError::ProtocolNotAccepted)) => Arrived::NoMember(to),
+                Ok(connection) => LinkEvent::Connected(connection, Side::Ours),
+                Err(ConnectError::Handshake(HandshakeError::ProtocolNotAccepted)) => LinkEvent::NoMember(to),
                 Err(error) => {
                     tracing::debug!(peer = %to, %error, "no connection to a cluster member");
-                    Arrived::Failed(to)
+                    LinkEvent::Failed(to)
                 }
             };
             let _ = arrived.send(outcome).await;
@@ -160,11 +165,11 @@ impl Links {
         let arrived = self.arrived.clone();
         self.tasks.spawn("link reader", async move {
             while let Ok(frame) = connection.read_datagram().await {
-                if arrived.send(Arrived::Frame(connection.clone(), number, frame)).await.is_err() {
+                if arrived.send(LinkEvent::Frame(connection.clone(), number, frame)).await.is_err() {
                     return;
                 }
             }
-            let _ = arrived.send(Arrived::Closed(connection.peer(), number)).await;
+            let _ = arrived.send(LinkEvent::Closed(connection.peer(), number)).await;
         });
     }
 

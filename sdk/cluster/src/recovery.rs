@@ -28,7 +28,7 @@ pub(crate) struct Recoveries {
 }
 
 /// Since when a member does not answer, and how many sessions had moved here then.
-type Silent = HashMap<NodeId, (Instant, u64)>;
+type Suspicions = HashMap<NodeId, (Instant, u64)>;
 
 /// Reports how this member has taken over the work of lost members.
 pub(crate) async fn follow(
@@ -37,7 +37,7 @@ pub(crate) async fn follow(
     keeper: Arc<Keeper>,
     recoveries: Arc<Recoveries>,
 ) {
-    let mut silent = Silent::new();
+    let mut silent = Suspicions::new();
     loop {
         let event = match events.recv().await {
             Ok(event) => event,

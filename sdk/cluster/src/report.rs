@@ -29,9 +29,9 @@ pub(crate) async fn tell_server(
 ) {
     let (mut told, mut work) = (None, Work::default());
     while let Some(core) = core.upgrade().filter(|core| !core.has_ended()) {
-        let others = look(&core.machine());
+        let others = member_report(&core.machine());
         let seen =
-            others.map(|others| MemberReport { work: work.look(&services, &keeper, &health), ..others });
+            others.map(|others| MemberReport { work: work.sample(&services, &keeper, &health), ..others });
         if let Some(report) = seen.clone().filter(|_| seen != told) {
             core.node.report_members(report).await;
             told = seen;
@@ -50,7 +50,7 @@ struct Work {
 
 impl Work {
     /// `None`: nothing that others would want to know.
-    fn look(&mut self, services: &Services, keeper: &Keeper, health: &Health) -> Option<MemberWork> {
+    fn sample(&mut self, services: &Services, keeper: &Keeper, health: &Health) -> Option<MemberWork> {
         let now = Instant::now();
         let since = self.seen.as_ref().map(|(at, _)| now.saturating_duration_since(*at));
         if since.is_some_and(|since| since < WORK_INTERVAL) {
@@ -93,7 +93,7 @@ fn work_since(before: Option<&OfferedService>, now: &OfferedService, since: Opti
 }
 
 /// `None` as long as no other member has answered: those that a report does not name count as alive.
-fn look(machine: &Membership) -> Option<MemberReport> {
+fn member_report(machine: &Membership) -> Option<MemberReport> {
     if !machine.has_joined() {
         return None;
     }

@@ -8,7 +8,7 @@ use crate::error::StartError;
 /// The one in use and the next, or the one before.
 const MAX_SECRETS: usize = 2;
 /// The prefix of secrets that `meetpoint secrets create` has made.
-const MADE: &str = "mps1";
+const GENERATED_PREFIX: &str = "mps1";
 /// A secret of a person's own is warned of below this: 32 hexadecimal digits are 128 random bits.
 const MIN_SECRET_CHARS: usize = 32;
 /// The minimum length of a secret in a file. An attacker who answers one connection in place of a seed would guess a shorter one within
@@ -57,7 +57,7 @@ pub(crate) fn parse_secrets(texts: &[String]) -> Result<Vec<ClusterSecret>, Star
         if text.is_empty() {
             return Err(StartError::EmptySecret);
         }
-        if text.starts_with(MADE) {
+        if text.starts_with(GENERATED_PREFIX) {
             return Ok(text.parse()?);
         }
         if text.chars().count() < MIN_SECRET_CHARS {

@@ -17,18 +17,22 @@ use crate::tasks::Tasks;
 /// How long an unused connection is kept.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Connections that are kept. Each is some 100 kilobytes at most, and its path is checked all the time.
-const MAX_KEPT: usize = 16;
+const MAX_CACHED_CONNECTIONS: usize = 16;
 
 /// Idle connections to holders of blocks.
 #[derive(Default)]
-pub(super) struct Links(Mutex<BTreeMap<NodeId, Kept>>);
+pub(super) struct Links(Mutex<BTreeMap<NodeId, CachedConnection>>);
 
-struct Kept {
+struct CachedConnection {
     connection: Connection,
     _watch: AbortOnDropHandle<Option<()>>,
 }
 
 impl Links {
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<NodeId, CachedConnection>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The connection to a node, if its path is direct.
     pub(super) fn get(&self, peer: &NodeId) -> Option<Connection> {
         let connection = self.0.lock().get(peer)?.connection.clone();
@@ -49,9 +53,9 @@ impl Links {
             }
             links.forget(&peer);
         });
-        let new = Kept { connection, _watch: AbortOnDropHandle::new(watch) };
-        let mut kept = self.0.lock();
-        if kept.len() < MAX_KEPT || kept.contains_key(&peer) {
+        let new = CachedConnection { connection, _watch: AbortOnDropHandle::new(watch) };
+        let mut kept = self.kept();
+        if kept.len() < MAX_CACHED_CONNECTIONS || kept.contains_key(&peer) {
             kept.insert(peer, new);
         }
     }

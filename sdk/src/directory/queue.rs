@@ -107,7 +107,7 @@ enum Sending {
 pub(super) struct Queue {
     policy: BatchPolicy,
     /// Batch ids are this and a number.
-    chance: u128,
+    id_prefix: u128,
     made: u64,
     open: Open,
     batches: VecDeque<Arc<Batch>>,
@@ -125,11 +125,11 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// An empty queue. `chance` is random, so that no other queue makes the same ids.
-    pub(super) fn new(policy: BatchPolicy, chance: u128) -> Self {
+    /// An empty queue. `id_prefix` is random, so that no other queue makes the same ids.
+    pub(super) fn new(policy: BatchPolicy, id_prefix: u128) -> Self {
         Self {
             policy: BatchPolicy { max_size: policy.max_size.clamp(1, MAX_UPDATES), ..policy },
-            chance,
+            id_prefix,
             made: 0,
             open: Open::default(),
             batches: VecDeque::new(),
@@ -217,7 +217,7 @@ impl Queue {
     /// Makes a batch of what was collected.
     fn close(&mut self, now: Now) {
         self.made += 1;
-        let (id, timestamp) = (format!("{:032x}-{}", self.chance, self.made), now.unix_ms);
+        let (id, timestamp) = (format!("{:032x}-{}", self.id_prefix, self.made), now.unix_ms);
         let note = Note::Batch { id, timestamp };
         self.outputs.push_back(Output::Note(note.clone()));
         self.restore(now.at, note);

@@ -65,7 +65,7 @@ impl MissingBlocks {
                 () = self.directory.0.connector.commands.closed() => return Err(DirectoryError::NodeEnded),
                 () = sleep_until(self.next_look) => {}
             }
-            let listed = self.look().await;
+            let listed = self.list().await;
             self.next_look = Instant::now() + self.directory.0.watch_interval;
             match listed {
                 Ok((rare, is_whole)) => {
@@ -85,7 +85,7 @@ impl MissingBlocks {
     }
 
     /// The server's list, and whether it ends there.
-    async fn look(&self) -> Result<(Vec<RareBlock>, bool), DirectoryError> {
+    async fn list(&self) -> Result<(Vec<RareBlock>, bool), DirectoryError> {
         let mut rare: Vec<RareBlock> = Vec::new();
         let mut after = None;
         loop {

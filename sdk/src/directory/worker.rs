@@ -17,7 +17,7 @@ use super::queue::{Answer, Input, Now, Output, Queue};
 
 /// A message of the application.
 #[derive(Debug)]
-pub(super) enum Said {
+pub(super) enum WorkerCommand {
     /// These belong together.
     Updates(Vec<Update>),
     /// The application waits until all before this is acknowledged.
@@ -32,7 +32,7 @@ pub(super) struct Worker {
     queue: Queue,
     journal: Option<Journal>,
     client: Arc<Client>,
-    said: mpsc::Receiver<Said>,
+    said: mpsc::Receiver<WorkerCommand>,
     flushes: HashMap<u32, oneshot::Sender<Result<(), DirectoryError>>>,
     flush: u32,
     sending: Option<Sending>,
@@ -43,7 +43,7 @@ impl Worker {
         queue: Queue,
         journal: Option<Journal>,
         client: Arc<Client>,
-        said: mpsc::Receiver<Said>,
+        said: mpsc::Receiver<WorkerCommand>,
     ) -> Self {
         Self { queue, journal, client, said, flushes: HashMap::new(), flush: 0, sending: None }
     }
@@ -78,10 +78,10 @@ impl Worker {
         self.perform();
     }
 
-    fn hear(&mut self, said: Said) {
+    fn hear(&mut self, said: WorkerCommand) {
         let input = match said {
-            Said::Updates(updates) => Input::Say(updates),
-            Said::Flush(reply) => {
+            WorkerCommand::Updates(updates) => Input::Say(updates),
+            WorkerCommand::Flush(reply) => {
                 self.flush = self.flush.wrapping_add(1);
                 self.flushes.insert(self.flush, reply);
                 Input::Flush(self.flush)

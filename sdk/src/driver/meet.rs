@@ -20,7 +20,7 @@ mod channel;
 #[cfg_attr(not(feature = "rendezvous"), path = "meet/introducer/none.rs")]
 mod introducer;
 
-use channel::{GuestEvent, LINE_QUEUE};
+use channel::{GuestEvent, OUTGOING_QUEUE};
 use introducer::{Served, Serving};
 
 /// Events waiting for the driver; each is at most 8 KiB.
@@ -28,7 +28,7 @@ const EVENT_QUEUE: usize = 64;
 
 /// Something happened on one of the connections.
 #[derive(Debug)]
-pub(super) enum Met {
+pub(super) enum MeetEvent {
     /// On a connection to a peer introducer: which peer, the connection's number, and the event.
     Guest(NodeId, u64, GuestEvent),
     /// A peer asks to be a guest.
@@ -39,14 +39,14 @@ pub(super) enum Met {
 
 /// This node's end of one connection to an introducer.
 #[derive(Debug)]
-struct Line {
+struct IntroducerLink {
     number: u64,
     messages: mpsc::Sender<GuestMessage>,
 }
 
 /// The connections of both kinds.
 pub(super) struct Meet {
-    lines: HashMap<NodeId, Line>,
+    lines: HashMap<NodeId, IntroducerLink>,
     last_number: u64,
     tell: mpsc::Sender<(NodeId, u64, GuestEvent)>,
     told: mpsc::Receiver<(NodeId, u64, GuestEvent)>,
@@ -72,11 +72,11 @@ impl Meet {
     }
 
     /// The next event. Cancelling loses nothing.
-    pub(super) async fn next(&mut self) -> Met {
+    pub(super) async fn next(&mut self) -> MeetEvent {
         tokio::select! {
-            Some((peer, number, event)) = self.told.recv() => Met::Guest(peer, number, event),
-            Some(accepted) = next(&mut self.guests) => Met::Accepted(accepted),
-            served = self.serving.next() => Met::Served(served),
+            Some((peer, number, event)) = self.told.recv() => MeetEvent::Guest(peer, number, event),
+            Some(accepted) = next(&mut self.guests) => MeetEvent::Accepted(accepted),
+            served = self.serving.next() => MeetEvent::Served(served),
         }
     }
 
@@ -106,10 +106,10 @@ async fn next(guests: &mut Option<Accepting>) -> Option<Accepted> {
 }
 
 impl Driver {
-    pub(super) fn met(&mut self, event: Met) {
+    pub(super) fn met(&mut self, event: MeetEvent) {
         match event {
-            Met::Guest(peer, number, event) => self.guest_event(peer, number, event),
-            Met::Accepted((peer, connection)) => {
+            MeetEvent::Guest(peer, number, event) => self.guest_event(peer, number, event),
+            MeetEvent::Accepted((peer, connection)) => {
                 let now = Instant::now();
                 let path = self.parts.shared.path(&peer).map(|path| *path.borrow());
                 // If the peer is relayed, the remote address is the relay's and not the peer's.
@@ -121,7 +121,7 @@ impl Driver {
                     _ => channel::turn_away(&connection),
                 }
             }
-            Met::Served(served) => {
+            MeetEvent::Served(served) => {
                 let now = Instant::now();
                 if self.parts.agent.serving(now).is_some() {
                     let path = self.parts.shared.path(&served.peer).map(|path| *path.borrow());
@@ -161,8 +161,8 @@ impl Driver {
         };
         self.meet.last_number += 1;
         let number = self.meet.last_number;
-        let (messages, outgoing) = mpsc::channel(LINE_QUEUE);
-        self.meet.lines.insert(peer, Line { number, messages });
+        let (messages, outgoing) = mpsc::channel(OUTGOING_QUEUE);
+        self.meet.lines.insert(peer, IntroducerLink { number, messages });
         let events = self.meet.tell.clone();
         self.spawn(
             "introducer connection",

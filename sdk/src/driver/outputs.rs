@@ -113,7 +113,7 @@ impl Driver {
             return self.feed(Input::Stream { stream, open: false });
         };
         let frames = self.parts.mux.streams().open(stream);
-        let task = relay_stream::run(relay_stream::Line {
+        let task = relay_stream::run(relay_stream::StreamTask {
             stream,
             to,
             tls,
@@ -192,35 +192,35 @@ impl Driver {
     }
 
     fn publish(&mut self, event: meetpoint_agent::Event) {
-        use meetpoint_agent::Event as Told;
+        use meetpoint_agent::Event as AgentEvent;
         match &event {
-            Told::Joined { .. } => {
+            AgentEvent::Joined { .. } => {
                 self.set_failure(None);
                 self.parts.shared.set_server(self.parts.servers.get(self.server).cloned());
                 self.parts.stage.send_replace(Stage::Joined);
                 self.parts.sources.set_has_server(true);
             }
-            Told::Disconnected { refusal, .. } => {
+            AgentEvent::Disconnected { refusal, .. } => {
                 self.parts.shared.set_server(None);
                 self.parts.sources.set_has_server(false);
                 if let Some(refusal) = refusal {
                     self.set_failure(Some(ConnectFailure::Refused(refusal.clone())));
                 }
             }
-            Told::Peer(peer) => {
+            AgentEvent::Peer(peer) => {
                 self.parts.mux.paths().set_departure(&peer.id, None);
                 if let Some(process) = peer.process {
                     self.parts.mux.paths().set_process(&peer.id, process);
                 }
             }
-            Told::PeerLeft { id, silent } => {
+            AgentEvent::PeerLeft { id, silent } => {
                 self.parts.mux.paths().set_departure(id, (!silent).then_some(Departure::Left));
             }
-            Told::PeerRemoved(id) => self.parts.mux.paths().set_departure(id, Some(Departure::Removed)),
+            AgentEvent::PeerRemoved(id) => self.parts.mux.paths().set_departure(id, Some(Departure::Removed)),
             _ => {}
         }
         self.parts.shared.publish(match event {
-            Told::Joined { effective, kind, again } => Event::Joined {
+            AgentEvent::Joined { effective, kind, again } => Event::Joined {
                 id: self.parts.id,
                 cluster: self.parts.cluster.clone(),
                 kind,
@@ -228,20 +228,20 @@ impl Driver {
                 again,
                 server: self.parts.failures.label(self.server).to_owned(),
             },
-            Told::Classified { class, evidence, observed, relayed } => {
+            AgentEvent::Classified { class, evidence, observed, relayed } => {
                 Event::Classified(Classification { class, evidence, observed, relayed })
             }
-            Told::ClusterChanged { effective } => Event::ClusterChanged { effective },
-            Told::Behavior(behavior) => Event::Behavior(behavior),
-            Told::Peer(peer) => Event::PeerJoined(Peer {
+            AgentEvent::ClusterChanged { effective } => Event::ClusterChanged { effective },
+            AgentEvent::Behavior(behavior) => Event::Behavior(behavior),
+            AgentEvent::Peer(peer) => Event::PeerJoined(Peer {
                 id: peer.id,
                 name: peer.name,
                 class: peer.class,
                 relayed: peer.relayed,
             }),
-            Told::PeerLeft { id, .. } => Event::PeerLeft(id),
-            Told::PeerRemoved(id) => Event::PeerRemoved(id),
-            Told::Disconnected { refusal, retry_in } => Event::Disconnected { refusal, retry_in },
+            AgentEvent::PeerLeft { id, .. } => Event::PeerLeft(id),
+            AgentEvent::PeerRemoved(id) => Event::PeerRemoved(id),
+            AgentEvent::Disconnected { refusal, retry_in } => Event::Disconnected { refusal, retry_in },
         });
     }
 

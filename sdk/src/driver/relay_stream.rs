@@ -32,7 +32,7 @@ pub(crate) enum StreamEvent {
 }
 
 /// Everything a stream's task is made of.
-pub(crate) struct Line {
+pub(crate) struct StreamTask {
     pub(crate) stream: StreamId,
     pub(crate) to: SocketAddr,
     pub(crate) tls: bool,
@@ -44,37 +44,37 @@ pub(crate) struct Line {
 }
 
 /// Opens a stream and carries frames until either side ends it.
-pub(crate) async fn run(mut line: Line) {
-    let stream = line.stream;
+pub(crate) async fn run(mut task: StreamTask) {
+    let stream = task.stream;
     let opened = tokio::select! {
-        opened = connect_beside(&line.options, line.to, line.tls) => opened,
+        opened = connect_beside(&task.options, task.to, task.tls) => opened,
         // Given up before it was there.
-        () = line.events.closed() => return,
+        () = task.events.closed() => return,
     };
     match opened {
         Ok(socket) => {
-            tracing::debug!(to = %line.to, tls = line.tls, "stream to the relay open");
+            tracing::debug!(to = %task.to, tls = task.tls, "stream to the relay open");
             // The driver may be gone before its streams.
-            let _ = line.events.send(StreamEvent::Opened(stream)).await;
-            if let Err(error) = carry(&mut line, socket).await {
-                tracing::debug!(to = %line.to, %error, "stream to the relay broke");
+            let _ = task.events.send(StreamEvent::Opened(stream)).await;
+            if let Err(error) = carry(&mut task, socket).await {
+                tracing::debug!(to = %task.to, %error, "stream to the relay broke");
             }
         }
-        Err(error) => tracing::debug!(to = %line.to, tls = line.tls, %error, "no stream to the relay"),
+        Err(error) => tracing::debug!(to = %task.to, tls = task.tls, %error, "no stream to the relay"),
     }
-    let _ = line.events.send(StreamEvent::Closed(stream)).await;
+    let _ = task.events.send(StreamEvent::Closed(stream)).await;
 }
 
-async fn carry(line: &mut Line, socket: Box<dyn ByteStream>) -> io::Result<()> {
+async fn carry(task: &mut StreamTask, socket: Box<dyn ByteStream>) -> io::Result<()> {
     let (mut reader, mut writer) = tokio::io::split(socket);
     let mut buffer = Vec::with_capacity(MAX_FRAME_LEN);
     loop {
         tokio::select! {
-            frame = line.frames.recv() => {
+            frame = task.frames.recv() => {
                 let Some(frame) = frame else { return writer.shutdown().await };
                 let sent = timeout(WRITE_TIMEOUT, writer.write_all(&frame)).await;
                 sent.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-                if line.frames.is_empty() {
+                if task.frames.is_empty() {
                     timeout(WRITE_TIMEOUT, writer.flush()).await.map_err(|_| io::ErrorKind::TimedOut)??;
                 }
             }
@@ -82,14 +82,14 @@ async fn carry(line: &mut Line, socket: Box<dyn ByteStream>) -> io::Result<()> {
                 if read? == 0 {
                     return Ok(());
                 }
-                take_frames(line, &mut buffer).await?;
+                take_frames(task, &mut buffer).await?;
             }
         }
     }
 }
 
 /// Takes the whole frames off the front of what was read.
-async fn take_frames(line: &Line, buffer: &mut Vec<u8>) -> io::Result<()> {
+async fn take_frames(task: &StreamTask, buffer: &mut Vec<u8>) -> io::Result<()> {
     let mut at = 0;
     loop {
         let rest = &buffer[at..];
@@ -99,14 +99,14 @@ async fn take_frames(line: &Line, buffer: &mut Vec<u8>) -> io::Result<()> {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a frame that no relay sends"));
         }
         let Some(frame) = rest.get(..len) else { break };
-        if !line.mux.take_frame(line.stream, line.to, frame) {
+        if !task.mux.take_frame(task.stream, task.to, frame) {
             let event = StreamEvent::Frame {
-                stream: line.stream,
-                server: line.to,
+                stream: task.stream,
+                server: task.to,
                 bytes: frame.into(),
                 received: Instant::now(),
             };
-            if line.events.send(event).await.is_err() {
+            if task.events.send(event).await.is_err() {
                 return Ok(());
             }
         }

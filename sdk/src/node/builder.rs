@@ -32,7 +32,7 @@ use crate::socket::demux::StunDatagram;
 use crate::socket::mux::{BindAddrs, BindError, Mux};
 use crate::socket::paths::PathTable;
 use crate::sources::nearest;
-use crate::sources::pool::{self, ConnectFailures, Given, Known, Pool, Server};
+use crate::sources::pool::{self, ConfiguredServer, ConnectFailures, InitialServers, Pool, Server};
 use crate::sources::{MAX_SOURCES, SeedSource, ServerError, Sources};
 use crate::tasks::Tasks;
 
@@ -58,7 +58,7 @@ const MAX_PATH_LOSS_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 #[derive(Clone)]
 #[must_use = "a node begins with start()"]
 pub struct Builder {
-    servers: Vec<Given>,
+    servers: Vec<ConfiguredServer>,
     sources: Vec<Arc<dyn SeedSource>>,
     cluster: String,
     name: String,
@@ -124,7 +124,7 @@ impl Builder {
     /// One more server of the cluster: `http://HOST:PORT` or `https://HOST:PORT`. The node stays at one of them. When it loses
     /// that one it tries all, the last good one first and the others in random order.
     pub fn server(mut self, url: impl Into<String>) -> Self {
-        self.servers.push(Given::Url(url.into()));
+        self.servers.push(ConfiguredServer::Url(url.into()));
         self
     }
 
@@ -132,7 +132,7 @@ impl Builder {
     /// no fingerprint is known and [`Builder::insecure_http`] is set.
     #[allow(clippy::needless_pass_by_value, reason = "text and addresses alike")]
     pub fn seed(mut self, seed: impl ToString) -> Self {
-        self.servers.push(Given::Seed(seed.to_string()));
+        self.servers.push(ConfiguredServer::Seed(seed.to_string()));
         self
     }
 
@@ -141,7 +141,7 @@ impl Builder {
     /// certificates have to be for the domain, or of a known fingerprint.
     #[cfg(feature = "dns")]
     pub fn seeds_of(mut self, domain: impl Into<String>) -> Self {
-        self.servers.push(Given::Domain(domain.into()));
+        self.servers.push(ConfiguredServer::Domain(domain.into()));
         self
     }
 
@@ -341,7 +341,7 @@ impl Builder {
         if self.servers.is_empty() && self.sources.is_empty() {
             return Err(ServerError::None.into());
         }
-        let Known { mut servers, mut failures, domains } =
+        let InitialServers { mut servers, mut failures, domains } =
             pool::all(&self.servers, self.insecure_http, &egress).await?;
         let all: Vec<_> = self.sources.iter().cloned().chain(domains).collect();
         if all.len() > MAX_SOURCES {

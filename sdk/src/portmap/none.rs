@@ -19,7 +19,7 @@ impl PortMap {
     pub(crate) fn want(&self, _wanted: bool) {}
 
     #[allow(clippy::unused_self, reason = "as with the feature")]
-    pub(crate) fn look_again(&self) {}
+    pub(crate) fn recheck_gateway(&self) {}
 
     pub(crate) async fn changed(&mut self) -> Option<SocketAddr> {
         std::future::pending().await

@@ -176,7 +176,7 @@ mod tests {
 
     use super::*;
 
-    const MANY: u16 = 256;
+    const SOCKET_COUNT: u16 = 256;
     const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
     fn ports(punch_sockets: &PunchSockets) -> Vec<u16> {
@@ -202,7 +202,7 @@ mod tests {
         let (stun, _stun) = mpsc::channel(1);
         let (punch_sockets, _quic) = PunchSockets::new(Arc::new(Egress::new(false)), stun);
         let tasks = Tasks::in_current_runtime();
-        assert_eq!(punch_sockets.open(0, MANY, false, &tasks), MANY);
+        assert_eq!(punch_sockets.open(0, SOCKET_COUNT, false, &tasks), SOCKET_COUNT);
         let ports = ports(&punch_sockets);
         let remote = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         punch_sockets.carry(remote, Some(7));

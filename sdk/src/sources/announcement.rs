@@ -16,7 +16,7 @@ pub(super) const MAX_LEN: usize = 1_200;
 /// Capabilities that are told.
 const MAX_CAPABILITIES: usize = 16;
 /// The version of the format.
-const FORM: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 
 /// A server's description of itself on a LAN. Any machine there may send one, so a node has the server prove itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +45,7 @@ impl Announcement {
     #[must_use]
     pub fn new(id: impl Into<String>, name: impl Into<String>, port: u16) -> Self {
         Self {
-            meetpoint: FORM,
+            meetpoint: FORMAT_VERSION,
             id: id.into(),
             name: name.into(),
             address: None,
@@ -70,7 +70,7 @@ impl Announcement {
     }
 
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
-        serde_json::from_slice(bytes).ok().filter(|told: &Self| told.meetpoint == FORM)
+        serde_json::from_slice(bytes).ok().filter(|told: &Self| told.meetpoint == FORMAT_VERSION)
     }
 
     /// The seed that it leads to, if it came from this address. Another address counts only if it is private, so that no
@@ -82,7 +82,7 @@ impl Announcement {
 }
 
 /// The name of a server whose own has no letter or digit that a seed's name can have.
-const UNNAMED: &str = "server";
+const FALLBACK_NAME: &str = "server";
 /// Servers on the LAN are tried after those that the user named.
 const LAN_PRIORITY: u16 = 10;
 
@@ -101,7 +101,7 @@ pub(super) fn seed_name(given: &str) -> Option<SeedName> {
 
 /// A server that somebody on the LAN names.
 pub(super) fn hint(name: &str, ip: IpAddr, port: u16) -> Option<FoundSeed> {
-    let name = seed_name(name).or_else(|| UNNAMED.parse().ok())?;
+    let name = seed_name(name).or_else(|| FALLBACK_NAME.parse().ok())?;
     let seed = SeedAddr { name, host: Host::Ip(ip.to_canonical()), port };
     (port != 0).then(|| FoundSeed { priority: LAN_PRIORITY, ..FoundSeed::new(seed.to_string()) })
 }

@@ -96,13 +96,13 @@ impl Multicast {
     async fn hear(self, seeds: &Seeds) -> Result<(), SourceError> {
         let socket = self.listen()?;
         let mut joined = BTreeSet::new();
-        let mut look = Instant::now();
+        let mut rejoin_at = Instant::now();
         let mut deadline = Some(Instant::now() + self.timeout.unwrap_or(ANNOUNCEMENT_TIMEOUT));
         let mut buffer = [0; announcement::MAX_LEN];
         loop {
-            if look <= Instant::now() {
+            if rejoin_at <= Instant::now() {
                 join(&socket, *self.group.0.ip(), &mut joined)?;
-                look = Instant::now() + LINKS_INTERVAL;
+                rejoin_at = Instant::now() + LINKS_INTERVAL;
             }
             let received = tokio::select! {
                 received = timeout(LINKS_INTERVAL, socket.recv_from(&mut buffer)) => received,

@@ -20,7 +20,7 @@ use crate::server::url::{MAX_SERVERS, ServerUrl};
 
 /// A server as the user named it.
 #[derive(Debug, Clone)]
-pub(crate) enum Given {
+pub(crate) enum ConfiguredServer {
     /// A URL.
     Url(String),
     /// `name@host:port`.
@@ -47,7 +47,7 @@ pub(crate) struct Server {
 
 /// The servers that a node starts with.
 #[derive(Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct InitialServers {
     /// The servers, each once. Those that need no name server come first.
     pub(crate) servers: Vec<Server>,
     /// The domains that could not be looked up, each with the reason.
@@ -60,24 +60,28 @@ pub(crate) struct Known {
 ///
 /// # Errors
 /// [`ServerError`] if a text is not what it should be, before anything is looked up.
-pub(crate) async fn all(given: &[Given], insecure_http: bool, egress: &Egress) -> Result<Known, ServerError> {
-    let mut known = Known::default();
+pub(crate) async fn all(
+    given: &[ConfiguredServer],
+    insecure_http: bool,
+    egress: &Egress,
+) -> Result<InitialServers, ServerError> {
+    let mut known = InitialServers::default();
     #[cfg_attr(not(feature = "dns"), allow(unused_mut, reason = "only with the feature there are domains"))]
     let mut domains = Vec::new();
     for one in given {
         match one {
-            Given::Url(text) => {
+            ConfiguredServer::Url(text) => {
                 let url = text.parse().map_err(|source| ServerError::Url { given: text.clone(), source })?;
                 known.servers.push(Server::of_user(url, None));
             }
-            Given::Seed(text) => {
+            ConfiguredServer::Seed(text) => {
                 let seed: SeedAddr =
                     text.parse().map_err(|source| ServerError::Seed { given: text.clone(), source })?;
                 let url = ServerUrl::of_seed(&seed, insecure_http);
                 known.servers.push(Server::of_user(url, Some(seed.to_string())));
             }
             #[cfg(feature = "dns")]
-            Given::Domain(text) => domains.push(Dns::new(text)?.insecure_http(insecure_http)),
+            ConfiguredServer::Domain(text) => domains.push(Dns::new(text)?.insecure_http(insecure_http)),
         }
     }
     known.look_up(domains, insecure_http, egress).await;
@@ -87,10 +91,14 @@ pub(crate) async fn all(given: &[Given], insecure_http: bool, egress: &Egress) -
             once.push(server);
         }
     }
-    if once.len() > MAX_SERVERS { Err(ServerError::TooMany) } else { Ok(Known { servers: once, ..known }) }
+    if once.len() > MAX_SERVERS {
+        Err(ServerError::TooMany)
+    } else {
+        Ok(InitialServers { servers: once, ..known })
+    }
 }
 
-impl Known {
+impl InitialServers {
     #[cfg(feature = "dns")]
     async fn look_up(&mut self, domains: Vec<Dns>, insecure_http: bool, egress: &Egress) {
         for dns in domains {
@@ -387,7 +395,7 @@ mod tests {
 
     #[tokio::test]
     async fn sources_add_rank_and_withdraw_servers() {
-        let given = [Given::Url("https://user.example".to_owned())];
+        let given = [ConfiguredServer::Url("https://user.example".to_owned())];
         let known = all(&given, false, &Egress::default()).await.unwrap();
         let mut pool = Pool::new(&known.servers, Default::default(), false, Arc::default());
         let rank = |priority| Some(ServerRank { priority, weight: 7 });

@@ -85,16 +85,16 @@ impl Cluster {
         Done: Future<Output = ()> + Send + 'static,
     {
         let mut mailbox = self.receive(name)?;
-        let (messenger, places) = (self.messenger().clone(), Arc::new(Semaphore::new(MAX_HANDLERS)));
+        let (messenger, permits) = (self.messenger().clone(), Arc::new(Semaphore::new(MAX_HANDLERS)));
         let handler = Arc::new(handler);
         self.messenger().tasks().spawn("message dispatcher", async move {
             loop {
-                let Ok(place) = places.clone().acquire_owned().await else { return };
+                let Ok(permit) = permits.clone().acquire_owned().await else { return };
                 let Some(received) = mailbox.next().await else { return };
                 let (cancelled, deadline) = (received.cancelled(), received.deadline());
                 let (trace, handler) = (received.trace.clone(), handler.clone());
                 messenger.tasks().spawn_isolated("message handler", async move {
-                    let _place = place;
+                    let _permit = permit;
                     let handled = trace.carry(|| handler(received));
                     let handled = cancelled.run_until_cancelled(handled);
                     match deadline {

@@ -21,8 +21,8 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::talk::Failure;
-use super::{Here, reply};
+use super::send::Failure;
+use super::{CurrentMember, reply};
 use crate::cluster::{Cluster, Inner};
 use crate::messages::{Held, Mailbox, NameInUse, Received};
 
@@ -50,7 +50,7 @@ struct Incoming {
 }
 
 async fn receive(
-    Here(cluster): Here,
+    CurrentMember(cluster): CurrentMember,
     Extension(messages): Extension<Messages>,
     Query(Incoming { name, answers, confirms }): Query<Incoming>,
 ) -> Result<Response, Failure> {

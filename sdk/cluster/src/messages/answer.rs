@@ -14,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::frame::Head;
 use super::message::{MAX_PAYLOAD_LEN, Message, NotSent, Priority, RequestError, SendError};
-use super::{Begun, Messenger};
+use super::{DrainGuard, Messenger};
+use crate::shared::lock;
 
 /// Bytes that an answer may have besides the program's payload: a service adds how much its member has to do.
 const MAX_ENVELOPE_LEN: usize = 64;
@@ -29,12 +30,12 @@ type Done = oneshot::Sender<Result<Bytes, RequestError>>;
 
 /// This program's requests that wait for an answer.
 #[derive(Debug, Default)]
-pub(super) struct Waiting {
+pub(super) struct PendingRequests {
     last: AtomicU64,
     requests: Mutex<HashMap<u64, (NodeId, Done)>>,
 }
 
-impl Waiting {
+impl PendingRequests {
     pub(super) fn open(&self, peer: NodeId) -> (u64, oneshot::Receiver<Result<Bytes, RequestError>>) {
         let id = self.last.fetch_add(1, Ordering::Relaxed);
         let (done, answer) = oneshot::channel();
@@ -81,7 +82,7 @@ impl Messenger {
         within: Duration,
     ) -> Result<Bytes, RequestError> {
         let (id, answer) = self.waiting().open(peer);
-        let asked = Asking { messenger: self.clone(), to: peer, id, priority: message.priority };
+        let asked = OutboundRequest { messenger: self.clone(), to: peer, id, priority: message.priority };
         let answered = async {
             let sending = self.send(peer, message, Some((id, within)));
             tokio::pin!(answer, sending);
@@ -115,9 +116,9 @@ impl Messenger {
 
 /// Other members' requests that this program is answering.
 #[derive(Debug, Default)]
-pub(super) struct Asked(Mutex<HashMap<(NodeId, u64), CancellationToken>>);
+pub(super) struct InboundRequests(Mutex<HashMap<(NodeId, u64), CancellationToken>>);
 
-impl Asked {
+impl InboundRequests {
     pub(super) fn cancel(&self, from: NodeId, id: u64) {
         if let Some(token) = self.0.lock().get(&(from, id)) {
             token.cancel();
@@ -135,7 +136,7 @@ pub(super) struct Answer {
     deadline: Instant,
     cancelled: CancellationToken,
     is_sent: bool,
-    _begun: Begun,
+    _drain_guard: DrainGuard,
 }
 
 impl Answer {
@@ -146,9 +147,18 @@ impl Answer {
         deadline: Instant,
     ) -> Self {
         let cancelled = CancellationToken::new();
-        messenger.asked().0.lock().insert((to, id), cancelled.clone());
-        let _begun = messenger.begun();
-        Self { messenger: messenger.clone(), to, id, priority, deadline, cancelled, is_sent: false, _begun }
+        lock(&messenger.asked().0).insert((to, id), cancelled.clone());
+        let _drain_guard = messenger.drain_guard();
+        Self {
+            messenger: messenger.clone(),
+            to,
+            id,
+            priority,
+            deadline,
+            cancelled,
+            is_sent: false,
+            _drain_guard,
+        }
     }
 
     pub(super) fn deadline(&self) -> Instant {
@@ -191,14 +201,14 @@ impl Drop for Answer {
 }
 
 /// A request of this program, until it ends.
-struct Asking {
+struct OutboundRequest {
     messenger: Messenger,
     to: NodeId,
     id: u64,
     priority: Priority,
 }
 
-impl Asking {
+impl OutboundRequest {
     /// If no answer has come, none is wanted any more. The other member is told so, unless the request was never sent; then this is true.
     fn end(&self) -> bool {
         let Self { messenger, to, id, priority } = self;
@@ -213,7 +223,7 @@ impl Asking {
     }
 }
 
-impl Drop for Asking {
+impl Drop for OutboundRequest {
     fn drop(&mut self) {
         self.end();
     }

@@ -31,7 +31,7 @@ pub(super) struct Shared {
 }
 
 /// References to a [`Shared`] that no stream is on.
-const HOLDERS: usize = 2;
+const IDLE_REFERENCE_COUNT: usize = 2;
 
 type Slot = Arc<tokio::sync::Mutex<Option<Arc<Shared>>>>;
 
@@ -162,7 +162,7 @@ async fn accept_streams(messenger: Messenger, shared: Arc<Shared>) {
                 let slot = messenger.connections().slot(shared.connection.peer(), shared.is_low);
                 let Ok(mut slot) = slot.try_lock() else { continue };
                 let is_pooled = slot.as_ref().is_some_and(|pooled| Arc::ptr_eq(pooled, &shared));
-                if Arc::strong_count(&shared) <= HOLDERS - usize::from(!is_pooled) {
+                if Arc::strong_count(&shared) <= IDLE_REFERENCE_COUNT - usize::from(!is_pooled) {
                     slot.take_if(|_| is_pooled);
                     return;
                 }

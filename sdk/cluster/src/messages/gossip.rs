@@ -26,13 +26,13 @@ const CHANGES: &str = "";
 /// Time between two comparisons of the shared state with a neighbour.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
 /// Messages of a topic that a slow subscriber may be behind before it misses some.
-const MAX_BEHIND: usize = 1_024;
+const MAX_SUBSCRIBER_LAG: usize = 1_024;
 /// Bytes of changes in one message.
 const MAX_CHANGES_LEN: usize = 256 << 10;
 
 /// A message between neighbours.
 #[derive(Debug, Serialize, Deserialize)]
-enum Talk {
+enum GossipMessage {
     Topic(Said),
     /// The sender's state in one number. Another one is answered by a digest.
     Compare(u64),
@@ -81,7 +81,7 @@ impl Gossip {
             neighbours: Mutex::default(),
             fresh: Mutex::default(),
             subscribers: Mutex::default(),
-            changes: Mutex::new(broadcast::Sender::new(MAX_BEHIND)),
+            changes: Mutex::new(broadcast::Sender::new(MAX_SUBSCRIBER_LAG)),
             first_changes: Mutex::default(),
             own,
             clock,
@@ -134,35 +134,35 @@ impl Gossip {
     fn compare(&self, messenger: &Messenger, neighbour: NodeId) {
         let state = self.state.lock();
         if !state.is_empty() {
-            tell(messenger, neighbour, &Talk::Compare(state.digest().sum()));
+            tell(messenger, neighbour, &GossipMessage::Compare(state.digest().sum()));
         }
     }
 
     /// Handles a neighbour's message.
     pub(crate) fn heard(&self, messenger: &Messenger, from: NodeId, payload: &[u8]) {
-        let Ok((talk, _)) = postcard::take_from_bytes::<Talk>(payload) else { return };
+        let Ok((talk, _)) = postcard::take_from_bytes::<GossipMessage>(payload) else { return };
         match talk {
-            Talk::Topic(said) => {
+            GossipMessage::Topic(said) => {
                 self.topics.lock().handle(Instant::now(), from, said);
                 self.carry_out(messenger);
                 self.wake.notify_one();
             }
-            Talk::Compare(sum) => {
+            GossipMessage::Compare(sum) => {
                 let digest = self.state.lock().digest();
                 if digest.sum() != sum {
-                    tell(messenger, from, &Talk::Digest { digest, is_answer: false });
+                    tell(messenger, from, &GossipMessage::Digest { digest, is_answer: false });
                 }
             }
-            Talk::Digest { digest, is_answer } => {
+            GossipMessage::Digest { digest, is_answer } => {
                 let state = self.state.lock();
                 let (differing, own) = (state.differing(&digest), state.digest());
                 drop(state);
                 tell_changes(messenger, from, differing);
                 if !is_answer {
-                    tell(messenger, from, &Talk::Digest { digest: own, is_answer: true });
+                    tell(messenger, from, &GossipMessage::Digest { digest: own, is_answer: true });
                 }
             }
-            Talk::Changes(changes) => changes.into_iter().for_each(|change| self.changed(change)),
+            GossipMessage::Changes(changes) => changes.into_iter().for_each(|change| self.changed(change)),
         }
     }
 
@@ -170,7 +170,7 @@ impl Gossip {
         loop {
             let output = self.topics.lock().poll_output();
             match output {
-                Some(TopicOutput::Send { to, gossip }) => tell(messenger, to, &Talk::Topic(gossip)),
+                Some(TopicOutput::Send { to, gossip }) => tell(messenger, to, &GossipMessage::Topic(gossip)),
                 Some(TopicOutput::Deliver(message)) => self.deliver(message),
                 None => return,
             }
@@ -205,7 +205,8 @@ impl Gossip {
     pub(crate) fn subscribe(&self, topic: &str) -> Subscription {
         let mut subscribers = self.subscribers.lock();
         subscribers.retain(|_, subscribers| subscribers.receiver_count() > 0);
-        let topic = subscribers.entry(topic.to_owned()).or_insert_with(|| broadcast::Sender::new(MAX_BEHIND));
+        let topic =
+            subscribers.entry(topic.to_owned()).or_insert_with(|| broadcast::Sender::new(MAX_SUBSCRIBER_LAG));
         Subscription(CountingReader::new(topic.subscribe()))
     }
 
@@ -230,7 +231,7 @@ impl Gossip {
     }
 }
 
-fn tell(messenger: &Messenger, to: NodeId, talk: &Talk) {
+fn tell(messenger: &Messenger, to: NodeId, talk: &GossipMessage) {
     messenger.gossip(to, postcard::to_allocvec(talk).unwrap_or_default().into());
 }
 
@@ -241,12 +242,12 @@ fn tell_changes(messenger: &Messenger, to: NodeId, changes: Vec<Change>) {
         len += change.key.len() + change.value.as_ref().map_or(0, Bytes::len);
         part.push(change);
         if len >= MAX_CHANGES_LEN {
-            tell(messenger, to, &Talk::Changes(std::mem::take(&mut part)));
+            tell(messenger, to, &GossipMessage::Changes(std::mem::take(&mut part)));
             len = 0;
         }
     }
     if !part.is_empty() {
-        tell(messenger, to, &Talk::Changes(part));
+        tell(messenger, to, &GossipMessage::Changes(part));
     }
 }
 

@@ -46,7 +46,7 @@ use tokio::time::{sleep, timeout};
 use crate::event::Event;
 use crate::member::Member;
 use crate::shared::SharedMembership;
-use answer::{Answer, Asked, Waiting};
+use answer::{Answer, InboundRequests, PendingRequests};
 use connections::Connections;
 use counters::Counters;
 pub use counters::MessageCounters;
@@ -82,7 +82,7 @@ type SharedInbox = Arc<Mutex<Inbox>>;
 
 /// A guard for work that a stopping member waits for: messages, answers, streams. Its clones are the count. Gossip has none, because others
 /// repair it.
-type Begun = Arc<()>;
+type DrainGuard = Arc<()>;
 
 /// The messages of one member. Clones are the same.
 #[derive(Debug, Clone)]
@@ -104,11 +104,11 @@ struct Inner {
     rules: Rules,
     counters: Counters,
     room: Arc<Semaphore>,
-    waiting: Waiting,
-    asked: Asked,
+    waiting: PendingRequests,
+    asked: InboundRequests,
     gossip: Arc<Gossip>,
     tasks: Tasks,
-    begun: Begun,
+    drain_guard: DrainGuard,
     is_leaving: AtomicBool,
 }
 
@@ -134,11 +134,11 @@ impl Messenger {
             rules: Rules::default(),
             counters: Counters::default(),
             room: Arc::new(Semaphore::new(MAX_RECEIVED_LEN)),
-            waiting: Waiting::default(),
-            asked: Asked::default(),
+            waiting: PendingRequests::default(),
+            asked: InboundRequests::default(),
             gossip: gossip.clone(),
             tasks,
-            begun: Begun::default(),
+            drain_guard: DrainGuard::default(),
             is_leaving: AtomicBool::new(false),
         }));
         let tasks = messenger.tasks();
@@ -158,7 +158,7 @@ impl Messenger {
         self.0.mailboxes.stop_waiting();
         self.0.streams.stop_waiting();
         let drained = async {
-            while Arc::strong_count(&self.0.begun) > 1 {
+            while Arc::strong_count(&self.0.drain_guard) > 1 {
                 sleep(POLL_INTERVAL).await;
             }
         };
@@ -171,8 +171,8 @@ impl Messenger {
     }
 
     /// A guard that delays [`Messenger::drain`] as long as it is held.
-    fn begun(&self) -> Begun {
-        self.0.begun.clone()
+    fn drain_guard(&self) -> DrainGuard {
+        self.0.drain_guard.clone()
     }
 
     /// The connections for messages: with whom, and what they have carried.
@@ -239,11 +239,11 @@ impl Messenger {
         &self.0.counters
     }
 
-    fn waiting(&self) -> &Waiting {
+    fn waiting(&self) -> &PendingRequests {
         &self.0.waiting
     }
 
-    fn asked(&self) -> &Asked {
+    fn asked(&self) -> &InboundRequests {
         &self.0.asked
     }
 
@@ -348,8 +348,8 @@ impl Messenger {
         if to == self.0.own.0 {
             return self.post_to_own(head, payload);
         }
-        let (head, _begun) = (frame::head(head, &[]), Some(self.begun()));
-        let message = Outgoing { head, payload, request: None, done: None, _room: None, _begun };
+        let (head, _drain_guard) = (frame::head(head, &[]), Some(self.drain_guard()));
+        let message = Outgoing { head, payload, request: None, done: None, _room: None, _drain_guard };
         self.sender(to, Lane { priority, is_inner: true }).push(self, message);
     }
 
@@ -371,8 +371,8 @@ impl Messenger {
         let sender = self.sender(to, Lane { priority: Priority::Normal, is_inner: true });
         if let Some(room) = sender.try_reserve(payload.len()) {
             let head = frame::head(&Head::Gossip, &[]);
-            let (_room, _begun) = (Some(room), None);
-            sender.push(self, Outgoing { head, payload, request: None, done: None, _room, _begun });
+            let (_room, _drain_guard) = (Some(room), None);
+            sender.push(self, Outgoing { head, payload, request: None, done: None, _room, _drain_guard });
         }
     }
 
@@ -429,8 +429,8 @@ impl Messenger {
         let sender = self.sender(to, Lane { priority, is_inner: false });
         let room = Some(sender.try_reserve(payload.len()).ok_or(NotSent::Full)?);
         let head = frame::head(&Head::Message { name }, &[]);
-        let _begun = Some(self.begun());
-        sender.push(self, Outgoing { head, payload, request: None, done: None, _room: room, _begun });
+        let _drain_guard = Some(self.drain_guard());
+        sender.push(self, Outgoing { head, payload, request: None, done: None, _room: room, _drain_guard });
         Ok(())
     }
 
@@ -458,8 +458,8 @@ impl Messenger {
         let (done, outcome) = oneshot::channel();
         let trace = if request.is_some() { Trace::current() } else { Trace::default() };
         let head = frame::head(&head, trace.as_bytes());
-        let (request, _begun) = (request.map(|(id, _)| id), Some(self.begun()));
-        sender.push(self, Outgoing { head, payload, request, done: Some(done), _room: room, _begun });
+        let (request, _drain_guard) = (request.map(|(id, _)| id), Some(self.drain_guard()));
+        sender.push(self, Outgoing { head, payload, request, done: Some(done), _room: room, _drain_guard });
         outcome.await.unwrap_or(Err(NotSent::Left.into())).map_err(|error| self.with_task_failure(error))
     }
 
@@ -494,9 +494,9 @@ fn check(name: &str, payload: &Bytes) -> Result<(), NotSent> {
 }
 
 /// Stops the messages when it is dropped: the member has ended, or the runtime that it was started in.
-struct Running(Messenger);
+struct StopGuard(Messenger);
 
-impl Drop for Running {
+impl Drop for StopGuard {
     fn drop(&mut self) {
         self.0.stop();
     }
@@ -504,7 +504,7 @@ impl Drop for Running {
 
 /// Ends what waits for members that are gone, and connections to processes that were replaced.
 async fn follow(messenger: Messenger, mut events: broadcast::Receiver<Event>) {
-    let Running(messenger) = &Running(messenger);
+    let StopGuard(messenger) = &StopGuard(messenger);
     let mut started = HashMap::new();
     loop {
         match events.recv().await {

@@ -21,7 +21,7 @@ use super::trace::Trace;
 use super::{Messenger, transfer};
 
 /// The maximum number of outcomes in one notice.
-const MAX_TOLD: usize = 1_024;
+const MAX_OUTCOMES_PER_NOTICE: usize = 1_024;
 
 pub(super) async fn receive(messenger: Messenger, shared: Arc<Shared>, stream: (SendStream, RecvStream)) {
     let peer = shared.connection.peer();
@@ -161,8 +161,8 @@ async fn tell(
     stream: &mut SendStream,
     mut outcomes: mpsc::UnboundedReceiver<(u64, Result<(), Refusal>)>,
 ) -> Result<(), FrameError> {
-    let mut told = Vec::with_capacity(MAX_TOLD);
-    while outcomes.recv_many(&mut told, MAX_TOLD).await > 0 {
+    let mut told = Vec::with_capacity(MAX_OUTCOMES_PER_NOTICE);
+    while outcomes.recv_many(&mut told, MAX_OUTCOMES_PER_NOTICE).await > 0 {
         let mut taken = Vec::new();
         for (number, outcome) in told.drain(..) {
             match outcome {

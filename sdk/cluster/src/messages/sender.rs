@@ -14,7 +14,8 @@ use tokio::time::{sleep, timeout};
 use super::connections::Shared;
 use super::frame::{FrameError, Hello, Notice, REVISION, Reader, Welcome, put_message, write};
 use super::message::{Lane, NotSent, SendError};
-use super::{Begun, Messenger};
+use super::{DrainGuard, Messenger};
+use crate::shared::lock;
 
 /// Bytes of messages to one member, of one priority, that it has not taken yet. A program that sends more waits.
 const MAX_WAITING_LEN: usize = 4 << 20;
@@ -41,7 +42,7 @@ pub(super) struct Outgoing {
     pub(super) done: Option<oneshot::Sender<Result<(), SendError>>>,
     /// Given back when the message is settled.
     pub(super) _room: Option<OwnedSemaphorePermit>,
-    pub(super) _begun: Option<Begun>,
+    pub(super) _drain_guard: Option<DrainGuard>,
 }
 
 impl Outgoing {

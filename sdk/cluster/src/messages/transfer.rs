@@ -149,7 +149,7 @@ impl Messenger {
     ) -> Result<u64, TransferError> {
         check(name, &bytes::Bytes::new()).map_err(SendError::from)?;
         let to = self.find(to).map_err(SendError::from)?;
-        let _begun = self.begun();
+        let _drain_guard = self.drain_guard();
         let (_shared, mut send, mut answers) = self.open_transfer(to, name).await?;
         let (mut buffer, mut sent) = (bytes::BytesMut::with_capacity(CHUNK_LEN), 0);
         loop {

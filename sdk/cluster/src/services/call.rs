@@ -14,7 +14,7 @@ use crate::core::Core;
 use crate::messages::{Message, REQUEST_TIMEOUT, RequestError, SendError, to_bytes};
 
 /// The most members that a call is sent to, one after the other.
-const ATTEMPTS: usize = 4;
+const MAX_ATTEMPTS: usize = 4;
 
 /// A call of a service.
 #[derive(Debug, Clone)]
@@ -105,7 +105,7 @@ impl Services {
         let (strategy, name) = (self.strategy(), message_name(&call.service));
         let mut last = CallError::NoMember(call.service.clone());
         let mut tried = Vec::new();
-        while tried.len() < ATTEMPTS {
+        while tried.len() < MAX_ATTEMPTS {
             let begun = Instant::now();
             let router = self.router(core, &call.service);
             let members = call.key.as_ref().map_or(1, |key| self.shared_by(&call.service, key));

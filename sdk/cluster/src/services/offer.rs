@@ -51,7 +51,7 @@ pub struct OfferedService {
 pub(super) struct Dispatcher {
     name: String,
     limit: usize,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     answered: AtomicU64,
     refused: AtomicU64,
     busy_us: AtomicU64,
@@ -81,7 +81,7 @@ pub enum OfferError {
 impl Services {
     /// The services that this member offers.
     pub(crate) fn offered(&self) -> Vec<OfferedService> {
-        self.offered.lock().values().map(|dispatcher| dispatcher.look()).collect()
+        self.offered.lock().values().map(|dispatcher| dispatcher.snapshot()).collect()
     }
 
     /// Offers a service: has its calls handled as long as this member runs.
@@ -105,7 +105,7 @@ impl Services {
         let dispatcher = Arc::new(Dispatcher {
             name,
             limit,
-            places: Arc::new(Semaphore::new(limit)),
+            permits: Arc::new(Semaphore::new(limit)),
             answered: AtomicU64::new(0),
             refused: AtomicU64::new(0),
             busy_us: AtomicU64::new(0),
@@ -156,7 +156,7 @@ impl Dispatcher {
         Error: Display,
     {
         let reply = call.take_reply();
-        let Ok(place) = self.places.clone().try_acquire_owned() else {
+        let Ok(permit) = self.permits.clone().try_acquire_owned() else {
             self.refused.fetch_add(1, Relaxed);
             return reply.answer(Answer::Overloaded.write());
         };
@@ -170,7 +170,7 @@ impl Dispatcher {
                 Some(deadline) => timeout_at(deadline.into(), handled).await.ok().flatten(),
                 None => handled.await,
             };
-            drop(place);
+            drop(permit);
             if let Some(handled) = handled {
                 dispatcher.answered.fetch_add(1, Relaxed);
                 let took = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
@@ -217,10 +217,10 @@ impl Dispatcher {
     }
 
     fn in_flight(&self) -> usize {
-        self.limit.saturating_sub(self.places.available_permits())
+        self.limit.saturating_sub(self.permits.available_permits())
     }
 
-    fn look(&self) -> OfferedService {
+    fn snapshot(&self) -> OfferedService {
         OfferedService {
             name: self.name.clone(),
             in_flight: self.in_flight(),

@@ -47,7 +47,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A message between members about sessions. All but the last kind are requests.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Talk {
+pub(super) enum KeeperMessage {
     /// The sender keeps sessions from now on, or hands over what it has. The receiver does too if it answers. Metadata comes later.
     Presence { is_leaving: bool },
     /// The sender's program wants this of a session that belongs to the receiver.
@@ -58,7 +58,7 @@ pub(super) enum Talk {
 
 /// The program that waits for an answer about a session.
 #[derive(Debug)]
-enum Asker {
+enum Requester {
     /// This member's program.
     Program(oneshot::Sender<SessionAnswer>),
     /// Another member's.
@@ -70,7 +70,7 @@ enum Asker {
 pub(crate) struct Keeper {
     machine: Mutex<Machine>,
     messenger: Messenger,
-    asked: Mutex<HashMap<u64, Asker>>,
+    asked: Mutex<HashMap<u64, Requester>>,
     /// Letters that wait until earlier ones have arrived.
     posted: Mutex<HashMap<NodeId, Vec<SessionMessage>>>,
     last: AtomicU64,
@@ -154,7 +154,7 @@ impl Keeper {
     /// Says whether this member keeps sessions, and gives those that do too.
     async fn greet(&self, others: Vec<NodeId>, is_leaving: bool) -> Vec<NodeId> {
         let greetings = others.into_iter().map(|other| async move {
-            let greeting = Message::encode(NAME, &Talk::Presence { is_leaving }).ok()?;
+            let greeting = Message::encode(NAME, &KeeperMessage::Presence { is_leaving }).ok()?;
             // Members that keep no sessions refuse.
             self.messenger.request(other, greeting, GREETING_TIMEOUT).await.is_ok().then_some(other)
         });
@@ -226,11 +226,11 @@ impl Keeper {
     /// Asks this member's machine. `None`: this member has left.
     pub(super) async fn ask_here(self: &Arc<Self>, key: &str, wish: SessionRequest) -> Option<SessionAnswer> {
         let (reply, answer) = oneshot::channel();
-        self.ask_for(Asker::Program(reply), key, wish);
+        self.ask_for(Requester::Program(reply), key, wish);
         answer.await.ok()
     }
 
-    fn ask_for(self: &Arc<Self>, asker: Asker, key: &str, wish: SessionRequest) {
+    fn ask_for(self: &Arc<Self>, asker: Requester, key: &str, wish: SessionWish) {
         let number = self.last.fetch_add(1, Relaxed);
         self.asked.lock().insert(number, asker);
         self.step(|machine| machine.ask(Instant::now(), number, key, wish));
@@ -257,9 +257,9 @@ impl Keeper {
         for (number, answer) in answers {
             match self.asked.lock().remove(&number) {
                 // The program may have stopped waiting.
-                Some(Asker::Program(reply)) => drop(reply.send(answer)),
+                Some(Requester::Program(reply)) => drop(reply.send(answer)),
                 // All answers can be written.
-                Some(Asker::Member(request)) => drop(request.answer_with(&answer)),
+                Some(Requester::Member(request)) => drop(request.answer_with(&answer)),
                 None => {}
             }
         }
@@ -277,7 +277,7 @@ impl Keeper {
         let keeper = self.clone();
         self.messenger.tasks().spawn("session sender", async move {
             while let Some(letters) = keeper.next_letters(to) {
-                if let Ok(message) = Message::encode(NAME, &Talk::Letters(letters)) {
+                if let Ok(message) = Message::encode(NAME, &KeeperMessage::Letters(letters)) {
                     // The machine expects that some get lost.
                     let _ = keeper.messenger.send(to, message, None).await;
                 }
@@ -306,7 +306,7 @@ impl Keeper {
     async fn received(self: &Arc<Self>, core: &Weak<Core>, received: Received) {
         let from = received.from;
         match received.decode() {
-            Ok(Talk::Presence { is_leaving }) => {
+            Ok(KeeperMessage::Presence { is_leaving }) => {
                 if let Some(core) = core.upgrade() {
                     self.help(&core).await;
                 }
@@ -318,12 +318,12 @@ impl Keeper {
                 self.see_members();
                 received.answer("");
             }
-            Ok(Talk::Wish { key, wish }) if self.is_ready.load(Relaxed) => {
-                self.ask_for(Asker::Member(Box::new(received)), &key, wish);
+            Ok(KeeperMessage::Wish { key, wish }) if self.is_ready.load(Relaxed) => {
+                self.ask_for(Requester::Member(Box::new(received)), &key, wish);
             }
             // This member would not find the sessions that others have.
-            Ok(Talk::Wish { .. }) => drop(received.answer_with(&SessionAnswer::Moved)),
-            Ok(Talk::Letters(letters)) => self.step(|machine| {
+            Ok(KeeperMessage::Wish { .. }) => drop(received.answer_with(&SessionAnswer::Moved)),
+            Ok(KeeperMessage::Letters(letters)) => self.step(|machine| {
                 for letter in letters {
                     machine.handle(Instant::now(), from, letter);
                 }
@@ -356,7 +356,7 @@ impl Keeper {
     pub(crate) async fn follow(self: Arc<Self>, core: Weak<Core>, mut events: broadcast::Receiver<Event>) {
         // The name is the cluster's own.
         let Ok(mut mailbox) = self.messenger.receive(NAME) else { return };
-        let mut look = None;
+        let mut refresh_at = None;
         loop {
             let due = self.machine.lock().poll_timeout();
             let timer = async |due: Option<Instant>| match due {
@@ -378,13 +378,13 @@ impl Keeper {
                     match event {
                         Err(broadcast::error::RecvError::Closed) => return,
                         _ if self.is_keeping() => {
-                            look.get_or_insert_with(|| Instant::now() + SETTLE_DELAY);
+                            refresh_at.get_or_insert_with(|| Instant::now() + SETTLE_DELAY);
                         }
                         _ => {}
                     }
                 }
-                () = timer(look) => {
-                    look = None;
+                () = timer(refresh_at) => {
+                    refresh_at = None;
                     self.see_members();
                 }
                 () = timer(due) => self.step(|machine| machine.handle_timeout(Instant::now())),

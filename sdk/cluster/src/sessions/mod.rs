@@ -19,7 +19,7 @@ use crate::core::Core;
 use crate::details::MetadataError;
 use crate::messages::{Message, NotSent, REQUEST_TIMEOUT, RequestError, SendError, from_bytes};
 pub(crate) use keeper::Keeper;
-use keeper::Talk;
+use keeper::KeeperMessage;
 
 /// The message by which members talk about sessions.
 const NAME: &str = "cluster:sessions";
@@ -109,7 +109,7 @@ impl Keeper {
         if owner == core.node.id() {
             return Ok(self.ask_here(key, wish.clone()).await);
         }
-        let question = Talk::Wish { key: key.to_owned(), wish: wish.clone() };
+        let question = KeeperMessage::Wish { key: key.to_owned(), wish: wish.clone() };
         let Ok(question) = Message::encode(NAME, &question) else { return Ok(None) };
         let within = until.saturating_duration_since(Instant::now());
         match core.messenger.request(owner, question, within).await {

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::{Ask, COMMIT, TransactionId, Transactions, message_name};
+use super::{COMMIT, CoordinatorRequest, TransactionId, Transactions, message_name};
 use crate::core::Core;
 use crate::messages::{Message, Messenger, NotSent, REQUEST_TIMEOUT, RequestError, SendError, from_bytes};
 
@@ -122,7 +122,7 @@ async fn prepare(
         votes.spawn(async move {
             let within = until.saturating_duration_since(Instant::now());
             let within_ms = u64::try_from(within.as_millis()).unwrap_or(u64::MAX);
-            let ask = Ask::Prepare { id, within_ms, part: part.payload.clone() };
+            let ask = CoordinatorRequest::Prepare { id, within_ms, part: part.payload.clone() };
             let vote = ask_participant(&messenger, &part, &ask, within).await;
             let Part { member, participant, .. } = part;
             match vote {
@@ -142,7 +142,7 @@ async fn prepare(
 async fn ask_participant(
     messenger: &Messenger,
     part: &Part,
-    ask: &Ask,
+    ask: &CoordinatorRequest,
     within: Duration,
 ) -> Result<Result<(), String>, RequestError> {
     let question = Message::encode(&message_name(&part.participant), ask)?;
@@ -186,7 +186,9 @@ async fn tell(
 async fn tell_participant(messenger: &Messenger, part: &Part, id: TransactionId, is_committed: bool) -> bool {
     let until = Instant::now() + TELL_TIMEOUT;
     while Instant::now() < until {
-        let told = ask_participant(messenger, part, &Ask::End { id, is_committed }, REQUEST_TIMEOUT).await;
+        let told =
+            ask_participant(messenger, part, &CoordinatorRequest::End { id, is_committed }, REQUEST_TIMEOUT)
+                .await;
         match told {
             Ok(_) => return true,
             Err(RequestError::Send(SendError::NotSent(NotSent::NoMember(_)))) => return false,

@@ -70,9 +70,9 @@ impl FromStr for TransactionId {
     }
 }
 
-/// A request of the coordinator to a participant, which answers [`Ask::Prepare`] by `Ok` or why not, and [`Ask::End`] when that is done.
+/// A request of the coordinator to a participant, which answers [`CoordinatorRequest::Prepare`] by `Ok` or why not, and [`CoordinatorRequest::End`] when that is done.
 #[derive(Debug, Serialize, Deserialize)]
-enum Ask {
+enum CoordinatorRequest {
     Prepare {
         id: TransactionId,
         /// When the coordinator gives up.

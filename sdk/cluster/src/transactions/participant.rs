@@ -14,7 +14,7 @@ use tokio::sync::{broadcast, oneshot};
 use tokio::time::{sleep, timeout_at};
 use tracing::{error, info};
 
-use super::{ABORT, Ask, COMMIT, TransactionId, Transactions, message_name};
+use super::{ABORT, COMMIT, CoordinatorRequest, TransactionId, Transactions, message_name};
 use crate::core::Core;
 use crate::event::Event;
 use crate::messages::{Mailbox, NameInUse, Received};
@@ -118,7 +118,7 @@ async fn run(member: Member, participant: Arc<impl Participant>, mut mailbox: Ma
     while let Some(received) = mailbox.next().await {
         let Some(core) = member.core.upgrade() else { return };
         match received.decode() {
-            Ok(Ask::Prepare { id, within_ms, part }) => {
+            Ok(CoordinatorRequest::Prepare { id, within_ms, part }) => {
                 let (decided, decision) = oneshot::channel();
                 prepared.lock().insert(id, decided);
                 let job = Job {
@@ -134,7 +134,7 @@ async fn run(member: Member, participant: Arc<impl Participant>, mut mailbox: Ma
                     prepared.lock().remove(&id);
                 });
             }
-            Ok(Ask::End { id, is_committed }) => match prepared.lock().remove(&id) {
+            Ok(CoordinatorRequest::End { id, is_committed }) => match prepared.lock().remove(&id) {
                 Some(decided) => drop(decided.send((is_committed, received))),
                 // The part is done already.
                 None => answer(received, &Ok(())),

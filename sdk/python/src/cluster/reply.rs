@@ -10,7 +10,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::futures::{Exception, exception, future};
 
 /// A payload, or why the program could not do what was asked.
-type Given = Result<Bytes, String>;
+type Outcome = Result<Bytes, String>;
 
 /// The fields of `Received` in Python: the sender's key and name, the message's name, its payload, and the way to answer.
 pub(super) type Fields = (String, String, String, Vec<u8>, Reply);
@@ -18,7 +18,7 @@ pub(super) type Fields = (String, String, String, Vec<u8>, Reply);
 /// The handle by which Python answers. If Python drops it unused, there is no answer.
 #[pyclass(frozen)]
 pub(crate) struct Reply {
-    answer: Mutex<Option<oneshot::Sender<Given>>>,
+    answer: Mutex<Option<oneshot::Sender<Outcome>>>,
     ended: CancellationToken,
 }
 
@@ -31,8 +31,8 @@ impl Reply {
         (reply, Answer { given, _ended: ended.drop_guard() })
     }
 
-    fn give(&self, given: Given) {
-        let answer = self.answer.lock().take();
+    fn give(&self, given: Outcome) {
+        let answer = self.answer.lock().unwrap_or_else(PoisonError::into_inner).take();
         // Nobody may wait any more.
         let _ = answer.map(|answer| answer.send(given));
     }
@@ -67,7 +67,7 @@ impl Reply {
 
 /// The answer that Python gives. Dropping it ends the handler.
 pub(super) struct Answer {
-    given: oneshot::Receiver<Given>,
+    given: oneshot::Receiver<Outcome>,
     _ended: DropGuard,
 }
 
@@ -80,7 +80,7 @@ pub(super) fn hand_over(received: &Received) -> (Fields, Answer) {
 
 impl Answer {
     /// Waits for the answer.
-    pub(super) async fn given(self) -> Given {
+    pub(super) async fn given(self) -> Outcome {
         self.given.await.unwrap_or_else(|_| Err("it was dropped without an answer".to_owned()))
     }
 

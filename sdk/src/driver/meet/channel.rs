@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::quic::{Liveness, Quic};
 
 /// Messages that wait to be sent to one peer. If there are more the peer does not read.
-pub(crate) const LINE_QUEUE: usize = 64;
+pub(crate) const OUTGOING_QUEUE: usize = 64;
 /// How long one message may take to leave.
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// The close code of both sides.
@@ -24,7 +24,7 @@ const CLOSE_DONE: VarInt = VarInt::from_u32(0);
 #[derive(Debug)]
 pub(crate) enum GuestEvent {
     Opened,
-    Said(IntroducerMessage),
+    Incoming(IntroducerMessage),
     Closed,
 }
 
@@ -36,12 +36,12 @@ pub(crate) async fn guest(
     messages: mpsc::Receiver<GuestMessage>,
     events: mpsc::Sender<(NodeId, u64, GuestEvent)>,
 ) {
-    match quic.connect(&peer, rtt, meet::ALPN, Liveness::SOON).await {
+    match quic.connect(&peer, rtt, meet::ALPN, Liveness::INTRODUCER).await {
         Ok(connection) => {
             if let Ok((send, recv)) = connection.open_bi().await
                 && events.send((peer, number, GuestEvent::Opened)).await.is_ok()
             {
-                let said = |message| (peer, number, GuestEvent::Said(message));
+                let said = |message| (peer, number, GuestEvent::Incoming(message));
                 converse((send, recv), messages, &events, said).await;
             }
             connection.close(CLOSE_DONE, b"");
@@ -76,11 +76,11 @@ pub(crate) fn turn_away(connection: &Connection) {
 }
 
 /// Carries messages until either side ends it.
-async fn converse<Said: DeserializeOwned, Event>(
+async fn converse<Incoming: DeserializeOwned, Event>(
     (mut send, mut recv): (SendStream, RecvStream),
     mut messages: mpsc::Receiver<impl Serialize>,
     events: &mpsc::Sender<Event>,
-    said: impl Fn(Said) -> Event,
+    said: impl Fn(Incoming) -> Event,
 ) {
     let write = async {
         while let Some(message) = messages.recv().await {
@@ -104,7 +104,7 @@ async fn converse<Said: DeserializeOwned, Event>(
 }
 
 /// The next message; `None` at the stream's end, or if what comes is not a message.
-async fn read<Said: DeserializeOwned>(recv: &mut RecvStream) -> Option<Said> {
+async fn read<Incoming: DeserializeOwned>(recv: &mut RecvStream) -> Option<Incoming> {
     let mut len = [0; 4];
     recv.read_exact(&mut len).await.ok()?;
     let len = usize::try_from(u32::from_be_bytes(len)).ok().filter(|len| *len <= MAX_MEET_BYTES)?;

@@ -10,7 +10,7 @@ use meetpoint_proto::NodeId;
 use meetpoint_proto::meet::{GuestMessage, IntroducerMessage};
 use tokio::sync::mpsc;
 
-use super::channel::{self, LINE_QUEUE};
+use super::channel::{self, OUTGOING_QUEUE};
 use crate::quic::Accepted;
 use crate::tasks::Tasks;
 
@@ -28,7 +28,7 @@ pub(crate) struct Served {
 
 /// This node's end of a guest's connection.
 #[derive(Debug)]
-struct Line {
+struct GuestLink {
     number: u64,
     /// The guest's address when it connected.
     observed: SocketAddr,
@@ -40,7 +40,7 @@ struct Line {
 pub(crate) struct Serving {
     /// `None` without a guest.
     introducer: Option<Introducer>,
-    lines: HashMap<NodeId, Line>,
+    lines: HashMap<NodeId, GuestLink>,
     last_number: u64,
     tell: mpsc::Sender<Served>,
     told: mpsc::Receiver<Served>,
@@ -91,8 +91,8 @@ impl Serving {
         }
         self.last_number += 1;
         let number = self.last_number;
-        let (messages, outgoing) = mpsc::channel(LINE_QUEUE);
-        self.lines.insert(peer, Line { number, observed, messages });
+        let (messages, outgoing) = mpsc::channel(OUTGOING_QUEUE);
+        self.lines.insert(peer, GuestLink { number, observed, messages });
         let tell = self.tell.clone();
         tasks.spawn("guest connection", async move {
             let said = |message| Served { peer, number, message: Some(message) };

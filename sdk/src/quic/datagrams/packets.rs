@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     const FLOW: u8 = 3;
-    const ROOM: usize = 100;
+    const DATAGRAM_LEN: usize = 100;
 
     fn packet(len: usize) -> Vec<u8> {
         (0..len).map(|at| at.to_le_bytes()[0]).collect()
@@ -118,14 +118,14 @@ mod tests {
 
     /// The datagrams of a packet, without mark and flow.
     fn sent(number: u32, packet: &[u8]) -> Vec<Bytes> {
-        let parts = parts(FLOW, number, packet, ROOM).unwrap();
-        assert!(parts.iter().all(|part| part.len() <= ROOM && part[..2] == [MARK, FLOW]));
+        let parts = parts(FLOW, number, packet, DATAGRAM_LEN).unwrap();
+        assert!(parts.iter().all(|part| part.len() <= DATAGRAM_LEN && part[..2] == [MARK, FLOW]));
         parts.into_iter().map(|part| part.slice(MARK_LEN..)).collect()
     }
 
     #[test]
     fn packets_come_out_as_they_went_in() {
-        let part_len = ROOM - MARK_LEN - SHAPE_LEN - NUMBER_LEN;
+        let part_len = DATAGRAM_LEN - MARK_LEN - SHAPE_LEN - NUMBER_LEN;
         for (len, count) in
             [(0, 1), (1, 1), (97, 1), (98, 2), (2 * part_len, 2), (2 * part_len + 1, 3), (16 * part_len, 16)]
         {
@@ -150,8 +150,8 @@ mod tests {
     #[test]
     fn what_is_too_long_is_refused() {
         for (len, room, fits) in [
-            (16 * 93, ROOM, true),
-            (16 * 93 + 1, ROOM, false),
+            (16 * 93, DATAGRAM_LEN, true),
+            (16 * 93 + 1, DATAGRAM_LEN, false),
             (MAX_PACKET_LEN, 1_162, true),
             (MAX_PACKET_LEN + 1, 1_162, false),
             (1, 7, true),

@@ -75,15 +75,15 @@ async fn a_flood_of_strays_ends_nothing() {
 
 #[tokio::test]
 async fn stun_beyond_the_queue_is_dropped_and_counted() {
-    const SENT: u64 = 400;
+    const DATAGRAM_COUNT: u64 = 400;
     let (a, b) = (Node::new(1), Node::new(2));
-    for sent in 1..=SENT {
+    for sent in 1..=DATAGRAM_COUNT {
         a.mux.send_to(b.addr(), &stun(7, 20), None).unwrap();
         wait_until("the message is counted", || b.stats().stun == sent).await;
     }
     let waiting = u64::try_from(b.stun.len()).unwrap();
-    assert!(waiting < SENT, "the queue is bounded");
-    assert_eq!(b.stats().stun_dropped, SENT - waiting);
+    assert!(waiting < DATAGRAM_COUNT, "the queue is bounded");
+    assert_eq!(b.stats().stun_dropped, DATAGRAM_COUNT - waiting);
 }
 
 #[tokio::test]
@@ -101,7 +101,7 @@ async fn the_socket_says_what_it_cannot() {
 
 /// A forwarder from `from` to `to` that replays each datagram: at once, and again after those that follow it for a while.
 fn replayer(from: Arc<UdpSocket>, to: Arc<UdpSocket>, remote: SocketAddr, replayed: Arc<AtomicU64>) {
-    const KEPT: usize = 64;
+    const REPLAY_HISTORY_LEN: usize = 64;
     tokio::spawn(async move {
         let mut buffer = [0; 2048];
         let mut kept = VecDeque::new();
@@ -109,7 +109,7 @@ fn replayer(from: Arc<UdpSocket>, to: Arc<UdpSocket>, remote: SocketAddr, replay
             let _ = to.send_to(&buffer[..len], remote).await;
             let _ = to.send_to(&buffer[..len], remote).await;
             kept.push_back(buffer[..len].to_vec());
-            if kept.len() > KEPT
+            if kept.len() > REPLAY_HISTORY_LEN
                 && let Some(old) = kept.pop_front()
             {
                 let _ = to.send_to(&old, remote).await;
@@ -123,7 +123,7 @@ fn replayer(from: Arc<UdpSocket>, to: Arc<UdpSocket>, remote: SocketAddr, replay
 /// once (RFC 9000, section 12.3).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_replayed_is_delivered_once() {
-    const SENT: u32 = 200;
+    const DATAGRAM_COUNT: u32 = 200;
     let (a, mut b) = (Node::new(1), Node::new(2));
     introduce(&a, &b);
     let sockets =
@@ -135,7 +135,7 @@ async fn what_is_replayed_is_delivered_once() {
     a.path(b.id, of_b.local_addr().unwrap());
     b.path(a.id, of_a.local_addr().unwrap());
     let (ab, ba) = connect(&a, &mut b).await;
-    for number in 0..SENT {
+    for number in 0..DATAGRAM_COUNT {
         ab.send_datagram(number.to_be_bytes().to_vec().into()).unwrap();
     }
     echo_between(&ab, &ba, &pattern(256 << 10), |_| ()).await;
@@ -149,5 +149,5 @@ async fn what_is_replayed_is_delivered_once() {
         "{} twice",
         delivered.len() - distinct.len()
     );
-    assert!(replayed.load(Ordering::Relaxed) > u64::from(SENT));
+    assert!(replayed.load(Ordering::Relaxed) > u64::from(DATAGRAM_COUNT));
 }

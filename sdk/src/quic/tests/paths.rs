@@ -121,14 +121,14 @@ async fn a_transfer_goes_on_at_once_over_a_new_path() {
 
 #[tokio::test]
 async fn without_a_path_for_long_a_connection_ends() {
-    const FOR_LONG: Duration = Duration::from_secs(1);
-    let (a, mut b) = (Node::with(1, LOOPBACK, FOR_LONG), Node::new(2));
+    const LOSS_TIMEOUT: Duration = Duration::from_secs(1);
+    let (a, mut b) = (Node::with(1, LOOPBACK, LOSS_TIMEOUT), Node::new(2));
     introduce(&a, &b);
     let (ab, _ba) = connect(&a, &mut b).await;
     let watch = a.quic.watch(b.id, &ab);
     a.mux.paths().remove(&b.id);
     a.path(b.id, b.addr());
-    sleep(FOR_LONG * 5 / 4).await;
+    sleep(LOSS_TIMEOUT * 5 / 4).await;
     assert_eq!(ab.close_reason(), None, "it came back");
     a.mux.paths().remove(&b.id);
     assert_eq!(timeout(TEST_TIMEOUT, ab.closed()).await.unwrap(), ConnectionError::LocallyClosed);

@@ -41,9 +41,9 @@ fn a_change_keeps_the_last_addresses_and_no_more() {
 
 #[tokio::test]
 async fn a_peer_that_has_left_is_lost_sooner_than_one_that_is_silent() {
-    const SOON: Duration = Duration::from_millis(20);
+    const SHORT_TIMEOUT: Duration = Duration::from_millis(20);
     let (paths, peer) = (PathTable::default(), node(1));
-    let is_lost = async || timeout(SOON * 5, paths.left_for(&peer, SOON)).await.is_ok();
+    let is_lost = async || timeout(SHORT_TIMEOUT * 5, paths.left_for(&peer, SHORT_TIMEOUT)).await.is_ok();
     paths.set(&peer, CandidatePair::main(remote(1))).unwrap();
     paths.set_departure(&peer, Some(Departure::Left));
     assert!(!is_lost().await, "it still answers");

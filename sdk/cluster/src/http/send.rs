@@ -16,7 +16,7 @@ use futures_util::stream::{iter, unfold};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Here, receive, reply};
+use super::{CurrentMember, receive, reply};
 use crate::cluster::{Cluster, Inner};
 use crate::messages::{MAX_PAYLOAD_LEN, Message, Priority, REQUEST_TIMEOUT, TopicMessage};
 
@@ -65,12 +65,20 @@ struct Outgoing {
     within_ms: Option<u64>,
 }
 
-async fn send(Here(cluster): Here, Query(to): Query<Outgoing>, payload: Bytes) -> Result<(), Failure> {
+async fn send(
+    CurrentMember(cluster): CurrentMember,
+    Query(to): Query<Outgoing>,
+    payload: Bytes,
+) -> Result<(), Failure> {
     let message = Message::new(&to.name, payload).priority(to.priority);
     reached(&cluster, &to.to, cluster.send(&to.to, message).await)
 }
 
-async fn request(Here(cluster): Here, Query(to): Query<Outgoing>, payload: Bytes) -> Result<Bytes, Failure> {
+async fn request(
+    CurrentMember(cluster): CurrentMember,
+    Query(to): Query<Outgoing>,
+    payload: Bytes,
+) -> Result<Bytes, Failure> {
     let message = Message::new(&to.name, payload).priority(to.priority);
     let within = to.within_ms.map_or(REQUEST_TIMEOUT, Duration::from_millis);
     reached(&cluster, &to.to, cluster.request_within(&to.to, message, within).await)
@@ -84,12 +92,16 @@ struct Topic {
     last: bool,
 }
 
-async fn publish(Here(cluster): Here, Query(topic): Query<Topic>, payload: Bytes) -> Result<(), Failure> {
+async fn publish(
+    CurrentMember(cluster): CurrentMember,
+    Query(topic): Query<Topic>,
+    payload: Bytes,
+) -> Result<(), Failure> {
     Ok(cluster.publish(&topic.topic, payload).await?)
 }
 
 async fn subscribe(
-    Here(cluster): Here,
+    CurrentMember(cluster): CurrentMember,
     State(member): State<Weak<Inner>>,
     Query(Topic { topic, last }): Query<Topic>,
 ) -> Result<Response, Failure> {
@@ -117,28 +129,32 @@ struct Key {
     key: String,
 }
 
-async fn all_state(Here(cluster): Here) -> Json<Value> {
+async fn all_state(CurrentMember(cluster): CurrentMember) -> Json<Value> {
     let state = cluster.state().all();
     Json(state.iter().map(|(key, value)| reply::with_payload(json!({ "key": key }), value)).collect())
 }
 
 async fn read_state(
-    Here(cluster): Here,
+    CurrentMember(cluster): CurrentMember,
     Query(Key { key }): Query<Key>,
 ) -> Result<Bytes, (StatusCode, &'static str)> {
     cluster.state().get(&key).ok_or((StatusCode::NOT_FOUND, "there is no such key\n"))
 }
 
-async fn write_state(Here(cluster): Here, Query(key): Query<Key>, value: Bytes) -> Result<(), Failure> {
+async fn write_state(
+    CurrentMember(cluster): CurrentMember,
+    Query(key): Query<Key>,
+    value: Bytes,
+) -> Result<(), Failure> {
     Ok(cluster.state().set(&key.key, value).await?)
 }
 
-async fn delete_state(Here(cluster): Here, Query(key): Query<Key>) -> Result<(), Failure> {
+async fn delete_state(CurrentMember(cluster): CurrentMember, Query(key): Query<Key>) -> Result<(), Failure> {
     Ok(cluster.state().delete(&key.key).await?)
 }
 
 /// A deleted key comes without a payload.
-async fn watch_state(Here(cluster): Here) -> Response {
+async fn watch_state(CurrentMember(cluster): CurrentMember) -> Response {
     let changes = unfold((cluster.state().changes(), 0), async |(mut changes, told)| {
         let change = match changes.next().await? {
             (key, Some(value)) => reply::with_payload(json!({ "key": key }), &value),

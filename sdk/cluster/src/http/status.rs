@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-use super::{Here, reply};
+use super::{CurrentMember, reply};
 use crate::cluster::Inner;
 
 pub(super) fn for_anyone() -> Router<Weak<Inner>> {
@@ -30,17 +30,26 @@ pub(super) fn for_anyone() -> Router<Weak<Inner>> {
 
 pub(super) fn for_operator() -> Router<Weak<Inner>> {
     Router::new()
-        .route("/members", get(async |Here(cluster): Here| Json(reply::members(&cluster.members()))))
-        .route("/status", get(async |Here(cluster): Here| Json(reply::status(&cluster.status()))))
+        .route(
+            "/members",
+            get(async |CurrentMember(cluster): CurrentMember| Json(reply::members(&cluster.members()))),
+        )
+        .route(
+            "/status",
+            get(async |CurrentMember(cluster): CurrentMember| Json(reply::status(&cluster.status()))),
+        )
         .route("/check", get(check))
-        .route("/explain", post(async |Here(cluster): Here, member: String| cluster.explain(&member)))
+        .route(
+            "/explain",
+            post(async |CurrentMember(cluster): CurrentMember, member: String| cluster.explain(&member)),
+        )
         .route("/watch", get(watch))
         .route("/leave", post(leave))
         .route("/restart", post(restart))
         .route("/remove", post(remove))
 }
 
-async fn health(Here(cluster): Here) -> (StatusCode, Json<Value>) {
+async fn health(CurrentMember(cluster): CurrentMember) -> (StatusCode, Json<Value>) {
     let status = cluster.status();
     cluster.health_checked(status.is_healthy());
     let code = if status.is_healthy() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
@@ -48,16 +57,16 @@ async fn health(Here(cluster): Here) -> (StatusCode, Json<Value>) {
 }
 
 /// The problems of the member and its cluster, in words.
-async fn check(Here(cluster): Here) -> Json<Vec<String>> {
+async fn check(CurrentMember(cluster): CurrentMember) -> Json<Vec<String>> {
     Json(cluster.health_check().iter().map(ToString::to_string).collect())
 }
 
-async fn metrics(Here(cluster): Here) -> impl IntoResponse {
+async fn metrics(CurrentMember(cluster): CurrentMember) -> impl IntoResponse {
     ([(CONTENT_TYPE, "text/plain; version=0.0.4")], cluster.metrics())
 }
 
 /// The members, and then each event, a line each.
-async fn watch(Here(cluster): Here) -> Response {
+async fn watch(CurrentMember(cluster): CurrentMember) -> Response {
     let watch = cluster.watch();
     let members = json!({ "event": "members", "members": reply::members(watch.members()) });
     let events =
@@ -65,7 +74,7 @@ async fn watch(Here(cluster): Here) -> Response {
     reply::lines(once(ready(members)).chain(events))
 }
 
-async fn remove(Here(cluster): Here, name: String) -> Result<(), (StatusCode, String)> {
+async fn remove(CurrentMember(cluster): CurrentMember, name: String) -> Result<(), (StatusCode, String)> {
     cluster.remove_node(&name).await.map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))
 }
 
@@ -78,7 +87,7 @@ struct Restart {
 }
 
 /// The steps, a line each. If it stops, the last one says why.
-async fn restart(Here(cluster): Here, wanted: Bytes) -> Response {
+async fn restart(CurrentMember(cluster): CurrentMember, wanted: Bytes) -> Response {
     let wanted: Restart = match serde_json::from_slice(&wanted) {
         Ok(wanted) => wanted,
         Err(error) => {
@@ -102,7 +111,7 @@ async fn restart(Here(cluster): Here, wanted: Bytes) -> Response {
 }
 
 /// Says goodbye to the members. The program sees the end of the events, and stops the rest.
-async fn leave(Here(cluster): Here) -> Json<Value> {
+async fn leave(CurrentMember(cluster): CurrentMember) -> Json<Value> {
     cluster.say_goodbye().await;
     Json(reply::status(&cluster.status()))
 }
