@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_is_told_once() {
+    fn clock_step_is_reported_once() {
         let mut clocks = Clocks::now();
         let Clocks { steady, wall } = clocks;
         // Seconds of the steady clock and of the wall clock since the start.

@@ -3,7 +3,7 @@
 use meetpoint_bindings::builder;
 
 #[test]
-fn what_a_setting_takes() {
+fn settings_are_parsed_and_checked() {
     for (name, value, expect) in [
         ("name", "alice", ""),
         ("metadata", "line=3", ""),

@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_wrong_is_said_with_the_right_form() {
+    async fn invalid_settings_are_reported_with_the_right_form() {
         for (seed, says) in [
             ("192.168.1.10:4369", "write NAME@192.168.1.10:4369"),
             ("seed1@192.168.1.10", "write seed1@192.168.1.10:PORT"),

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_with_a_line_break_is_not_two() {
+    fn wrapped_secret_is_not_read_as_two_secrets() {
         let check = |lines: &[usize], expect: &str| {
             let text: String = lines.iter().map(|chars| "x".repeat(*chars) + "\r\n").collect();
             let found = match Secrets::of_file(&text) {

@@ -72,7 +72,7 @@ class Members(unittest.IsolatedAsyncioTestCase):
     async def asyncTearDown(self) -> None:
         await asyncio.gather(self.alice.stop(), self.bob.stop())
 
-    async def test_who_is_there(self) -> None:
+    async def test_members_are_listed(self) -> None:
         seen = self.alice.watch()
         self.assertTrue(self.alice.has_quorum)
         self.assertEqual({member.name for member in self.alice.members if member.state == "alive"}, {"alice", "bob"})
@@ -236,7 +236,7 @@ class Members(unittest.IsolatedAsyncioTestCase):
         with self.assertRaises(meetpoint.ArgumentError):
             await self.alice.transaction().add("bob", "stock", "").add("bob", "stock", "").commit()
 
-    async def test_what_a_member_tells_of_itself(self) -> None:
+    async def test_description_reaches_other_members(self) -> None:
         seen = self.alice.watch()
         await self.bob.describe(rack="r1", capacity=8, metadata={"role": "worker"})
         await self.bob.describe(processes=3)
@@ -272,7 +272,7 @@ class Alone(unittest.IsolatedAsyncioTestCase):
         async with founder, Cluster("worker1", secret="correct horse", seed=seed) as worker:
             self.assertEqual({member.name for member in worker.alive}, {"seed1", "worker1"})
 
-    async def test_why_a_member_does_not_start(self) -> None:
+    async def test_member_start_errors(self) -> None:
         with self.assertRaisesRegex(meetpoint.StartError, "seed1@192.168.1.10:4369"):
             await Cluster("worker1", seed="127.0.0.1").start()
         with self.assertRaisesRegex(meetpoint.StartError, "port: "):

@@ -60,7 +60,7 @@ class Pair(unittest.IsolatedAsyncioTestCase):
             await send.finish()
         return await self.to_alice.accept_uni()
 
-    async def test_who_is_connected(self) -> None:
+    async def test_connection_names_its_peer(self) -> None:
         self.assertEqual((self.to_bob.peer, self.to_bob.peer_name), (self.bob.id, "bob"))
         self.assertEqual((self.to_alice.peer, self.to_alice.peer_name), (self.alice.id, "alice"))
         self.assertEqual(self.to_bob.path.kind, "direct")
@@ -68,7 +68,7 @@ class Pair(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((await self.to_bob.paths().__anext__()).kind, "direct")
         self.assertIn("bob", [peer.name for peer in self.alice.peers])
 
-    async def test_how_a_stream_is_read(self) -> None:
+    async def test_stream_read_methods(self) -> None:
         recv = await self.sent(b"one\ntwo\nthree and more")
         self.assertEqual(await recv.readline(), b"one\n")
         self.assertEqual(await recv.readexactly(2), b"tw")
@@ -232,7 +232,7 @@ class Alone(unittest.IsolatedAsyncioTestCase):
         self.assertIs(meetpoint.RejectedEvent, events.Rejected)
         self.assertFalse(hasattr(node("alice"), "conect"))
 
-    async def test_why_a_node_does_not_start(self) -> None:
+    async def test_node_start_errors(self) -> None:
         for wrong, kind, text in [
             (node("alice", expect_network="no"), meetpoint.StartError, "expect_network: expected one of"),
             (node("no name"), meetpoint.StartError, "node name: "),

@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn history_is_bounded() {
         let (start, mut history) = (Instant::now(), ConnectHistory::default());
         for number in 0..=u16::try_from(MAX_PEERS).unwrap() {
             for _ in 0..2 * MAX_CONNECTS_PER_PEER {

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_used_again_for_a_while_only() {
+    fn idle_path_is_reused_only_briefly() {
         let now = Instant::now();
         let outdated = Some(Idle { peer: PEER, since: now });
         assert_eq!(idle(now, true).pop_outdated(now, |_| true), None);
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_end_counts() {
+    fn idle_time_starts_at_the_last_closed_connection() {
         let now = Instant::now();
         let mut idle = idle(now, true);
         idle.add(now + REUSE_TIMEOUT, &Unused { peer: PEER, closed_here: true });

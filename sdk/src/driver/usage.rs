@@ -113,7 +113,7 @@ mod tests {
 
     /// Each reading: packets sent and received since the last.
     #[test]
-    fn what_the_packets_tell() {
+    fn activity_is_derived_from_packet_counts() {
         use PathActivity::{Busy, Quiet, Unheard};
         type Readings = &'static [(u64, u64)];
         let cases: [(Readings, &[(usize, PathActivity)]); 7] = [
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_gone_is_forgotten() {
+    fn peer_that_is_gone_is_forgotten() {
         let mut usage = Usage::default();
         usage.read(&BTreeMap::from([(NodeId::from_bytes([1; 32]), Flow { sent: 1, received: 0 })]));
         assert!(usage.is_watching());

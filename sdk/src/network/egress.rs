@@ -300,7 +300,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_stays_private() {
+    fn sealed_gate_passes_only_private_addresses() {
         let sealed = Egress::new(true);
         let cases = [
             ("127.0.0.1", true),
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn whom_a_look_up_would_ask() {
+    fn look_up_is_allowed_only_with_private_name_servers() {
         let public = |ip: &str| Err(Blocked::NameServer(ip.parse().unwrap()));
         let unknown = Err(Blocked::UnknownNameServers);
         for (system, upstream, expect) in [
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hosts_file() {
+    fn names_are_found_in_the_hosts_file() {
         let text = "127.0.0.1 localhost\n10.0.0.5\tseed.lan Seed # not 10.0.0.6 other\n\nfd00::5 seed.lan\nbad seed.lan";
         for (name, expect) in [
             ("seed.lan", "10.0.0.5 fd00::5"),
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_sealed_gate_stops_each_way_out() {
+    async fn sealed_gate_blocks_all_kinds_of_public_traffic() {
         let sealed = Egress::new(true);
         let public: SocketAddr = "20.0.0.1:9".parse().unwrap();
         let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -399,7 +399,7 @@ mod tests {
     /// On the loopback interface there is no router that drops it, so it arrives.
     #[cfg(target_os = "linux")]
     #[test]
-    fn a_datagram_with_a_short_life() {
+    fn datagram_is_sent_with_its_own_ttl() {
         let receiver = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let sender = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let sender = socket2::SockRef::from(&sender);

@@ -167,13 +167,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_source_towards_oneself_is_oneself() {
+    fn source_towards_loopback_is_loopback() {
         assert_eq!(source_towards("127.0.0.1:9".parse().unwrap()), Some(Ipv4Addr::LOCALHOST.into()));
     }
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn the_default_gateway_of_the_lowest_metric() {
+    fn default_gateway_with_the_lowest_metric_wins() {
         let head = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n";
         let hex = |ip: [u8; 4]| format!("{:08X}", u32::from_ne_bytes(ip));
         let route = |interface: &str, to: [u8; 4], via: [u8; 4], metric: u32, mask: [u8; 4]| {

@@ -60,7 +60,7 @@ mod tests {
     use crate::api::event::Peer;
 
     #[test]
-    fn a_node_says_what_it_knows() {
+    fn explanation_uses_the_nodes_own_knowledge() {
         let (shared, _) = Shared::new();
         let (now, bob) = (Instant::now(), NodeId::from_bytes([7; 32]));
         let told = |word: &str| explain("alice", &shared, word, now);

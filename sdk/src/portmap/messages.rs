@@ -195,7 +195,7 @@ mod tests {
 
     /// The layouts of RFC 6887, sections 7.1 and 11.1, and of RFC 6886, section 3.3.
     #[test]
-    fn requests() {
+    fn requests_have_the_layouts_of_the_rfcs() {
         let (client, nonce) = (IpAddr::from([10, 0, 1, 2]), [7; 12]);
         let mapped_ip = |ip: [u8; 4]| [&[0; 10][..], &[0xFF; 2], &ip].concat();
         let header = |opcode, lifetime: u8| {
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_for_others_are_none() {
+    fn answers_to_other_requests_are_ignored() {
         let nonce = [7; 12];
         let mut pcp =
             map(Protocol::Pcp, [10, 0, 1, 2].into(), &nonce, 4_000, "20.0.0.1:258".parse().unwrap(), 9);
@@ -234,7 +234,7 @@ mod tests {
     /// Seconds on the router's clock before and after, seconds that have passed here, and whether NAT-PMP and PCP take
     /// that for a restart.
     #[test]
-    fn what_shows_a_restart() {
+    fn router_restart_is_detected_from_the_epoch() {
         let start = Instant::now();
         for (before, after, elapsed, expect) in [
             (1_000, 1_060, 60, [false, false]),

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers() {
+    fn protocols_are_recognised_from_answers() {
         let pcp = |opcode: u8, result: u8, len: usize| {
             let mut bytes = vec![0; len];
             (bytes[0], bytes[1], bytes[3]) = (2, opcode, result);

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls() {
+    fn urls_are_parsed_or_rejected() {
         let cases = [
             ("http://a.example:8080", Ok("http://a.example:8080")),
             ("https://a.example/", Ok("https://a.example:443")),

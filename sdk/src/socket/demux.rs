@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn near_stun_is_not_stun() {
+    fn datagram_that_only_resembles_stun_is_not_stun() {
         let whole = datagram('s', 0, 20);
         let cases: [(&str, Vec<u8>, bool); 5] = [
             ("a whole header", whole.clone(), true),
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lying_description_is_survived() {
+    fn inconsistent_receive_metadata_is_tolerated() {
         for (len, stride) in [(10, 0), (1000, 4), (10, 1000), (0, 0)] {
             let mut buffer = [0x40; 10];
             let mut meta = RecvMeta { len, stride, ..RecvMeta::default() };

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_says_who_the_third_peer_is() {
+    fn header_names_the_other_end() {
         let peer = SyntheticAddr::of(&NodeId::from_bytes([7; 32]));
         for third in [ForwardHeader::To(peer), ForwardHeader::From(peer)] {
             let datagram = [&third.header()[..], b"x"].concat();
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_carries_so_much_a_second() {
+    fn forwarding_is_rate_limited() {
         let (forwarding, now) = (Forwarding::default(), Instant::now());
         let taken = (0..MAX_PER_SECOND + 10).filter(|_| forwarding.take(now)).count();
         assert_eq!(taken, MAX_PER_SECOND as usize);

@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_closed_leaves_neither_socket_nor_reader() {
+    async fn closing_frees_the_socket_and_ends_its_reader() {
         let (stun, _stun) = mpsc::channel(1);
         let (punch_sockets, _quic) = PunchSockets::new(Arc::new(Egress::new(false)), stun);
         let tasks = Tasks::in_current_runtime();

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_quic_is_bounded() {
+    fn queue_of_relayed_packets_is_bounded() {
         let relayed = Relayed::default();
         let sender = SyntheticAddr::of(&meetpoint_proto::NodeId::from_bytes([1; 32]));
         for n in 0..2 * MAX_WAITING {

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_announcement_leads_to() {
+    fn announcement_is_turned_into_a_seed() {
         let source: IpAddr = "10.0.1.7".parse().unwrap();
         let told = Announcement::new("id", "main", 8080);
         let at = |ip: &str| Announcement { address: Some(ip.parse().unwrap()), ..told.clone() };
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_announcement() {
+    fn malformed_announcements_are_rejected() {
         let told = serde_json::to_string(&Announcement::new("id", "main", 8080)).unwrap();
         assert!(Announcement::parse(told.as_bytes()).is_some());
         let other = told.replace("\"meetpoint\":1", "\"meetpoint\":2");

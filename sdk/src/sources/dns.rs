@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn domains() {
+    fn domain_names_are_checked() {
         for (domain, good) in
             [("example.org", true), ("example.org.", true), ("10.0.0.1", false), ("", false), ("a b", false)]
         {

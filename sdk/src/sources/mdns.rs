@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instance_has_room_in_a_label() {
+    fn instance_name_fits_into_a_dns_label() {
         let short = "vvbinpndvw4k";
         let n = "n".repeat(63);
         let (umlauts, rockets) = ("ü".repeat(63), "🚀".repeat(20));

@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups() {
+    fn multicast_groups_are_parsed_or_rejected() {
         for (text, good) in [
             ("239.255.77.80:27480", true),
             ("224.0.0.251:5353", true),

@@ -67,7 +67,7 @@ mod tests {
 
     /// One that answers, one that refuses, and one to which the user prefers both.
     #[tokio::test]
-    async fn who_does_not_answer_in_time_comes_later() {
+    async fn unresponsive_server_is_ranked_lower() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let there = listener.local_addr().unwrap();
         let egress = Arc::new(Egress::default());

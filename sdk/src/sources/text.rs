@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists() {
+    fn lists_are_parsed_or_rejected() {
         let print = Fingerprint::from_bytes([7; 32]);
         let full = |address: &str, priority| FoundSeed {
             fingerprint: Some(print),

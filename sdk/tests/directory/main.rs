@@ -99,7 +99,7 @@ async fn requests_go_by_the_same_checks_as_the_control_channel() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn errors_say_what_was_not_taken() {
+async fn errors_name_the_lost_updates() {
     let folder = tempfile::tempdir().expect("a directory");
     let rig = Rig::start(folder.path()).await;
     let alice = rig.node("alice").await;
@@ -129,7 +129,7 @@ async fn errors_say_what_was_not_taken() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_acknowledged_outlives_the_program() {
+async fn unacknowledged_updates_survive_a_restart() {
     let folder = tempfile::tempdir().expect("a directory");
     let rig = Rig::start(folder.path()).await;
     let settings = settings().file(folder.path().join("updates"));

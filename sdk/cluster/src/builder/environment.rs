@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn table() {
+    fn variables_are_read_into_settings() {
         check(&[], Err("NODE_NAME"));
         check(&[("NODE_NAME", "a")], Ok("a None None  []"));
         let all = [
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_set_stays() {
+    fn environment_does_not_override_explicit_settings() {
         let find = |name: &str| match name {
             "CLUSTER_PORT" => Some("1".to_owned()),
             "CLUSTER_SEEDS" => Some("a@10.0.0.1:1".to_owned()),

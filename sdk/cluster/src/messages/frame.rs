@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_later_revision_adds_is_skipped_or_known_as_foreign() {
+    fn additions_of_a_later_revision_are_skipped_or_marked_unknown() {
         let longer = [1, 172, 2, 2, 9, 9];
         let (hello, rest) = postcard::take_from_bytes::<Hello>(&longer).unwrap();
         assert_eq!((hello.series, rest.len()), (300, 2));

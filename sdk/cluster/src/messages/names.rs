@@ -234,7 +234,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_early_waits_for_its_receiver() {
+    async fn early_item_waits_for_its_receiver() {
         let names: Arc<Names<u32>> = Names::new(4);
         names.put("job", 1).await;
         let mut first = names.open("job").expect("it is free");

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns() {
+    fn pattern_matches_the_name_or_its_prefix() {
         for (pattern, name, expect) in [
             ("admin.*", "admin.stop", true),
             ("admin.*", "admins", false),

@@ -42,7 +42,7 @@ async fn wait_until(cluster: &Cluster, is_so: impl Fn(&Cluster) -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_see_who_comes_and_goes_also_without_the_server() {
+async fn members_detect_joins_and_failures_without_the_server() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let mut clusters = Vec::new();

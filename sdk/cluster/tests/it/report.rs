@@ -32,7 +32,7 @@ async fn wait_for(server: &Server, expected: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_server_shows_who_is_suspected_and_then_dead() {
+async fn server_shows_a_crashed_member_as_suspected_and_then_dead() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let mut members = Vec::new();

@@ -56,7 +56,7 @@ async fn until(what: impl Fn() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_notices_a_rolling_restart() {
+async fn no_call_fails_during_a_rolling_restart() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let (starts, is_over, calls) = (Arc::new(AtomicUsize::new(0)), Arc::default(), Arc::default());

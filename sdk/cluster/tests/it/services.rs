@@ -88,7 +88,7 @@ async fn a_handler_may_fail_and_values_have_types() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_what_may_be_handled_twice_is() {
+async fn only_repeatable_calls_are_handled_twice() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let [ada, bea, cid] = members(&server, ["ada", "bea", "cid"]).await;
@@ -174,7 +174,7 @@ async fn met_both(ada: &Cluster, handled: &AtomicUsize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_too_much_to_do_says_so_at_once() {
+async fn overloaded_member_refuses_calls_at_once() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let [ada, bea] = members(&server, ["ada", "bea"]).await;

@@ -137,7 +137,7 @@ async fn replace(bank: &Bank, members: &mut [Option<Cluster>; 3], victim: usize)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_do_their_parts_or_none_does_whoever_crashes() {
+async fn transaction_is_atomic_whichever_member_crashes() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let bank = Bank { server, disks: Default::default(), crash: Arc::default() };
@@ -198,7 +198,7 @@ enum Ask {
 
 /// The coordinator lets the registry forget a transaction once all have answered.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_back_answers_when_its_part_is_done() {
+async fn restarted_participant_answers_only_after_its_part_is_done() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let [ada, bea] = members(&server, ["ada", "bea"]).await;

@@ -134,7 +134,7 @@ fn a_batch_is_sent_again_under_its_id_and_in_its_order() {
 }
 
 #[test]
-fn a_flush_tells_what_was_not_taken_since_the_last_one() {
+fn flush_reports_updates_lost_since_the_last_flush() {
     let mut rig = Rig::new(POLICY);
     rig.say(&["a", "b", "c", "d"]);
     rig.handle(Input::Flush(1));
@@ -148,7 +148,7 @@ fn a_flush_tells_what_was_not_taken_since_the_last_one() {
 }
 
 #[test]
-fn uses_add_up_and_what_belongs_together_stays_so() {
+fn uses_are_summed_and_related_updates_share_a_batch() {
     let mut rig = Rig::new(POLICY);
     for (id, amount) in [("a", 1.0), ("b", 1.0), ("a", 2.5), ("a", MAX_HEAT)] {
         rig.handle(Input::Say(vec![used(id, amount)]));
@@ -216,7 +216,7 @@ fn the_notes_restore_the_queue_at_any_moment() {
 }
 
 #[test]
-fn what_waits_has_a_limit() {
+fn waiting_updates_are_bounded() {
     let mut rig = Rig::new(POLICY);
     for number in 0..MAX_WAITING {
         assert!(rig.queue.has_room(), "{number}");

@@ -118,7 +118,7 @@ mod tests {
     /// An answer of the server itself is an answer, whatever the time to live; of another transaction, or of somebody
     /// else, it is not.
     #[tokio::test]
-    async fn the_server_answers_for_itself() {
+    async fn only_the_servers_answer_to_the_request_counts() {
         let server = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let stranger = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let reports = Reports::open(server.local_addr().unwrap()).unwrap();
@@ -139,7 +139,7 @@ mod tests {
 
     /// A report of another kind (here: nobody listens there) is no router's.
     #[tokio::test]
-    async fn other_reports_tell_nothing() {
+    async fn other_icmp_reports_name_no_router() {
         let nobody = std::net::UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let reports = Reports::open(nobody).unwrap();
         let socket = socket2::SockRef::from(reports.socket());

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_ports_are_other_and_high() {
+    fn alternative_port_differs_and_is_unprivileged() {
         for port in [0, 1, 4_000, 32_768, 65_535] {
             let other = other_port(port);
             assert!(other >= 0x8000 && other != port, "{port}: {other}");

@@ -135,7 +135,7 @@ async fn the_connected_service_maps_the_port() {
 /// Each case: the errors that the router gives first, and whether the port is then the node's own and the lease permanent;
 /// or the error that is left.
 #[tokio::test]
-async fn what_can_be_asked_for_in_another_way_is() {
+async fn refused_mapping_is_retried_with_other_terms() {
     for (refusals, expect) in [
         (vec![], Ok((true, false))),
         (vec![718], Ok((false, false))),
@@ -174,7 +174,7 @@ fn at(addr: &str, path: &str) -> Location {
 }
 
 #[test]
-fn locations() {
+fn location_is_read_from_search_answers() {
     for (answer, expect) in [
         (
             "HTTP/1.1 200 OK\r\nLOCATION: http://10.0.0.1:5000/desc.xml\r\n\r\n",
@@ -195,7 +195,7 @@ fn locations() {
 }
 
 #[test]
-fn where_a_service_is_controlled() {
+fn control_url_is_read_from_the_description() {
     let from = at("10.0.0.1:5000", "/desc.xml");
     let one = |name: &str, url: &str| {
         format!("<service><serviceType>{name}</serviceType><controlURL>{url}</controlURL></service>")

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_application_may_say_anything() {
+    fn any_application_message_survives_marking() {
         for (message, on_the_wire) in [
             (&b""[..], &b""[..]),
             (b"hello", b"hello"),
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn what_arrives_is_somebodys() {
+    fn every_datagram_is_assigned_to_an_owner() {
         for (datagram, owner, rest) in [
             (&b"\xF7\x01packet"[..], 1, &b"packet"[..]),
             (b"\xF7\xFF", 255, b""),

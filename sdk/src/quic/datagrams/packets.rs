@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_is_refused() {
+    fn oversized_packet_is_refused() {
         for (len, room, fits) in [
             (16 * 93, DATAGRAM_LEN, true),
             (16 * 93 + 1, DATAGRAM_LEN, false),
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_parts_take_no_room_for_ever() {
+    fn incomplete_packets_are_evicted() {
         let mut assembler = Assembler::default();
         for number in 0..1_000 {
             assert_eq!(assembler.take(sent(number, &packet(200))[0].clone()), None);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_dropped() {
+    fn malformed_parts_are_dropped() {
         let mut assembler = Assembler::default();
         for bytes in [
             &[][..],

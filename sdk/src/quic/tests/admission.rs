@@ -16,7 +16,7 @@ async fn a_peer_without_the_pinned_key_is_an_error() {
 }
 
 #[tokio::test]
-async fn without_a_path_there_is_nothing_to_wait_for() {
+async fn connect_without_a_path_fails_at_once() {
     let (a, b) = (Node::new(1), Node::new(2));
     let outcome = a.quic.connect_by_default(&b.id, MIN_INITIAL_RTT).await;
     assert!(matches!(outcome, Err(ConnectError::NoPath)), "{outcome:?}");
@@ -49,7 +49,7 @@ async fn check_refused(believed: u8, allowlist: &[u8], early: bool) {
 }
 
 #[tokio::test]
-async fn who_was_not_introduced_is_refused() {
+async fn peer_that_was_not_introduced_is_refused() {
     // Not admitted at all: refused before any handshake.
     check_refused(1, &[], true).await;
     check_refused(1, &[3], true).await;

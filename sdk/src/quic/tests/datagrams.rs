@@ -40,7 +40,7 @@ async fn stun_passes_between_quic_packets() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_of_strays_ends_nothing() {
+async fn connection_survives_a_flood_of_stray_datagrams() {
     const ROUNDS: u64 = 500;
     let (a, mut b) = (Node::new(1), Node::new(2));
     introduce(&a, &b);
@@ -87,7 +87,7 @@ async fn stun_beyond_the_queue_is_dropped_and_counted() {
 }
 
 #[tokio::test]
-async fn the_socket_says_what_it_cannot() {
+async fn socket_reports_unsupported_operations() {
     let a = Node::new(1);
     let error = a.mux.send_to("[::1]:9".parse().unwrap(), b"x", None).unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::Unsupported);
@@ -122,7 +122,7 @@ fn replayer(from: Arc<UdpSocket>, to: Arc<UdpSocket>, remote: SocketAddr, replay
 /// A carrier of a connection's datagrams, such as a relay, gains nothing by replaying them: each of QUIC's packets has a number that counts
 /// once (RFC 9000, section 12.3).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_replayed_is_delivered_once() {
+async fn replayed_datagram_is_delivered_once() {
     const DATAGRAM_COUNT: u32 = 200;
     let (a, mut b) = (Node::new(1), Node::new(2));
     introduce(&a, &b);

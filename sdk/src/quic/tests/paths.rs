@@ -143,7 +143,7 @@ async fn without_a_path_for_long_a_connection_ends() {
 
 /// The packet that closes a connection may get lost. A node that has only gone to another server answers.
 #[tokio::test]
-async fn after_a_goodbye_a_connection_ends_that_nobody_answers() {
+async fn silent_connection_ends_after_the_peers_goodbye() {
     let (a, mut b, mut c) = (Node::new(1), Node::new(2), Node::new(3));
     introduce(&a, &b);
     introduce(&a, &c);
@@ -170,7 +170,7 @@ async fn a_node_that_has_to_leave_says_why() {
 
 /// The peer was killed, so it could not close its connections, and has come back with the same key and another socket.
 #[tokio::test]
-async fn a_peer_that_was_killed_resets_what_is_left_of_its_connections() {
+async fn restarted_peer_resets_its_stale_connections() {
     let (a, mut b) = (Node::new(1), Node::new(2));
     introduce(&a, &b);
     let (ab, _ba) = connect(&a, &mut b).await;

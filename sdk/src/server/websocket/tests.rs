@@ -125,7 +125,7 @@ async fn outcome(options: &OpenOptions) -> Outcome {
 }
 
 #[tokio::test]
-async fn who_is_accepted_as_the_server() {
+async fn server_is_trusted_by_pin_or_roots() {
     use Outcome::{Mismatch, Plain, Secure, Untrusted};
     let server = server().await;
     let right = Some(server.fingerprint);
@@ -156,7 +156,7 @@ async fn who_is_accepted_as_the_server() {
 }
 
 #[tokio::test]
-async fn a_mismatch_says_so_and_what_to_do() {
+async fn fingerprint_mismatch_is_reported_with_advice() {
     let server = server().await;
     let mut options = options(&format!("https://localhost:{}", server.port));
     options.pins = [Fingerprint::from_bytes([7; 32])].into_iter().collect();
@@ -300,7 +300,7 @@ async fn a_silent_server_is_given_up() {
 }
 
 #[tokio::test]
-async fn nobody_there_is_an_error_at_once() {
+async fn refused_connection_fails_at_once() {
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
     let error = open(&options(&format!("http://127.0.0.1:{port}"))).await.unwrap_err();
     assert!(matches!(error, OpenError::Connect { .. }), "{error}");

@@ -75,7 +75,7 @@ async fn another_process_is_a_restart() {
 }
 
 #[test]
-fn hearing_is_not_sending() {
+fn receive_only_pair_is_not_used_for_sending() {
     let (paths, peer) = (PathTable::default(), node(1));
     paths.hear(&peer, CandidatePair::main(remote(1))).unwrap();
     assert_eq!((paths.route_to(&peer), heard(&paths, [1])), (None, vec![]), "no answer could go out yet");
@@ -86,7 +86,7 @@ fn hearing_is_not_sending() {
 }
 
 #[test]
-fn a_relayed_way_is_a_channel() {
+fn relayed_path_uses_a_channel() {
     let (paths, peer) = (PathTable::default(), node(1));
     let server: SocketAddr = "20.0.0.9:3478".parse().unwrap();
     let channel = |number| Channel { socket: Socket::Main, server, number };
@@ -120,7 +120,7 @@ fn the_newest_check_owns_an_address() {
 }
 
 #[test]
-fn one_endpoint_has_one_spelling() {
+fn equivalent_addresses_are_normalised() {
     let cases = [
         ("20.0.0.1:5", "[::ffff:20.0.0.1]:5", true),
         ("[2606:4700::1]:5", "[2606:4700::1%7]:5", true),

@@ -57,7 +57,7 @@ async fn found(source: impl SeedSource + 'static, count: usize) -> Vec<String> {
 /// A seed's entry is where the seed is, also after it has come back at another address, and IPv6 addresses are as Consul has
 /// them. Entries that others have made, by whatever rules, are found too.
 #[tokio::test]
-async fn consul_lists_whom_it_was_told_of() {
+async fn consul_lists_registered_seeds() {
     let known: Mutex<BTreeMap<String, Value>> = Mutex::new(BTreeMap::from([
         ("_nomad-task-1".to_owned(), json!({ "ID": "_nomad-task-1", "Address": "", "Port": 8080 })),
         ("old".to_owned(), json!({ "ID": "old", "Address": "[fd00::3]", "Port": 4369 })),
@@ -140,7 +140,7 @@ async fn etcd_is_shown_a_token() {
 }
 
 #[tokio::test]
-async fn etcd_lists_whom_it_was_told_of() {
+async fn etcd_lists_registered_seeds() {
     let known: Mutex<BTreeMap<String, Value>> = Mutex::default();
     let url = serve(move |line, body| {
         let mut known = known.lock();
