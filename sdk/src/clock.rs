@@ -1,4 +1,6 @@
-//! Notices that this machine has slept or that its clock was set: the wall clock has made a step against the steady one.
+//! Times in milliseconds, and detection of sleep or a set clock: the wall clock has made a step against the steady one.
+//!
+//! Public only for `meetpoint-cluster`.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -7,9 +9,15 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 const MIN_CLOCK_STEP: Duration = Duration::from_secs(10);
 
 /// Milliseconds since 1970, by this machine's clock.
-pub(crate) fn unix_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+#[must_use]
+pub fn unix_ms() -> u64 {
+    millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+/// A duration in whole milliseconds, saturating.
+#[must_use]
+pub fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Both clocks at one moment.

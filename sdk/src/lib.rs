@@ -42,7 +42,8 @@
 //! Deliberately absent: decisions. The agent decides whom to send to, when, and by which path.
 
 mod api;
-mod clock;
+#[doc(hidden)]
+pub mod clock;
 pub mod directory;
 mod driver;
 #[cfg(feature = "fuzzing")]

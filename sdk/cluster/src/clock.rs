@@ -3,7 +3,7 @@
 //! This is the machine's clock as long as it agrees with the server's. A wrong clock is reported, and the server's time is used instead.
 
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use meetpoint::Node;
 
@@ -27,9 +27,7 @@ impl Clock {
 
     /// Milliseconds since 1970.
     pub(crate) fn unix_ms(&self) -> u64 {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-        now.saturating_add_signed(self.error_ms.load(Relaxed).saturating_neg())
+        meetpoint::clock::unix_ms().saturating_add_signed(self.error_ms.load(Relaxed).saturating_neg())
     }
 
     /// By how much this machine's clock is ahead of the server's, or behind it. `None`: it is right.

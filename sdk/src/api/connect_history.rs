@@ -6,6 +6,8 @@ use std::time::Instant;
 use meetpoint_proto::NodeId;
 use meetpoint_proto::explain::{Attempt, Outcome};
 
+use crate::clock::millis;
+
 /// Connects remembered of each peer.
 const MAX_CONNECTS_PER_PEER: usize = 4;
 /// Peers remembered; beyond it the one whose last connect is oldest is forgotten.
@@ -34,7 +36,7 @@ impl ConnectHistory {
         let known = self.peers.get(peer).into_iter().flatten();
         let attempt = |(at, outcome): &(Instant, Outcome)| {
             let ago = now.saturating_duration_since(*at);
-            Attempt { ago_ms: u64::try_from(ago.as_millis()).unwrap_or(u64::MAX), outcome: *outcome }
+            Attempt { ago_ms: millis(ago), outcome: *outcome }
         };
         known.map(attempt).collect()
     }

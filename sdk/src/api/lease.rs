@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::command::{Command, Granted, Hold};
 use super::protocol::Connector;
+use crate::clock::millis;
 
 /// A name that this node holds, and no other node of the cluster. Made by [`Node::lease`](crate::Node::lease).
 ///
@@ -108,7 +109,7 @@ pub(crate) async fn take(
     wait: bool,
 ) -> Result<Lease, LeaseError> {
     let name: LeaseName = name.parse()?;
-    if !u64::try_from(ttl.as_millis()).is_ok_and(|ttl_ms| LEASE_TTL_MS.contains(&ttl_ms)) {
+    if !LEASE_TTL_MS.contains(&millis(ttl)) {
         return Err(LeaseError::Ttl);
     }
     let (lease, commands) = (connector.number(), &connector.commands);

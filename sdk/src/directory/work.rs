@@ -12,6 +12,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::client::Client;
 use crate::api::shared::Shared;
+use crate::clock::millis;
 
 /// How often the node tells the server of its work. The server forgets a report after 90 seconds.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
@@ -58,7 +59,7 @@ impl Work {
 
     fn metrics(&self, peers: usize) -> NodeMetrics {
         NodeMetrics {
-            uptime_ms: u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),
+            uptime_ms: millis(self.started.elapsed()),
             peers: peers as u64,
             bytes_in: self.bytes_in.load(Relaxed),
             bytes_out: self.bytes_out.load(Relaxed),

@@ -3,13 +3,14 @@
 //! The peer's NAT behavior is known from the last introduction to it. The server knows both sides at any time (`meetpoint explain`). The
 //! same function makes both sentences.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use meetpoint_proto::explain::{CurrentPath, Evidence, Party, sentence};
 
 use super::Node;
 use crate::api::protocol::PeerRef;
 use crate::api::shared::Shared;
+use crate::clock::millis;
 
 impl Node {
     /// Why this node has a direct path to a peer, or why not, in a sentence for people: what is known of both networks,
@@ -39,14 +40,13 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
     };
     let attempts =
         id.map(|id| shared.with_connect_history(|history| history.of(now, &id))).unwrap_or_default();
-    let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let path = id.and_then(|id| shared.path(&id)).map(|path| *path.borrow());
     let detour = path.and_then(|path| path.detour);
     let carrier = detour.map(|detour| shared.peer_name(&detour.through).unwrap_or_default());
     let path = path.map(|path| CurrentPath {
         kind: path.kind.as_str(),
-        rtt_ms: ms(path.rtt),
-        detour: carrier.as_deref().zip(detour.map(|detour| ms(detour.instead_of))),
+        rtt_ms: millis(path.rtt),
+        detour: carrier.as_deref().zip(detour.map(|detour| millis(detour.instead_of))),
     });
     sentence(&Evidence { parties: [own, peer], attempts: &attempts, path })
 }

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use meetpoint::NodeId;
 use meetpoint_proto::directory::{Accepted, Batch, BlockId, Held, Metadata, Rejected, Signed, Update};
@@ -108,7 +107,7 @@ async fn serve(mut stream: TcpStream, server: SocketAddr, state: Arc<Mutex<State
         let body = String::from_utf8(bytes[end..end + len].to_vec()).expect("UTF-8");
         bytes.drain(..end + len);
         let answer = if text.starts_with(ANNOUNCE) {
-            Some((200, json!({ "until": now_ms() + 90_000 })))
+            Some((200, json!({ "until": meetpoint::clock::unix_ms() + 90_000 })))
         } else {
             let mut state = state.lock();
             state.connections += usize::from(!is_counted);
@@ -122,11 +121,6 @@ async fn serve(mut stream: TcpStream, server: SocketAddr, state: Arc<Mutex<State
             return;
         }
     }
-}
-
-fn now_ms() -> u64 {
-    u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis())
-        .expect("a time")
 }
 
 fn problem(status: u16, code: &str) -> (u16, Value) {
@@ -152,7 +146,7 @@ impl State {
     }
 
     fn batch(&mut self, signed: &Signed) -> (u16, Value) {
-        let node = signed.verify(now_ms()).expect("a good signature");
+        let node = signed.verify(meetpoint::clock::unix_ms()).expect("a good signature");
         let Batch { batch_id, updates, .. } = serde_json::from_str(&signed.payload).expect("a batch");
         self.batches.push((node, batch_id.clone()));
         if !self.known.insert((node, batch_id)) {
@@ -182,7 +176,7 @@ impl State {
         let signed = authorization.strip_prefix("Node ").expect("the scheme");
         let signed = data_encoding::BASE64URL_NOPAD.decode(signed.as_bytes()).expect("base64url");
         let signed: Signed = serde_json::from_slice(&signed).expect("a signed text");
-        signed.verify(now_ms()).expect("a good signature");
+        signed.verify(meetpoint::clock::unix_ms()).expect("a good signature");
         assert_eq!(signed.payload, "GET /v1/clusters/default/blocks/*", "one signature for all look-ups");
         let id = line.strip_prefix("GET /v1/clusters/default/blocks/").expect("a block");
         let id = id.replace("%2F", "/").replace("%20", " ");

@@ -1,7 +1,6 @@
 //! The JSON of answers: members, status, events.
 
 use std::convert::Infallible;
-use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
@@ -9,6 +8,7 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use data_encoding::BASE64;
 use futures_util::{Stream, StreamExt as _};
+use meetpoint::clock::millis;
 use serde_json::{Value, json};
 
 use crate::cluster::{RestartStep, Status};
@@ -73,10 +73,6 @@ fn member(member: &Member) -> Value {
             })
         }),
     })
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 pub(super) fn restart_step(step: &RestartStep) -> Value {

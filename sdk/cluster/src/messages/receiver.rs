@@ -50,7 +50,7 @@ async fn serve(
     };
     write(&mut send, &Welcome { revision: REVISION, process: messenger.process(), taken }).await?;
     let (outcomes, told) = mpsc::unbounded_channel();
-    let from = From {
+    let from = IncomingLane {
         messenger,
         connection,
         priority: lane.priority,
@@ -65,7 +65,7 @@ async fn serve(
     }
 }
 
-struct From<'a> {
+struct IncomingLane<'a> {
     messenger: &'a Messenger,
     connection: &'a Connection,
     priority: Priority,
@@ -76,7 +76,7 @@ struct From<'a> {
     outcomes: Outcomes,
 }
 
-impl From<'_> {
+impl IncomingLane<'_> {
     async fn read_messages(&self, reader: &mut Reader) -> Result<(), FrameError> {
         loop {
             let frame = match reader.next(MAX_FRAME_LEN).await {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use meetpoint::LeaseError;
+use meetpoint::clock::millis;
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -121,7 +122,7 @@ async fn prepare(
         let messenger = messenger.clone();
         votes.spawn(async move {
             let within = until.saturating_duration_since(Instant::now());
-            let within_ms = u64::try_from(within.as_millis()).unwrap_or(u64::MAX);
+            let within_ms = millis(within);
             let ask = CoordinatorRequest::Prepare { id, within_ms, part: part.payload.clone() };
             let vote = ask_participant(&messenger, &part, &ask, within).await;
             let Part { member, participant, .. } = part;
