@@ -29,10 +29,6 @@ struct CachedConnection {
 }
 
 impl Links {
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<NodeId, CachedConnection>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The connection to a node, if its path is direct.
     pub(super) fn get(&self, peer: &NodeId) -> Option<Connection> {
         let connection = self.0.lock().get(peer)?.connection.clone();
@@ -54,7 +50,7 @@ impl Links {
             links.forget(&peer);
         });
         let new = CachedConnection { connection, _watch: AbortOnDropHandle::new(watch) };
-        let mut kept = self.kept();
+        let mut kept = self.0.lock();
         if kept.len() < MAX_CACHED_CONNECTIONS || kept.contains_key(&peer) {
             kept.insert(peer, new);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use meetpoint::NodeId;
 use meetpoint_proto::directory::{Accepted, Batch, BlockId, Held, Metadata, Rejected, Signed, Update};

@@ -15,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 use super::frame::Head;
 use super::message::{MAX_PAYLOAD_LEN, Message, NotSent, Priority, RequestError, SendError};
 use super::{DrainGuard, Messenger};
-use crate::shared::lock;
 
 /// Bytes that an answer may have besides the program's payload: a service adds how much its member has to do.
 const MAX_ENVELOPE_LEN: usize = 64;
@@ -147,7 +146,7 @@ impl Answer {
         deadline: Instant,
     ) -> Self {
         let cancelled = CancellationToken::new();
-        lock(&messenger.asked().0).insert((to, id), cancelled.clone());
+        messenger.asked().0.lock().insert((to, id), cancelled.clone());
         let _drain_guard = messenger.drain_guard();
         Self {
             messenger: messenger.clone(),

@@ -15,7 +15,6 @@ use super::connections::Shared;
 use super::frame::{FrameError, Hello, Notice, REVISION, Reader, Welcome, put_message, write};
 use super::message::{Lane, NotSent, SendError};
 use super::{DrainGuard, Messenger};
-use crate::shared::lock;
 
 /// Bytes of messages to one member, of one priority, that it has not taken yet. A program that sends more waits.
 const MAX_WAITING_LEN: usize = 4 << 20;
@@ -112,7 +111,7 @@ impl Sender {
 
     /// Handles a stream that was lost or could not be opened. Returns the messages that are given up: those that have seen too many losses,
     /// and requests if no path to the member was found, since a requester wants to know that soon.
-    fn lost(&self, error: &Lost) -> Vec<(Outgoing, Fate)> {
+    fn lost(&self, error: &Lost) -> Vec<(Outgoing, DeliveryOutcome)> {
         let outbox = &mut self.state.lock().outbox;
         let mut given_up = outbox.lost(MAX_LOSSES);
         if matches!(error, Lost::Connect(ConnectError::Refused(refusal)) if refusal.code == Code::NoPath) {

@@ -230,7 +230,7 @@ impl Keeper {
         answer.await.ok()
     }
 
-    fn ask_for(self: &Arc<Self>, asker: Requester, key: &str, wish: SessionWish) {
+    fn ask_for(self: &Arc<Self>, asker: Requester, key: &str, wish: SessionRequest) {
         let number = self.last.fetch_add(1, Relaxed);
         self.asked.lock().insert(number, asker);
         self.step(|machine| machine.ask(Instant::now(), number, key, wish));

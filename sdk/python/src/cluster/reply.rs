@@ -32,7 +32,7 @@ impl Reply {
     }
 
     fn give(&self, given: Outcome) {
-        let answer = self.answer.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let answer = self.answer.lock().take();
         // Nobody may wait any more.
         let _ = answer.map(|answer| answer.send(given));
     }
