@@ -139,7 +139,7 @@ impl Driver {
         }
         match event {
             GuestEvent::Opened => self.feed(Input::Introducer { peer, open: true }),
-            GuestEvent::Said(message) => self.feed(Input::FromIntroducer { peer, message }),
+            GuestEvent::Incoming(message) => self.feed(Input::FromIntroducer { peer, message }),
             GuestEvent::Closed => {
                 self.meet.lines.remove(&peer);
                 self.feed(Input::Introducer { peer, open: false });

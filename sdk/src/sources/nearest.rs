@@ -63,7 +63,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::sources::pool::{Given, all};
+    use crate::sources::pool::{ConfiguredServer, all};
 
     /// One that answers, one that refuses, and one to which the user prefers both.
     #[tokio::test]
@@ -73,7 +73,7 @@ mod tests {
         let egress = Arc::new(Egress::default());
         let given =
             [format!("https://{there}"), "https://127.0.0.9:1".to_owned(), "https://127.0.0.9:2".to_owned()];
-        let known = all(&given.map(Given::Url), false, &egress).await.unwrap();
+        let known = all(&given.map(ConfiguredServer::Url), false, &egress).await.unwrap();
         let mut servers = known.servers;
         servers[2].rank.priority = 7;
         prefer_nearest(&mut servers, &egress).await;
