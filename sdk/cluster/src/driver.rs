@@ -178,7 +178,7 @@ impl Driver {
                 return true;
             }
             NodeEvent::GivenUp(reason) => {
-                tracing::warn!(reason, "this member ends: its node has found no server")
+                tracing::warn!(reason, "this member ends: its node has found no server");
             }
             _ => {}
         }

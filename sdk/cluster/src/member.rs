@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant, SystemTime};
 
 use meetpoint::{Detour, NodeId};
-use meetpoint_cluster_machine::{LinkHealth, Member as Known, Standing};
+use meetpoint_cluster_machine::{LinkHealth, Member as MemberRecord, Standing};
 
 use crate::details::Details;
 
@@ -75,7 +75,7 @@ impl State {
 }
 
 impl Member {
-    pub(crate) fn new(now: Instant, known: &Known) -> Self {
+    pub(crate) fn new(now: Instant, known: &MemberRecord) -> Self {
         let Details { datacenter, rack, capacity, processes, metadata } =
             Details::read(&known.profile.details);
         Self {

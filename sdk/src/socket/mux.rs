@@ -35,7 +35,7 @@ use tokio::sync::mpsc;
 use super::demux::{self, StunDatagram, Tally};
 use super::forward::Forwarding;
 use super::paths::{PathTable, Route, Sources, SyntheticAddr};
-use super::punch_sockets::{Arrived, PunchSockets};
+use super::punch_sockets::{PunchSockets, ReceivedDatagram};
 use super::relay::{self, Relayed, Streams};
 use crate::network::egress::Egress;
 
@@ -72,7 +72,7 @@ pub(crate) struct Mux {
     stun: mpsc::Sender<StunDatagram>,
     punch_sockets: PunchSockets,
     /// Packets for QUIC that have arrived at the extra sockets.
-    arrived: Mutex<mpsc::Receiver<Arrived>>,
+    arrived: Mutex<mpsc::Receiver<ReceivedDatagram>>,
     egress: Arc<Egress>,
     counters: Counters,
     /// Packets from a relay that did not fit into the buffer in which they arrived.

@@ -31,7 +31,7 @@ const MAX_DATAGRAM_LEN: usize = 2_048;
 const QUIC_QUEUE: usize = 128;
 
 /// A datagram that is not STUN, and where it came from.
-pub(crate) type Arrived = (SocketAddr, Box<[u8]>);
+pub(crate) type ReceivedDatagram = (SocketAddr, Box<[u8]>);
 
 /// The sockets besides the main one, and which of them carries the data to which address.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub(crate) struct PunchSockets {
     carries: AtomicBool,
     egress: Arc<Egress>,
     stun: mpsc::Sender<StunDatagram>,
-    quic: mpsc::Sender<Arrived>,
+    quic: mpsc::Sender<ReceivedDatagram>,
 }
 
 #[derive(Debug, Default)]
@@ -63,7 +63,7 @@ impl PunchSockets {
     pub(crate) fn new(
         egress: Arc<Egress>,
         stun: mpsc::Sender<StunDatagram>,
-    ) -> (Self, mpsc::Receiver<Arrived>) {
+    ) -> (Self, mpsc::Receiver<ReceivedDatagram>) {
         let (quic, arrived) = mpsc::channel(QUIC_QUEUE);
         let (table, carries) = (RwLock::default(), AtomicBool::new(false));
         (Self { table, carries, egress, stun, quic }, arrived)
@@ -152,7 +152,7 @@ async fn read(
     socket: Arc<UdpSocket>,
     number: u16,
     stun: mpsc::Sender<StunDatagram>,
-    quic: mpsc::Sender<Arrived>,
+    quic: mpsc::Sender<ReceivedDatagram>,
 ) {
     let mut buffer = vec![0; MAX_DATAGRAM_LEN];
     loop {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::Stream;
 use meetpoint::NodeId;
 use meetpoint_cluster_machine::{
-    Change, Digest, Gossip as Said, Published, SharedState, TopicOutput, Topics, WriteError,
+    Change, Digest, Gossip as TopicGossip, Published, SharedState, TopicOutput, Topics, WriteError,
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ const MAX_CHANGES_LEN: usize = 256 << 10;
 /// A message between neighbours.
 #[derive(Debug, Serialize, Deserialize)]
 enum GossipMessage {
-    Topic(Said),
+    Topic(TopicGossip),
     /// The sender's state in one number. Another one is answered by a digest.
     Compare(u64),
     /// The sender's state, by buckets; it wants the other's too, unless this is the answer.

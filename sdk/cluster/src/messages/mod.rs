@@ -37,7 +37,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use meetpoint::tasks::Tasks;
 use meetpoint::{ConnectionStats, Node, NodeId, PathInfo, ProtocolError};
-use meetpoint_cluster_machine::{Inbox, Member as Known, Standing};
+use meetpoint_cluster_machine::{Inbox, Member as MemberRecord, Standing};
 use meetpoint_proto::NodeName;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, oneshot};
@@ -330,8 +330,8 @@ impl Messenger {
     pub(crate) fn find(&self, member: &str) -> Result<NodeId, NotSent> {
         self.check_running()?;
         let members = self.0.members.lock();
-        let is_there = |known: &&Known| matches!(known.standing, Standing::Alive | Standing::Suspect);
-        let newest = |known: &&Known| {
+        let is_there = |known: &&MemberRecord| matches!(known.standing, Standing::Alive | Standing::Suspect);
+        let newest = |known: &&MemberRecord| {
             let is_so_written = known.profile.name.as_str() == member;
             (is_so_written, known.standing == Standing::Alive, known.profile.started_unix_ms)
         };
