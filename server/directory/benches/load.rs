@@ -1,7 +1,7 @@
-//! What the directory does on this machine: durable updates, reads among them, disk and memory.
+//! Benchmark of the directory: durable updates, reads during them, disk and memory use.
 //!
-//! `cargo bench -p meetpoint-directory -- BLOCKS`, 100,000 if it is not given. Each block gets three holders, which report one after
-//! the other, so that the store has to read the block again each time. What the last one reports also goes to a follower.
+//! `cargo bench -p meetpoint-directory -- BLOCKS` (default 100,000). Each block gets three holders, which report one after the
+//! other, so the store has to read the block again each time. The last holder's updates are also replicated to a follower.
 
 use std::fmt::Write;
 use std::fs;
@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 
 const HOLDERS: u8 = 3;
 const UPDATES: usize = 500;
-/// Batches on their way at a time.
+/// Batches in flight at a time.
 const SENDERS: usize = 32;
 const NOW_MS: u64 = 1_800_000_000_000;
 const READS_PER_SECOND: u32 = 5_000;
@@ -86,7 +86,7 @@ async fn send(directory: &Directory, label: &str, from: u8, blocks: usize, updat
     println!("{label}: {rate:.0} a second, {each:?} of processor time each");
 }
 
-/// Takes all that is written, and returns how many bytes that were.
+/// Receives all commits, and returns their total size in bytes.
 async fn follow(mut commits: Commits) -> usize {
     let mut len = 0;
     while let Some(commit) = commits.next().await {
@@ -95,7 +95,7 @@ async fn follow(mut commits: Commits) -> usize {
     len
 }
 
-/// Reads blocks from everywhere at a steady rate.
+/// Reads blocks from the whole key range at a steady rate.
 async fn read(directory: &Directory, blocks: usize) {
     let (began, worked) = (Instant::now(), processor_time());
     let mut reads = JoinSet::new();
@@ -125,7 +125,7 @@ async fn read(directory: &Directory, blocks: usize) {
     println!("blocks read: median {:?}, p99 {:?}, longest {:?}", at(0.5), at(0.99), at(1.0));
 }
 
-/// Of this process, in all its threads: what a busy machine changes least.
+/// CPU time of all threads of this process: the figure that a busy machine affects least.
 fn processor_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     Duration::try_from(time).expect("it began at 0")
@@ -135,7 +135,7 @@ fn plant() -> ClusterName {
     "plant".parse().expect("a name")
 }
 
-/// What the files take, without and in the journals. The end of the newest journal is empty.
+/// Size of the files outside the journals, and of the journals. The end of the newest journal is empty.
 fn disk_bytes(folder: &Path) -> (u64, u64) {
     let (mut files, mut journals) = (0, 0);
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {

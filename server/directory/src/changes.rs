@@ -16,20 +16,20 @@ use crate::store::{Space, Store};
 use crate::values::{Reader, StoredMetadata, Versioned};
 use crate::versions::Versions;
 
-/// Blocks of an answer.
+/// The most blocks in one answer.
 const MAX_ITEMS: usize = 1_000;
-/// Metadata of an answer as JSON, after which it takes no more blocks.
+/// An answer takes no more blocks once its metadata, as JSON, has this length.
 const MAX_METADATA_LEN: usize = 1 << 20;
-/// Blocks of a range that is sent whole. Each change costs so many at most.
+/// A range with at most this many blocks is sent instead of being split. One change therefore costs at most this many blocks.
 const MAX_UNSPLIT_RANGE_BLOCKS: usize = 4;
-/// A use may be written a little after it has arrived, so its minute is told twice.
+/// A use may be written shortly after it arrived, so its minute is reported twice.
 const WRITE_LAG_MINUTES: u32 = 1;
 
-/// Reads for one answer.
+/// Reads the store for one answer.
 struct ChangeReader<'a> {
     store: &'a Store,
     snapshot: Snapshot,
-    /// `None`: nothing is known of the cluster.
+    /// `None` if the cluster is unknown.
     cluster: Option<u32>,
     metadata_len: usize,
 }
@@ -41,7 +41,7 @@ impl<'a> ChangeReader<'a> {
         Self { store, snapshot, cluster, metadata_len: 0 }
     }
 
-    /// Keys of `lists` after one and up to another one, with their values.
+    /// The entries of `lists` after one key and up to another.
     fn list(
         &self,
         after: Bound<&[u8]>,
@@ -52,7 +52,7 @@ impl<'a> ChangeReader<'a> {
         entries.map(|entry| Ok(entry.into_inner()?))
     }
 
-    /// What is known of a block now: nothing if it is forgotten.
+    /// The current metadata of a block; none if the block is forgotten.
     fn metadata(&mut self, block: &BlockKey, version: u64) -> Result<VersionedMetadata, DirectoryError> {
         let (hash, version) = ((*block).into(), Version(version));
         let known = self.snapshot.get(self.store.space(Space::Blocks), keys::known(block))?;
@@ -91,7 +91,7 @@ pub(crate) fn metadata(
     }
 }
 
-/// Whoever asks for the same blocks again and again in one question would have them read as often.
+/// Rejects ranges that would make one question read the same blocks many times.
 fn check(ranges: &[RangeDigest]) -> Result<(), QuestionError> {
     if ranges.len() > MAX_RANGES {
         return Err(QuestionError::Ranges(ranges.len()));
@@ -122,7 +122,7 @@ impl ChangeReader<'_> {
             }
             let item = self.metadata(&block, version)?;
             answer.next = Version(version);
-            // Who has nothing yet need not forget anything.
+            // A client with an empty copy needs no deletions.
             if after.is_some() || item.metadata.is_some() {
                 answer.items.push(item);
             }

@@ -1,4 +1,4 @@
-//! The thread that puts finished drafts on the disk. The [writer](crate::writer) makes the next one in the meantime.
+//! The thread that makes finished write batches durable. Meanwhile the [writer](crate::writer) builds the next one.
 
 use std::sync::{Arc, mpsc};
 use std::thread::{Builder, JoinHandle};
@@ -10,18 +10,18 @@ use crate::overlay::QuickMap;
 use crate::store::{Space, Store};
 use crate::writes::Write;
 
-/// What a draft changes in the store. `None`: it is removed.
+/// The changes of a write batch, by key. `None` removes the key.
 pub(crate) type Changes = QuickMap<(Space, Slice), Option<Slice>>;
 type Outcome = Result<(), DirectoryError>;
 type OnDurable = Box<dyn FnOnce(Outcome) + Send>;
 
-/// The writer's end of the thread. One commit is under way at a time.
+/// The writer's handle to the commit thread. At most one commit is in progress.
 pub(crate) struct Committer {
-    /// `None` only while it is dropped.
+    /// `None` only during drop.
     commits: Option<mpsc::Sender<(Arc<Changes>, OnDurable)>>,
     outcomes: mpsc::Receiver<Outcome>,
     under_way: Option<Arc<Changes>>,
-    /// Why the last commit failed. Then the store takes nothing any more.
+    /// The error of the last commit, if it failed. The store then accepts no more writes.
     broken: Outcome,
     thread: Option<JoinHandle<()>>,
 }
@@ -29,7 +29,7 @@ pub(crate) struct Committer {
 impl Drop for Committer {
     fn drop(&mut self) {
         self.commits = None;
-        // If it has panicked, it has said so.
+        // A panic of the thread has already been printed.
         drop(self.thread.take().map(JoinHandle::join));
     }
 }
@@ -54,7 +54,7 @@ impl Committer {
     /// Changes that the store may not have yet.
     ///
     /// # Errors
-    /// If nothing can be changed any more.
+    /// If an earlier commit failed, so that no more writes are possible.
     pub(crate) fn under_way(&self) -> Result<Option<Arc<Changes>>, DirectoryError> {
         self.broken.clone().map(|()| self.under_way.clone())
     }
@@ -62,7 +62,7 @@ impl Committer {
     /// Waits until the store has all changes.
     ///
     /// # Errors
-    /// If it lacks some, and from then on.
+    /// If a commit failed. All later calls fail too.
     pub(crate) fn settle(&mut self) -> Outcome {
         if self.under_way.take().is_some() {
             self.broken = self.outcomes.recv().unwrap_or(Err(DirectoryError::Stopped));
@@ -70,24 +70,24 @@ impl Committer {
         self.broken.clone()
     }
 
-    /// Begins to commit changes that build on all former ones. `answer` is called when they are durable, or can't be.
+    /// Starts to commit changes that build on all earlier ones. `answer` is called when they are durable or the commit has failed.
     pub(crate) fn begin(&mut self, changes: Changes, answer: impl FnOnce(Outcome) + Send + 'static) {
         if let Err(error) = self.settle() {
             return answer(Err(error));
         }
         let changes = Arc::new(changes);
         self.under_way = Some(Arc::clone(&changes));
-        // If the thread has ended, the next one who waits for it is told.
+        // If the thread has ended, the next wait for it reports that.
         drop(self.commits.as_ref().map(|commits| commits.send((changes, Box::new(answer)))));
     }
 }
 
-/// All of it is durable when it returns, or none.
+/// Writes the changes atomically. They are durable when this returns.
 fn write(store: &Store, changes: &Changes) -> Outcome {
     if changes.is_empty() {
         return Ok(());
     }
-    // In the order of their keys, neighbours are near each other in memory.
+    // Sorted by key, for locality in memory.
     let mut writes: Vec<_> = changes.iter().collect();
     writes.sort_unstable_by_key(|(place, _)| *place);
     let followers = store.followers.begin_commit();

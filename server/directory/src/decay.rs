@@ -1,8 +1,8 @@
-//! How a temperature cools: it halves each half-life. Pure.
+//! Exponential decay of a block's temperature: it halves with each half-life. Pure.
 
 use std::time::Duration;
 
-/// A temperature, and when it was that.
+/// A temperature and the time at which it had that value.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Heat {
     pub(crate) value: f64,
@@ -10,7 +10,7 @@ pub(crate) struct Heat {
 }
 
 impl Heat {
-    /// The temperature at a time. Before `at_ms` it is what it is at `at_ms`: clocks differ a little.
+    /// The temperature at `now_ms`. An earlier time than `at_ms` counts as `at_ms`, because clocks differ slightly.
     pub(crate) fn at(self, now_ms: u64, half_life: Duration) -> f64 {
         self.value * left(now_ms.saturating_sub(self.at_ms), half_life)
     }
@@ -22,15 +22,15 @@ impl Heat {
         Self { value, at_ms }
     }
 
-    /// The same temperature, as it is at a later time.
+    /// This temperature, decayed to a later time.
     pub(crate) fn decayed(self, now_ms: u64, half_life: Duration) -> Self {
         Self { value: self.at(now_ms, half_life), at_ms: self.at_ms.max(now_ms) }
     }
 }
 
-/// The part of a temperature that is left after a time.
+/// The fraction of a temperature that remains after `elapsed_ms`.
 fn left(elapsed_ms: u64, half_life: Duration) -> f64 {
-    // Without a half-life all is gone after a millisecond.
+    // With a half-life of zero nothing remains after a millisecond.
     let half_life_ms = (half_life.as_secs_f64() * 1_000.0).max(f64::MIN_POSITIVE);
     (-(elapsed_ms as f64) / half_life_ms).exp2()
 }
@@ -43,7 +43,7 @@ mod tests {
     const HOUR_MS: u64 = 3_600_000;
 
     #[test]
-    fn it_halves_each_half_life() {
+    fn temperature_halves_each_half_life() {
         let heat = Heat::default().add(8.0, HOUR_MS, HOUR);
         for (hours, expected) in [(0, 8.0), (1, 8.0), (2, 4.0), (4, 1.0), (1_000_000, 0.0)] {
             assert_eq!(heat.at(hours * HOUR_MS, HOUR), expected, "after {hours} hours");

@@ -1,4 +1,4 @@
-//! What can go wrong, and what to do about it.
+//! The errors of the directory. Their messages say what to do.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,14 +7,14 @@ use meetpoint_proto::directory::MAX_UPDATES;
 use meetpoint_proto::directory::copy::{HashPrefix, MAX_RANGES};
 use thiserror::Error;
 
-/// Why the directory did not do what it was asked for. Nothing of a batch that fails counts, and it can be sent again.
+/// Why an operation of the directory failed. A failed batch has no effect, and can be sent again.
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum DirectoryError {
-    /// Whoever sent the batch has to change it.
+    /// The batch is invalid; its sender has to correct it.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// Whoever asks has to change the question.
+    /// The question is invalid; its sender has to correct it.
     #[error(transparent)]
     Question(#[from] QuestionError),
     /// Another program has opened the folder.
@@ -22,22 +22,22 @@ pub enum DirectoryError {
         "the directory in {folder} is in use: stop the other server, or give this one a data directory of its own"
     )]
     InUse {
-        /// Which.
+        /// The folder of the directory.
         folder: PathBuf,
     },
-    /// Writing stops before the disk is full, and goes on by itself when there is room.
+    /// The disk is nearly full. Writing stops, and resumes automatically when there is space again.
     #[error(
         "the disk with {folder} has only {free_mib} MiB left: the directory takes no updates below {needed_mib} MiB"
     )]
     Full {
-        /// Which.
+        /// The folder of the directory.
         folder: PathBuf,
-        /// What is free.
+        /// The free space.
         free_mib: u64,
-        /// What has to be.
+        /// The free space that writing requires.
         needed_mib: u64,
     },
-    /// The disk could not write, so that the store takes nothing any more until it is opened again.
+    /// A write to the disk failed. The store accepts no more writes until it is opened again.
     #[error(
         "the directory could not be written, and takes no updates until the server is restarted: see that the disk is well first"
     )]
@@ -45,17 +45,17 @@ pub enum DirectoryError {
     /// The files can't be read or written.
     #[error("the files of the directory can't be read or written: {0}")]
     Io(Arc<std::io::Error>),
-    /// The files are not as the store has written them.
+    /// The files are corrupt.
     #[error(
         "the files of the directory are damaged ({0}): restore the folder, or delete it and let the nodes report again"
     )]
     Store(Arc<fjall::Error>),
-    /// A value is not as this version writes them.
+    /// A stored value has a format that this version can't read.
     #[error(
         "the store of the directory has a {0} that can't be read: restore the folder, or delete it and let the nodes report again"
     )]
     Unreadable(&'static str),
-    /// The thread that writes could not start, or has ended.
+    /// The writer thread could not start, or has ended.
     #[error("the directory has stopped: restart the server")]
     Stopped,
 }
@@ -72,7 +72,7 @@ impl From<fjall::Error> for DirectoryError {
     }
 }
 
-/// What is wrong with a question.
+/// Why a question about changes is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum QuestionError {
@@ -84,33 +84,33 @@ pub enum QuestionError {
     Overlap(HashPrefix, HashPrefix),
 }
 
-/// What is wrong with a batch as a whole.
+/// Why a batch as a whole is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BatchError {
-    /// Empty, too long, or with other characters.
+    /// The id is empty, too long, or has characters that are not allowed.
     #[error("the id of a batch has 1 to 64 visible ASCII characters")]
     Id,
-    /// It was made for another cluster.
+    /// The batch was made for another cluster.
     #[error("the batch was made for another cluster: send it there")]
     Cluster,
     /// More than [`MAX_UPDATES`].
     #[error("a batch has at most {MAX_UPDATES} updates, this one has {0}: send several")]
     Updates(usize),
-    /// It was made later than now.
+    /// The batch's timestamp is in the future.
     #[error(
         "the batch was made {ahead_s} seconds from now: its timestamp is in milliseconds since 1970, by a clock that is set right"
     )]
     Early {
-        /// How many.
+        /// Seconds by which the timestamp is ahead.
         ahead_s: u64,
     },
-    /// It was made too long ago to tell whether it is a repetition.
+    /// The batch is too old to tell whether it is a duplicate.
     #[error(
         "the batch was made {age_s} seconds ago, and counts for a day: report what the node has now, with a timestamp in milliseconds since 1970"
     )]
     Late {
-        /// How many.
+        /// The age of the batch in seconds.
         age_s: u64,
     },
 }

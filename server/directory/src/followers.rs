@@ -1,4 +1,4 @@
-//! Other servers that keep a copy of this one's store, from the side that is copied.
+//! The sending side of replication: the followers, which are other servers that keep a copy of this store.
 //!
 //! A follower first compares its store with a snapshot of this one, range by range, and gets the ranges that differ. Then it gets each commit
 //! since that snapshot, as the bytes that were written. If it falls too far behind, it begins again.
@@ -16,19 +16,19 @@ use crate::values::Reader;
 use crate::writes::{Position, Write, digest, encode_bytes};
 use crate::{Directory, blocking};
 
-/// Bytes that wait for a follower, about. Some seconds of updates, so that it can compare all meanwhile.
+/// Approximate limit of the bytes queued for a follower. That is some seconds of updates, enough to finish a comparison meanwhile.
 const MAX_WAITING_LEN: usize = 128 << 20;
-/// Bytes of an answer, about.
+/// Approximate limit of the bytes in one answer.
 const MAX_ANSWER_LEN: usize = 1 << 20;
 
-/// What was written together.
+/// The encoded writes of one commit.
 type Commit = Arc<[u8]>;
 
-/// Those that get each commit. All of them share its bytes.
+/// The followers that receive each commit. They share its bytes.
 #[derive(Debug, Default)]
 pub(crate) struct Followers(Mutex<Vec<Follower>>);
 
-/// The followers during a commit.
+/// Holds the list of followers locked during a commit.
 pub(crate) struct CommitGuard<'a>(MutexGuard<'a, Vec<Follower>>);
 
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub(crate) struct Follower {
     waiting_len: Arc<AtomicUsize>,
 }
 
-/// What was written since a [`Comparison`] began.
+/// The stream of commits since a [`Comparison`] began.
 #[derive(Debug)]
 pub struct Commits {
     commits: mpsc::UnboundedReceiver<Commit>,
@@ -57,19 +57,19 @@ impl Followers {
         self.0.lock()
     }
 
-    /// Nobody begins to follow between a commit and telling it.
+    /// Locks the list, so that no follower is added between a commit and its delivery.
     pub(crate) fn begin_commit(&self) -> CommitGuard<'_> {
         CommitGuard(self.lock())
     }
 
-    /// The directory closes.
+    /// Disconnects all followers, because the directory closes.
     pub(crate) fn end(&self) {
         self.lock().clear();
     }
 }
 
 impl CommitGuard<'_> {
-    /// What will be told. `None`: nobody follows.
+    /// Encodes a commit for the followers. `None` if there are none.
     pub(crate) fn encode<'a>(&self, writes: impl Iterator<Item = Write<'a>>) -> Option<Commit> {
         if self.0.is_empty() {
             return None;
@@ -79,7 +79,7 @@ impl CommitGuard<'_> {
         Some(bytes.into())
     }
 
-    /// Once it is committed.
+    /// Sends a commit to all followers. Call it after the commit has succeeded.
     pub(crate) fn send(mut self, commit: &Commit) {
         self.0.retain(|follower| {
             let waiting_len = follower.waiting_len.fetch_add(commit.len(), Ordering::Relaxed);
@@ -89,7 +89,7 @@ impl CommitGuard<'_> {
 }
 
 impl Commits {
-    /// The next one. `None`: the follower has fallen too far behind, or the directory is closed.
+    /// The next commit. `None` if the follower has fallen too far behind, or the directory is closed.
     pub async fn next(&mut self) -> Option<Commit> {
         let commit = self.commits.recv().await?;
         self.waiting_len.fetch_sub(commit.len(), Ordering::Relaxed);
@@ -98,7 +98,7 @@ impl Commits {
 }
 
 impl Directory {
-    /// Begins to tell another server what this one has.
+    /// Starts replication to another server: returns a snapshot to compare with, and the commits that follow it.
     ///
     /// # Errors
     /// [`DirectoryError::Stopped`]
@@ -122,13 +122,13 @@ impl Comparison {
     /// Answers a question of a [`Replica`](crate::Replica).
     ///
     /// # Errors
-    /// If the store can't be read, or the question is none.
+    /// If the store can't be read, or the question is malformed.
     pub async fn answer(&self, question: Vec<u8>) -> Result<Vec<u8>, DirectoryError> {
         let comparison = self.clone();
         blocking(move || comparison.differences(&question)).await
     }
 
-    /// How far it has come, and the ranges that differ with all their entries.
+    /// Encodes the position that the comparison reached, and the ranges that differ with all their entries.
     fn differences(&self, question: &[u8]) -> Result<Vec<u8>, DirectoryError> {
         let mut question = Reader(question);
         let mut after = Position::decode(&mut question)?;
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_is_too_far_behind_begins_again() {
+    async fn lagging_follower_is_dropped() {
         let followers = Followers::default();
         let (sender, receiver) = mpsc::unbounded_channel();
         let waiting_len = Arc::default();

@@ -1,6 +1,6 @@
-//! The keys of the store. All numbers are big-endian, so keys are in the order of what they say.
+//! The key layout of the store. All numbers are big-endian, so keys sort by their numeric values.
 //!
-//! The keyspace `blocks` has what is known of a block side by side. The record alone suffices for most blocks:
+//! The keyspace `blocks` keeps all data of a block under adjacent keys. The record alone suffices for most blocks:
 //!
 //! | key | value |
 //! |---|---|
@@ -8,8 +8,8 @@
 //! | block, `0` | [`StoredMetadata`](crate::values::StoredMetadata) |
 //! | block, node | [`Location`](crate::values::Location), if the record has no room for it |
 //!
-//! The keyspace `index` has no values. Its keys are a number and a block: with the number of a node, a block that it has; with the
-//! number of a cluster, a block with fewer holders than it should have. Clusters and nodes never have the same number.
+//! The keyspace `index` has no values. Its keys are a number and a block: with the number of a node, a block that it has; with
+//! the number of a cluster, an under-replicated block. Clusters and nodes never have the same number.
 //!
 //! The keyspace `lists` has the rest. Each key begins with a letter:
 //!
@@ -31,7 +31,7 @@ use sha2::{Digest, Sha256};
 
 use crate::values::Reader;
 
-/// A block of a cluster: the beginning of a SHA-256. To find two with the same takes 2^64 attempts.
+/// Identifies a block of a cluster: the first bytes of a SHA-256. Finding a collision takes 2^64 attempts.
 pub(crate) type BlockKey = [u8; 16];
 /// A block and the number of a node.
 pub(crate) type LocationKey = [u8; 20];
@@ -51,15 +51,15 @@ const CHANGE: u8 = b'm';
 const USED: u8 = b'h';
 /// The number that the next cluster or node gets.
 pub(crate) const NEXT_NUMBER: &[u8] = b"xnumber";
-/// The time that was told with the last commit, for those who tell none.
+/// The time passed in with the last commit, for operations that take no time argument.
 pub(crate) const NOW: &[u8] = b"xnow";
-/// Until when all that was due is done.
+/// The time up to which the sweep has handled everything that was due.
 pub(crate) const TIDIED: &[u8] = b"xtidied";
 /// The [versions](crate::versions::Versions) of metadata.
 pub(crate) const VERSIONS: &[u8] = b"xversions";
 /// Whether the store is a [copy](crate::replica) of another server's. Each server has its own.
 pub(crate) const COPY: &[u8] = b"xcopy";
-/// The redundancy for which the list of scarce blocks was made.
+/// The redundancy for which the index of under-replicated blocks was built.
 pub(crate) const REDUNDANCY: &[u8] = b"xredundancy";
 
 pub(crate) fn batch(id: &str) -> BatchKey {
@@ -67,7 +67,7 @@ pub(crate) fn batch(id: &str) -> BatchKey {
     std::array::from_fn(|at| digest[at])
 }
 
-/// Puts parts behind each other. Panics if they do not fill the key exactly.
+/// Concatenates parts to a key. Panics if they do not fill it exactly.
 fn join<const N: usize>(parts: &[&[u8]]) -> [u8; N] {
     let mut key = [0; N];
     let mut rest = key.as_mut_slice();
@@ -117,14 +117,14 @@ pub(crate) fn listed_block(key: &[u8]) -> Option<BlockKey> {
     key.get(4..)?.try_into().ok()
 }
 
-/// What is looked at when its time has come.
+/// An item that the sweep checks at a scheduled time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Due {
     /// A block that may have expired, or that no node has.
     Block(BlockKey),
-    /// A mark that a node does not have a block.
+    /// A tombstone, which records that a node does not have a block.
     Mark(LocationKey),
-    /// What is left of a block that a cluster has forgotten.
+    /// The remaining entries of a block that a cluster has forgotten.
     Forgotten(u32, BlockKey),
 }
 
@@ -139,7 +139,7 @@ pub(crate) fn due(at_ms: u64, what: &Due) -> Vec<u8> {
     key
 }
 
-/// Where what is due at a time begins.
+/// The first key of the items that are due at `at_ms`.
 pub(crate) fn due_from(at_ms: u64) -> Vec<u8> {
     [&[DUE], time(at_ms).as_slice()].concat()
 }
@@ -162,12 +162,12 @@ pub(crate) fn order(node: u32, number: u64) -> [u8; 13] {
     join(&[&[ORDER], &node.to_be_bytes(), &number.to_be_bytes()])
 }
 
-/// The metadata of a block, by the block.
+/// The key of a block's metadata in the list ordered by block.
 pub(crate) fn versioned(cluster: u32, block: &BlockKey) -> [u8; 21] {
     join(&[&[VERSIONED], &cluster.to_be_bytes(), block])
 }
 
-/// The same by the number of its last change.
+/// The key of a block's metadata in the list ordered by version.
 pub(crate) fn change(cluster: u32, version: u64, block: &BlockKey) -> [u8; 29] {
     join(&[&[CHANGE], &cluster.to_be_bytes(), &version.to_be_bytes(), block])
 }
@@ -177,7 +177,7 @@ pub(crate) fn minute(at_ms: u64) -> u32 {
     u32::try_from(at_ms / 60_000).unwrap_or(u32::MAX)
 }
 
-/// A block that was used last in this minute.
+/// The key of a block that was last used in this minute.
 pub(crate) fn used(cluster: u32, minute: u32, block: &BlockKey) -> [u8; 25] {
     join(&[&[USED], &cluster.to_be_bytes(), &minute.to_be_bytes(), block])
 }

@@ -1,21 +1,22 @@
 //! The directory: which node has which block, and how hot each block is.
 //!
-//! This crate is the store and its rules; it has no HTTP and no sockets, and takes the time from its callers. The words are those of
-//! [`meetpoint_proto::directory`].
+//! This crate is the store and its rules; it has no HTTP and no sockets, and takes the time from its callers. The terms are
+//! defined in [`meetpoint_proto::directory`].
 //!
-//! * [`Directory::apply`] takes a batch. `report` reads and checks it, `rules` says what it changes, `write_batch` collects changes,
-//!   and `writer` is the thread that does both for all batches that wait. `commit` is the thread that makes them durable.
+//! * [`Directory::apply`] takes a batch. `report` parses and validates it, `rules` decides its effects, and `write_batch`
+//!   collects the changes. `writer` is the thread that does so for all queued batches, and `commit` the thread that makes them
+//!   durable.
 //! * [`Directory::block`], [`Directory::compare`], [`Directory::totals`] and [`Directory::missing`] read, in `reader`.
-//! * [`Directory::changed_metadata`] and [`Directory::changed_temperatures`] are for programs that keep a copy: `versions` lists what has
-//!   changed, and `changes` reads that.
-//! * [`Directory::forget`] and [`Directory::tidy`] remove what is over, in `sweep`.
-//! * A [`Replica`] is a copy on another server: `replica` and `followers` are its two ends, and `writes` what goes between them.
+//! * [`Directory::changed_metadata`] and [`Directory::changed_temperatures`] are for programs that keep a copy: `versions`
+//!   maintains the lists of changes, and `changes` reads them.
+//! * [`Directory::forget`] and [`Directory::tidy`] remove obsolete data, in `sweep`.
+//! * A [`Replica`] is a copy on another server: `followers` sends, `replica` receives, and `writes` is the format between them.
 //! * `keys` has the layout of the store.
 //!
 //! # Rules
 //!
-//! * A batch that comes twice counts once. The store remembers the ids for a day, and refuses older batches.
-//! * What the newest batch says of a location or of metadata counts, in whatever order batches come.
+//! * A batch that arrives twice is applied once. The store remembers the ids for a day, and refuses older batches.
+//! * For a location or metadata the newest batch wins, in whatever order batches arrive.
 //! * A block that no node has keeps its metadata and temperature for a day.
 
 mod changes;
@@ -68,16 +69,16 @@ use crate::sweep::Step;
 use crate::write_batch::WriteBatch;
 use crate::writer::{Job, Sweep};
 
-/// What an operator can choose.
+/// The settings of a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// After this time without use a block is half as hot.
+    /// A block's temperature halves after this time without use.
     pub half_life: Duration,
-    /// How many nodes should have a block whose metadata does not say it. If this changes, opening reads all blocks.
+    /// The number of nodes that should have a block, unless its metadata says otherwise. After a change, opening reads all blocks.
     pub redundancy: u32,
-    /// Memory for what was read and written last.
+    /// Memory for recently read and written data.
     pub cache_bytes: u64,
-    /// After this time away a node's locations are to be forgotten, by [`Directory::forget`].
+    /// A node that is absent for this long should have its locations removed by [`Directory::forget`].
     pub forget_after: Duration,
 }
 
@@ -92,40 +93,40 @@ impl Default for Settings {
     }
 }
 
-/// What is known of a block.
+/// A block with its holders, metadata and temperature.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Block {
-    /// Which.
+    /// The block's id.
     pub id: BlockId,
-    /// Who has it; who has had it for longest comes first.
+    /// The nodes that have the block, the earliest holder first.
     pub holders: Vec<Holder>,
-    /// What nodes have told of it.
+    /// The metadata that nodes have reported.
     pub metadata: Option<Metadata>,
-    /// Uses, of which half are left after each half-life.
+    /// The number of uses, halved with each half-life.
     pub temperature: f64,
 }
 
 /// A node that has a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Holder {
-    /// Which.
+    /// The node's id.
     pub node: NodeId,
-    /// Since when, by the time stamp of its batch, in milliseconds since 1970.
+    /// Since when the node has the block: the timestamp of its batch, in milliseconds since 1970.
     pub since_ms: u64,
 }
 
-/// A block that too few nodes have.
+/// An under-replicated block: fewer present nodes have it than should.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Missing {
-    /// Which.
+    /// The block's id.
     pub id: BlockId,
     /// The present nodes that have it.
     pub holders: Vec<NodeId>,
-    /// How many should have it.
+    /// The number of nodes that should have the block.
     pub wanted: u32,
 }
 
-/// What a cluster has.
+/// The counts of blocks and locations of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Blocks that at least one node has.
@@ -136,7 +137,7 @@ pub struct Totals {
     pub nodes: BTreeMap<NodeId, u64>,
 }
 
-/// The directory of all clusters of a server. A clone is another handle of the same one; with the last one it closes.
+/// The directory of all clusters of a server. Clones are handles to the same directory, which closes when the last one is dropped.
 #[derive(Clone)]
 pub struct Directory {
     inner: Arc<Inner>,
@@ -144,7 +145,7 @@ pub struct Directory {
 
 struct Inner {
     store: Arc<Store>,
-    /// `None` only while it is dropped.
+    /// `None` only during drop.
     jobs: Option<mpsc::Sender<Job>>,
     writer: Option<JoinHandle<()>>,
 }
@@ -152,15 +153,15 @@ struct Inner {
 impl Drop for Inner {
     fn drop(&mut self) {
         self.jobs = None;
-        // It ends after at most the jobs that wait, and then the folder can be opened again. If it has panicked, it has said so.
+        // The writer ends after the queued jobs at the latest; then the folder can be opened again. A panic has already been printed.
         drop(self.writer.take().map(JoinHandle::join));
         self.store.followers.end();
     }
 }
 
 impl Directory {
-    /// Opens the directory in a folder, which is made if it is missing. Reads the last writes again, so it may take seconds. The folder may have a
-    /// [`Replica`], which is this server's own from now on.
+    /// Opens the directory in a folder, which is created if it is missing. Replays the last writes, so it may take seconds. If
+    /// the folder holds a [`Replica`], this server takes it over.
     ///
     /// # Errors
     /// If the folder is in use, or can't be read or written.
@@ -171,11 +172,10 @@ impl Directory {
         Ok(Self { inner: Arc::new(Inner { store, jobs, writer }) })
     }
 
-    /// Applies a node's batch. It is durable when this returns. Updates that can't be read are reported by their place, and the
-    /// others count.
+    /// Applies a node's batch, which is durable when this returns. Invalid updates are reported by their index, and the others are applied.
     ///
     /// # Errors
-    /// If nothing of the batch counts.
+    /// If the batch as a whole is rejected.
     pub async fn apply(
         &self,
         cluster: &ClusterName,
@@ -186,13 +186,13 @@ impl Directory {
         let cluster = cluster.clone();
         let report = blocking(move || Ok(Report::read(cluster, node, now_ms, &batch)?)).await?;
         if report.changes.is_empty() {
-            // Its id is free, so that the node can send the batch again when it is right.
+            // The id is not recorded, so the node can send a corrected batch under it.
             return Ok(report.accepted());
         }
         self.write(|reply| Job::Report(report, reply)).await
     }
 
-    /// What is known of a block. `None` if no node has it and it has no metadata, or if it has expired.
+    /// Looks up a block. `None` if no node has it and it has no metadata, or if it has expired.
     ///
     /// # Errors
     /// If the store can't be read.
@@ -216,7 +216,7 @@ impl Directory {
         blocking(move || timed(&store, &cluster, &id)).await
     }
 
-    /// What it was opened with.
+    /// The settings that the directory was opened with.
     #[must_use]
     pub fn settings(&self) -> &Settings {
         &self.inner.store.settings
@@ -228,7 +228,7 @@ impl Directory {
         self.inner.store.names().clusters().map(|cluster| cluster.name.clone()).collect()
     }
 
-    /// Tells what differs between the blocks that a node has and those that are known of it. Takes time for each of these.
+    /// Returns the differences between the blocks that a node has and those recorded for it. Takes time for each of these.
     ///
     /// # Errors
     /// If the store can't be read.
@@ -242,7 +242,7 @@ impl Directory {
         blocking(move || reader::compare(&store, &cluster, node, question)).await
     }
 
-    /// Tells a program that keeps a copy what has changed of the metadata. Comparing ranges takes time for each block in them.
+    /// Returns the changes of metadata, for a program that keeps a copy. Comparing ranges takes time for each block in them.
     ///
     /// # Errors
     /// [`DirectoryError::Question`], or if the store can't be read.
@@ -255,7 +255,7 @@ impl Directory {
         blocking(move || changes::metadata(&store, &cluster, &question)).await
     }
 
-    /// Tells a program that keeps a copy which blocks were used.
+    /// Returns the blocks that were used, for a program that keeps a copy.
     ///
     /// # Errors
     /// If the store can't be read.
@@ -303,7 +303,7 @@ impl Directory {
         self.sweep(move |write_batch, last| write_batch.forget(&cluster, node, last)).await
     }
 
-    /// Forgets expired blocks, old ids of batches, and what is left of blocks that nobody has. To be called once a minute or so.
+    /// Removes expired blocks, old batch ids, and the remains of blocks without holders. Call it about once a minute.
     ///
     /// # Errors
     /// If the store can't be written. The next call goes on.
@@ -336,7 +336,7 @@ impl Directory {
         }
     }
 
-    /// Has the writer do a job, and waits for its answer.
+    /// Submits a job to the writer, and waits for its result.
     async fn write<T>(
         &self,
         job: impl FnOnce(oneshot::Sender<Result<T, DirectoryError>>) -> Job,
@@ -348,7 +348,7 @@ impl Directory {
     }
 }
 
-/// Does what may wait for the disk or take milliseconds beside the tasks that serve connections.
+/// Runs work that may block on the disk or take milliseconds on a blocking thread, so that it does not delay connections.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, DirectoryError> + Send + 'static,
 ) -> Result<T, DirectoryError> {

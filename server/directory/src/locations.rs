@@ -1,4 +1,4 @@
-//! What nodes last said about having a block. The record of the block has room for some of it, and the rest has keys of its own.
+//! Locations: each node's last report of whether it has a block. The first few are in the block's record, the rest have their own keys.
 
 use crate::error::DirectoryError;
 use crate::keys::{self, BlockKey};
@@ -35,7 +35,7 @@ impl WriteBatch<'_> {
         self.get(Space::Blocks, &keys::location(block, node))?.map(|value| decode(&value)).transpose()
     }
 
-    /// Replaces what a node has said about a block that has a record. `None`: it is forgotten.
+    /// Replaces a node's location of a block that has a record. `None` removes it.
     pub(crate) fn set_location(
         &mut self,
         block: &BlockKey,
@@ -46,7 +46,7 @@ impl WriteBatch<'_> {
         let Some(record) = self.record(block)? else { return Ok(()) };
         let is_near = record.near(node).is_some();
         let has_key = !is_near && record.far > 0 && self.get(Space::Blocks, &key)?.is_some();
-        // Read above, it is in memory.
+        // The record was read above, so it is in memory.
         let Some(record) = self.record(block)? else { return Ok(()) };
         if !has_key && (is_near || location.is_none() || record.near.len() < MAX_NEAR) {
             record.set_near(node, location);

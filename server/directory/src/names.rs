@@ -1,6 +1,7 @@
 //! The clusters and nodes that have reported, with their numbers and counters.
 //!
-//! All are in memory, some 200 bytes a node: only members of a cluster report. The writer alone changes them, a moment before the store has the same.
+//! All are in memory, some 200 bytes a node: only members of a cluster report. The writer alone changes them, shortly before the
+//! changes are committed.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -21,14 +22,14 @@ pub(crate) struct Cluster {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(crate) number: u32,
-    /// The number of its cluster.
+    /// The number of the cluster.
     pub(crate) cluster: u32,
     pub(crate) id: NodeId,
-    /// How many blocks it has.
+    /// The number of blocks that the node has.
     pub(crate) blocks: u64,
-    /// Its batches that are remembered: from this number...
+    /// The number of the node's oldest remembered batch.
     pub(crate) first_batch: u64,
-    /// ...up to before this one.
+    /// The number that the node's next batch gets.
     pub(crate) next_batch: u64,
 }
 
@@ -106,7 +107,7 @@ impl Names {
         self.node_numbers.range(first..=last).filter_map(|(_, number)| self.nodes.get(number))
     }
 
-    /// The nodes of all clusters with numbers above one.
+    /// The nodes of all clusters whose numbers are greater than `number`.
     pub(crate) fn nodes_after(&self, number: Option<u32>) -> impl Iterator<Item = &Node> {
         let after = number.map_or(Bound::Unbounded, Bound::Excluded);
         self.nodes.range((after, Bound::Unbounded)).map(|(_, node)| node)

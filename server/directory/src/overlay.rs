@@ -1,18 +1,18 @@
-//! Values as they were read, and what they are to become.
+//! A map that buffers changes over stored values: it keeps each value as it was read and as it is now.
 
 use std::collections::HashMap;
 use std::hash::Hash;
 
 use foldhash::fast::RandomState;
 
-/// For the writing thread, which looks up each block several times. Its keys are hashes or come from this server.
+/// A map with a fast hash, for the writer thread, which looks up each block several times. Its keys are hashes or come from this server.
 pub(crate) type QuickMap<K, V> = HashMap<K, V, RandomState>;
 
 pub(crate) struct Overlay<K, V> {
     entries: QuickMap<K, Touched<V>>,
 }
 
-/// A value that was read. `None`: there is none.
+/// A value as it was read and as it is now. `None` means absent.
 pub(crate) struct Touched<V> {
     pub(crate) stored: Option<V>,
     pub(crate) now: Option<V>,
@@ -25,7 +25,7 @@ impl<K, V> Default for Overlay<K, V> {
 }
 
 impl<K: Copy + Eq + Hash, V: Clone + PartialEq> Overlay<K, V> {
-    /// Makes room for values that will be read.
+    /// Reserves capacity for values that will be read.
     pub(crate) fn reserve(&mut self, additional: usize) {
         self.entries.reserve(additional);
     }
@@ -43,7 +43,7 @@ impl<K: Copy + Eq + Hash, V: Clone + PartialEq> Overlay<K, V> {
         Ok(&mut self.entries.get_mut(key).expect("it was inserted").now)
     }
 
-    /// The values that are to change.
+    /// The values that differ from the stored ones.
     pub(crate) fn changed(self) -> impl Iterator<Item = (K, Touched<V>)> {
         self.entries.into_iter().filter(|(_, touched)| touched.stored != touched.now)
     }

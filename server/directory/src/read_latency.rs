@@ -1,23 +1,24 @@
-//! Whether reads wait for the disk.
+//! Predicts from recent read latency whether the next read will wait for the disk.
 //!
-//! Most blocks are read from memory within some microseconds, which is less than it takes to have another thread do it. A read that waits for
-//! the disk must not hold up the tasks that serve connections. Nothing tells before a read which of the two it is, so the last ones decide.
+//! Most blocks are read from memory within microseconds, which is less than handing the read to another thread costs. But a read
+//! that waits for the disk must not block the tasks that serve connections. The two can't be told apart in advance, so the latest
+//! reads decide.
 
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// A read from memory takes less, also on a busy machine.
+/// A read that takes longer counts as slow. A read from memory is faster, even on a busy machine.
 const SLOW_READ_THRESHOLD: Duration = Duration::from_micros(500);
-/// So long after a slow read others are expected to be slow.
+/// For this long after a slow read, further reads are expected to be slow.
 const SLOW_READ_MEMORY: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// Remembers when the last slow read ended.
 #[derive(Debug, Default)]
 pub(crate) struct ReadLatency(Mutex<Option<Instant>>);
 
 impl ReadLatency {
-    /// Whether the next read is expected to find all in memory.
+    /// Whether the next read is expected to be served from memory.
     pub(crate) fn expects_fast_read(&self, now: Instant) -> bool {
         self.lock(|slow| slow.is_none_or(|slow| now.saturating_duration_since(slow) > SLOW_READ_MEMORY))
     }

@@ -1,4 +1,4 @@
-//! Answers from a snapshot of the store: no reader waits for the thread that writes.
+//! The read path. It uses snapshots of the store, so no reader waits for the writer thread.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, RangeInclusive};
@@ -16,7 +16,7 @@ use crate::store::{Space, Store};
 use crate::values::{Location, Record, StoredMetadata};
 use crate::{Block, Holder, Missing, Totals};
 
-/// Blocks that [`missing`] compares at a time. It bounds its memory.
+/// The most blocks that [`missing`] compares at a time, which bounds its memory.
 const MAX_CANDIDATES: usize = 8_192;
 
 /// The nodes that have a block.
@@ -35,7 +35,7 @@ fn holders(
             locations.push((keys::located(&key).1, locations::decode(&value)?));
         }
     }
-    // Only now, because the writer waits for whoever has the names.
+    // Locked as late as possible, because the writer waits while the names are locked.
     let names = store.names();
     // A node that was forgotten a moment ago has no name any more.
     let held = |(node, location): (u32, Location)| {
@@ -76,7 +76,7 @@ pub(crate) fn totals(store: &Store, cluster: &ClusterName) -> Totals {
     Totals { blocks: cluster.blocks, locations: nodes.values().sum(), nodes }
 }
 
-/// Compares what a node says that it has with the list of its blocks.
+/// Compares the blocks that a node claims to have with those recorded for it.
 pub(crate) fn compare(
     store: &Store,
     cluster: &ClusterName,
@@ -142,8 +142,8 @@ pub(crate) fn record(store: &Store, snapshot: &Snapshot, block: &BlockKey) -> Re
     find(store, snapshot, block)?.ok_or(DirectoryError::Unreadable("list"))
 }
 
-/// Blocks with too few holders are in a list, and those of absent nodes in the lists of these nodes. So only blocks that may be
-/// missing are looked at. All lists are in the order of the blocks' keys.
+/// Finds under-replicated blocks. Only two kinds of candidates are read: blocks in the cluster's under-replicated list, and
+/// blocks in the lists of absent nodes. All lists are sorted by block key.
 pub(crate) fn missing(
     store: &Store,
     cluster: &ClusterName,
@@ -180,7 +180,7 @@ pub(crate) fn missing(
     Ok(missing)
 }
 
-/// The first blocks after one that may be missing, and how many absent nodes have each.
+/// The next candidates after a block, each with the number of absent nodes that have it.
 fn candidates(
     store: &Store,
     snapshot: &Snapshot,
@@ -196,7 +196,7 @@ fn candidates(
         let range = (Bound::Excluded(first.as_slice()), Bound::Included(last.as_slice()));
         for key in snapshot.range::<&[u8], _>(store.space(Space::Index), range) {
             let block = keys::listed_block(&key.key()?).ok_or(DirectoryError::Unreadable("list"))?;
-            // What follows a full window is for the next one, in this list and in those that were read before.
+            // Blocks beyond a full window are left for the next one, in this list and in those read before.
             if candidates.len() >= MAX_CANDIDATES
                 && candidates.last_key_value().is_some_and(|(last, _)| block > *last)
             {

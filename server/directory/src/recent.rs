@@ -1,4 +1,4 @@
-//! The records of blocks in use that were written last, in memory: an update of a hot block reads none from the disk.
+//! An in-memory cache of recently written records of blocks in use, so that updating a hot block reads nothing from the disk.
 
 use std::mem;
 
@@ -7,15 +7,15 @@ use crate::keys::BlockKey;
 use crate::overlay::QuickMap;
 use crate::values::Record;
 
-/// What a record with some locations takes in memory.
+/// Estimated memory of a record with a few locations.
 const RECORD_BYTES: u64 = 256;
 
-/// Two generations: when the young one is full, it becomes the old one, which is dropped. A record that is used comes back.
+/// A cache of two generations: when the young one is full, it replaces the old one. A record that is used moves to the young one.
 #[derive(Debug)]
 pub(crate) struct Recent {
     young: QuickMap<BlockKey, Record>,
     old: QuickMap<BlockKey, Record>,
-    /// Records of a generation.
+    /// The most records in one generation.
     capacity: usize,
 }
 
@@ -29,7 +29,7 @@ impl Recent {
         self.young.get(key).or_else(|| self.old.get(key))
     }
 
-    /// Takes note of what is stored now.
+    /// Updates the cache with the record that is stored now.
     pub(crate) fn set(&mut self, key: BlockKey, record: Option<Record>) {
         let Some(record) = record.filter(|record| record.heat != Heat::default()) else {
             self.young.remove(&key);
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_forgets_what_was_not_used() {
+    fn unused_records_are_evicted() {
         let record = |holders| {
             let heat = Heat { value: 1.0, at_ms: 1 };
             let (near, id) = (Vec::new(), "a".into());

@@ -1,7 +1,8 @@
-//! A copy of another server's store. [`followers`](crate::followers) is the other side.
+//! The receiving side of replication: a copy of another server's store. [`followers`](crate::followers) is the sending side.
 //!
-//! The copy is always as the other store was at some moment: what a comparison has found is written at once. Only if that is too much for the
-//! memory, for example the first time, it is written in parts, and the copy is worth nothing until the last one is there.
+//! The copy always equals the other store at some moment, because the differences that a comparison finds are written atomically.
+//! Only if they do not fit in memory, for example the first time, are they written in parts; the copy is then unusable until the
+//! last part is written.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,29 +19,29 @@ use crate::{Settings, blocking, keys};
 
 /// Bytes of entries that are compared by one digest. If one of them differs, all are sent.
 const RANGE_LEN: usize = 1 << 10;
-/// Ranges of a question: some 100 KB of digests.
+/// The most ranges in one question: about 100 KB of digests.
 const MAX_RANGES: usize = 4_096;
-/// Differences that are kept in memory until all are there.
+/// The most bytes of differences that are buffered until the comparison ends.
 const MAX_FOUND_LEN: usize = 64 << 20;
-/// What is read lately is hardly read again here.
+/// A small cache suffices: a replica seldom reads the same data twice.
 const CACHE_BYTES: u64 = 16 << 20;
 
-/// See the module. A clone is another handle of the same one.
+/// A copy of another server's directory. Clones are handles to the same replica.
 #[derive(Clone)]
 pub struct Replica(Arc<Mutex<Option<ReplicaState>>>);
 
 struct ReplicaState {
     store: Store,
-    /// As it was when the comparison began.
+    /// The store when the comparison began.
     snapshot: Snapshot,
-    /// All before it is compared.
+    /// All entries before this position have been compared.
     position: Position,
-    /// What is to be written when the comparison ends.
+    /// The encoded writes to apply when the comparison ends.
     found: Vec<u8>,
 }
 
 impl Replica {
-    /// Opens the copy in a folder, which is made if it is missing.
+    /// Opens the copy in a folder, which is created if it is missing.
     ///
     /// # Errors
     /// As [`Directory::open`](crate::Directory::open).
@@ -55,7 +56,7 @@ impl Replica {
         .await
     }
 
-    /// Closes the folder, once what is done now is done.
+    /// Closes the folder after the current operation has finished.
     ///
     /// # Errors
     /// None today.
@@ -68,7 +69,7 @@ impl Replica {
         .await
     }
 
-    /// It can take the other store's place: it has blocks, and not only a part of them.
+    /// Whether the replica can replace the other store: it has blocks, and is not a partial copy.
     ///
     /// # Errors
     /// If the store can't be read.
@@ -76,7 +77,7 @@ impl Replica {
         self.with(|copying| copying.store.is_whole()).await
     }
 
-    /// Begins to compare all with the other store.
+    /// Starts a full comparison with the other store.
     ///
     /// # Errors
     /// [`DirectoryError::Stopped`]
@@ -90,7 +91,7 @@ impl Replica {
         .await
     }
 
-    /// The next question for [`Comparison::answer`](crate::Comparison::answer). `None` if all is compared.
+    /// The next question for [`Comparison::answer`](crate::Comparison::answer). `None` if the comparison is complete.
     ///
     /// # Errors
     /// If the store can't be read.
@@ -98,18 +99,18 @@ impl Replica {
         self.with(|copying| copying.question()).await
     }
 
-    /// Takes the answer to the question.
+    /// Applies the answer to the last question.
     ///
     /// # Errors
-    /// If the store can't be read or written, or the answer is none.
+    /// If the store can't be read or written, or the answer is malformed.
     pub async fn answer(&self, answer: Vec<u8>) -> Result<(), DirectoryError> {
         self.with(move |copying| copying.answer(&answer)).await
     }
 
-    /// Writes what the other server has written, after all was compared.
+    /// Applies a commit of the other server. Call it only after the comparison is complete.
     ///
     /// # Errors
-    /// If the store can't be written, or these are no writes.
+    /// If the store can't be written, or the writes are malformed.
     pub async fn commit(&self, writes: Vec<u8>) -> Result<(), DirectoryError> {
         self.with(move |copying| {
             copying.store.check_free_space(MIN_FREE_BYTES)?;
@@ -174,7 +175,7 @@ impl ReplicaState {
         }
     }
 
-    /// Notes what has to be written so that a range has these entries.
+    /// Buffers the writes that make a range contain exactly these entries.
     fn replace(&mut self, after: &Position, last: &Position, entries: &[u8]) -> Result<(), DirectoryError> {
         let space = Space::of(after.space)?;
         let mut wanted = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Reads and checks a batch, outside of the thread that writes.
+//! Parses and validates a batch, outside the writer thread.
 
 use std::borrow::Cow;
 
@@ -13,20 +13,20 @@ use serde_json::value::{RawValue, to_raw_value};
 use crate::error::BatchError;
 use crate::keys::{self, BatchKey, BlockKey};
 
-/// How old a batch may be. For as long the store remembers its id, and that a node no longer has a block.
+/// The maximum age of a batch. The store remembers batch ids and tombstones of locations for the same time.
 pub(crate) const MAX_AGE_MS: u64 = 24 * 60 * 60 * 1_000;
-/// Uses that one update may report.
+/// The most uses that one update may report.
 const MAX_AMOUNT: f64 = 1e9;
-/// Metadata of a batch, as JSON. It bounds what waits for the writer in memory.
+/// The most metadata in one batch, as JSON. This bounds the memory of the writer's queue.
 const MAX_METADATA_LEN: usize = 1 << 20;
-/// Longest text about a rejected update: some of it may be the sender's.
+/// The longest reason for a rejected update. It may quote the sender's text.
 const MAX_REASON_LEN: usize = 200;
 
-/// A [`Batch`] whose updates are not read yet, so that one that can't be read does not spoil the others.
+/// A [`Batch`] whose updates are not parsed yet, so that an invalid one does not fail the others.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RawBatch {
-    /// For which cluster it was made. Who signs it names that, so that nobody can send it to another one.
+    /// The cluster that the batch is for. The signer names it, so that nobody can replay the batch in another cluster.
     #[serde(default)]
     pub cluster: Option<String>,
     /// See [`Batch::batch_id`].
@@ -50,7 +50,7 @@ impl From<Batch> for RawBatch {
     }
 }
 
-/// A batch that was read.
+/// A parsed and validated batch.
 #[derive(Debug)]
 pub(crate) struct Report {
     pub(crate) cluster: ClusterName,
@@ -99,7 +99,7 @@ enum Kind {
 
 impl Report {
     /// # Errors
-    /// If nothing of the batch can count.
+    /// If the batch as a whole is invalid.
     pub(crate) fn read(
         cluster: ClusterName,
         node: NodeId,
@@ -110,7 +110,7 @@ impl Report {
             return Err(BatchError::Cluster);
         }
         check(batch, now_ms)?;
-        // A node whose clock was ahead and is set right would else be ignored until then.
+        // Otherwise a node whose clock was ahead and is then corrected would be ignored until that time.
         let stamp_ms = batch.timestamp.min(now_ms);
         let (mut changes, mut rejected) = (Vec::with_capacity(batch.updates.len()), Vec::new());
         let mut metadata_len = 0;
@@ -147,7 +147,7 @@ fn check(batch: &RawBatch, now_ms: u64) -> Result<(), BatchError> {
     Ok(())
 }
 
-/// Reads an update. Adds the length of its metadata to that of the batch.
+/// Parses an update, and adds the length of its metadata to the batch's total.
 fn change(
     cluster: &ClusterName,
     update: &str,
@@ -192,7 +192,7 @@ fn known(metadata: &Metadata, stamp_ms: u64) -> Result<ChangeKind, String> {
     if metadata.checksum.as_ref().is_some_and(|checksum| !is_checksum(checksum)) {
         return Err("a checksum is sha256: and 64 hexadecimal digits".to_owned());
     }
-    // What expires on the way to the server is forgotten there, without an error.
+    // Metadata that expires on the way to the server is accepted, and then forgotten.
     metadata.check_times(stamp_ms).map_err(|error| error.to_string())?;
     Ok(ChangeKind::Metadata {
         redundancy: metadata.redundancy,

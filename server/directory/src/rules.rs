@@ -1,4 +1,4 @@
-//! What a batch changes.
+//! The rules by which a batch changes the store.
 
 use std::sync::Arc;
 
@@ -12,9 +12,9 @@ use crate::store::Space;
 use crate::values::{Location, Reader, Record, StoredMetadata};
 use crate::write_batch::WriteBatch;
 
-/// Ids of batches that are remembered of one node. They are some 5 MB on disk.
+/// The most batch ids remembered for one node: about 5 MB on disk.
 pub(crate) const MAX_BATCHES: u64 = 65_536;
-/// Batches that arrive at the same time are applied in any order, by so much at most.
+/// Concurrent batches may be applied out of order by at most this time.
 const MAX_DISORDER_MS: u64 = 1_000;
 
 impl WriteBatch<'_> {
@@ -40,7 +40,7 @@ impl WriteBatch<'_> {
         Ok(report.accepted())
     }
 
-    /// Reads what batches are about. In the order of the keys, neighbours are near each other in memory and on disk.
+    /// Prefetches the blocks that the batches name, in key order for locality in memory and on disk.
     pub(crate) fn prepare(&mut self, reports: &[Report]) -> Result<(), DirectoryError> {
         let mut wanted = Vec::new();
         for report in reports {
@@ -65,7 +65,7 @@ impl WriteBatch<'_> {
         if is_full { self.forget_batch(node) } else { Ok(()) }
     }
 
-    /// When the oldest batch that is remembered of a node has arrived.
+    /// The arrival time and key of a node's oldest remembered batch.
     pub(crate) fn oldest_batch(&mut self, node: u32) -> Result<Option<(u64, BatchKey)>, DirectoryError> {
         let known = self.known_node(node)?;
         if known.first_batch == known.next_batch {
@@ -89,7 +89,7 @@ impl WriteBatch<'_> {
         Ok(())
     }
 
-    /// The record of a block, which is made if there is none.
+    /// The record of a block. It is created if there is none.
     fn record_of(
         &mut self,
         cluster: u32,
@@ -109,8 +109,7 @@ impl WriteBatch<'_> {
         }))
     }
 
-    /// Whether a change is older than what is stored. A stored time that is still to come is from a server's clock that was set back since, and
-    /// tells nothing.
+    /// Whether a change is older than the stored state. A stored time in the future is ignored: the server's clock was set back since.
     const fn is_older(&self, stamp_ms: u64, stored_ms: u64) -> bool {
         stamp_ms < stored_ms && stored_ms <= self.now_ms + MAX_DISORDER_MS
     }
@@ -125,7 +124,7 @@ impl WriteBatch<'_> {
     ) -> Result<(), DirectoryError> {
         let (half_life, now_ms) = (self.store.settings.half_life, self.now_ms);
         let record = self.record_of(cluster, block, id)?;
-        // Who keeps a copy asks for what has changed since a time, so it has to be that of the change.
+        // Programs that keep a copy ask for changes since a time, so the stored time has to be that of the change.
         record.heat = record.heat.add(uses, used_ms, half_life).decayed(now_ms, half_life);
         Ok(())
     }
@@ -155,7 +154,7 @@ impl WriteBatch<'_> {
             if since_ms.is_some() {
                 self.count_down(node, block)?;
             }
-            // The record stays for as long as the mark does.
+            // The record stays for as long as the tombstone does.
             let record = self.record_of(cluster, block, id)?;
             record.left_ms = record.left_ms.max(stamp_ms);
             self.due(stamp_ms + MAX_AGE_MS, &Due::Mark(keys::location(block, node)));
@@ -163,7 +162,7 @@ impl WriteBatch<'_> {
         self.set_location(block, node, Some(location))
     }
 
-    /// A node that had a block has it no more.
+    /// Updates the counts and the index after a node has dropped a block.
     pub(crate) fn count_down(&mut self, node: u32, block: &BlockKey) -> Result<(), DirectoryError> {
         let left_ms = self.now_ms;
         let record =

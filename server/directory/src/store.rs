@@ -1,4 +1,4 @@
-//! The files: opening them, and what writer and readers share.
+//! The store's files: opening them, and the state that the writer and the readers share.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,23 +18,23 @@ use crate::under_replicated;
 use crate::values::Reader;
 use crate::versions::Versions;
 
-/// Updates stop while the disk has less room than this: the engine needs some to merge its files, and after a write that fails
-/// it takes nothing until it is opened again.
+/// Updates stop while the disk has less free space. The engine needs space to merge its files, and after a failed write it
+/// accepts nothing until it is opened again.
 pub(crate) const MIN_FREE_BYTES: u64 = 256 << 20;
-/// Forgetting makes room, so it goes on for longer.
+/// Sweeps free space, so they continue down to this lower limit.
 pub(crate) const MIN_FREE_BYTES_FOR_TIDY: u64 = 64 << 20;
-/// Files of writes that are not merged yet. They are read when the store is opened.
+/// Size limit of the journals, which hold the writes that are not merged yet and are replayed when the store is opened.
 const JOURNAL_BYTES: u64 = 256 << 20;
-/// Writes in memory of each of the three keyspaces, until they go to a file of their own.
+/// Size of each of the three keyspaces' memtables before it is flushed to a file.
 const MEMTABLE_BYTES: u64 = 32 << 20;
-/// New files of a keyspace that are there before they are merged with the older ones. More of them cost a reader some more looks, and a writer
-/// less work.
+/// New files of a keyspace that accumulate before they are merged with older ones. More files cost readers more lookups, and save
+/// the writer work.
 const MAX_UNMERGED_FILES: u8 = 8;
 const MAX_UNMERGED_INDEX_FILES: u8 = 12;
-/// Threads that merge files. Of several, the first one keeps asking the others whether they have finished, which takes a core.
+/// Threads that merge files. With several, the first one busy-polls the others, which takes a core.
 const MERGING_THREADS: usize = 1;
 
-/// Where a key is.
+/// The keyspace of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Space {
     Blocks,
@@ -42,7 +42,7 @@ pub(crate) enum Space {
     Lists,
 }
 
-/// How much of a copy of another server's store is there.
+/// Whether the store is a copy of another server's, and whether that copy is complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CopyState {
     Partial,
@@ -62,14 +62,14 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Opens the store for its own changes, at this time. What it has may be a copy of another server's.
+    /// Opens the store for this server's own writes. It takes over a copy of another server's store if the folder holds one.
     pub(crate) fn open_own(folder: &Path, settings: Settings, now_ms: u64) -> Result<Self, DirectoryError> {
         let store = Self::open(folder, settings.clone())?;
         match store.space(Space::Lists).get(keys::COPY)?.as_deref() {
             None => Ok(store),
             Some([state]) if *state == CopyState::Whole as u8 => store.take_over(now_ms),
             Some(_) => {
-                // Half of a store contradicts itself. Nodes report again.
+                // A partial copy is inconsistent, so it is discarded. The nodes will report again.
                 drop(store);
                 std::fs::remove_dir_all(folder).map_err(|error| DirectoryError::Io(Arc::new(error)))?;
                 Self::open(folder, settings)
@@ -77,7 +77,7 @@ impl Store {
         }
     }
 
-    /// It has blocks, and is not the first part of a copy.
+    /// Whether the store has blocks and is not a partial copy.
     pub(crate) fn is_whole(&self) -> Result<bool, DirectoryError> {
         let copied = self.space(Space::Lists).get(keys::COPY)?;
         let is_part = copied.is_some_and(|state| *state != [CopyState::Whole as u8]);
@@ -110,7 +110,7 @@ impl Store {
             options.compaction_strategy(Arc::new(merging))
         };
         let blocks = db.keyspace("blocks", || options(MAX_UNMERGED_FILES))?;
-        // Its keys are only listed, and filters serve to look one up.
+        // The index is only scanned, and filters help only point lookups.
         let index = || options(MAX_UNMERGED_INDEX_FILES).filter_policy(FilterPolicy::disabled());
         let index = db.keyspace("index", index)?;
         let lists = db.keyspace("lists", || options(MAX_UNMERGED_FILES))?;
@@ -154,7 +154,7 @@ impl Store {
     }
 
     /// # Errors
-    /// If the disk has less room than writes need.
+    /// If the disk has less free space than `needed`.
     pub(crate) fn check_free_space(&self, needed: u64) -> Result<(), DirectoryError> {
         let disk =
             rustix::fs::statvfs(&self.folder).map_err(|error| DirectoryError::Io(Arc::new(error.into())))?;

@@ -1,7 +1,6 @@
-//! Forgets what is over: the locations of a node that is gone, expired blocks, and what is kept only as long as batches may
-//! come late.
+//! Sweeps that remove obsolete data: the locations of a node that is gone, expired blocks, and entries kept only for late batches.
 //!
-//! Each function here does a bounded part of the work, so that updates can be written in between, and says where to go on.
+//! Each function does a bounded part of the work, so that updates can be written in between, and returns where to continue.
 
 use std::ops::Bound;
 
@@ -15,26 +14,26 @@ use crate::store::Space;
 use crate::values::{Location, Record, StoredMetadata};
 use crate::write_batch::WriteBatch;
 
-/// Entries that one step looks at.
+/// The most entries that one step examines.
 const MAX_STEP_ENTRIES: usize = 2_000;
-/// Nodes whose batches one step looks at, and batches that it forgets of each. A call a minute keeps up with more than one a
-/// second; nodes that send more are bounded by [`MAX_BATCHES`](crate::rules::MAX_BATCHES).
+/// The most nodes whose batch ids one step examines, and the most ids that it removes of each. One call a minute keeps up with
+/// more than one batch a second; nodes that send more are bounded by [`MAX_BATCHES`](crate::rules::MAX_BATCHES).
 const MAX_STEP_NODES: usize = 200;
 const MAX_STEP_BATCHES_PER_NODE: usize = 100;
-/// What became due may have been noted a little after its time, while its batch waited to be written.
+/// A due item may be stored this long after its time, because its batch waited to be written.
 const MAX_WRITE_LAG_MS: u64 = 10 * 60 * 1_000;
 
-/// What a step has done.
+/// The result of one step of a sweep.
 #[derive(Debug, Default)]
 pub(crate) struct Step {
-    /// How many locations it has forgotten.
+    /// The number of locations removed.
     pub(crate) locations: u64,
-    /// The last key it has looked at, if there may be more.
+    /// The last key examined, if there may be more.
     pub(crate) last: Option<Slice>,
 }
 
 impl WriteBatch<'_> {
-    /// Keys of a list, without those that this draft has made.
+    /// The stored keys of a list, without those that this write batch has added.
     fn list(&self, space: Space, after: &[u8], until: &[u8]) -> Result<Vec<Slice>, DirectoryError> {
         let range = (Bound::Excluded(after), Bound::Included(until));
         let keys = self.store.space(space).range::<&[u8], _>(range).take(MAX_STEP_ENTRIES);
@@ -73,7 +72,7 @@ impl WriteBatch<'_> {
         Ok(Step { locations: held.len() as u64, last: (!is_over).then(|| last.into()) })
     }
 
-    /// Looks at what has become due since it was last looked at. What was removed before is not read again.
+    /// Handles the items that have become due since the last sweep. Keys removed earlier are not scanned again.
     pub(crate) fn tidy_due(&mut self, now_ms: u64, last: Option<&Slice>) -> Result<Step, DirectoryError> {
         self.now_ms = now_ms;
         let since_ms = self.store.time(keys::TIDIED)?.min(now_ms);
@@ -101,7 +100,7 @@ impl WriteBatch<'_> {
         Ok(Step { locations: locations as u64, last: (!is_over).then(|| after.into()) })
     }
 
-    /// Removes a mark for which no older batch can come any more.
+    /// Removes a tombstone once no older batch can arrive any more.
     fn tidy_mark(&mut self, key: &LocationKey) -> Result<(), DirectoryError> {
         let (block, node) = keys::located(key);
         match self.location(&block, node)? {
@@ -112,8 +111,8 @@ impl WriteBatch<'_> {
         }
     }
 
-    /// Forgets a block that has expired, or what is left of one that nobody has had for long. At most `limit` of its locations are
-    /// removed, and the block only if there are fewer. Returns how many.
+    /// Removes a block that has expired or has had no holder for long. At most `limit` of its locations are removed, and the
+    /// block itself only if there are fewer. Returns the number of locations removed.
     fn tidy_block(&mut self, block: &BlockKey, limit: usize) -> Result<usize, DirectoryError> {
         let now_ms = self.now_ms;
         let known = self.get(Space::Blocks, &keys::known(block))?;
@@ -123,7 +122,7 @@ impl WriteBatch<'_> {
         if !is_expired && !self.record(block)?.as_ref().is_some_and(is_left) {
             return Ok(0);
         }
-        // Also marks: without the record nobody would find them.
+        // Tombstones are removed too: without the record they could not be found.
         let removed = self.remove_locations(block, limit)?;
         if removed < limit {
             let record = self.record(block)?.take();

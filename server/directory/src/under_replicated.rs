@@ -1,4 +1,4 @@
-//! Lists the scarce blocks anew when another redundancy is set than the one that the list was made for.
+//! Rebuilds the index of under-replicated blocks when the redundancy setting has changed.
 
 use fjall::PersistMode;
 
@@ -7,10 +7,10 @@ use crate::keys::{self, BlockKey};
 use crate::store::{Space, Store};
 use crate::values::{Reader, Record};
 
-/// Changes that are written at a time.
+/// The most changes in one write.
 const MAX_BATCH_WRITES: usize = 10_000;
 
-/// Reads all blocks, if it has to. If it is interrupted, the next call does it again.
+/// Reads all blocks if the index was built for another redundancy. After an interruption the next call starts again.
 pub(crate) fn rebuild_index(store: &Store) -> Result<(), DirectoryError> {
     let (lists, index) = (store.space(Space::Lists), store.space(Space::Index));
     let redundancy = store.settings.redundancy;

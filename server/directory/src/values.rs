@@ -1,4 +1,4 @@
-//! The values of the store, and their bytes.
+//! The values of the store and their encoding.
 
 use std::sync::Arc;
 
@@ -8,30 +8,30 @@ use crate::decay::Heat;
 use crate::error::DirectoryError;
 use crate::keys;
 
-/// Locations that are in the record of their block, so that one read and one write suffice for most blocks: those with three copies.
+/// The most locations stored inside a block's record. One read and one write then suffice for most blocks: those with three copies.
 pub(crate) const MAX_NEAR: usize = 4;
 
-// What a record has besides its cluster, holders, near locations and id.
+// Flags for the optional parts of an encoded record. Cluster, holders, near locations and id are always there.
 const HAS_REDUNDANCY: u8 = 1;
 const HAS_LEFT_TIME: u8 = 2;
 const HAS_HEAT: u8 = 4;
 const HAS_FAR_LOCATIONS: u8 = 8;
 
-// What a location has besides its time stamp.
+// Marker bytes of an encoded location: a tombstone, held since the timestamp, or held since another time.
 const MARK: u8 = 0;
 const SINCE_STAMP: u8 = 1;
 const SINCE: u8 = 2;
 
-/// What the store counts of a block.
+/// The stored record of a block: its counts, temperature and first locations.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Record {
-    /// The number of its cluster.
+    /// The number of the cluster.
     pub(crate) cluster: u32,
-    /// How many nodes have it.
+    /// The number of nodes that have the block.
     pub(crate) holders: u32,
-    /// How many nodes should have it, if its metadata says so.
+    /// The number of nodes that should have the block, if its metadata sets one.
     pub(crate) redundancy: Option<u32>,
-    /// When the last holder left. It counts only, and is stored only, while there is none.
+    /// When the last holder left. Meaningful, and stored, only while there is no holder.
     pub(crate) left_ms: u64,
     pub(crate) heat: Heat,
     /// Locations with the numbers of their nodes, [`MAX_NEAR`] at most.
@@ -41,19 +41,19 @@ pub(crate) struct Record {
     pub(crate) id: Arc<str>,
 }
 
-/// What a node last said about having a block.
+/// A node's last report of whether it has a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Location {
-    /// The time stamp of the batch that said so.
+    /// The timestamp of the batch that reported it.
     pub(crate) stamp_ms: u64,
-    /// Since when the node has it. `None`: it does not, and this is the mark that keeps older batches from undoing that.
+    /// Since when the node has the block. `None` makes this a tombstone, which keeps older batches from undoing the removal.
     pub(crate) since_ms: Option<u64>,
 }
 
 /// A block's metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StoredMetadata<'a> {
-    /// The time stamp of the batch that it is from.
+    /// The timestamp of the batch that reported it.
     pub(crate) stamp_ms: u64,
     /// When the block expires; [`keys::MAX_TIME_MS`] if never.
     pub(crate) expires_ms: u64,
@@ -64,11 +64,11 @@ pub(crate) struct StoredMetadata<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Versioned {
     pub(crate) version: u64,
-    /// There is none any more.
+    /// The metadata was removed.
     pub(crate) is_forgotten: bool,
 }
 
-/// Takes numbers and times from the beginning of bytes.
+/// Decodes numbers and times from the front of a byte slice.
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -103,7 +103,7 @@ impl<'a> Reader<'a> {
 }
 
 impl Record {
-    /// Most blocks have only a cluster, near holders and an id. The first byte says what else there is.
+    /// Most blocks have only a cluster, near holders and an id. The first byte has a flag for each optional part.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let has_left = self.holders == 0;
         let is_warm = self.heat != Heat::default();
@@ -165,19 +165,19 @@ impl Record {
         self.id.parse().map_err(|_| DirectoryError::Unreadable("block's id"))
     }
 
-    /// How many nodes should have it.
+    /// The number of nodes that should have the block.
     pub(crate) fn wanted(&self, redundancy: u32) -> u32 {
         self.redundancy.unwrap_or(redundancy)
     }
 
-    /// Some nodes have it, but too few. A block that nobody has can't be copied, so it is not scarce.
+    /// Whether some nodes have the block, but too few. A block without holders can't be copied, so it does not count.
     pub(crate) fn is_under_replicated(&self, redundancy: u32) -> bool {
         (1..self.wanted(redundancy)).contains(&self.holders)
     }
 }
 
 impl Location {
-    /// What else there is, the time stamp, and since when the node has the block if that is another time.
+    /// Writes a marker byte, the timestamp and, if it differs, the time since which the node has the block.
     pub(crate) fn encode(self, bytes: &mut Vec<u8>) {
         bytes.push(match self.since_ms {
             None => MARK,
@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_read_as_they_were_written() {
+    fn values_round_trip() {
         let stamp_ms = 1_700_000_000_000;
         let locations = [None, Some(0), Some(stamp_ms), Some(keys::MAX_TIME_MS)]
             .map(|since_ms| Location { stamp_ms, since_ms });

@@ -1,6 +1,6 @@
-//! Which metadata has changed since when, and which blocks were used since when: what programs that keep a copy ask for.
+//! The change lists for programs that keep a copy: metadata by version, and used blocks by time.
 //!
-//! Metadata is in two lists: by the number of its last change, and by the block. What was forgotten stays in them for a day.
+//! Metadata is in two lists: by the version of its last change, and by block. Forgotten metadata stays in them for a day.
 
 use meetpoint_proto::directory::copy::Version;
 
@@ -11,14 +11,14 @@ use crate::store::Space;
 use crate::values::{Reader, Record, Versioned};
 use crate::write_batch::WriteBatch;
 
-/// Which versions a copy may have and still be told the changes after.
+/// The range of versions from which a copy can be updated incrementally.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Versions {
-    /// The newest one.
+    /// The newest version.
     pub(crate) last: u64,
-    /// The newest one of what was forgotten so long ago that it is in no list any more.
+    /// The newest version whose entry was dropped from the lists, a day after its block was forgotten.
     dropped: u64,
-    /// The newest one that this server had when it took over. Those between it and `begun` may be another server's.
+    /// The newest version that this server had when it took over. Versions between this and `begun` may be another server's.
     before: u64,
     begun: u64,
 }
@@ -33,7 +33,7 @@ impl Versions {
         bytes
     }
 
-    /// From the store's value, which it does not have before the first change.
+    /// Decodes the stored value, which is absent before the first change.
     pub(crate) fn read(value: Option<&[u8]>) -> Result<Self, DirectoryError> {
         let Some(value) = value else { return Ok(Self::default()) };
         Self::decode(value).ok_or(DirectoryError::Unreadable("version"))
@@ -45,13 +45,13 @@ impl Versions {
         Some(Self { last: number()?, dropped: number()?, before: number()?, begun: number()? })
     }
 
-    /// Whether all changes after a version can be told.
+    /// Whether all changes after a version are still in the lists.
     pub(crate) fn covers(self, Version(version): Version) -> bool {
         let is_own = version <= self.before || version >= self.begun;
         is_own && (self.dropped..=self.last).contains(&version)
     }
 
-    /// This server takes over at this time. No other server that did so has given the versions that follow.
+    /// The versions after this server takes over at `now_ms`. No other server that took over has issued the versions that follow.
     pub(crate) fn take_over(self, now_ms: u64) -> Self {
         let begun = ((now_ms / 1_000) << 32).max(self.last + 1);
         Self { last: begun, begun, before: self.last, ..self }
@@ -84,7 +84,7 @@ impl WriteBatch<'_> {
         value.map(|value| Versioned::decode(&value).ok_or(DirectoryError::Unreadable("version"))).transpose()
     }
 
-    /// Drops what is left of a block that was forgotten a day ago, unless there is something new of it.
+    /// Drops the entries of a block that was forgotten a day ago, unless it has changed since.
     pub(crate) fn drop_forgotten(&mut self, cluster: u32, block: &BlockKey) -> Result<(), DirectoryError> {
         if let Some(Versioned { version, is_forgotten: true }) = self.versioned(cluster, block)? {
             self.remove(Space::Lists, &keys::versioned(cluster, block));
@@ -113,14 +113,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_of_another_server_are_told_from_own_ones() {
+    fn versions_of_another_server_are_not_covered() {
         let old = Versions { last: 105, dropped: 3, before: 0, begun: 0 };
         assert_eq!(Versions::decode(&old.encode()), Some(old));
         let covers = |versions: Versions, version| versions.covers(Version(version));
         assert_eq!([2, 3, 105, 106].map(|version| covers(old, version)), [false, true, true, false]);
         let new = old.take_over(1_800_000_000_000);
         let next = Versions { last: new.last + 1, ..new };
-        // The server that is gone may have given 106.
+        // The former server may have issued 106.
         let table = [(105, true), (106, false), (new.last, true), (next.last, true), (next.last + 1, false)];
         for (version, expect) in table {
             assert_eq!(covers(next, version), expect, "{version}");

@@ -1,4 +1,4 @@
-//! Changes that are committed together. Until the draft is finished they are seen only here.
+//! The write batch: changes that are committed atomically. Until it is finished they are visible only through it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,16 +19,16 @@ use crate::versions::Versions;
 
 pub(crate) struct WriteBatch<'a> {
     pub(crate) store: &'a Store,
-    /// Changes that may not be in the store yet.
+    /// The changes of the previous commit, which may not be in the store yet.
     before: Option<Arc<Changes>>,
     recent: &'a mut Recent,
-    /// The time that the last caller has told.
+    /// The time that the most recent caller passed in.
     pub(crate) now_ms: u64,
     writes: Changes,
     records: Overlay<BlockKey, Record>,
     clusters: Overlay<u32, Cluster>,
     nodes: Overlay<u32, Node>,
-    /// The numbers of those that were made here.
+    /// The numbers of the clusters that this batch created.
     new_clusters: HashMap<ClusterName, u32>,
     new_nodes: HashMap<(u32, NodeId), u32>,
     next_number: u32,
@@ -62,7 +62,7 @@ impl<'a> WriteBatch<'a> {
         }
     }
 
-    /// Makes room for changes of so many blocks.
+    /// Reserves capacity for changes to this many blocks.
     pub(crate) fn reserve(&mut self, changes: usize) {
         self.records.reserve(changes);
         // A new location has a record, an entry in the list of its node, and often one in the list of its cluster.
@@ -84,7 +84,7 @@ impl<'a> WriteBatch<'a> {
         self.writes.insert((space, key.into()), None);
     }
 
-    /// Has something looked at, but not before now.
+    /// Schedules a check by the sweep at `at_ms`, or now if that is in the past.
     pub(crate) fn due(&mut self, at_ms: u64, what: &Due) {
         self.put(Space::Lists, &keys::due(at_ms.max(self.now_ms), what), &[]);
     }
@@ -102,7 +102,7 @@ impl<'a> WriteBatch<'a> {
         })
     }
 
-    /// The number of a cluster, which is made if it is not known.
+    /// The number of a cluster. An unknown cluster is created.
     pub(crate) fn cluster(&mut self, name: &ClusterName) -> Result<u32, DirectoryError> {
         let known = self.store.names().cluster(name).map(|cluster| cluster.number);
         if let Some(number) = known.or_else(|| self.new_clusters.get(name).copied()) {
@@ -119,7 +119,7 @@ impl<'a> WriteBatch<'a> {
         self.clusters.value(&number, || Ok(store.names().cluster_by_number(number).cloned()))
     }
 
-    /// The number of a node, which is made if it is not known.
+    /// The number of a node. An unknown node is created.
     pub(crate) fn node(&mut self, cluster: u32, id: NodeId) -> Result<u32, DirectoryError> {
         let known = self.store.names().node(cluster, id).map(|node| node.number);
         if let Some(number) = known.or_else(|| self.new_nodes.get(&(cluster, id)).copied()) {
@@ -137,7 +137,7 @@ impl<'a> WriteBatch<'a> {
         self.nodes.value(&number, || Ok(store.names().node_by_number(number).cloned()))
     }
 
-    /// A node of which the store has something, to be changed in place.
+    /// A node that exists in the store, to be changed in place.
     pub(crate) fn known_node(&mut self, number: u32) -> Result<&mut Node, DirectoryError> {
         self.node_by_number(number)?.as_mut().ok_or(DirectoryError::Unreadable("number of an unknown node"))
     }
@@ -153,7 +153,7 @@ impl<'a> WriteBatch<'a> {
         number
     }
 
-    /// What it changes. From now on the clusters, the nodes and the recent records are as if that was stored.
+    /// Returns the changes to commit. From now on the in-memory clusters, nodes and recent records reflect them.
     pub(crate) fn finish(mut self) -> Result<Changes, DirectoryError> {
         let records = self.write_records()?;
         let (clusters, nodes) = self.write_names();
@@ -176,7 +176,7 @@ impl<'a> WriteBatch<'a> {
         Ok(self.writes)
     }
 
-    /// Writes the records that have changed, and what follows from their numbers of holders. Returns them.
+    /// Writes the changed records, and the updates that follow from their numbers of holders. Returns the records.
     fn write_records(&mut self) -> Result<Vec<(BlockKey, Option<Record>)>, DirectoryError> {
         let redundancy = self.store.settings.redundancy;
         let is_under_replicated =
@@ -243,7 +243,7 @@ impl<'a> WriteBatch<'a> {
     }
 }
 
-/// A value of the store, with the changes that are being written.
+/// Reads a value of the store, including the changes that are being committed.
 fn stored(
     store: &Store,
     before: Option<&Changes>,

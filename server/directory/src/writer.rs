@@ -1,5 +1,4 @@
-//! The thread that decides what is written. It takes all batches that wait and has them committed together, because a commit waits for the
-//! disk.
+//! The writer thread. It applies all queued batches and commits them as a group, because each commit waits for the disk.
 
 use std::sync::Arc;
 use std::thread;
@@ -16,11 +15,11 @@ use crate::store::{MIN_FREE_BYTES, MIN_FREE_BYTES_FOR_TIDY, Store};
 use crate::sweep::Step;
 use crate::write_batch::WriteBatch;
 
-/// Jobs that wait. Who has more waits for a place, so that memory is bounded.
+/// Capacity of the writer's queue. Senders wait when it is full, which bounds memory.
 const MAX_QUEUED_JOBS: usize = 64;
-/// Changes that are committed together at most, so that none waits long for the others.
+/// The most changes in one group commit, so that none waits long for the others.
 const MAX_GROUP_CHANGES: usize = 4_096;
-/// Metadata that is committed together, about: it is in memory several times until then.
+/// Approximate limit of the metadata in one group commit: it is in memory several times until then.
 const MAX_GROUP_METADATA_LEN: usize = 16 << 20;
 
 type Reply<T> = oneshot::Sender<Result<T, DirectoryError>>;
@@ -50,7 +49,7 @@ struct Writer<'a> {
     store: &'a Store,
     committer: Committer,
     recent: Recent,
-    /// The time that the last caller has told.
+    /// The time that the most recent caller passed in.
     now_ms: u64,
 }
 
@@ -68,7 +67,7 @@ fn run(store: &Store, committer: Committer, now_ms: u64, mut jobs: mpsc::Receive
     }
 }
 
-/// Takes the reports that wait now, as far as they are to be committed together, and the sweep behind them if there is one.
+/// Takes as many queued reports as fit one group commit, and the sweep behind them if there is one.
 fn gather(job: Job, jobs: &mut mpsc::Receiver<Job>) -> (Vec<Report>, Vec<Reply<Accepted>>, Option<Job>) {
     let (mut reports, mut replies, mut next) = (Vec::new(), Vec::new(), Some(job));
     let (mut changes, mut metadata_len) = (0, 0);
@@ -102,13 +101,13 @@ impl Writer<'_> {
     }
 
     fn sweep(&mut self, sweep: Sweep, reply: Reply<Step>) {
-        // It reads lists, which have to be whole. If they can't be any more, the commit says so.
+        // A sweep scans lists, so the previous commit has to be in the store. If that failed, the next commit reports it.
         let _ = self.committer.settle();
-        // Whoever has asked may be gone, which changes nothing.
+        // The caller may be gone; the sweep is committed anyway.
         self.commit(MIN_FREE_BYTES_FOR_TIDY, sweep, move |outcome| drop(reply.send(outcome)));
     }
 
-    /// Does all of it, or nothing. The answer comes when it is durable.
+    /// Runs the work and commits it atomically. The result is delivered when it is durable.
     fn commit<T: Send + 'static>(
         &mut self,
         needed_bytes: u64,

@@ -1,4 +1,4 @@
-//! Entries of the store as bytes: what servers send each other, and its place in the order of all entries.
+//! The replication format: entries of the store as bytes, and positions in the order of all entries.
 
 use std::ops::Bound;
 
@@ -10,23 +10,23 @@ use crate::keys;
 use crate::store::{Space, Store};
 use crate::values::Reader;
 
-/// In the first byte of an entry that is to be removed.
+/// Flag in the first byte of an entry that is a removal.
 const REMOVED: u8 = 0x80;
 const UNREADABLE: DirectoryError = DirectoryError::Unreadable("message of another server");
 
-/// A space and a key. The place after the last key of a space is the next space without a key.
+/// A position among all entries: a keyspace and a key. The position after a keyspace's last key is the next keyspace with an empty key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Position {
     pub(crate) space: u8,
     pub(crate) key: Vec<u8>,
 }
 
-/// What is to be written.
+/// An insertion or removal of one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Write<'a> {
     pub(crate) space: Space,
     pub(crate) key: &'a [u8],
-    /// `None`: it is removed.
+    /// `None` removes the key.
     pub(crate) value: Option<&'a [u8]>,
 }
 
@@ -41,7 +41,7 @@ impl Position {
         Self { space, key: Vec::new() }
     }
 
-    /// No entry is behind it.
+    /// Whether this is the position after the last entry.
     pub(crate) fn is_end(&self) -> bool {
         Space::of(self.space).is_err()
     }
@@ -69,7 +69,7 @@ impl Write<'_> {
 }
 
 fn encode_key(bytes: &mut Vec<u8>, key: &[u8]) {
-    // The longest one has the name of a cluster.
+    // The longest key contains the name of a cluster.
     bytes.push(u8::try_from(key.len()).expect("a key is short"));
     bytes.extend(key);
 }
@@ -89,7 +89,7 @@ pub(crate) fn decode_bytes<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], Dire
     reader.bytes(len).ok_or(UNREADABLE)
 }
 
-/// Reads what [`Write::encode`] has written, one behind the other.
+/// Decodes a sequence of entries written by [`Write::encode`].
 pub(crate) fn decode(bytes: &[u8]) -> impl Iterator<Item = Result<Write<'_>, DirectoryError>> {
     let mut reader = Reader(bytes);
     std::iter::from_fn(move || {
@@ -107,14 +107,14 @@ pub(crate) fn decode(bytes: &[u8]) -> impl Iterator<Item = Result<Write<'_>, Dir
     })
 }
 
-/// Of entries in their order, as [`Write::encode`] writes them.
+/// The digest of a sorted sequence of entries written by [`Write::encode`].
 pub(crate) fn digest(entries: &[u8]) -> [u8; 8] {
     let digest = Sha256::digest(entries);
     std::array::from_fn(|at| digest[at])
 }
 
 impl Store {
-    /// Entries after a place, up to another one but not beyond the space. Without the one that says whether this is a copy.
+    /// The entries after one position and up to another, within one keyspace. The key that marks a store as a copy is left out.
     pub(crate) fn entries(
         &self,
         snapshot: &Snapshot,
@@ -131,7 +131,7 @@ impl Store {
         Ok(entries.filter(|entry| !matches!(entry, Ok((key, _)) if **key == *keys::COPY)))
     }
 
-    /// Writes all or nothing. After a loss of power the last writes may be gone.
+    /// Applies writes atomically, without syncing: after a power failure the last ones may be lost.
     pub(crate) fn write(&self, writes: &[u8]) -> Result<(), DirectoryError> {
         let mut batch = self.db.batch().durability(Some(PersistMode::Buffer));
         for write in decode(writes) {
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_read_as_they_were_written() {
+    fn writes_round_trip() {
         let writes = [
             Write { space: Space::Blocks, key: b"block", value: Some(b"") },
             Write { space: Space::Lists, key: b"old", value: None },

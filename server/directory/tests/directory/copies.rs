@@ -35,7 +35,7 @@ fn sizes(copy: &MetadataCopy) -> Vec<(usize, u64)> {
 }
 
 #[tokio::test]
-async fn a_copy_gets_what_is_new_changed_or_forgotten() {
+async fn copy_receives_new_changed_and_forgotten_metadata() {
     const BLOCKS: usize = 5_000;
     let folder = tempfile::tempdir().expect("a folder");
     let directory = open(folder.path());
@@ -45,7 +45,7 @@ async fn a_copy_gets_what_is_new_changed_or_forgotten() {
         let expires = |number| (number < 10).then_some(NOW_MS + HOUR_MS);
         let updates = (first..first + 1_000).map(|number| sized(number, 1, expires(number))).collect();
         send(&directory, 1, &first.to_string(), NOW_MS, updates).await;
-        // What nobody has is forgotten after a day.
+        // Blocks without a holder are forgotten after a day.
         let held = (first..first + 1_000).map(|number| location(&format!("films/{number}"), true)).collect();
         send(&directory, 1, &format!("held-{first}"), NOW_MS, held).await;
     }
@@ -60,7 +60,7 @@ async fn a_copy_gets_what_is_new_changed_or_forgotten() {
         (10..BLOCKS).map(|number| (number, if (100..150).contains(&number) { 2 } else { 1 })).collect();
     assert_eq!(sizes(&copy), expected);
 
-    // A day later nobody knows any more what was forgotten, and only ranges tell.
+    // A day later the deletions are no longer listed, and only a comparison of ranges finds them.
     directory.tidy(NOW_MS + HOUR_MS + DAY_MS + 2).await.expect("tidied");
     let (answers, blocks) = follow(&directory, &mut lost).await;
     assert_eq!(sizes(&lost), expected);
@@ -70,7 +70,7 @@ async fn a_copy_gets_what_is_new_changed_or_forgotten() {
 }
 
 #[tokio::test]
-async fn ranges_are_compared_once() {
+async fn overlapping_ranges_are_rejected() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = open(folder.path());
     let ask = async |ranges: &[&str]| {
@@ -86,7 +86,7 @@ async fn ranges_are_compared_once() {
 }
 
 #[tokio::test]
-async fn what_only_cools_is_not_told() {
+async fn decay_alone_is_not_reported_as_a_change() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = open(folder.path());
     let mut copy = TemperatureCopy::default();

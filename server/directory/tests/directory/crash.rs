@@ -1,4 +1,4 @@
-//! What was acknowledged is there after `kill -9`.
+//! Acknowledged batches survive `kill -9`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Write};
@@ -38,7 +38,7 @@ async fn writer() {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_survives_a_kill() {
+async fn acknowledged_batches_survive_a_kill() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut process = Command::new(std::env::current_exe().expect("this test"))
         .args(["--exact", "crash::writer", "--ignored", "--nocapture"])

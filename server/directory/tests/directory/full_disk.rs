@@ -1,4 +1,4 @@
-//! A disk with little room: updates are refused before a write fails, reads go on, and so do updates when there is room again.
+//! A nearly full disk: updates are refused before a write fails, reads continue, and updates resume when there is space again.
 
 use std::path::Path;
 
@@ -33,7 +33,7 @@ async fn body(disk: &Path) {
 }
 
 #[test]
-fn little_room_stops_updates_only_and_only_while_it_lasts() {
+fn low_disk_space_pauses_updates_but_not_reads() {
     let folder = tempfile::tempdir().expect("a folder");
     on_a_small_disk(folder.path(), || {
         tokio::runtime::Runtime::new().expect("a runtime").block_on(body(folder.path()));

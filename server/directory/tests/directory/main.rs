@@ -1,4 +1,4 @@
-//! The directory as its users see it, on real files.
+//! Black-box tests of the directory, on real files.
 
 mod copies;
 mod crash;

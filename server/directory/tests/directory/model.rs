@@ -1,4 +1,4 @@
-//! The directory against a plain map: whatever nodes send, in whatever order, both give the same answers.
+//! Model test: the directory and a plain map give the same answers, whatever nodes send and in whatever order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,11 +62,11 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What the directory should know. Times as in the store: a day after the last holder left, a block is gone.
+/// The expected content of the directory. As in the store, a block is gone a day after its last holder left.
 #[derive(Default)]
 struct Model {
     now_ms: u64,
-    /// By node and id: when it came.
+    /// Arrival times, by node and batch id.
     batches: BTreeMap<(u16, u8), u64>,
     /// By block and node: the time stamp, and since when the node has it.
     locations: BTreeMap<(usize, u16), (u64, Option<u64>)>,
@@ -133,7 +133,7 @@ impl Model {
             self.locations.remove(key);
             self.left.insert(key.0, self.now_ms);
         }
-        // Its marks stay in the store under a number that it never has again.
+        // The node's tombstones stay in the store, under a number that is never reused.
         self.locations.retain(|(_, of), _| *of != from);
         gone.len() as u64
     }
@@ -292,7 +292,7 @@ proptest! {
     })]
 
     #[test]
-    fn it_answers_as_a_plain_map_does(steps in proptest::collection::vec(step(), 1..40)) {
+    fn directory_agrees_with_the_model(steps in proptest::collection::vec(step(), 1..40)) {
         tokio::runtime::Runtime::new().expect("a runtime").block_on(play(steps));
     }
 }

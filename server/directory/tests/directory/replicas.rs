@@ -1,4 +1,4 @@
-//! Another server has the same directory, and goes on with it.
+//! Replication: another server gets the same directory, and can take it over.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use meetpoint_proto::directory::copy::MetadataCopy;
 
 use crate::{HOUR_MS, NOW_MS, block, location, metadata, node, open, plant, send, used};
 
-/// Compares all, and returns what follows, and the bytes of the answers.
+/// Runs a full comparison. Returns the commits that follow it, and the total size of the answers.
 async fn compare(directory: &Directory, replica: &Replica) -> (Commits, usize) {
     let (comparison, commits) = directory.follow().await.expect("a comparison");
     replica.begin().await.expect("it begins");
@@ -21,7 +21,7 @@ async fn compare(directory: &Directory, replica: &Replica) -> (Commits, usize) {
     (commits, answers_len)
 }
 
-/// The same directory, as another server has it after this one is gone.
+/// Closes the directory and opens the replica's folder in its place, as a server does that takes over.
 pub(crate) async fn take_over(directory: Directory, folder: &Path, now_ms: u64) -> Directory {
     let replica = Replica::open(folder).await.expect("a replica");
     compare(&directory, &replica).await;
@@ -37,7 +37,7 @@ async fn known(directory: &Directory) -> MetadataCopy {
 }
 
 #[tokio::test]
-async fn a_replica_has_what_was_committed_and_goes_on() {
+async fn replica_has_all_commits_and_can_take_over() {
     let (folder, other) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
     let directory = open(folder.path());
     for batch in 0..5 {
@@ -55,7 +55,7 @@ async fn a_replica_has_what_was_committed_and_goes_on() {
         let commit = commits.next().await.expect("a commit");
         replica.commit(commit.to_vec()).await.expect("it is written");
     }
-    // It was away for two changes, and has made one that nobody else knows.
+    // The replica misses two changes, and makes one that no other server has.
     replica.close().await.expect("it closes");
     let own = open(other.path());
     send(&own, 3, "a", NOW_MS, vec![location("own", true)]).await;

@@ -1,4 +1,4 @@
-//! One rule a test.
+//! The rules of the directory, one test for each.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +30,7 @@ async fn a_block_has_holders_metadata_and_a_temperature_that_cools() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_told_by_its_place_and_the_rest_counts() {
+async fn invalid_updates_are_reported_by_index_and_the_rest_is_applied() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = open(folder.path());
     let long = "x".repeat(MAX_FIELDS_LEN);
@@ -72,7 +72,7 @@ async fn what_is_wrong_is_told_by_its_place_and_the_rest_counts() {
 }
 
 #[tokio::test]
-async fn a_batch_that_can_not_count_says_why() {
+async fn invalid_batch_is_rejected_with_a_reason() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = open(folder.path());
     let long = "x".repeat(65);
@@ -97,7 +97,7 @@ async fn a_batch_that_can_not_count_says_why() {
 }
 
 #[tokio::test]
-async fn a_batch_counts_once_and_an_older_one_undoes_nothing() {
+async fn duplicate_and_older_batches_change_nothing() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = open(folder.path());
     send(&directory, 1, "a", NOW_MS, vec![location("film", true), used("film", 1.0)]).await;
@@ -112,7 +112,7 @@ async fn a_batch_counts_once_and_an_older_one_undoes_nothing() {
 }
 
 #[tokio::test]
-async fn a_clock_that_is_set_right_undoes_nothing() {
+async fn corrected_clock_does_not_undo_updates() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = open(folder.path());
     let size = |size| metadata("film", Metadata { size: Some(size), ..Metadata::default() });
@@ -128,7 +128,7 @@ async fn a_clock_that_is_set_right_undoes_nothing() {
     assert_eq!(film().await.holders[0].since_ms, NOW_MS);
     apply("right", NOW_MS + 900, NOW_MS + 1_000, vec![location("film", false), size(8)]).await;
     assert_eq!((film().await.holders.len(), film().await.metadata.unwrap().size), (0, Some(8)));
-    // Somebody has recorded the first batch.
+    // An attacker replays the first batch.
     assert!(apply("ahead", early_ms, early_ms, vec![location("film", true)]).await.repeated);
 
     // The server's clock was ahead too.
@@ -168,7 +168,7 @@ async fn a_large_node_is_forgotten_whole_and_a_large_block_expires_whole() {
     assert_eq!((totals.blocks, totals.locations), (0, 0));
 }
 
-/// What is left of a block does not count when the same nodes get it again.
+/// The remains of a block do not count when the same nodes get it again.
 #[tokio::test]
 async fn a_block_that_many_nodes_have_left_can_come_back() {
     const HOLDERS: u16 = 12;
@@ -191,7 +191,7 @@ async fn a_block_that_many_nodes_have_left_can_come_back() {
 }
 
 #[tokio::test]
-async fn another_redundancy_lists_the_missing_blocks_anew() {
+async fn changed_redundancy_rebuilds_the_under_replicated_index() {
     let folder = tempfile::tempdir().expect("a folder");
     for (redundancy, expected) in [(1, vec![]), (2, vec!["one"]), (3, vec!["one", "two"]), (1, vec![])] {
         let settings = Settings { redundancy, ..Settings::default() };
@@ -207,7 +207,7 @@ async fn another_redundancy_lists_the_missing_blocks_anew() {
 }
 
 #[tokio::test]
-async fn a_node_that_was_away_learns_what_differs() {
+async fn returning_node_learns_the_differences() {
     let folder = tempfile::tempdir().expect("a folder");
     let directory = open(folder.path());
     let held = vec![location("film", true), location("old", true), location("song", true)];
@@ -225,14 +225,14 @@ async fn a_node_that_was_away_learns_what_differs() {
 }
 
 #[tokio::test]
-async fn a_folder_has_one_directory() {
+async fn folder_cannot_be_opened_twice() {
     let folder = tempfile::tempdir().expect("a folder");
     let _first = open(folder.path());
     let second = Directory::open(folder.path(), Settings::default(), NOW_MS).err().expect("refused");
     assert!(matches!(second, DirectoryError::InUse { .. }), "{second:?}");
 }
 
-/// They are more than are committed together, so the later ones are prepared while the former are written.
+/// The reports exceed one group commit, so later ones are prepared while earlier ones are written.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_report_the_same_blocks_at_once_all_hold_them() {
     const NODES: u16 = 24;
