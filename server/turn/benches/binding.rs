@@ -1,7 +1,6 @@
-//! What one request costs the pure server, and what parsing and checking cost next to the
-//! `stun-types` library on the same bytes. `cargo bench -p meetpoint-turn` prints the median and
-//! the best of many short rounds; on a busy machine the best is the one to compare. Budgets are
-//! off, all of them are `Rate::unlimited`. An argument is a filter: `-- plain`.
+//! Benchmark of one request in the pure server, and of parsing and checking compared with the `stun-types` library on the same
+//! bytes. `cargo bench -p meetpoint-turn` prints the median and the best of many short rounds; on a busy machine the best is the
+//! one to compare. Budgets are off, all of them are `Rate::unlimited`. An argument is a filter: `-- plain`.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the clock; the crate it measures does not")]
 
@@ -105,7 +104,7 @@ fn request() -> Writer {
     Writer::new(Class::Request, BINDING, TransactionId(*b"transactions"))
 }
 
-/// What a node sends to keep its session observed.
+/// The authenticated Binding request by which a node keeps its address observed.
 fn authenticated(bench: &mut Bench, modern: bool) -> (Payload, Login) {
     let (username, password) = secrets().mint("nodeidnodeidnodeidnodeid", NOW_UNIX_S + 3600);
     let mut writer = request();

@@ -1,6 +1,6 @@
-//! What relaying costs the pure server: a packet each way, and an allocation from its challenge to
-//! its end, among few and among many other allocations. `cargo bench -p meetpoint-turn --bench
-//! relay`. Budgets are off; rates are too large to matter. An argument is a filter.
+//! Benchmark of relaying in the pure server: a packet each way, and an allocation from its challenge to its end, among few and
+//! among many other allocations. `cargo bench -p meetpoint-turn --bench relay`. Budgets are off; rates are too large to matter.
+//! An argument is a filter.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the clock; the crate it measures does not")]
 
@@ -192,7 +192,7 @@ fn packets(bench: &mut Bench, others: u32) {
     });
 }
 
-/// Packets of many clients, so that what each of them needs is seldom in a cache.
+/// Packets of many clients, so that each client's state is seldom in a cache.
 fn crowd(bench: &mut Bench, clients: &[Client]) {
     for client in clients {
         bench.ask(client, CHANNEL_BIND, &[(attr::CHANNEL_NUMBER, &[0x40, 0, 0, 0])]);

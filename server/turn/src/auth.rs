@@ -25,14 +25,14 @@ use crate::users::{LongTermKeys, User, Users};
 /// Usernames are shorter than 509 bytes (RFC 8489, section 14.3).
 const MAX_USERNAME_LEN: usize = 508;
 
-/// What is wrong with credentials. A client is told only that they are bad (RFC 8489, section 9.2.4); the operator has to know.
+/// Why credentials were rejected. A client learns only that they are bad (RFC 8489, section 9.2.4); the reason is for the operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LoginFault {
-    /// They are for another realm.
+    /// The credentials are for another realm.
     Realm,
-    /// They have expired.
+    /// The credentials have expired.
     Expired,
-    /// The username is that of no user, and has no expiry.
+    /// The username names no static user, and has no expiry.
     UnknownUser,
     /// The password does not belong to the username.
     Password,
@@ -78,9 +78,9 @@ pub(crate) struct Claim<'a> {
     has_stream_nonce: bool,
 }
 
-/// The username of good credentials.
+/// The username of verified credentials.
 enum Username<'a> {
-    /// And the secret that its password was made with.
+    /// A time-limited username, and the secret that its password was derived from.
     TimeLimited(&'a str, SecretId),
     Static(Arc<str>),
 }
@@ -94,7 +94,7 @@ pub(crate) struct Login<'a> {
     /// The nonce came with the credentials ([`crate::stream_nonce`]), so it does not prove that the sender receives at its
     /// source address.
     pub(crate) has_stream_nonce: bool,
-    /// For how long the credentials have been expired; nothing if they are valid.
+    /// For how long the credentials have been expired; `None` if they are valid.
     pub(crate) expired_for: Option<Duration>,
 }
 
@@ -107,7 +107,7 @@ impl Login<'_> {
         }
     }
 
-    /// What is stored with an allocation.
+    /// The credential to store with an allocation.
     pub(crate) fn credential(&self) -> Credential {
         Credential {
             username: self.username().into(),
@@ -121,15 +121,15 @@ impl Login<'_> {
     }
 }
 
-/// The credentials that an allocation was made or last refreshed with. Those of a time-limited user keep their key, so
-/// that it is not derived from each secret again for each request.
+/// The credentials that an allocation was made or last refreshed with. For a time-limited user the key is kept, so that it is not
+/// derived from each secret again for each request.
 #[derive(Debug)]
 pub(crate) struct Credential {
     username: Box<str>,
     algorithm: PasswordAlgorithm,
     key: IntegrityKey,
-    /// What the key was derived from: the key is worth nothing any more when this secret is dropped. Nothing for a
-    /// static user, who is looked up each time, so that a removed one is refused at once.
+    /// The secret that the key was derived from; dropping that secret invalidates the key. `None` for a static user, who is
+    /// looked up each time, so that a removed one is refused at once.
     secret: Option<SecretId>,
 }
 
@@ -138,7 +138,7 @@ impl Credential {
         &self.key
     }
 
-    /// The user by whom the allocation is known. Of a username without one that is the username.
+    /// The user by whom the allocation is known. If the username names no user, this is the username.
     pub(crate) fn user(&self) -> &str {
         self.named_user().unwrap_or(&self.username)
     }
@@ -157,8 +157,8 @@ impl Credential {
     }
 }
 
-/// Stands in for the keys of a name that no user has. So refusing it takes as long as refusing a wrong password, and time
-/// does not tell which names exist.
+/// Dummy keys for a name that no user has. Refusing it then takes as long as refusing a wrong password, so timing does not reveal
+/// which names exist.
 static DUMMY_KEYS: LongTermKeys = LongTermKeys { md5: [0; 16], sha256: [0; 32] };
 
 /// Checks requests and writes challenges.
@@ -297,7 +297,7 @@ impl Authenticator {
         Some(Login { username, algorithm, key, has_stream_nonce, expired_for: None })
     }
 
-    /// Adds what a client needs to try again (RFC 8489, section 9.2.4).
+    /// Adds the attributes that a client needs to try again (RFC 8489, section 9.2.4).
     pub(crate) fn write_challenge(&self, writer: &mut Writer, origin: Origin, unix_s: u64) {
         writer.attribute(attr::REALM, self.realm.as_bytes());
         let features = if self.users.announces_hashes() {

@@ -18,7 +18,7 @@ const MAX_VALUE_LEN: usize = u16::MAX as usize;
 /// The value of PADDING.
 static ZEROS: [u8; MAX_VALUE_LEN] = [0; MAX_VALUE_LEN];
 
-/// What a request asks for by the attributes of RFC 5780.
+/// The options of RFC 5780 in a request.
 struct DiscoveryOptions {
     change: Option<Change>,
     response_port: Option<u16>,
@@ -26,8 +26,8 @@ struct DiscoveryOptions {
 }
 
 impl DiscoveryOptions {
-    /// Nothing if one of them is malformed, or if RESPONSE-PORT comes with PADDING. RFC 5780, section 6.1 forbids that,
-    /// since it would send long responses to somebody who did not ask.
+    /// `None` if one of them is malformed, or if RESPONSE-PORT comes with PADDING. RFC 5780, section 6.1 forbids that, since it
+    /// would send long responses to somebody who did not ask.
     fn read(message: &Message<'_>) -> Option<Self> {
         let change = match message.attribute(attr::CHANGE_REQUEST) {
             Some(value) => Some(Change::from_attribute(value)?),
@@ -147,7 +147,7 @@ impl StunServer {
     }
 }
 
-/// The length of what [`protect`] will add.
+/// The length of the attributes that [`protect`] will add.
 fn tail_len(request: &Message<'_>, login: Option<&Login<'_>>) -> usize {
     let integrity = login.map_or(0, |login| ATTRIBUTE_HEADER_LEN + login.key.kind().value_len());
     let fingerprint = if request.has_fingerprint() { FINGERPRINT_LEN } else { 0 };

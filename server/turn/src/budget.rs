@@ -3,12 +3,11 @@
 //! A STUN server responds to strangers, and the source address of a stranger's request may be spoofed: the response then
 //! goes to a victim. Three budgets bound what a victim can get:
 //!
-//! * **source**: responses to one source. The default is 200 a second with a burst of 400. That is 6.4 kB/s of plain
-//!   responses: too little for an attack, and enough for 4,000 nodes behind one carrier NAT that refresh every 20 s. A
-//!   source is an IPv4 address or an IPv6 /64, since somebody who has one address of a /64 usually has all of them. A
-//!   request with a valid nonce has proven its source. It is counted by address and port and apart from unproven requests,
-//!   so a flood that is spoofed in somebody's name does not cut him off. Nobody is blocked: a budget that is spent goes on
-//!   refilling.
+//! * **source**: responses to one source. The default is 200 a second with a burst of 400. That is 6.4 kB/s of plain responses:
+//!   too little for an attack, and enough for 4,000 nodes behind one carrier NAT that refresh every 20 s. A source is an IPv4
+//!   address or an IPv6 /64, since somebody who has one address of a /64 usually has all of them. A request with a valid nonce
+//!   has proven its source. It is counted by address and port and apart from unproven requests, so a flood that is spoofed in a
+//!   client's name does not cut that client off. Nobody is blocked: a budget that is spent goes on refilling.
 //! * **amplified**: responses that are longer than their request, except the plain Binding response, which has 1.6 times
 //!   the length of the shortest request (2.2 times over IPv6). When this budget is spent, Binding responses are reduced to
 //!   the plain one and challenges are not sent. It does not concern clients whose request is as long as the response,
@@ -16,10 +15,10 @@
 //! * **redirected**: responses to another port or from another listener than the request's (RFC 5780). When this budget is
 //!   spent, such requests get no response, since a plain response would be a wrong measurement.
 //!
-//! The table of sources has a fixed size and contains no addresses. It is a count-min sketch of two rows. Each slot is the
-//! time at which a bucket that drains at the rate would be empty (GCRA), and a source gets a response while at least one of
-//! its two slots allows it. To cut off somebody else, an attacker has to fill both of that source's slots. He cannot
-//! compute which ones they are, because the hash is keyed: with h saturated sources the chance is (h / slots) squared.
+//! The table of sources has a fixed size and contains no addresses. It is a count-min sketch of two rows. Each slot is the time
+//! at which a bucket that drains at the rate would be empty (GCRA), and a source gets a response while at least one of its two
+//! slots allows it. To cut off somebody else, an attacker has to fill both of that source's slots. The attacker cannot compute
+//! which ones they are, because the hash is keyed: with h saturated sources the chance is (h / slots) squared.
 
 use std::hash::Hasher;
 use std::net::{IpAddr, SocketAddr};
@@ -56,19 +55,19 @@ impl Rate {
         self.per_s > 0 && self.burst > 0
     }
 
-    /// The time at which the bucket is empty after one more response, or nothing if the rate allows none now.
+    /// The time at which the bucket is empty after one more response, or `None` if the rate allows none now.
     pub(crate) fn next(self, empty_ns: u64, now_ns: u64) -> Option<u64> {
         self.gcra(true).next(empty_ns, now_ns)
     }
 
-    /// The same without divisions. The interval of an unlimited rate is rounded down to 0.
+    /// Converts the rate to its GCRA parameters. The interval of an unlimited rate is rounded down to 0.
     const fn gcra(self, is_lone: bool) -> Gcra {
         let interval_ns = NANOS_PER_S / self.per_s as u64;
         Gcra { interval_ns, tolerance_ns: interval_ns * (self.burst as u64 - 1), is_lone }
     }
 }
 
-/// A [`Rate`] as times, so that checking it takes no division.
+/// A [`Rate`] as parameters of the generic cell rate algorithm, so that checking it takes no division.
 #[derive(Clone, Copy)]
 struct Gcra {
     /// By how much a response moves the time at which the bucket is empty.
@@ -98,7 +97,7 @@ impl Gcra {
         empty_ns.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 
-    /// The time at which the bucket is empty after one more response, or nothing if the rate allows none now.
+    /// The time at which the bucket is empty after one more response, or `None` if the rate allows none now.
     #[inline]
     fn next(self, empty_ns: u64, now_ns: u64) -> Option<u64> {
         let start_ns = empty_ns.max(now_ns);
@@ -106,10 +105,10 @@ impl Gcra {
     }
 }
 
-/// Who gets a response.
+/// The key under which a response is charged to the source budget.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum BudgetKey {
-    /// Whoever put this source address on a packet.
+    /// An unproven source address, which may be spoofed.
     Unproven(IpAddr),
     /// A source that has proven to receive there, by a nonce or by TCP's handshake.
     Proven(SocketAddr),
@@ -125,7 +124,7 @@ impl Budgets {
         Self { shared }
     }
 
-    /// Charges one response to the party's budget. False if it is spent.
+    /// Charges one response to a source's budget. False if it is spent.
     pub(crate) fn take_source(&self, now: Instant, budget_key: BudgetKey) -> bool {
         self.shared.budgets().sources.take(self.nanos(now), budget_key)
     }
@@ -163,7 +162,7 @@ impl SharedBudgets {
     }
 }
 
-/// One budget for all.
+/// A single budget for all sources together.
 struct Bucket {
     gcra: Gcra,
     empty_ns: AtomicU64,

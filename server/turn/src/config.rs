@@ -1,4 +1,4 @@
-//! The configuration that a server starts with, and why it may be refused.
+//! The configuration of a server, and its validation errors.
 
 use std::net::SocketAddr;
 
@@ -19,7 +19,7 @@ pub const MAX_SOURCE_SLOTS: u32 = 1 << 24;
 /// Two ports on two addresses of two families, each with and without TLS.
 pub const MAX_STREAM_LISTENERS: usize = 16;
 
-/// Which listener: an index into [`Config::listeners`], and beyond them into [`Config::streams`].
+/// Identifies a listener: an index into [`Config::listeners`], and beyond them into [`Config::streams`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ListenerId(pub u8);
 
@@ -39,16 +39,16 @@ pub enum ListenerRole {
 /// A UDP socket of the shell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Listener {
-    /// Its index in [`Config::listeners`].
+    /// The listener's index in [`Config::listeners`].
     pub id: ListenerId,
-    /// Its address and port among the four.
+    /// The listener's role among the four of RFC 5780.
     pub role: ListenerRole,
-    /// Its address as clients see it. Behind a cloud's 1:1 NAT that is not the bound one. With an unspecified address the
+    /// The address as clients see it. Behind a cloud's 1:1 NAT that is not the bound one. With an unspecified address the
     /// listener is at each address of the machine, and clients are not told any.
     pub addr: SocketAddr,
 }
 
-/// What carries the messages between a client and a listener.
+/// The transport between a client and a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Transport {
     /// Datagrams.
@@ -74,11 +74,11 @@ impl Transport {
 /// A listening TCP socket of the shell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamListener {
-    /// Its index in [`Config::streams`], counted on from the number of [`Config::listeners`].
+    /// The listener's index in [`Config::streams`], counted on from the number of [`Config::listeners`].
     pub id: ListenerId,
     /// TCP or TLS.
     pub transport: Transport,
-    /// Its address as clients see it.
+    /// The address as clients see it.
     pub addr: SocketAddr,
 }
 
@@ -110,7 +110,7 @@ impl Default for Limits {
     }
 }
 
-/// What [`crate::StunServer::new`] takes.
+/// The configuration for [`crate::StunServer::new`].
 #[derive(Debug, Clone)]
 pub struct Config {
     /// The UDP listeners, each at the index that its id says.
@@ -143,9 +143,9 @@ pub enum ConfigError {
     /// A listener's id is not its index.
     #[error("the listener at index {index} has the id {id}")]
     ListenerId {
-        /// Its index.
+        /// The listener's index.
         index: usize,
-        /// Its id.
+        /// The listener's id.
         id: u8,
     },
     /// A listener has port 0.

@@ -1,4 +1,4 @@
-//! What happened, as plain numbers that only grow. The shell turns them into metrics.
+//! The server's counters: plain numbers that only grow. The shell turns them into metrics.
 
 use crate::auth::LoginFault;
 use crate::message::{ALLOCATE, CHANNEL_BIND, CREATE_PERMISSION, REFRESH};
@@ -10,19 +10,19 @@ use crate::relay::{ExceededRate, Quota};
 pub struct Counters {
     /// Datagrams given to the server.
     pub datagrams_in: u64,
-    /// Their bytes.
+    /// Bytes of the received datagrams.
     pub bytes_in: u64,
-    /// Datagrams the server had sent.
+    /// Datagrams that the server sent.
     pub datagrams_out: u64,
-    /// Their bytes.
+    /// Bytes of the sent datagrams.
     pub bytes_out: u64,
     /// Success responses to Binding requests.
     pub binding: BindingCounters,
     /// Error responses by code.
     pub errors: ErrorCounters,
-    /// The same by the request's method.
+    /// Error responses by the request's method.
     pub errors_by_method: MethodErrors,
-    /// Requests with bad credentials that were not those of a node, by what was wrong.
+    /// Requests with bad credentials, except those of nodes, by reason.
     pub failed_logins: LoginCounters,
     /// Datagrams that got no response, by reason.
     pub dropped: DropCounters,
@@ -36,13 +36,13 @@ pub struct Counters {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BindingCounters {
-    /// To requests without credentials.
+    /// Responses to requests without credentials.
     pub anonymous: u64,
-    /// To requests whose credentials were good.
+    /// Responses to requests with valid credentials.
     pub authenticated: u64,
-    /// Of both: sent from another listener or to another port (RFC 5780).
+    /// Responses of either kind sent from another listener or to another port (RFC 5780).
     pub redirected: u64,
-    /// Of both: sent without the addresses of RFC 5780 because the budget was spent.
+    /// Responses of either kind sent without the addresses of RFC 5780 because the budget was spent.
     pub trimmed: u64,
 }
 
@@ -78,17 +78,17 @@ pub struct ErrorCounters {
     pub insufficient_capacity: u64,
 }
 
-/// Requests with bad credentials, by what was wrong.
+/// Requests with bad credentials, by reason.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LoginCounters {
-    /// For another realm.
+    /// Credentials for another realm.
     pub realm: u64,
-    /// Expired.
+    /// Expired credentials.
     pub expired: u64,
-    /// Of nobody.
+    /// Unknown users.
     pub unknown_user: u64,
-    /// With a password that does not belong to the username.
+    /// Wrong passwords.
     pub password: u64,
 }
 
@@ -173,7 +173,7 @@ impl ErrorCounters {
     }
 }
 
-/// Success responses of TURN, and what was relayed.
+/// Success responses of TURN, and relayed traffic.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RelayCounters {
@@ -191,11 +191,11 @@ pub struct RelayCounters {
     pub to_peer: Traffic,
     /// From peers to clients.
     pub to_client: Traffic,
-    /// Of both: between two clients of this server, without leaving it. Counted at the receiver's shard.
+    /// The part of both directions that went between two clients of this server without leaving it. Counted at the receiver's shard.
     pub inside: Traffic,
     /// ICMP messages that were passed on to clients.
     pub icmp: u64,
-    /// What was not relayed, by reason.
+    /// Datagrams that were not relayed, by reason.
     pub dropped: RelayDropCounters,
     /// Requests that were refused because a quota is used up.
     pub refused: QuotaCounters,
@@ -235,12 +235,12 @@ impl QuotaCounters {
     }
 }
 
-/// What was relayed in one direction, without headers.
+/// Relayed traffic in one direction, without headers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Datagrams.
     pub packets: u64,
-    /// Their bytes.
+    /// Payload bytes.
     pub bytes: u64,
 }
 

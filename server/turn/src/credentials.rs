@@ -3,9 +3,9 @@
 //! only a timestamp names nobody, and what it allocates is counted by address alone. As with coturn, the user can also come
 //! first, if it is not only digits: `<user>:<unix seconds of expiry>`.
 //!
-//! Whoever has a secret can mint and check such credentials, so the server stores nothing about these users; the users
-//! that it does store are in [`crate::users`]. Secrets are replaced with an overlap: new credentials are minted with the
-//! first of [`Secrets`], and credentials of the others are accepted until their secret is dropped from the list.
+//! Any holder of a secret can mint and check such credentials, so the server stores nothing about these users; the users that it
+//! does store are in [`crate::users`]. Secrets are replaced with an overlap: new credentials are minted with the first of
+//! [`Secrets`], and credentials of the others are accepted until their secret is dropped from the list.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,8 +73,7 @@ impl Secret {
         self.id
     }
 
-    /// The prepared HMAC, for other uses than a password. What it is applied to must have no digit at its start, and none
-    /// after its first colon.
+    /// The prepared HMAC, for other uses than a password. Its input must have no digit at its start, and none after its first colon.
     pub(crate) fn mac(&self) -> Hmac<Sha1> {
         self.mac.clone()
     }
@@ -146,12 +145,12 @@ pub(crate) fn key_for(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeLimited<'a> {
     expires_unix_s: u64,
-    /// Whom it names: what is on the other side of the first colon. Credentials with another expiry are the same user's.
+    /// The user in `expiry:user` or `user:expiry`. Credentials that differ only in the expiry belong to the same user.
     pub(crate) user: Option<&'a str>,
 }
 
 impl<'a> TimeLimited<'a> {
-    /// Nothing if the username has no expiry before or after its first colon.
+    /// `None` if the username has no expiry before or after its first colon.
     pub(crate) fn parse(username: &'a str) -> Option<Self> {
         // `parse` alone would accept a leading plus sign, and so a second notation of the same user.
         let is_number = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
@@ -163,7 +162,7 @@ impl<'a> TimeLimited<'a> {
         Some(Self { expires_unix_s, user: Some(user).filter(|user| !user.is_empty()) })
     }
 
-    /// For how long it has been expired at this time; nothing if it is valid.
+    /// For how long the username has been expired at `unix_s`; `None` if it is valid.
     pub(crate) fn expired_for(self, unix_s: u64) -> Option<Duration> {
         unix_s.checked_sub(self.expires_unix_s).map(Duration::from_secs)
     }
@@ -174,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_is_what_other_implementations_compute() {
+    fn password_matches_other_implementations() {
         // Made with: printf %s 1700000000:alice | openssl dgst -sha1 -hmac 'north wind and sun' -binary | base64
         let secret = Secret::new(b"north wind and sun").unwrap();
         let (username, password) = mint(&secret, "alice", 1_700_000_000);
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_long_and_few_and_silent() {
+    fn secrets_are_validated_and_hidden_from_debug() {
         assert_eq!(Secret::new(&[7; 15]).unwrap_err(), SecretError::TooShort);
         let secret = Secret::new(&[7; 16]).unwrap();
         let [same, other] = [[7; 16], [8; 16]].map(|bytes| Secret::new(&bytes).unwrap());

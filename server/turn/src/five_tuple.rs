@@ -8,8 +8,8 @@ use crate::config::ListenerId;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FiveTuple {
     pub(crate) listener: ListenerId,
-    /// The server's address that the client sends to, if the listener is bound to all addresses of the machine. What
-    /// goes to the client has to come from there: a NAT lets nothing else pass.
+    /// The server's address that the client sends to, if the listener is bound to all addresses of the machine. Datagrams to the
+    /// client have to come from there: a NAT lets nothing else pass.
     pub(crate) local: Option<IpAddr>,
     /// The client's address and port, as the socket reports them.
     pub(crate) client: SocketAddr,

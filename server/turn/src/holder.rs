@@ -1,4 +1,4 @@
-//! Whether an allocation is a node's or an operator's user's.
+//! The holder of an allocation: a node, or a user of the operator's.
 //!
 //! The user of a node's credentials, which are minted for its welcome, is `node:<presence>`. Credentials for others are
 //! never minted for a user that begins like this ([`is_node_user`]), so neither can pass for the other.
@@ -7,20 +7,20 @@ use meetpoint_proto::PresenceId;
 
 use crate::credentials::TimeLimited;
 
-/// What the user of a node's credentials begins with. A presence has no colon.
+/// The prefix of the user in a node's credentials. A presence has no colon.
 const NODE_PREFIX: &str = "node:";
 
-/// Who has an allocation. It decides to whom it may relay inside the server.
+/// The holder of an allocation, which decides to whom it may relay inside the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Holder {
     /// A node, known by its presence.
     Node(PresenceId),
-    /// Somebody with credentials of the operator's.
+    /// A client with credentials from the operator.
     Other,
 }
 
 impl Holder {
-    /// The holder that a user is; nothing for a user that begins like a node's and names no presence.
+    /// The holder for a user; `None` for a user that has the node prefix but names no presence.
     pub(crate) fn of(user: &str) -> Option<Self> {
         match user.strip_prefix(NODE_PREFIX) {
             Some(presence) => presence.parse().ok().map(Self::Node),
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_nodes_user_is_a_node() {
+    fn only_users_with_a_valid_node_prefix_are_nodes() {
         let presence = PresenceId::from_bytes([7; 16]);
         let check = |user: &str, holder: Option<Holder>, is_reserved: bool| {
             assert_eq!((Holder::of(user), is_node_user(user)), (holder, is_reserved), "{user}");

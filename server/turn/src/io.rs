@@ -1,4 +1,4 @@
-//! What the shell tells the server, and what the server has the shell do.
+//! The inputs and outputs of the server.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -15,17 +15,17 @@ use crate::users::Users;
 #[cfg(doc)]
 use crate::{Relay, StunServer};
 
-/// What the shell tells the server.
+/// An event that the shell reports to the server.
 #[derive(Debug)]
 pub enum Input<'a> {
     /// A datagram arrived, or a frame of a stream ([`crate::frame`]). [`StunServer::datagram`] takes the same without
     /// copying what is relayed.
     Datagram {
-        /// Where it arrived.
+        /// The listener that received it.
         listener: ListenerId,
-        /// To which of the machine's addresses it was sent, if the listener is bound to all of them.
+        /// The local address that it was sent to, if the listener is bound to all addresses of the machine.
         local: Option<IpAddr>,
-        /// Its source, as the socket reports it; for a stream its remote address.
+        /// The source, as the socket reports it; for a stream its remote address.
         source: SocketAddr,
         /// The whole datagram.
         payload: &'a [u8],
@@ -40,7 +40,7 @@ pub enum Input<'a> {
     DialBack {
         /// The target.
         to: SocketAddr,
-        /// What the probe carries.
+        /// The nonce that the probe carries.
         nonce: [u8; 16],
     },
     /// These secrets are accepted from now on. Allocations that were made with a secret that is gone are not refreshed
@@ -50,21 +50,21 @@ pub enum Input<'a> {
     Users(Users),
     /// A datagram arrived at a relay socket. [`StunServer::relayed`] takes the same without copying.
     Relayed {
-        /// Which socket.
+        /// The relay socket.
         at: RelayId,
-        /// Its source, as the socket reports it.
+        /// The source, as the socket reports it.
         peer: SocketAddr,
         /// The whole datagram.
         payload: &'a [u8],
     },
     /// A socket of [`Output::OpenRelay`] is open.
     RelayOpened {
-        /// Which socket.
+        /// The relay socket.
         id: RelayId,
     },
     /// A socket of [`Output::OpenRelay`] could not be opened.
     RelayFailed {
-        /// Which socket.
+        /// The relay socket.
         id: RelayId,
         /// Another program has the port, so that another port is worth trying.
         is_port_taken: bool,
@@ -73,7 +73,7 @@ pub enum Input<'a> {
     EndAllocation(AllocationId),
     /// An ICMP message says that a datagram sent from a relay socket did not arrive (RFC 8656, section 11.5).
     Icmp {
-        /// Which socket.
+        /// The relay socket.
         at: RelayId,
         /// Where the datagram went, with port 0 if the shell does not know it.
         peer: SocketAddr,
@@ -102,39 +102,39 @@ pub enum Input<'a> {
     /// A connection of a stream listener has ended. Its allocation ends too, since nobody else can have its 5-tuple
     /// (RFC 8656, section 6).
     Disconnected {
-        /// Where the connection arrived.
+        /// The listener that accepted the connection.
         listener: ListenerId,
-        /// Its remote address.
+        /// The connection's remote address.
         source: SocketAddr,
     },
     /// Relay by this policy from now on. Each shard has to be told.
     Policy(Box<RelayPolicy>),
     /// The server's addresses have changed. Existing allocations keep their relayed addresses.
     Addresses(Box<Addresses>),
-    /// What another shard sent by [`Output::ToShard`].
+    /// A message that another shard sent by [`Output::ToShard`].
     FromShard(ShardMessage),
 }
 
-/// What the server has the shell do. The shell has done it when it asks for the next output.
+/// An effect for the shell to carry out. The shell must finish it before it polls for the next output.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Output {
     /// Send a datagram, or write to the stream that `to` has with this listener.
     Transmit {
-        /// From which listener.
+        /// The listener to send from.
         listener: ListenerId,
-        /// From which of the machine's addresses, if the listener is bound to all of them.
+        /// The local address to send from, if the listener is bound to all addresses of the machine.
         local: Option<IpAddr>,
-        /// To whom.
+        /// The destination.
         to: SocketAddr,
         /// The whole datagram.
         payload: Payload,
     },
-    /// Send a dial-back from the address of this listener, and from a port that has not sent anything before: a NAT may remember that its
-    /// node has spoken with the listener's own port, even the node of before a restart.
+    /// Send a dial-back from the address of this listener, and from a port that has not sent anything before: a NAT may remember
+    /// that its node has spoken with the listener's own port, even from before a restart of the node.
     Probe {
-        /// Whose address.
+        /// The listener whose IP address to send from.
         from: ListenerId,
-        /// To whom.
+        /// The destination.
         to: SocketAddr,
         /// The whole datagram.
         payload: Payload,
@@ -146,14 +146,14 @@ pub enum Output {
         username: String,
         /// The source. An IPv4-mapped address is given as IPv4.
         source: SocketAddr,
-        /// Where the request arrived.
+        /// The listener that received it.
         listener: ListenerId,
     },
     /// A node was granted an allocation.
     Allocated {
         /// The node's presence.
         presence: PresenceId,
-        /// Its relayed addresses, IPv4 first.
+        /// The allocation's relayed addresses, IPv4 first.
         relayed: [Option<SocketAddr>; 2],
     },
     /// There is no alternate address of the target's family to probe it from.
@@ -166,30 +166,30 @@ pub enum Output {
     /// Send a datagram from a relay socket. A shell that calls [`StunServer::datagram`] gets [`Relay::ToPeer`] instead,
     /// which is not copied.
     TransmitRelayed {
-        /// From which socket.
+        /// The relay socket to send from.
         from: RelayId,
-        /// To whom.
+        /// The destination.
         to: SocketAddr,
         /// The whole datagram.
         payload: Payload,
-        /// It must not be fragmented.
+        /// The datagram must not be fragmented.
         dont_fragment: bool,
     },
     /// Open a UDP socket on exactly this address, and report [`Input::RelayOpened`] or [`Input::RelayFailed`].
     OpenRelay {
-        /// The socket's name from now on.
+        /// The socket's id from now on.
         id: RelayId,
-        /// Its address.
+        /// The address to bind.
         bind: SocketAddr,
     },
     /// Close a relay socket, or do not open it any more.
     CloseRelay {
-        /// Which socket.
+        /// The relay socket.
         id: RelayId,
     },
     /// Give this message to another shard as [`Input::FromShard`]. It may be lost.
     ToShard {
-        /// Which shard.
+        /// The receiving shard.
         shard: ShardId,
         /// The message.
         message: ShardMessage,
@@ -197,9 +197,9 @@ pub enum Output {
     /// Give a relay socket to another shard, with this message for its [`StunServer::adopt`]. The id is free again. If
     /// the other shard cannot take it, close the socket and drop the message.
     HandOver {
-        /// Which socket.
+        /// The relay socket.
         id: RelayId,
-        /// To which shard.
+        /// The receiving shard.
         shard: ShardId,
         /// The message.
         message: ShardMessage,

@@ -8,29 +8,29 @@
 //! 1. It gives each datagram, and about every second the wall time, to [`StunServer::handle`].
 //! 2. It calls [`StunServer::handle_timeout`] at the time that [`StunServer::poll_timeout`] names.
 //! 3. After either call it takes outputs from [`StunServer::poll_output`] until there are none, and carries them out.
-//! 4. It reads [`StunServer::counters`] and [`StunServer::allocations`] when somebody wants to know.
+//! 4. It reads [`StunServer::counters`] and [`StunServer::allocations`] for metrics and the operator.
 //!
 //! A connection of a [`StreamListener`] is cut into frames ([`frame`]). Each frame is given like a datagram, a response
 //! is written to the connection, and its end is reported by [`Input::Disconnected`].
 //!
-//! If the server relays ([`Config::relay`]), the shell also opens a UDP socket for each [`Output::OpenRelay`] and gives
-//! what arrives there. For relayed packets there are [`StunServer::datagram`] and [`StunServer::relayed`], which return a
-//! [`Relay`] that borrows the packet; the two inputs of the same names copy it.
+//! If the server relays ([`Config::relay`]), the shell also opens a UDP socket for each [`Output::OpenRelay`] and passes on the
+//! datagrams that arrive there. For relayed packets there are [`StunServer::datagram`] and [`StunServer::relayed`], which return
+//! a [`Relay`] that borrows the packet; the two inputs of the same names copy it.
 //!
 //! So a simulator runs the same server in virtual time, and one seed always gives the same run.
 //!
 //! # How a datagram is handled
 //!
-//! ChannelData is recognised by its first byte and relayed. Everything else is parsed by [`message`] without copying.
-//! What is neither a request nor a Send indication is dropped without a response and counted (RFC 8489, section 6.3).
-//! Then `response` finds out who sent the request:
+//! ChannelData is recognised by its first byte and relayed. Everything else is parsed by [`message`] without copying. A message
+//! that is neither a request nor a Send indication is dropped without a response and counted (RFC 8489, section 6.3). Then
+//! `response` finds out who sent the request:
 //!
 //! * A Binding request without username and integrity is **anonymous** and gets a plain response.
-//! * All others need the long-term credential mechanism (`auth`), which checks the nonce, the budget and the credentials,
-//!   in this order. The nonce (`nonce`) is a MAC over the source's address and port, so the server stores nothing about
-//!   whom it challenged, and a valid nonce proves that its sender receives at its source address. A response has the
-//!   same integrity protection as its request. An authenticated Binding is reported as [`Output::Observed`]: by that the
-//!   broker learns to which addresses nodes may punch.
+//! * All others need the long-term credential mechanism (`auth`), which checks the nonce, the budget and the credentials, in this
+//!   order. The nonce (`nonce`) is a MAC over the source's address and port, so the server stores nothing about the clients it
+//!   challenged, and a valid nonce proves that its sender receives at its source address. A response has the same integrity
+//!   protection as its request. An authenticated Binding is reported as [`Output::Observed`]: by that the broker learns to which
+//!   addresses nodes may punch.
 //!
 //! `binding` may respond from another listener or to another port (RFC 5780; `listeners` knows which). `relay` grants
 //! allocations, permissions and channels (RFC 8656). Every response is paid from a [`budget`]. Probes that show whether
@@ -38,10 +38,10 @@
 //!
 //! # Several cores
 //!
-//! A server can have several shards, each a [`StunServer`] of its own for the clients that the kernel gives it. What
-//! they share is in [`Shared`]: budgets, quotas, and which shard has which relay port. A packet from a client of one
-//! shard to a client of another is handed over by [`Relay::ToShard`]; whatever else a shard has to tell another is an
-//! [`Output::ToShard`] or an [`Output::HandOver`].
+//! A server can have several shards, each a [`StunServer`] of its own for the clients that the kernel gives it. Their shared
+//! state is in [`Shared`]: budgets, quotas, and which shard has which relay port. A packet from a client of one shard to a client
+//! of another is handed over by [`Relay::ToShard`]; whatever else a shard has to tell another is an [`Output::ToShard`] or an
+//! [`Output::HandOver`].
 //!
 //! # Invariants
 //!

@@ -19,7 +19,7 @@ const CHANGE_IP: u8 = 0x04;
 /// The "change port" flag (RFC 5780, section 7.2).
 const CHANGE_PORT: u8 = 0x02;
 
-/// From where a client wants its response.
+/// The flags of CHANGE-REQUEST: from where a client wants its response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Change {
     pub(crate) ip: bool,
@@ -30,14 +30,14 @@ impl Change {
     pub(crate) const BOTH: Self = Self { ip: true, port: true };
     pub(crate) const IP: Self = Self { ip: true, port: false };
 
-    /// Reads CHANGE-REQUEST; nothing if its length is wrong.
+    /// Reads CHANGE-REQUEST; `None` if its length is wrong.
     pub(crate) fn from_attribute(value: &[u8]) -> Option<Self> {
         let [_, _, _, flags] = value else { return None };
         Some(Self { ip: flags & CHANGE_IP != 0, port: flags & CHANGE_PORT != 0 })
     }
 }
 
-/// Reads RESPONSE-PORT (RFC 5780, section 7.5); nothing if its length is wrong or the port is 0.
+/// Reads RESPONSE-PORT (RFC 5780, section 7.5); `None` if its length is wrong or the port is 0.
 pub(crate) fn response_port(value: &[u8]) -> Option<u16> {
     // Two bytes of padding follow the port. Some clients count them in the attribute's length, some do not.
     let ([high, low] | [high, low, _, _]) = value else {
@@ -52,7 +52,7 @@ pub(crate) struct ListenerInfo {
     pub(crate) id: ListenerId,
     pub(crate) transport: Transport,
     pub(crate) addr: SocketAddr,
-    /// Which of the two addresses and ports it has, if it is for datagrams.
+    /// The listener's role in RFC 5780, if it is for datagrams.
     role: Option<ListenerRole>,
 }
 

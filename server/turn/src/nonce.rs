@@ -1,7 +1,7 @@
 //! Nonces that the server need not store: a MAC over the source's address and port and the current epoch.
 //!
-//! So a flood of requests with spoofed sources takes no memory. And a valid nonce proves that whoever sends it receives
-//! at its source address, on which the broker relies when it lets other nodes send there.
+//! So a flood of requests with spoofed sources takes no memory. And a valid nonce proves that its sender receives at its source
+//! address, on which the broker relies when it lets other nodes send there.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -25,7 +25,7 @@ const COOKIE_LEN: usize = 13;
 pub(crate) enum Features {
     /// "Password algorithms", the leftmost bit.
     PasswordAlgorithms = 0x80,
-    /// And "username anonymity", the next one.
+    /// "Password algorithms" and "username anonymity", the next bit.
     UsernameAnonymity = 0xC0,
 }
 
@@ -41,7 +41,7 @@ impl Features {
     }
 }
 
-/// 63 bits of the MAC, and one that says which of two epochs it was. They cannot be guessed online, since each guess is a
+/// 63 bits of the MAC, and one that says which of two epochs it was. The bits cannot be guessed online, since each guess is a
 /// packet and each epoch has another value. And they keep a challenge within three times the shortest Allocate.
 pub(crate) const MAC_LEN: usize = 8;
 /// Base64 without padding of [`MAC_LEN`] bytes.
@@ -107,7 +107,7 @@ impl NonceKey {
 pub(crate) struct ParsedNonce {
     pub(crate) features: Features,
     pub(crate) mac: [u8; MAC_LEN],
-    /// The current one, or the one before.
+    /// The current epoch, or the one before.
     pub(crate) epoch: u64,
 }
 
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cookie_says_the_features() {
+    fn cookie_encodes_the_features() {
         for features in Features::ALL {
             let cookie = features.cookie();
             assert_eq!(&cookie[..9], b"obMatJos2");
@@ -160,7 +160,7 @@ mod tests {
 
     /// Neither feature can be added to a nonce or taken from it.
     #[test]
-    fn the_features_are_covered() {
+    fn mac_covers_the_features() {
         let key = NonceKey::new(&[1; 32]);
         let source = Origin { source: "20.0.0.1:4000".parse().unwrap(), is_stream: false };
         for (ours, other) in [(Features::ALL[0], Features::ALL[1]), (Features::ALL[1], Features::ALL[0])] {

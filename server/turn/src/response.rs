@@ -1,5 +1,4 @@
-//! What the responses to all methods have in common: who sent the request, whether the credentials are good, which
-//! budget pays, and how errors are written.
+//! The steps that the responses to all methods share: identifying the sender, checking credentials, charging budgets, and writing errors.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -46,8 +45,8 @@ impl<'a> Request<'a> {
         Self { now, listener, tuple, source, message, is_exempt }
     }
 
-    /// Whose budget pays for the response if the request has no valid nonce. TCP's handshake has proven the source of
-    /// what arrives on a stream.
+    /// The budget that pays for the response if the request has no valid nonce. TCP's handshake has proven the source of a
+    /// request on a stream.
     pub(crate) fn payer_without_nonce(&self) -> BudgetKey {
         if self.listener.transport.is_stream() {
             BudgetKey::Proven(self.source)
@@ -56,7 +55,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// For whom the request's nonce has to be valid.
+    /// The origin for which the request's nonce has to be valid.
     pub(crate) fn origin(&self) -> Origin {
         Origin { source: self.source, is_stream: self.listener.transport.is_stream() }
     }
@@ -127,8 +126,8 @@ impl StunServer {
     /// Checks nonce, budget and credentials of a request, and returns its credentials. If something is wrong, an error
     /// response has been sent, or the request was dropped.
     ///
-    /// Credentials that have expired are good only for what concerns an existing allocation. Whether they are good for a
-    /// Refresh depends on the allocation, and is decided in [`crate::relay`].
+    /// Credentials that have expired are good only for requests about an existing allocation. Whether they are good for a Refresh
+    /// depends on the allocation, and is decided in [`crate::relay`].
     pub(crate) fn authenticated<'a>(&mut self, request: &Request<'a>) -> Option<Login<'a>> {
         let message = &request.message;
         let Some(unix_s) = self.unix_s(request.now) else {
@@ -197,11 +196,11 @@ impl StunServer {
 /// The last request whose credentials were bad, for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailedLogin {
-    /// What is wrong.
+    /// Why the credentials were rejected.
     pub fault: LoginFault,
-    /// The username, as the client has it; nothing if it has sent only a hash.
+    /// The username as the client sent it; empty if it sent only a hash.
     pub username: String,
-    /// Where it came from.
+    /// The source of the request.
     pub source: SocketAddr,
 }
 

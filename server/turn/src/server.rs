@@ -1,5 +1,5 @@
-//! The server itself: its four verbs, its clock and its output queue. Responses are written in [`crate::binding`] and
-//! [`crate::relay`].
+//! The server itself: its input and output functions, its clock and its output queue. Responses are written in [`crate::binding`]
+//! and [`crate::relay`].
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -41,7 +41,7 @@ struct WallClock {
     unix_ms: u64,
 }
 
-/// The STUN server. See the [crate's documentation](crate).
+/// The STUN and TURN server as a pure state machine. The [crate's documentation](crate) describes how to drive it.
 pub struct StunServer {
     pub(crate) listeners: Listeners,
     pub(crate) auth: Authenticator,
@@ -49,7 +49,7 @@ pub struct StunServer {
     pub(crate) counters: Counters,
     pub(crate) last_refusal: Option<QuotaRefusal>,
     pub(crate) last_failed_login: Option<FailedLogin>,
-    /// What it relays, if it does.
+    /// The allocations, if the server relays.
     pub(crate) relay: Option<AllocationTable>,
     pub(crate) random: ChaCha20Rng,
     dial_backs: DialBacks,
@@ -91,7 +91,7 @@ impl StunServer {
         })
     }
 
-    /// Takes an input. What follows from it waits at [`Self::poll_output`].
+    /// Handles an input. Its effects are queued for [`Self::poll_output`].
     pub fn handle(&mut self, now: Instant, input: Input<'_>) {
         match input {
             Input::Datagram { listener, local, source, payload } => {
@@ -147,7 +147,7 @@ impl StunServer {
         }
     }
 
-    /// Does what is due. To be called at the time of [`Self::poll_timeout`]; a call that is early or late does no harm.
+    /// Handles the timers that are due. To be called at the time of [`Self::poll_timeout`]; a call that is early or late does no harm.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.handle_relay_timeout(now);
         while self.outputs.len() < MAX_OUTPUTS {
@@ -158,7 +158,7 @@ impl StunServer {
         }
     }
 
-    /// Ends what has expired, and goes on opening sockets for allocations that wait for one.
+    /// Ends expired allocations, permissions and channels, and continues to open sockets for allocations that wait for one.
     fn handle_relay_timeout(&mut self, now: Instant) {
         for _ in 0..MAX_TIMEOUTS_AT_ONCE {
             let due = self.relay.as_mut().and_then(|relay| relay.handle_timeout(now));
@@ -181,7 +181,7 @@ impl StunServer {
         [self.dial_backs.poll_timeout(), relay].into_iter().flatten().min()
     }
 
-    /// The next thing to do, oldest first. To be called until there is none.
+    /// The next output, oldest first. Call it until it returns `None`.
     pub fn poll_output(&mut self) -> Option<Output> {
         // Sockets first: a client sends to its relayed address as soon as it knows it.
         let order = self.relay.as_mut().and_then(AllocationTable::poll_socket_order);
@@ -205,7 +205,7 @@ impl StunServer {
         self.relay.as_ref().map_or(0, AllocationTable::introduced_pairs)
     }
 
-    /// What happened so far.
+    /// The counters since the start.
     #[must_use]
     pub fn counters(&self) -> &Counters {
         &self.counters
@@ -223,11 +223,11 @@ impl StunServer {
         self.last_failed_login.as_ref()
     }
 
-    /// Takes a datagram that arrived at a listener, like [`Input::Datagram`]. What is to be relayed is returned, and the
-    /// caller sends it: so it is neither copied nor allocated here.
+    /// Takes a datagram that arrived at a listener, like [`Input::Datagram`]. A packet to relay is returned, and the caller sends
+    /// it: so it is neither copied nor allocated here.
     ///
-    /// Whatever is not a request to this server is dropped without a response (RFC 8489, section 6.3), and so are
-    /// requests with a method that it does not have.
+    /// A datagram that is not a request to this server is dropped without a response (RFC 8489, section 6.3), and so are requests
+    /// with a method that it does not have.
     #[must_use = "what is to be relayed is sent by the caller"]
     pub fn datagram<'a>(
         &mut self,
@@ -276,7 +276,7 @@ impl StunServer {
         }
     }
 
-    /// Copies what is to be relayed into the output queue.
+    /// Copies a packet to relay into the output queue.
     pub(crate) fn push_relay(&mut self, relay: &Relay<'_>) {
         let mut copy = Payload::new();
         match relay {

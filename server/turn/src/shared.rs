@@ -1,9 +1,9 @@
-//! What the shards of one server have in common.
+//! The state that the shards of one server share.
 //!
-//! A server that uses several cores has one [`StunServer`](crate::StunServer) for each, and the kernel spreads the clients
-//! over them by a hash of their address and port. A client always reaches the same shard. But an attacker who spoofs source
-//! addresses and ports chooses to which shards his packets go. So everything that a source, a user or all together may
-//! have is counted here, over all shards:
+//! A server that uses several cores has one [`StunServer`](crate::StunServer) for each, and the kernel spreads the clients over
+//! them by a hash of their address and port. A client always reaches the same shard. But an attacker who spoofs source addresses
+//! and ports chooses which shards the packets reach. So everything that a source, a user or all together may have is counted
+//! here, over all shards:
 //!
 //! * responses: the table of sources and the two common budgets ([`crate::budget`]);
 //! * allocations, permissions, channels and bytes per second ([`crate::RelayLimits`]);
@@ -33,7 +33,7 @@ pub const MAX_SHARDS: u8 = 254;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u8);
 
-/// What all shards of a server share. Clones share the same.
+/// A handle to the state that all shards of a server share. Clones refer to the same state.
 #[derive(Clone)]
 pub struct Shared(Arc<Inner>);
 
@@ -70,8 +70,8 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Shared {
-    /// Prepares what `shards` shards with this configuration share. Each shard has random numbers of its own that come from
-    /// `seed`. `epoch` must not be later than any `now` that a shard is given.
+    /// Creates the shared state for `shards` shards with this configuration. Each shard has random numbers of its own that come
+    /// from `seed`. `epoch` must not be later than any `now` that a shard is given.
     ///
     /// # Errors
     /// See [`ConfigError`].
@@ -79,7 +79,7 @@ impl Shared {
         Self::with_epoch(config, seed, OnceLock::from(epoch), shards)
     }
 
-    /// For a server of one shard. Its epoch is the first `now` that it is given.
+    /// The shared state for a server of one shard. Its epoch is the first `now` that it is given.
     pub(crate) fn lone(config: &Config, seed: [u8; 32]) -> Result<Self, ConfigError> {
         Self::with_epoch(config, seed, OnceLock::new(), 1)
     }

@@ -1,8 +1,8 @@
 //! Static users: the server knows their names, and their credentials are valid until they are removed.
 //!
-//! Of a password only the two long-term keys are stored (RFC 8489, section 18.5). They are **password equivalents**: with
-//! them one can sign as the user in this realm, though they do not reveal the password, which the user may have elsewhere
-//! too. Store them as carefully as passwords.
+//! Only the two long-term keys of a password are stored (RFC 8489, section 18.5). They are **password equivalents**: with them
+//! one can sign as the user in this realm, though they do not reveal the password, which the user may have elsewhere too. Store
+//! them as carefully as passwords.
 //!
 //! A static user can be named by USERHASH (section 14.4), because the hash of each name is computed beforehand. The name
 //! of a static user has no colon, so it cannot be mistaken for a time-limited username with a user
@@ -41,7 +41,7 @@ pub enum UserError {
         "a user's name is 1 to {MAX_USER_NAME_LEN} letters, digits and `.`, `_`, `-`, `+`, `@`, and neither `.` nor `..`"
     )]
     Name,
-    /// Two of one name.
+    /// Two users have the same name.
     #[error("two users have one name")]
     Duplicate,
     /// More than [`MAX_USERS`].
@@ -54,7 +54,7 @@ pub enum UserError {
 pub struct LongTermKeys {
     /// `MD5(name ":" realm ":" password)` (RFC 8489, section 18.5.1.1).
     pub md5: [u8; 16],
-    /// The same with SHA-256 (section 18.5.1.2).
+    /// `SHA-256(name ":" realm ":" password)` (section 18.5.1.2).
     pub sha256: [u8; 32],
 }
 
@@ -128,7 +128,7 @@ pub struct Users {
 struct Table {
     /// Sorted by name.
     users: Vec<User>,
-    /// Indices of the same, sorted by hash.
+    /// Indices into `users`, sorted by hash.
     by_hash: Vec<u32>,
 }
 
@@ -150,15 +150,15 @@ impl Users {
         Ok(Self { table: Arc::new(Table { users, by_hash }), announces_hashes: false })
     }
 
-    /// Other users, with USERHASH announced or not as with these.
+    /// Replaces the users, and keeps the setting for announcing USERHASH.
     ///
     /// # Errors
-    /// Those of [`Self::new`].
+    /// As [`Self::new`].
     pub fn with(&self, users: Vec<User>) -> Result<Self, UserError> {
         Ok(Self { announces_hashes: self.announces_hashes, ..Self::new(users)? })
     }
 
-    /// The same users, with "username anonymity" (RFC 8489, section 18.1) announced in each nonce.
+    /// Announces "username anonymity" (RFC 8489, section 18.1) in each nonce.
     ///
     /// A client that knows this feature and sees it announced **must** send USERHASH instead of USERNAME (section 9.2.5),
     /// and the server cannot know the hashes of time-limited usernames. So this is for servers whose clients are all
@@ -168,7 +168,7 @@ impl Users {
         Self { announces_hashes: true, ..self }
     }
 
-    /// All of them, by name.
+    /// All users, sorted by name.
     #[must_use]
     pub fn as_slice(&self) -> &[User] {
         &self.table.users
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_what_other_implementations_compute() {
+    fn keys_match_other_implementations() {
         // Made with: printf %s user:realm:pass | md5sum; printf %s user:realm:pass | sha256sum
         let keys = LongTermKeys::derive("user", "realm", "pass");
         let hex = |bytes: &[u8]| data_encoding::HEXLOWER.encode(bytes);
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn which_names_a_user_may_have() {
+    fn user_names_are_validated() {
         let check = |name: &str, is_good: bool| assert_eq!(user(name).is_ok(), is_good, "{name:?}");
         check("alice", true);
         check("alice.b_c-d+e@example.org", true);

@@ -1,10 +1,10 @@
-//! Times short rounds of a thing and prints the median and the best.
+//! A benchmark harness: times many short rounds, and prints the median and the best.
 
 use std::time::Instant;
 
 /// Rounds and runs in each, when measuring.
 const BENCH_ROUNDS: (usize, u32) = (301, 2_000);
-/// The same when only shown to work, as `cargo test --all-targets` does.
+/// Rounds and runs when the benchmark only has to work, as under `cargo test --all-targets`.
 const SMOKE_TEST_ROUNDS: (usize, u32) = (1, 10);
 
 /// Rounds, and runs in each.
@@ -12,7 +12,7 @@ pub(crate) fn extent() -> (usize, u32) {
     if std::env::args().any(|arg| arg == "--bench") { BENCH_ROUNDS } else { SMOKE_TEST_ROUNDS }
 }
 
-/// True if the arguments do not leave this one out.
+/// True if the command line's filter selects this benchmark.
 pub(crate) fn is_wanted(name: &str) -> bool {
     std::env::args().skip(1).all(|arg| arg.starts_with("--") || name.contains(&arg))
 }

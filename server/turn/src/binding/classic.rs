@@ -25,13 +25,13 @@ const SOURCE_ADDRESS: u16 = 0x0004;
 const CHANGED_ADDRESS: u16 = 0x0005;
 const COOKIE: std::ops::Range<usize> = 4..8;
 
-/// True if it can be such a request. Its type is 0x0001, and so the first two bits are zero.
+/// True if the payload can be an RFC 3489 Binding request. Its type is 0x0001, so the first two bits are zero.
 pub(crate) fn is_request(payload: &[u8]) -> bool {
     (HEADER_LEN..=MAX_LEN).contains(&payload.len()) && payload.starts_with(&BINDING.to_be_bytes())
 }
 
 impl StunServer {
-    /// Responds, if the rest is as in a request of today.
+    /// Responds to an RFC 3489 request, if it is well-formed apart from the missing cookie.
     pub(crate) fn classic_binding(
         &mut self,
         now: Instant,

@@ -60,7 +60,7 @@ impl StunServer {
         }
     }
 
-    /// Counts a request that a quota does not allow, and remembers whose it was.
+    /// Counts a request that a quota does not allow, and remembers its user and source.
     pub(super) fn refused(&mut self, quota: Quota, user: &str, source: SocketAddr) {
         self.counters.relay.refused.count(quota);
         self.last_refusal = Some(QuotaRefusal { quota, user: user.to_owned(), source });
@@ -93,13 +93,13 @@ impl StunServer {
     }
 }
 
-/// What an Allocate requests.
+/// The ports that an Allocate requests.
 enum Requested {
     NewPorts { wanted: WantedPorts, address_error: Option<(Family, TurnError)> },
     ReservedPort([u8; 8]),
 }
 
-/// Where a reserved port is.
+/// The shard at which a reserved port is: this one or another.
 enum Reserved {
     Here(RelayId),
     AtShard(ShardId),
@@ -165,7 +165,7 @@ impl AllocationTable {
         }
     }
 
-    /// Where the port is that was reserved under a token. If it is at another shard, only that one knows whether it exists.
+    /// Finds the port that was reserved under a token. If it is at another shard, only that shard knows whether it exists.
     fn find_reserved(&self, token: [u8; 8], user: &str) -> Result<Reserved, TurnError> {
         let shard = ShardId(token[0]);
         if shard == self.shard {

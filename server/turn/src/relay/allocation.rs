@@ -1,7 +1,6 @@
 //! One allocation with its permissions and channels.
 //!
-//! What has expired stays in the lists until the table's timer looks at the allocation again. It has no effect, because
-//! each lookup compares the time.
+//! Expired entries stay in the lists until the allocation's timer prunes them. They have no effect, because each lookup compares the time.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -40,10 +39,10 @@ pub(crate) struct Allocation {
     pub(crate) transport: Transport,
     pub(crate) credential: Credential,
     pub(crate) holder: Holder,
-    /// Of the Allocate request, so that a retransmission gets the same response.
+    /// The transaction id of the Allocate request, so that a retransmission gets the same response.
     pub(crate) transaction_id: TransactionId,
     pub(crate) has_fingerprint: bool,
-    /// What it waits for before the Allocate gets its response.
+    /// The pending step, while the Allocate has no response yet.
     pub(crate) opening: Option<Opening>,
     /// By [`Family::index`].
     pub(crate) sockets: [Option<RelayId>; 2],
@@ -55,7 +54,7 @@ pub(crate) struct Allocation {
     pub(crate) expires: Instant,
     /// The lifetime in the response to Allocate.
     pub(crate) lifetime_s: u32,
-    /// When the table looks at it next.
+    /// When the allocation's timer fires next.
     pub(crate) due: Instant,
     pub(crate) to_peer: Traffic,
     pub(crate) to_client: Traffic,
@@ -67,12 +66,12 @@ pub(crate) struct Allocation {
     by_peer: Vec<(SocketAddr, u16)>,
     /// When the bucket of the allocation's own rate is empty.
     empty_ns: u64,
-    /// The same for ICMP messages.
+    /// When the bucket for ICMP messages is empty.
     icmp_empty_ns: u64,
     share: QuotaShare,
 }
 
-/// What an allocation begins with.
+/// The initial values of an allocation.
 pub(crate) struct NewAllocation {
     pub(crate) tuple: FiveTuple,
     pub(crate) transport: Transport,
@@ -85,7 +84,7 @@ pub(crate) struct NewAllocation {
 }
 
 impl Allocation {
-    /// Without sockets yet. If it has none by `expires`, it ends.
+    /// An allocation without sockets. If it has none by `expires`, it ends.
     pub(crate) fn new(new: NewAllocation, share: QuotaShare, expires: Instant) -> Self {
         Self {
             tuple: new.tuple,
@@ -113,7 +112,7 @@ impl Allocation {
         }
     }
 
-    /// Counts it for the quotas of another source, unless that one's are used up.
+    /// Charges the allocation to another source's quotas, unless those are used up.
     pub(crate) fn move_quota(&mut self, source: SocketAddr, limits: &RelayLimits) -> Result<(), Quota> {
         self.share.move_to(source, limits)
     }
@@ -224,15 +223,15 @@ impl Allocation {
         next.is_some()
     }
 
-    /// True if DONT-FRAGMENT has a meaning towards this peer. It has none between two IP versions, nor between two IPv6
-    /// addresses (RFC 8656, sections 13 and 14). What came by a stream had no packet of its own whose flag could be
-    /// copied (section 15).
+    /// True if DONT-FRAGMENT has a meaning towards this peer. It has none between two IP versions, nor between two IPv6 addresses
+    /// (RFC 8656, sections 13 and 14). Data that came by a stream had no packet of its own whose flag could be copied (section
+    /// 15).
     pub(crate) fn obeys_dont_fragment(&self, peer: SocketAddr) -> bool {
         let is_ipv4 = self.tuple.client.ip().to_canonical().is_ipv4() && peer.is_ipv4();
         self.transport.is_stream() || is_ipv4
     }
 
-    /// Removes what has expired.
+    /// Removes expired permissions and channels.
     pub(crate) fn prune(&mut self, now: Instant) {
         self.permissions.retain(|permission| now < permission.expires);
         if self.channels.iter().any(|channel| channel.expires <= now) {

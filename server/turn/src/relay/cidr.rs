@@ -24,7 +24,7 @@ pub enum ParseCidrError {
     /// More bits than the address has.
     #[error("the prefix is longer than the address")]
     TooLong,
-    /// The address has bits behind the prefix. That is a typing error, and ignoring it would allow or deny another block.
+    /// The address has bits behind the prefix. This is a typing error, and ignoring it would allow or deny another block.
     #[error(
         "the address has bits behind its prefix: write the first address of the block, for example 10.0.0.0/8 for 10.0.0.5/8"
     )]
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn which_addresses_are_in_a_block() {
+    fn block_contains_exactly_its_addresses() {
         let check = |cidr: &str, ip: &str, is_in: bool| {
             let cidr: Cidr = cidr.parse().unwrap();
             assert_eq!(cidr.contains(ip.parse().unwrap()), is_in, "{cidr} {ip}");
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn invalid_blocks_are_refused() {
         let check =
             |text: &str, error: ParseCidrError| assert_eq!(text.parse::<Cidr>(), Err(error), "{text}");
         check("", ParseCidrError::Form);

@@ -1,4 +1,4 @@
-//! What the relay is configured with: addresses, ports, rules for peers, and quotas.
+//! The relay's configuration: addresses, ports, rules for peers, and quotas.
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -22,20 +22,20 @@ pub struct RelayIp {
     pub seen: IpAddr,
 }
 
-/// The addresses of a running server, as they are from now on.
+/// New addresses for a running server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Addresses {
-    /// By which clients know the listeners, those for datagrams first, in the order of their ids. Their ports and families
-    /// stay the same.
+    /// The addresses by which clients know the listeners, those for datagrams first, in the order of their ids. Their ports and
+    /// families stay the same.
     pub listeners: Vec<SocketAddr>,
-    /// Of new relayed addresses, IPv4 first. A family that the relay was not set up with has none, whatever this says, and one
-    /// without a new address keeps its own.
+    /// The IP addresses for new allocations, IPv4 first. A family that the relay was not set up with has none, whatever this
+    /// says, and one without a new address keeps its own.
     pub relays: [Option<RelayIp>; 2],
     /// See [`RelayConfig::own_ips`].
     pub own_ips: Vec<IpAddr>,
 }
 
-/// How the relay is set up. How much it gives to whom is in [`RelayLimits`].
+/// The relay's addresses, ports and peer rules. Its quotas are in [`RelayLimits`].
 #[derive(Debug, Clone, Default)]
 pub struct RelayConfig {
     /// The IP address of relayed IPv4 addresses, if there are any.
@@ -47,7 +47,7 @@ pub struct RelayConfig {
     /// Addresses of this machine, as far as the shell knows them. They are not allowed as peers, except where another
     /// client has a relayed address. Those of listeners and relayed addresses need not be repeated here.
     pub own_ips: Vec<IpAddr>,
-    /// Where this machine listens besides [`crate::Config::listeners`]. These are not allowed as peers, even if
+    /// The addresses at which this machine listens besides [`crate::Config::listeners`]. These are not allowed as peers, even if
     /// [`Self::allow`] has their IP address.
     pub own_listeners: Vec<SocketAddr>,
     /// Peers that are allowed although the rules forbid them.
@@ -82,7 +82,7 @@ impl RelayConfig {
     }
 }
 
-/// How much the relay gives to whom, over all shards. None of these is unlimited by default.
+/// The relay's quotas and rates, over all shards. None of them is unlimited by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RelayLimits {
     /// Allocations of one user, who is the part of a username behind its expiry. Usernames without a user are not counted
@@ -154,10 +154,10 @@ impl RelayLimits {
     }
 }
 
-/// What can change while a server relays.
+/// The settings that can change while a server relays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RelayPolicy {
-    /// How much is given to whom.
+    /// The quotas and rates.
     pub limits: RelayLimits,
     /// Peers that are allowed although the rules forbid them.
     pub allow: Vec<Cidr>,

@@ -84,7 +84,7 @@ impl AllocationTable {
         let (Some(peer), Some(payload), true) = (peer, payload, is_understood) else {
             return dropped(&mut counters.dropped.malformed);
         };
-        // The client can ask for it with each peer, and has to be told nothing where it has no meaning.
+        // The client may set DONT-FRAGMENT for any peer; where it has no meaning it is ignored.
         let obeys = |allocation: &Allocation| allocation.obeys_dont_fragment(peer);
         let dont_fragment = dont_fragment && self.slab.get(key).is_some_and(obeys);
         // A permission is for all ports of an address, and this machine has ports that are forbidden.
@@ -170,8 +170,8 @@ impl AllocationTable {
         self.deliver(now, key, peer, None, payload, counters)
     }
 
-    /// Delivers what a peer sent to the client of an allocation. If the peer is a client of this server too, `sender` is
-    /// who has the peer's relayed address.
+    /// Delivers a peer's datagram to the client of an allocation. If the peer is a client of this server too, `sender` is the
+    /// holder of its relayed address.
     fn deliver<'a>(
         &mut self,
         now: Instant,

@@ -15,8 +15,8 @@ use meetpoint_proto::PresenceId;
 
 use crate::holder::Holder;
 
-/// The most introductions that are stored, some 200 bytes each: three for each of the 20,000 nodes that a server can have.
-/// When there are more, the oldest are dropped, and such nodes are introduced again when they ask.
+/// The most introductions stored, some 200 bytes each: three for each of the 20,000 nodes that a server can have. When there are
+/// more, the oldest are dropped, and such nodes are introduced again when they ask.
 pub(crate) const MAX_INTRODUCTIONS: usize = 1 << 16;
 
 /// All introductions.

@@ -4,10 +4,10 @@
 //! or it changes networks, it sends a Refresh with the ticket from the new address, and has its allocation there. Relayed
 //! addresses, permissions and channels stay as they are, so no peer notices.
 //!
-//! A ticket names the allocation, by its shard and its key there, and has 64 random bits that only the response to this
-//! client contained. It moves the allocation once, and the response brings the next ticket. A ticket does not replace
-//! credentials: the request has to be signed by the user who made the allocation, with a nonce that was sent to the new
-//! address. What comes from the old address afterwards is treated like any stranger's.
+//! A ticket names the allocation, by its shard and its key there, and has 64 random bits that only the response to this client
+//! contained. It moves the allocation once, and the response brings the next ticket. A ticket does not replace credentials: the
+//! request has to be signed by the user who made the allocation, with a nonce that was sent to the new address. Datagrams from
+//! the old address are afterwards treated like any stranger's.
 //!
 //! If the request is repeated because the response was lost, the allocation is already at the new address. Then it is
 //! treated like any Refresh there, and the response has the ticket that is valid by then.
@@ -66,7 +66,7 @@ impl MobilitySecret {
         Self(secret)
     }
 
-    /// For an Allocate that asks for a ticket.
+    /// The secret for an Allocate that asks for a ticket.
     pub(super) fn requested(
         message: &Message<'_>,
         transport: Transport,
@@ -81,7 +81,7 @@ impl MobilitySecret {
     }
 }
 
-/// Names an allocation, and proves that its bearer was given the ticket.
+/// A mobility ticket. It names an allocation, and proves that its bearer was given the ticket.
 #[derive(Clone, Copy)]
 struct Ticket {
     allocation: AllocationId,
@@ -107,19 +107,19 @@ impl Ticket {
     }
 }
 
-/// What the response to a Refresh with a ticket needs of its request.
+/// The parts of a Refresh with a ticket that are needed to move the allocation and respond.
 #[derive(Clone, Copy)]
 pub(crate) struct TicketRequest {
-    /// Where the client is now.
+    /// The client's new 5-tuple.
     tuple: FiveTuple,
     ticket: Ticket,
     transaction_id: TransactionId,
     has_fingerprint: bool,
 }
 
-/// Where the allocation of a ticket is.
+/// The shard at which a ticket's allocation is.
 pub(super) enum TicketLocation {
-    /// At this shard. It is at the client's new address now.
+    /// At this shard. The allocation has moved to the client's new address.
     Here(Key),
     /// At another shard, which has to be asked.
     AtShard(ShardId, TicketRequest),
@@ -153,8 +153,8 @@ impl StunServer {
         }
     }
 
-    /// Another shard keeps its allocation, and the client gets an error response. If the allocation is here already, the
-    /// request was repeated and there is nothing to do.
+    /// Handles another shard's refusal to hand over an allocation: the client gets an error response. If the allocation is here
+    /// already, the request was repeated and there is nothing to do.
     pub(super) fn stayed(&mut self, now: Instant, follow: &Follow, denial: Denial) {
         let TicketRequest { tuple, transaction_id, has_fingerprint, .. } = follow.bearer;
         if self.relay.as_ref().is_some_and(|relay| relay.find(&tuple).is_some()) {

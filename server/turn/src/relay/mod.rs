@@ -3,13 +3,13 @@
 //! * `allocate` handles Allocate, `request` handles Refresh, CreatePermission and ChannelBind;
 //! * `table` has a shard's allocations and their timers, `allocation` one allocation with its permissions and channels;
 //! * `opening` orders the sockets of new allocations and reserves ports;
-//! * `quota` counts who has how much, and `rate` how many bytes, over all shards;
+//! * `quota` counts allocations, permissions and channels, and `rate` counts bytes, over all shards;
 //! * `port_pool` knows which ports are free and which shard has which, `ports` the relay sockets of one shard;
-//! * `peers` decides who may be a peer;
+//! * `peers` decides which addresses may be peers;
 //! * `introductions` knows which nodes may exchange packets between their relayed addresses;
 //! * `data` relays packets. It looks up one hash table and two short lists, takes no lock and allocates nothing;
 //! * `icmp` passes ICMP messages on;
-//! * `shard_messages` is what shards tell each other, for example to hand over a reserved port;
+//! * `shard_messages` has the messages between shards, for example to hand over a reserved port;
 //! * `mobility` lets an allocation follow its client to another address (RFC 8016).
 //!
 //! # When a packet is relayed
@@ -87,7 +87,7 @@ const INDEX_BITS: u32 = 24;
 /// The most allocations, whatever the limits say.
 const MAX_ALLOCATIONS: u32 = 1 << INDEX_BITS;
 
-/// What the shards of a relay share.
+/// The relay state that all shards share.
 pub(crate) struct SharedRelay {
     pub(crate) ports: Arc<PortPool>,
     quotas: Arc<Quotas>,
@@ -155,9 +155,9 @@ impl AllocationId {
 /// An allocation, as an operator sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AllocationInfo<'a> {
-    /// Its name, for [`crate::Input::EndAllocation`].
+    /// The allocation's id, for [`crate::Input::EndAllocation`].
     pub id: AllocationId,
-    /// Its user, without the expiry. If the username is a bare timestamp, this is the username.
+    /// The user, without the expiry. If the username is a bare timestamp, this is the username.
     pub user: &'a str,
     /// The client's address.
     pub client: SocketAddr,
@@ -165,13 +165,13 @@ pub struct AllocationInfo<'a> {
     pub listener: ListenerId,
     /// The transport between client and server.
     pub transport: Transport,
-    /// Its relayed addresses, IPv4 first.
+    /// The relayed addresses, IPv4 first.
     pub relayed: [Option<SocketAddr>; 2],
-    /// How long it lasts if the client does not refresh it.
+    /// The remaining lifetime, if the client does not refresh the allocation.
     pub lifetime_left: Duration,
-    /// What was relayed from the client to peers.
+    /// Traffic from the client to peers.
     pub to_peer: Traffic,
-    /// What was relayed from peers to the client.
+    /// Traffic from peers to the client.
     pub to_client: Traffic,
 }
 
@@ -200,7 +200,7 @@ pub enum Relay<'a> {
         to: SocketAddr,
         /// The header in front of the payload.
         head: Head,
-        /// What the peer sent.
+        /// The data that the peer sent.
         payload: &'a [u8],
         /// The padding of the last attribute, or of a stream's ChannelData.
         tail: &'static [u8],
@@ -212,7 +212,7 @@ pub enum Relay<'a> {
         shard: ShardId,
         /// The sender's relayed address.
         from: SocketAddr,
-        /// Who has that address.
+        /// The holder of the sender's allocation.
         holder: Holder,
         /// The receiving address.
         to: SocketAddr,
@@ -224,7 +224,7 @@ pub enum Relay<'a> {
 /// The longest [`Head`]: a STUN header, XOR-PEER-ADDRESS with an IPv6 address, and the header of DATA.
 const MAX_HEAD_LEN: usize = 20 + 24 + 4;
 
-/// What goes in front of a relayed payload: a ChannelData header, or a Data indication up to the value of its DATA.
+/// The header in front of a relayed payload: a ChannelData header, or a Data indication up to the value of its DATA.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Head {
     bytes: [u8; MAX_HEAD_LEN],

@@ -1,4 +1,4 @@
-//! The sockets of new allocations: which ports they get, and what happens until the shell has opened them.
+//! Opens the sockets of new allocations: the choice of ports, and the state until the shell has opened them.
 //!
 //! The response to Allocate waits until all sockets are open. Another program can have a port of the range. Then another
 //! port is tried, until there is none left that could be free. The number of attempts in one go is bounded, so that the
@@ -25,7 +25,7 @@ const MAX_ATTEMPTS_PER_CALL: u32 = 8;
 /// How long a reserved port waits for its client (RFC 8656, section 7.2: at least 30 seconds).
 const RESERVATION_LIFETIME: Duration = Duration::from_secs(30);
 
-/// What an allocation waits for before its Allocate gets a response.
+/// The step that an allocation waits for before its Allocate gets a response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Opening {
     /// The shell opens its sockets.
@@ -34,10 +34,10 @@ pub(crate) enum Opening {
     Claim,
 }
 
-/// Waiting for the shell to open the sockets.
+/// The state of an allocation that waits for the shell to open its sockets.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OpeningSockets {
-    /// Sockets that are not open yet. None: the next attempt waits for the allocation's timer.
+    /// Sockets that are not open yet. If 0, the next attempt waits for the allocation's timer.
     waiting: u8,
     /// Attempts that failed because another program had the port.
     failed: u32,
@@ -46,7 +46,7 @@ pub(crate) struct OpeningSockets {
     pub(super) spare: Option<RelayId>,
 }
 
-/// Which ports an allocation needs.
+/// The ports that an allocation needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct WantedPorts {
     /// By [`Family::index`].
@@ -141,8 +141,8 @@ impl AllocationTable {
         Some(key)
     }
 
-    /// A socket could not be opened. If another program has its port, other ports are tried, for the allocation's other
-    /// sockets too. Returns the allocation if that is no use.
+    /// A socket could not be opened. If another program has its port, other ports are tried, for the allocation's other sockets
+    /// too. Returns the allocation if retrying can't help.
     pub(crate) fn failed(
         &mut self,
         now: Instant,

@@ -1,4 +1,4 @@
-//! Who may be a peer.
+//! The rules for which addresses may be peers.
 //!
 //! A relay could be used to get past every firewall that trusts the server's address. So all addresses that are not
 //! globally routable are forbidden, and so is this machine itself, unless the operator allows them. An address is judged
@@ -16,7 +16,7 @@ use crate::listeners::Listeners;
 use crate::relay::port_pool::PortPool;
 use crate::relay::{Addresses, Cidr, Family, RelayConfig, RelayIp};
 
-/// What a peer is.
+/// The classification of a peer address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Peer {
     /// Reached through a relay socket.
@@ -27,11 +27,11 @@ pub(crate) enum Peer {
     Forbidden,
 }
 
-/// The rules.
+/// The rules that classify peer addresses.
 #[derive(Clone)]
 pub(crate) struct PeerRules {
     relays: [Option<RelayIp>; 2],
-    /// Those before the present ones. Clients still have relayed addresses there.
+    /// The previous relay addresses. Existing allocations still use them.
     former_relays: [Option<RelayIp>; 2],
     ports: Arc<PortPool>,
     own_ips: Vec<IpAddr>,
@@ -55,7 +55,7 @@ impl PeerRules {
         self.relays[family.index()]
     }
 
-    /// Goes on with these addresses.
+    /// Uses these addresses from now on.
     pub(crate) fn set_addresses(&mut self, addresses: &Addresses) {
         for (now, next) in self.own_listeners.iter_mut().zip(&addresses.listeners) {
             *now = *next;
@@ -113,7 +113,7 @@ impl PeerRules {
         ip.is_loopback() || self.own_ips.binary_search(&ip).is_ok()
     }
 
-    /// Judges a peer.
+    /// Classifies a peer address.
     pub(crate) fn judge(&self, peer: SocketAddr) -> Peer {
         let ip = addr::canonical(peer.ip());
         if self.is_denied(ip) || self.is_own_listener(ip, peer.port()) {

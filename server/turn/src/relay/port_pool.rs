@@ -22,7 +22,7 @@ use crate::shared::{MAX_SHARDS, ShardId};
 /// ports costs some percent of one core.
 const RETRY_NS: u64 = 10_000_000_000;
 
-/// Which port numbers a client accepts.
+/// The port numbers that a client accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Parity {
     Any,
@@ -32,7 +32,7 @@ pub(crate) enum Parity {
     EvenWithNext,
 }
 
-/// In the table of shards: no shard has this port. All other values are the shard's number and one.
+/// In the table of shards: no shard has this port. All other values are the shard's number plus one.
 const NO_SHARD: u8 = 0;
 const _: () = assert!(MAX_SHARDS < u8::MAX);
 
@@ -43,8 +43,8 @@ const WORD_BITS: usize = 64;
 /// The even ports of a word, since each word begins with an even one.
 const EVEN: u64 = 0x5555_5555_5555_5555;
 
-/// The relay ports of one address family. Nothing else is published with these atomics, so relaxed ordering is enough:
-/// what a shard may do with a port it learns from its shell or by a message.
+/// The relay ports of one address family. Nothing else is published with these atomics, so relaxed ordering is enough: a shard
+/// learns from its shell or by a message what it may do with a port.
 struct FamilyPorts {
     first: u16,
     /// By port, counted from `first`.
@@ -52,7 +52,7 @@ struct FamilyPorts {
     free: Bits,
     /// Ports that another program had when they were tried.
     taken: Bits,
-    /// When those are offered again, in nanoseconds since the shards' epoch.
+    /// When the `taken` ports are offered again, in nanoseconds since the shards' epoch.
     retry_ns: AtomicU64,
 }
 
@@ -65,7 +65,7 @@ pub(crate) struct PortLease {
     /// The address that its family had when the port was taken.
     ip: RelayIp,
     port: u16,
-    /// Another program has it.
+    /// Another program has the port.
     is_taken: bool,
 }
 

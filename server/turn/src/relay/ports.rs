@@ -1,4 +1,4 @@
-//! The relay ports that one shard has, and whose they are. An allocation never shares a port, so the port that a packet
+//! The relay ports that one shard has, and their allocations. An allocation never shares a port, so the port that a packet
 //! arrives at says which allocation it is for.
 
 use std::net::SocketAddr;

@@ -26,7 +26,7 @@ pub enum Quota {
     Source,
     /// All allocations.
     Server,
-    /// The server is about to end, and makes no new allocations.
+    /// The server is draining, and makes no new allocations.
     Draining,
     /// Relay ports.
     Ports,
@@ -37,7 +37,7 @@ pub enum Quota {
 }
 
 impl Quota {
-    /// What the client is told (RFC 8656, sections 7.2, 10.2 and 12.2).
+    /// The error that the client gets (RFC 8656, sections 7.2, 10.2 and 12.2).
     pub(crate) const fn error(self) -> TurnError {
         match self {
             Self::User | Self::Source => TurnError::AllocationQuotaReached,
@@ -51,11 +51,11 @@ impl Quota {
 /// The last request that was refused because of a quota.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuotaRefusal {
-    /// Which one.
+    /// The quota that was used up.
     pub quota: Quota,
-    /// Whose it was: the user of the username, or the username if it names none.
+    /// The request's user, or its username if that names no user.
     pub user: String,
-    /// Where it came from.
+    /// The source of the request.
     pub source: SocketAddr,
 }
 
@@ -82,7 +82,7 @@ impl From<Quota> for Denial {
     }
 }
 
-/// What a user or a source uses. It is kept for a moment after the last allocation has ended, until its byte rate has
+/// The usage of one user or source. It is kept for a moment after the last allocation has ended, until its byte rate has
 /// recovered: otherwise a client could end its allocation and begin another to get a new burst.
 struct Usage<N> {
     name: N,
@@ -100,8 +100,8 @@ struct Usages {
     users: HashTable<Arc<UserUsage>>,
     sources: HashTable<Arc<SourceUsage>>,
     allocations: u32,
-    /// Those without allocations whose byte rate has not recovered yet, in the order in which their last allocation ended.
-    /// Never more than there may be allocations.
+    /// Users and sources without allocations whose byte rate has not recovered yet, in the order in which their last allocation
+    /// ended. Never more than there may be allocations.
     recovering: VecDeque<Recovering>,
     /// When the last share was taken.
     now_ns: u64,
@@ -112,13 +112,13 @@ enum Recovering {
     Source(Arc<SourceUsage>),
 }
 
-/// How many there are of something, over all shards.
+/// A count over all shards.
 #[derive(Default)]
 struct Total {
     used: AtomicU32,
 }
 
-/// What all shards count together. The limits are given with each call, because they can change.
+/// The quota counters that all shards share. The limits are given with each call, because they can change.
 pub(crate) struct Quotas {
     limits: RelayLimits,
     /// Users choose their names and sources. Without the key they cannot choose names that collide.
@@ -129,10 +129,10 @@ pub(crate) struct Quotas {
     server: Account,
 }
 
-/// What one allocation counts for in the quotas of its user, its source and the server.
+/// One allocation's share of the quotas of its user, its source and the server.
 pub(crate) struct QuotaShare {
     quotas: Arc<Quotas>,
-    /// Nobody if the username names no user. Then the source's quotas alone apply.
+    /// `None` if the username names no user. Then only the source's quotas apply.
     user: Option<Arc<UserUsage>>,
     source: Arc<SourceUsage>,
     permissions: u16,
@@ -398,7 +398,7 @@ impl QuotaShare {
         })
     }
 
-    /// Uses what [`Self::cover`] made sure of.
+    /// Consumes bytes that [`Self::cover`] has reserved.
     #[inline]
     pub(crate) const fn spend(&mut self, meters: &mut Meters, bytes: u64) {
         self.prepaid.spend(bytes);
@@ -425,7 +425,7 @@ fn checked_sum(held: u16, more: usize, limit: u16) -> Option<u16> {
     u16::try_from(usize::from(held) + more).ok().filter(|sum| *sum <= limit)
 }
 
-/// What counts as one source: an IPv4 address or an IPv6 /64.
+/// The key of a source: an IPv4 address or an IPv6 /64.
 fn source_key(source: SocketAddr) -> IpAddr {
     match source.ip().to_canonical() {
         IpAddr::V4(ip) => ip.into(),

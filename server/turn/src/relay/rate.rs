@@ -1,4 +1,4 @@
-//! How many bytes may be relayed: for one allocation, for all allocations of one user or one source, and by the server.
+//! Rate limits on relayed bytes: for one allocation, for all allocations of one user or one source, and by the server.
 //!
 //! Each rate is kept as the time at which a bucket that drains at the rate would be empty. An allocation's own is a plain
 //! number. The others are shared by all shards. If they were charged for each packet, cores that relay for one user would
@@ -66,7 +66,7 @@ impl Meter {
         self.purchase
     }
 
-    /// When the bucket is empty after `bytes` more, or nothing if it would overflow.
+    /// When the bucket is empty after `bytes` more, or `None` if it would overflow.
     #[inline]
     pub(crate) const fn next(self, empty_ns: u64, now_ns: u64, bytes: u64) -> Option<u64> {
         let start_ns = if empty_ns > now_ns { empty_ns } else { now_ns };
@@ -127,14 +127,14 @@ impl Prepaid {
         Ok(())
     }
 
-    /// Uses what [`Self::cover`] made sure of.
+    /// Consumes bytes that [`Self::cover`] has reserved.
     #[inline]
     pub(crate) const fn spend(&mut self, bytes: u64) {
         self.0 = self.0.saturating_sub(bytes);
     }
 }
 
-/// Whose rate is used up.
+/// The rate limit that a packet exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExceededRate {
     Allocation,
@@ -153,7 +153,7 @@ pub(crate) struct Meters {
 }
 
 impl Meters {
-    /// With these limits. Bytes that were bought before stay, which are a few kilobytes.
+    /// Meters for these limits. Bytes bought earlier stay valid; they are a few kilobytes.
     pub(crate) const fn new(limits: &RelayLimits, prepaid: Prepaid) -> Self {
         Self {
             allocation: Meter::new(limits.rate),
@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_meter_allows_what_its_rate_says() {
+    fn meter_enforces_rate_and_burst() {
         let check = |per_s: u64, burst: u64, bytes: u64, count: usize| {
             let meter = Meter::new(ByteRate::new(per_s, burst));
             let mut empty_ns = 0;
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn bought_bytes_are_used_up() {
+    fn prepaid_bytes_are_consumed() {
         let meter = Meter::new(ByteRate::new(64_000, 64_000));
         let account = Account::default();
         let mut prepaid = Prepaid::default();

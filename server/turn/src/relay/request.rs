@@ -1,5 +1,5 @@
-//! The TURN requests: who handles which, and Refresh, CreatePermission and ChannelBind themselves. Every request has good
-//! credentials when it comes here ([`StunServer::authenticated`]).
+//! Dispatches TURN requests, and handles Refresh, CreatePermission and ChannelBind. Every request has good credentials when it
+//! comes here ([`StunServer::authenticated`]).
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -36,7 +36,7 @@ pub(crate) const fn is_turn_request(method: u16) -> bool {
     matches!(method, ALLOCATE | REFRESH | CREATE_PERMISSION | CHANNEL_BIND)
 }
 
-/// What follows from a request that is not refused.
+/// How an accepted request is answered.
 pub(super) enum Outcome {
     Response(Writer),
     /// The response is sent when the sockets are open.
@@ -49,7 +49,7 @@ pub(super) enum Outcome {
 #[derive(Debug)]
 pub(super) struct Refresher {
     pub(super) credential: Credential,
-    /// For how long they have been expired; nothing if they are valid.
+    /// For how long the credentials have been expired; `None` if they are valid.
     pub(super) expired_for: Option<Duration>,
 }
 
@@ -61,7 +61,7 @@ impl StunServer {
         let message = &request.message;
         let credential = login.credential();
         if login.has_stream_nonce && message.method() == ALLOCATE && relay.has_allocation(credential.user()) {
-            // It may be a repetition by somebody who has read the user's first request on its way.
+            // This may be a replay by an attacker who has read the user's first request in transit.
             return self.fail(request, None, Failure::Refused(Refusal::StaleNonce));
         }
         let can_refuse_fragments = relay.can_refuse_fragments;
@@ -271,11 +271,11 @@ impl AllocationTable {
     }
 }
 
-/// What a Refresh requests.
+/// The parameters of a Refresh request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Refresh {
     lifetime: Duration,
-    /// The address family that it is about, if it names one; in it nothing if that family does not exist.
+    /// The address family that the request names, if any. The inner `None` is a family that does not exist.
     family: Option<Option<Family>>,
 }
 
@@ -300,7 +300,7 @@ pub(super) fn read_lifetime(message: &Message<'_>) -> Result<Option<Duration>, T
     Ok(Some(Duration::from_secs(u32::from_be_bytes(seconds).into())))
 }
 
-/// An address family, or nothing if the number stands for none.
+/// An address family, or `None` if the number stands for none.
 pub(super) fn read_family(value: &[u8]) -> Result<Option<Family>, TurnError> {
     match value {
         [number, _, _, _] => Ok(Family::from_number(*number)),

@@ -1,4 +1,4 @@
-//! What shards tell each other.
+//! The messages between shards.
 //!
 //! A client that redeems a reserved port does so from another port of its own than the one that made the reservation
 //! (RFC 8656, section 7.2), and so it often reaches another shard. The token's first byte says which shard has the reserved
@@ -56,7 +56,7 @@ pub(crate) enum Message {
     Datagram(Box<Datagram>),
 }
 
-/// A copy of what [`Relay::ToShard`] borrows.
+/// An owned copy of a [`Relay::ToShard`].
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Datagram {
     from: SocketAddr,
@@ -86,8 +86,8 @@ impl StunServer {
         self.relay.as_mut()?.inside(now, (from, holder), to, payload, &mut self.counters.relay)
     }
 
-    /// Takes the socket that came with the message of an [`Output::HandOver`]. Returns the id for it, or nothing if it has to
-    /// be closed because nobody waits for it any more.
+    /// Takes the socket that came with the message of an [`Output::HandOver`]. Returns the id for it, or `None` if it has to be
+    /// closed because nobody waits for it any more.
     #[must_use = "the socket is the caller's"]
     pub fn adopt(&mut self, now: Instant, message: ShardMessage) -> Option<RelayId> {
         match message.0 {

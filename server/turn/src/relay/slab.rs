@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_does_not_find_its_successor() {
+    fn stale_key_does_not_find_a_reused_slot() {
         let mut slab = Slab::default();
         let first = slab.insert(1);
         assert_eq!(slab.remove(first), Some(1));

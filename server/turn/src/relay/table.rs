@@ -40,7 +40,7 @@ enum Timer {
     Reservation([u8; 8]),
 }
 
-/// What a timer was for.
+/// The result of handling a timer.
 pub(crate) enum Due {
     /// A permission, a channel or a reservation expired.
     Pruned,
@@ -52,7 +52,7 @@ pub(crate) enum Due {
     Open(Key),
 }
 
-/// What the shell has to do with a socket.
+/// A command for the shell about a relay socket.
 enum SocketOrder {
     Open { id: RelayId, bind: SocketAddr },
     Close { id: RelayId, lease: PortLease },
@@ -128,7 +128,7 @@ impl AllocationTable {
         self.rules.set_addresses(addresses);
     }
 
-    /// What the shell has to do next about a socket. It has done what it was told before.
+    /// The shell's next command about a socket. The shell has carried out all earlier ones.
     pub(crate) fn poll_socket_order(&mut self) -> Option<Output> {
         self.closing = None;
         Some(match self.orders.pop_front()? {
@@ -264,7 +264,7 @@ impl AllocationTable {
         }
     }
 
-    /// Handles one timer that is due; nothing if none is.
+    /// Handles one timer that is due; `None` if none is.
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> Option<Due> {
         let (at, timer) = *self.timers.first()?;
         if at > now {

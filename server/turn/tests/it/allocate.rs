@@ -14,9 +14,9 @@ fn lifetime(answer: &[u8]) -> u32 {
     u32::from_be_bytes(raw(answer, attr::LIFETIME).expect("a lifetime").try_into().expect("4 bytes"))
 }
 
-/// Section 7.3: what a success says, and nothing else.
+/// Section 7.3: a success response has these attributes and no others.
 #[test]
-fn an_allocation_tells_its_addresses_and_lifetime() {
+fn allocate_response_has_addresses_and_lifetime() {
     let mut turn = turn();
     let client = turn.client("alice", CLIENT);
     let answer = turn.ask(&client, ALLOCATE, &[TRANSPORT]);
@@ -37,7 +37,7 @@ fn an_allocation_tells_its_addresses_and_lifetime() {
 
 /// Section 7.2: DONT-FRAGMENT is an unknown attribute where it can't be done.
 #[test]
-fn fragments_are_refused_where_that_can_be_done() {
+fn dont_fragment_is_accepted_only_where_supported() {
     for is_able in [false, true] {
         let mut turn = with(|config| config.relay.as_mut().expect("a relay").dont_fragment = is_able);
         let client = turn.client("alice", CLIENT);
@@ -49,7 +49,7 @@ fn fragments_are_refused_where_that_can_be_done() {
 
 /// Section 7.2, items 6 and 8, and section 18.12.
 #[test]
-fn families_are_given_as_far_as_they_are_there() {
+fn available_address_families_are_granted() {
     let check = |has: (bool, bool), attribute: Attr<'_>, ips: &[&str], missing: Option<[u8; 4]>| {
         let mut turn = with(|config| {
             let relay = config.relay.as_mut().expect("a relay");
@@ -73,7 +73,7 @@ fn families_are_given_as_far_as_they_are_there() {
 
 /// Sections 7.2 and 7.4: a retransmission is answered alike; anything else is a mismatch.
 #[test]
-fn a_retransmission_is_answered_alike() {
+fn retransmitted_allocate_gets_the_same_response() {
     let mut turn = turn();
     let client = turn.client("alice", CLIENT);
     let request = turn.request(&client, ALLOCATE, &[TRANSPORT, RESERVE]);
@@ -87,7 +87,7 @@ fn a_retransmission_is_answered_alike() {
     assert_eq!(turn.rig.counters().errors.allocation_mismatch, 2);
 }
 
-/// While sockets are being opened there is nothing to tell yet, and no second allocation.
+/// While sockets are being opened there is no response yet, and no second allocation.
 #[test]
 fn the_answer_waits_for_the_socket() {
     let mut turn = turn();
@@ -100,13 +100,13 @@ fn the_answer_waits_for_the_socket() {
     assert_eq!(turn.rig.server.allocations(turn.rig.now).count(), 0);
     turn.rig.server.handle(turn.rig.now, Input::RelayOpened { id });
     assert!(matches!(&turn.run()[..], [Output::Transmit { payload, .. }] if error(payload).is_none()));
-    // Said twice it means nothing.
+    // A duplicate report has no effect.
     turn.rig.server.handle(turn.rig.now, Input::RelayOpened { id });
     assert_eq!(turn.run(), []);
 }
 
 #[test]
-fn a_shell_that_never_answers_costs_nothing() {
+fn allocation_is_freed_if_its_socket_never_opens() {
     let mut turn = turn();
     let client = turn.client("alice", CLIENT);
     let request = turn.request(&client, ALLOCATE, &[TRANSPORT]);
@@ -153,7 +153,7 @@ fn lifetimes_are_bounded() {
 
 /// Section 8.2.
 #[test]
-fn a_refresh_is_for_what_is_there() {
+fn refresh_applies_only_to_allocated_families() {
     let mut turn = turn();
     let client = turn.client("alice", CLIENT);
     let family = |value| [Attr::Raw(attr::REQUESTED_ADDRESS_FAMILY, value), END];
@@ -218,7 +218,7 @@ fn a_free_port_is_found_if_there_is_one() {
     assert_eq!(allocate(&mut turn, "20.0.1.1:3").1, 1);
 }
 
-/// If the shell has no more sockets, other ports are no use.
+/// If the shell can't open any more sockets, trying other ports is pointless.
 #[test]
 fn a_shell_without_sockets_is_not_asked_again() {
     let mut turn = turn();

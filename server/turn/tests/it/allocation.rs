@@ -1,5 +1,4 @@
-//! The path of an anonymous Binding does not allocate, nor does that of a relayed packet; and what
-//! an idle allocation holds.
+//! Memory: an anonymous Binding and a relayed packet allocate nothing, and an idle allocation is small.
 
 use meetpoint_turn::message::{ALLOCATE, CHANNEL_BIND, Class, REFRESH, SEND};
 use meetpoint_turn::{Input, Output, Payload, Rate, attr};

@@ -1,4 +1,4 @@
-//! Attacks on the relay, each of which has to fail. What they would do is shown to be possible where it is allowed.
+//! Attacks on the relay, each of which has to fail. Each test also shows that the same action succeeds where it is allowed.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ fn private_networks_are_not_relayed_into() {
     }
 }
 
-/// This machine: where it listens, and its addresses, in any form.
+/// This machine's listening ports and addresses, in any notation.
 #[test]
 fn this_machine_is_not_relayed_to() {
     for peer in [
@@ -86,7 +86,7 @@ fn this_machine_is_not_relayed_to() {
     }
 }
 
-/// A port that the server listens on is nobody's relayed address, even in their range.
+/// A port that the server listens on is never a relayed address, even if it is in the relay's range.
 #[test]
 fn listening_ports_are_not_given_away() {
     let mut turn = with(|config| {
@@ -100,10 +100,9 @@ fn listening_ports_are_not_given_away() {
     assert_eq!(turn.code(&other, ALLOCATE, &[TRANSPORT]), Some(508));
 }
 
-/// What an operator allows is allowed, except for the ports of this server; what he denies is
-/// denied in any case.
+/// The allow list permits everything on it except this server's ports; the deny list always wins.
 #[test]
-fn lists_come_before_the_rules() {
+fn allow_and_deny_lists_override_the_default_rules() {
     let check = |peer: &str, is_reached: bool| {
         let mut turn = with(|config| {
             let relay = config.relay.as_mut().expect("a relay");
@@ -127,7 +126,7 @@ fn lists_come_before_the_rules() {
     check("20.0.0.1:3478", false);
 }
 
-/// A permission is for an address, and so no way around what is said of a port.
+/// A permission is for a whole IP address, but does not bypass the rules for single ports.
 #[test]
 fn a_permission_does_not_open_this_servers_ports() {
     let mut turn = with(|config| {
@@ -142,9 +141,9 @@ fn a_permission_does_not_open_this_servers_ports() {
     assert_eq!(turn.send(&client, "127.0.0.1:8080", b"GET /"), None);
 }
 
-/// Packets in a victim's name cost him nothing: nobody is judged by a source he did not prove.
+/// Spoofed packets cost the victim nothing: no client is penalised for an unproven source address.
 #[test]
-fn a_spoofer_blocks_nobody() {
+fn spoofed_requests_do_not_block_the_victim() {
     let mut turn = with(|config| config.limits.source = Rate::new(10, 20));
     let client = turn.client("alice", CLIENT);
     turn.allocate(&client);
@@ -160,10 +159,10 @@ fn a_spoofer_blocks_nobody() {
     assert!(turn.rig.counters().dropped.source_budget > 500, "the flood is beyond the budget");
 }
 
-/// The nonce of a welcome is bound to no address. Who has read a node's first request on its way and sends it again from
-/// another address is refused: an allocation there would be taken for the node's.
+/// The nonce of a welcome is bound to no address. An attacker who replays a node's first request from another address is refused:
+/// an allocation there would be taken for the node's.
 #[test]
-fn a_read_request_allocates_nothing() {
+fn replayed_allocate_is_refused() {
     let mut turn = turn_over(TCP_AT);
     let node = turn.welcomed(1, CLIENT, NOW_UNIX_S);
     let request = turn.request(&node, ALLOCATE, &[TRANSPORT]);

@@ -9,7 +9,7 @@ use crate::common::{
 };
 
 #[test]
-fn an_answer_is_the_mapped_address_and_nothing_else() {
+fn response_has_only_the_mapped_address() {
     let check = |source: &str, seen: &str, len: usize| {
         let mut rig = Rig::new(lone());
         let answer = rig.ask(source, &plain()).expect("an answer");
@@ -20,12 +20,12 @@ fn an_answer_is_the_mapped_address_and_nothing_else() {
     };
     check(CLIENT, CLIENT, 32);
     check(CLIENT6, CLIENT6, 44);
-    // What a dual-stack socket says of an IPv4 client.
+    // An IPv4 client as a dual-stack socket reports it.
     check("[::ffff:20.0.1.1]:40000", CLIENT, 32);
 }
 
-/// RFC 8489, section 6.3.1 and 14: 420 lists what is unknown and required; optional attributes
-/// are ignored whether known or not, and so are known ones that make no sense here.
+/// RFC 8489, section 6.3.1 and 14: 420 lists the unknown comprehension-required attributes; optional attributes are ignored
+/// whether known or not, and so are known ones that make no sense here.
 #[test]
 fn unknown_required_attributes_are_listed() {
     let check = |question: &[u16], listed: &[u16]| {
@@ -42,13 +42,13 @@ fn unknown_required_attributes_are_listed() {
     check(&[0x0024, 0x0025, 0x000D], &[0x000D, 0x0024, 0x0025]);
     check(&[0x8000, 0xC0F1, 0xFFFF], &[]);
     check(&[attr::XOR_MAPPED_ADDRESS, attr::REALM, attr::NONCE, attr::ERROR_CODE], &[]);
-    // A list is bounded, whatever the question's length.
+    // The list is bounded, however long the request is.
     let many: Vec<u16> = (0x4000..0x4100).collect();
     check(&many, &many[..32]);
 }
 
-/// RFC 8489, section 14.5: what follows MESSAGE-INTEGRITY is ignored. Here the integrity names
-/// nobody, so the answer is 400 (section 9.2.4) and not 420.
+/// RFC 8489, section 14.5: attributes after MESSAGE-INTEGRITY are ignored. Here the integrity names nobody, so the answer is 400
+/// (section 9.2.4) and not 420.
 #[test]
 fn attributes_behind_an_integrity_attribute_do_not_count() {
     let mut rig = Rig::new(lone());
@@ -59,9 +59,9 @@ fn attributes_behind_an_integrity_attribute_do_not_count() {
     assert_eq!(error(&rig.ask(CLIENT, &question).expect("an answer")), Some(400));
 }
 
-/// RFC 8489, section 6.3: whatever is not right or not for us is discarded in silence.
+/// RFC 8489, section 6.3: messages that are malformed or not for the server are silently discarded.
 #[test]
-fn what_is_no_question_gets_no_answer() {
+fn non_requests_get_no_response() {
     let check = |what: &str, source: &str, question: &[u8], counted: fn(&Counters) -> u64| {
         let mut rig = Rig::new(lone());
         assert_eq!(rig.ask(source, question), None, "{what}");
@@ -118,7 +118,7 @@ fn an_unknown_listener_is_counted() {
 }
 
 #[test]
-fn a_shell_that_takes_nothing_away_stops_the_server_and_not_its_memory() {
+fn full_output_queue_drops_requests() {
     let mut rig = Rig::new(listeners(&[(meetpoint_turn::ListenerRole::PrimaryMain, "127.0.0.1:3478")]));
     for _ in 0..2 * meetpoint_turn::MAX_OUTPUTS {
         rig.hear("127.0.0.1:9", &plain());

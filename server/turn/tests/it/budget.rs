@@ -1,4 +1,4 @@
-//! What a spoofer can make the server send, and that others do not suffer for it.
+//! Response budgets: a spoofer can make the server send only so much, and other clients are not affected.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::common::{
     CLIENT, PRIMARY_MAIN, Rig, config, error, kinds, listeners, login, plain, request_with, square,
 };
 
-/// How many of `count` questions are answered at once.
+/// How many of `count` requests are answered at once.
 fn answered(rig: &mut Rig, source: &str, question: &[u8], count: usize) -> usize {
     (0..count).map(|_| rig.give(PRIMARY_MAIN, source, question).len()).sum()
 }
@@ -49,8 +49,7 @@ fn a_source_is_an_ipv4_address_or_an_ipv6_network() {
     check("[2a00:1:2:3::1]:1", "[2a00:1:2:4::1]:1", false);
 }
 
-/// Spoofing somebody's address spends what that address gets unproven. What it gets with a nonce
-/// that was delivered to it is apart, and bounded too.
+/// Spoofing an address spends only its unproven budget. Requests with a nonce that was delivered there have a separate, bounded budget.
 #[test]
 fn a_proven_source_has_a_budget_of_its_own() {
     let mut rig = Rig::with(with_limits(|l| l.source = Rate::new(1, 5)));
@@ -76,7 +75,7 @@ fn a_proven_source_has_a_budget_of_its_own() {
 }
 
 #[test]
-fn loopback_is_free_only_among_itself() {
+fn only_loopback_to_loopback_is_exempt_from_budgets() {
     let check = |listener: &str, source: &str, is_free: bool| {
         let all = listeners(&[(ListenerRole::PrimaryMain, listener)]);
         let limits = Limits { source: Rate::new(1, 5), ..Limits::default() };
@@ -92,9 +91,9 @@ fn loopback_is_free_only_among_itself() {
     check("0.0.0.0:3478", "127.0.0.1:9", false);
 }
 
-/// Beyond its budget a Binding answer loses what RFC 5780 adds, and nothing else happens.
+/// Beyond the budget a Binding response only loses the attributes of RFC 5780.
 #[test]
-fn answers_longer_than_their_question_are_trimmed() {
+fn amplified_responses_are_trimmed_beyond_the_budget() {
     let mut rig = Rig::with(with_limits(|l| l.amplified = Rate::new(1, 3)));
     let mut lens = vec![];
     for _ in 0..5 {
@@ -103,7 +102,7 @@ fn answers_longer_than_their_question_are_trimmed() {
     assert_eq!(lens, [68, 68, 68, 32, 32]);
     assert_eq!(rig.counters().binding.trimmed, 2);
 
-    // A question as long as the answer costs nothing of it.
+    // A request as long as its response is not charged to this budget.
     let long = request_with(&[(0xC000, &[0; 44])]);
     let answer = rig.ask(CLIENT, &long).expect("an answer");
     assert_eq!((answer.len(), long.len()), (68, 68));
@@ -112,24 +111,24 @@ fn answers_longer_than_their_question_are_trimmed() {
 }
 
 #[test]
-fn challenges_longer_than_their_question_are_not_sent_beyond_their_budget() {
+fn amplified_challenges_are_dropped_beyond_the_budget() {
     let mut rig = Rig::with(with_limits(|l| l.amplified = Rate::new(1, 3)));
     let short = request_with(&[(attr::USERNAME, b"1:a")]);
     assert_eq!(answered(&mut rig, CLIENT, &short, 10), 3);
     assert_eq!(rig.counters().dropped.amplified_budget, 7);
-    // A username as nodes have it makes the question as long as the challenge.
+    // A node's username makes the request as long as the challenge.
     let long = request_with(&[(attr::USERNAME, &[b'n'; 60])]);
     assert_eq!(answered(&mut rig, CLIENT, &long, 10), 10);
 }
 
 #[test]
-fn answers_that_go_elsewhere_have_a_budget_for_all() {
+fn redirected_responses_share_one_budget() {
     let mut rig = Rig::with(with_limits(|l| l.redirected = Rate::new(1, 4)));
     let change = request_with(&[(attr::CHANGE_REQUEST, &[0, 0, 0, 6])]);
     let port = request_with(&[(attr::RESPONSE_PORT, &[9, 9, 0, 0])]);
     assert_eq!(answered(&mut rig, "20.0.1.1:1", &change, 3), 3);
     assert_eq!(answered(&mut rig, "20.0.1.2:1", &port, 3), 1);
-    // Never from the wrong place instead.
+    // The server does not fall back to responding from the wrong listener.
     assert_eq!(answered(&mut rig, "20.0.1.3:1", &change, 1), 0);
     assert_eq!(rig.counters().dropped.redirected_budget, 3);
     assert_eq!(answered(&mut rig, "20.0.1.3:1", &plain(), 1), 1);

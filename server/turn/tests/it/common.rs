@@ -1,5 +1,5 @@
-//! A server on a clock of its own, and a client that writes questions and reads answers.
-//! Answers are read with an independent decoder, so that codec and server cannot err together.
+//! The test rig: a server with a fake clock, and a client that writes requests and reads responses. Responses are read with an
+//! independent decoder, so that codec and server cannot share a mistake.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -50,7 +50,7 @@ pub(crate) fn lone() -> Vec<Listener> {
     listeners(&[(ListenerRole::PrimaryMain, "20.0.0.1:3478")])
 }
 
-/// The whole square of RFC 5780.
+/// All four listeners of RFC 5780: two addresses by two ports.
 pub(crate) fn square() -> Vec<Listener> {
     listeners(&[
         (ListenerRole::PrimaryMain, "20.0.0.1:3478"),
@@ -80,10 +80,10 @@ pub(crate) fn config(listeners: Vec<Listener>) -> Config {
     }
 }
 
-/// The machine and its time.
+/// The server and its fake clock.
 pub(crate) struct Rig {
     pub(crate) server: StunServer,
-    /// Where its clients ask.
+    /// The listener that the clients send to.
     pub(crate) at: ListenerId,
     pub(crate) now: Instant,
 }
@@ -97,7 +97,7 @@ impl Rig {
         Self::of(StunServer::new(config, SEED).expect("a good configuration"), start())
     }
 
-    /// A machine that has just been told the time.
+    /// A rig whose server has just been given the wall time.
     pub(crate) fn of(mut server: StunServer, now: Instant) -> Self {
         server.handle(now, Input::Wall { unix_ms: NOW_UNIX_S * 1000 });
         Self { server, at: PRIMARY_MAIN, now }
@@ -115,20 +115,20 @@ impl Rig {
         std::iter::from_fn(|| self.server.poll_output()).collect()
     }
 
-    /// Gives it a datagram. What it does about that waits to be taken.
+    /// Gives the server a datagram, and leaves its outputs in the queue.
     pub(crate) fn hear(&mut self, source: &str, payload: &[u8]) {
         let input = Input::Datagram { listener: self.at, local: None, source: addr(source), payload };
         self.server.handle(self.now, input);
     }
 
-    /// Everything the server does about a datagram.
+    /// Gives the server a datagram, and returns all its outputs.
     pub(crate) fn give(&mut self, listener: ListenerId, source: &str, payload: &[u8]) -> Vec<Output> {
         let input = Input::Datagram { listener, local: None, source: addr(source), payload };
         self.server.handle(self.now, input);
         self.outputs()
     }
 
-    /// The answer to a datagram, which has to come back from where it was asked for.
+    /// The response to a datagram, which has to come from the listener that received it.
     pub(crate) fn ask(&mut self, source: &str, payload: &[u8]) -> Option<Payload> {
         let mut answers = self.give(self.at, source, payload).into_iter();
         let first = answers.next()?;
@@ -157,7 +157,7 @@ pub(crate) fn request_with(attributes: &[(u16, &[u8])]) -> Payload {
     writer.finish()
 }
 
-/// What a client knows when it signs.
+/// The credentials, nonce and key with which a client signs.
 #[derive(Clone)]
 pub(crate) struct Login {
     pub(crate) username: String,
@@ -170,7 +170,7 @@ pub(crate) struct Login {
 }
 
 impl Login {
-    /// Makes the key anew, for this way of making one and this integrity attribute.
+    /// Derives the key again, for this password algorithm and this integrity attribute.
     pub(crate) fn rekey(&mut self, algorithm: PasswordAlgorithm, kind: IntegrityKind) {
         let password = self.password.as_bytes();
         self.key = long_term_key(algorithm, kind, &self.username, REALM, password);

@@ -1,4 +1,4 @@
-//! What a server refuses to be made of.
+//! Invalid configurations are refused.
 
 use meetpoint_turn::{Config, ConfigError, Limits, ListenerId, ListenerRole, Rate, StunServer};
 
@@ -37,7 +37,7 @@ fn listeners_form_two_addresses_with_two_ports() {
 }
 
 #[test]
-fn ids_are_indices() {
+fn listener_ids_must_be_their_indices() {
     let mut all = square();
     all[2].id = ListenerId(7);
     assert_eq!(outcome(config(all)), Some(ConfigError::ListenerId { index: 2, id: 7 }));

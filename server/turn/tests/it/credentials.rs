@@ -17,7 +17,7 @@ const SHA_256: [u8; 4] = [0, 2, 0, 0];
 const MD5: [u8; 4] = [0, 1, 0, 0];
 const HOUR: u64 = 3600;
 
-/// What a client makes of it that understood PASSWORD-ALGORITHMS.
+/// The login of a client that supports PASSWORD-ALGORITHMS.
 fn modern(mut login: Login) -> Login {
     login.rekey(PasswordAlgorithm::Sha256, IntegrityKind::Sha256);
     login.algorithms = vec![
@@ -36,7 +36,7 @@ fn observed(rig: &mut Rig, source: &str, question: &[u8]) -> (Payload, Option<Ou
 }
 
 #[test]
-fn good_credentials_are_answered_in_kind_and_observed() {
+fn valid_credentials_get_a_signed_response_and_are_observed() {
     let check = |prepare: fn(Login) -> Login, kind: IntegrityKind, number: u16| {
         let mut rig = Rig::new(lone());
         let login = prepare(login(&mut rig, CLIENT));
@@ -53,7 +53,7 @@ fn good_credentials_are_answered_in_kind_and_observed() {
     };
     check(|login| login, IntegrityKind::Sha1, attr::MESSAGE_INTEGRITY);
     check(modern, IntegrityKind::Sha256, attr::MESSAGE_INTEGRITY_SHA256);
-    // The password algorithm and the integrity attribute are chosen apart.
+    // The password algorithm and the integrity attribute are chosen independently.
     let md5_named = |mut login: Login| {
         login.algorithms = vec![
             (attr::PASSWORD_ALGORITHM, MD5.to_vec()),
@@ -66,7 +66,7 @@ fn good_credentials_are_answered_in_kind_and_observed() {
 }
 
 #[test]
-fn a_mapped_source_is_observed_as_what_it_is() {
+fn ipv4_mapped_source_is_observed_as_ipv4() {
     let mut rig = Rig::new(lone());
     let source = "[::ffff:20.0.1.1]:40000";
     let login = login(&mut rig, source);
@@ -74,7 +74,7 @@ fn a_mapped_source_is_observed_as_what_it_is() {
     assert!(matches!(output, Some(Output::Observed { source, .. }) if source == addr(CLIENT)));
 }
 
-/// Section 9.2.4, first check: what a client needs to try again, and no more.
+/// Section 9.2.4, first check: a challenge has the attributes that a client needs to try again, and no more.
 #[test]
 fn a_challenge_has_realm_nonce_and_algorithms() {
     let mut rig = Rig::new(lone());
@@ -91,14 +91,14 @@ fn a_challenge_has_realm_nonce_and_algorithms() {
         // Three times the shortest Allocate, which is what the server will see most of.
         assert_eq!(challenge.len(), 3 * 28);
     }
-    // A request without either is anybody's.
+    // A request with neither username nor integrity is anonymous.
     let answer = rig.ask(CLIENT, &request_with(&[(attr::REALM, b"x")])).expect("an answer");
     assert_eq!(error(&answer), None);
 }
 
-/// Each row changes one thing of a good request; the row says what comes back.
+/// Each row changes one thing of a valid request, and names the expected error.
 #[test]
-fn whatever_is_wrong_is_refused() {
+fn each_credential_fault_gets_its_error() {
     fn check(what: &str, code: u16, change: fn(&mut Login)) {
         for prepare in [|login: Login| login, modern] {
             let mut rig = Rig::new(lone());
@@ -143,7 +143,7 @@ fn whatever_is_wrong_is_refused() {
     });
 }
 
-/// The value is compared whole: neither a part of it nor none of it will do.
+/// A truncated or empty integrity value is refused.
 #[test]
 fn an_integrity_value_is_compared_whole() {
     let mut rig = Rig::new(lone());
@@ -164,7 +164,7 @@ fn an_integrity_value_is_compared_whole() {
 
 /// Section 9.2.4, second check.
 #[test]
-fn an_integrity_attribute_needs_its_companions() {
+fn integrity_requires_username_realm_and_nonce() {
     let mut rig = Rig::new(lone());
     let login = login(&mut rig, CLIENT);
     let all = [
@@ -200,8 +200,7 @@ fn one_changed_byte_is_noticed() {
     assert!(observed(&mut rig, CLIENT, &good).1.is_some());
 }
 
-/// A nonce that was delivered to one source is worth nothing at another: this is what makes
-/// an observation mean that its source receives.
+/// A nonce that was delivered to one source is invalid at another. That is why an observation proves that the source receives.
 #[test]
 fn a_nonce_is_bound_to_its_source() {
     let mut rig = Rig::new(square());
@@ -275,7 +274,7 @@ fn an_expired_username_is_refused_to_the_second() {
 
 /// Section 9.2.4 ends where section 6.3.1 begins: errors behind a good login are protected too.
 #[test]
-fn later_errors_are_protected() {
+fn errors_after_authentication_are_signed() {
     let mut rig = Rig::new(lone());
     let login = modern(login(&mut rig, CLIENT));
     let mut writer = login.write();
@@ -309,7 +308,7 @@ fn the_stronger_integrity_decides() {
 }
 
 #[test]
-fn before_the_wall_time_is_known_only_anybody_is_answered() {
+fn only_anonymous_requests_are_answered_without_wall_time() {
     use crate::common::{config, plain};
     let server = meetpoint_turn::StunServer::new(config(lone()), [1; 32]).expect("a server");
     let mut rig = Rig { server, ..Rig::new(lone()) };
@@ -320,7 +319,7 @@ fn before_the_wall_time_is_known_only_anybody_is_answered() {
 
 /// A client learns only that its credentials are bad.
 #[test]
-fn the_operator_learns_what_is_wrong_with_credentials() {
+fn failed_logins_are_reported_with_their_reason() {
     let check = |change: fn(&mut Login), expect: Option<LoginFault>| {
         let mut rig = Rig::new(lone());
         let mut login = login_as(&mut rig, CLIENT, "phones", NOW_UNIX_S + HOUR);

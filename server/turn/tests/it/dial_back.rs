@@ -1,4 +1,4 @@
-//! Dial-back probes: from where, to whom, how often.
+//! Dial-back probes: their source, their targets, and their number.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -109,7 +109,7 @@ fn the_newest_nonce_takes_over_the_running_probe() {
     assert_eq!(dial_back(&mut rig, addr(CLIENT)).len(), 1, "and then another");
 }
 
-/// A dial-back is no port scanner and no flood, whoever talks the caller into it.
+/// Dial-backs can't be used for a port scan or a flood, even if the caller is tricked into requesting them.
 #[test]
 fn probes_are_bounded_per_address_and_in_all() {
     let mut rig = Rig::new(square());
@@ -128,7 +128,7 @@ fn probes_are_bounded_per_address_and_in_all() {
 }
 
 #[test]
-fn probes_go_to_hosts() {
+fn probes_go_only_to_single_hosts() {
     for to in ["20.0.1.1:0", "224.0.0.1:9", "255.255.255.255:9", "0.0.0.0:9", "[ff02::1]:9"] {
         let mut rig = Rig::new(square());
         assert_eq!(dial_back(&mut rig, addr(to)), [], "{to}");

@@ -27,7 +27,7 @@ fn only_transmit(outputs: Vec<Output>) -> (ListenerId, SocketAddr, Payload) {
 
 /// Table 1 of section 6.1, for each of the four listeners.
 #[test]
-fn the_answer_comes_from_where_the_flags_say() {
+fn change_request_selects_the_responding_listener() {
     let all = square();
     let mut rig = Rig::new(square());
     let mut check = |at: u8, flags: u8, from: u8, other: u8| {
@@ -49,9 +49,9 @@ fn the_answer_comes_from_where_the_flags_say() {
     assert_eq!(rig.counters().binding.redirected, 12);
 }
 
-/// Section 6.1: told even if not asked for, when there are alternates.
+/// Section 6.1: if there are alternates, their addresses are included even if the client did not ask.
 #[test]
-fn a_plain_answer_tells_the_addresses_if_there_are_any() {
+fn plain_response_includes_alternate_addresses() {
     let answer = Rig::new(square()).ask(CLIENT, &plain()).expect("an answer");
     let all = [attr::XOR_MAPPED_ADDRESS, attr::MAPPED_ADDRESS, attr::RESPONSE_ORIGIN, attr::OTHER_ADDRESS];
     assert_eq!(kinds(&answer), all);
@@ -61,10 +61,10 @@ fn a_plain_answer_tells_the_addresses_if_there_are_any() {
     assert_eq!(kinds(&answer), [attr::XOR_MAPPED_ADDRESS]);
 }
 
-/// Sections 6 and 7.4: without the same two ports on two addresses there is no OTHER-ADDRESS.
-/// What exists is served, what does not is an unknown attribute.
+/// Sections 6 and 7.4: without the same two ports on two addresses there is no OTHER-ADDRESS. A CHANGE-REQUEST for an existing
+/// listener is served; otherwise it is an unknown attribute.
 #[test]
-fn fewer_listeners_serve_what_they_can() {
+fn change_request_is_served_only_for_existing_listeners() {
     use ListenerRole::{AlternateAlt, AlternateMain, PrimaryAlt, PrimaryMain};
     let check = |all: Vec<Listener>, flags: u8, from: Option<u8>| {
         let mut rig = Rig::new(all.clone());
@@ -120,7 +120,7 @@ fn fewer_listeners_serve_what_they_can() {
 
 /// A wildcard is no address that a client could use.
 #[test]
-fn an_unspecified_address_is_not_told() {
+fn unspecified_address_is_not_announced() {
     let all = listeners(&[
         (ListenerRole::PrimaryMain, "0.0.0.0:3478"),
         (ListenerRole::PrimaryAlt, "0.0.0.0:3479"),
@@ -160,7 +160,7 @@ fn response_port_redirects_to_the_same_host_only() {
     check(&[1, 2, 3, 4, 5], None);
 }
 
-/// Sections 6.1 and 10: together they would be a cannon.
+/// Sections 6.1 and 10: together they would allow an amplification attack.
 #[test]
 fn response_port_with_padding_is_refused() {
     let mut rig = Rig::new(square());
@@ -180,7 +180,7 @@ fn a_change_request_of_the_wrong_length_is_refused() {
 
 /// Section 7.6, but never more bytes back than came in.
 #[test]
-fn padding_fills_the_answer_up_to_the_question() {
+fn padding_fills_the_response_up_to_the_request_length() {
     let check = |padding: usize, fingerprint: bool| {
         let mut rig = Rig::new(square());
         let mut writer = request();
@@ -198,7 +198,7 @@ fn padding_fills_the_answer_up_to_the_question() {
         check(padding, false);
         check(padding, true);
     }
-    // Too little room for the attribute's own header: the answer is what it would be without.
+    // No room for the attribute's own header: the response has no PADDING.
     let mut rig = Rig::new(square());
     let answer = rig.ask(CLIENT, &request_with(&[(attr::PADDING, b"")])).expect("an answer");
     assert_eq!((answer.len(), raw(&answer, attr::PADDING)), (68, None));

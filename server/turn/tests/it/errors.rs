@@ -1,4 +1,4 @@
-//! Every error response, each with the clause that asks for it, and what all of them have in common.
+//! Every error response, each with the clause that requires it, and the properties that all of them share.
 //!
 //! 405 (RFC 8016) is in `mobility`. The server has no 446 and 447, which are for TCP allocations (RFC 6062): a client that asks
 //! for one gets 442.
@@ -54,14 +54,14 @@ fn check(code: u16, clause: &str, has_allocation: bool, ask: impl Fn(&mut TurnRi
     assert_eq!(has, [is_challenge; 3], "{clause}");
     assert_eq!(raw(&response, SOFTWARE), None);
     assert_eq!(raw(&response, attr::ERROR_CODE).map(|value| value.len()), Some(4), "no reason phrase");
-    // Nothing came of it, not even of its good parts.
+    // The request had no effect, not even its valid parts.
     let alices = turn.rig.server.allocations(turn.rig.now).filter(|a| a.client.to_string() == CLIENT).count();
     assert_eq!(alices, usize::from(has_allocation), "{clause}");
     assert_eq!(turn.rig.server.relay_sizes()[1], turn.sockets.len(), "{clause}");
     assert_eq!(turn.send(&client, PEER, b"x"), None, "{clause}");
 }
 
-/// The same for requests that consist of these attributes and good credentials.
+/// Like [`check`], for requests that consist of these attributes and valid credentials.
 #[track_caller]
 fn check_rows(method: u16, has_allocation: bool, rows: &[(u16, &str, &[Attr<'_>])]) {
     for (code, clause, attributes) in rows {
@@ -71,7 +71,7 @@ fn check_rows(method: u16, has_allocation: bool, rows: &[(u16, &str, &[Attr<'_>]
 
 /// RFC 8489, section 9.2.4.
 #[test]
-fn errors_of_the_credentials() {
+fn bad_credentials_get_the_specified_errors() {
     let changed = |change: fn(&mut TurnRig, &mut Client)| {
         move |turn: &mut TurnRig, client: &Client| {
             let mut client = client.clone();
@@ -113,7 +113,7 @@ fn errors_of_the_credentials() {
 
 /// RFC 8656, section 7.2, in its order.
 #[test]
-fn errors_of_allocate() {
+fn bad_allocate_gets_the_specified_errors() {
     check_rows(ALLOCATE, true, &[(437, "item 2: the 5-tuple is in use", &[TRANSPORT])]);
     let transport = |value| Attr::Raw(attr::REQUESTED_TRANSPORT, value);
     let rows: &[(u16, &str, &[Attr<'_>])] = &[
@@ -141,7 +141,7 @@ fn errors_of_allocate() {
         (400, "18.3: a short lifetime", &[TRANSPORT, Attr::Raw(attr::LIFETIME, &[0, 1])]),
     ];
     check_rows(ALLOCATE, false, rows);
-    // Others have these before.
+    // Other clients have these allocations beforehand.
     let others = |code: u16, clause: &str, others: &[(&str, &str)], attributes: &[Attr<'_>]| {
         check(code, clause, false, |turn, client| {
             for (user, source) in others {
@@ -159,7 +159,7 @@ fn errors_of_allocate() {
 
 /// RFC 8656, sections 5, 8.2, 10.2 and 12.2.
 #[test]
-fn errors_of_requests_about_an_allocation() {
+fn bad_requests_on_an_allocation_get_the_specified_errors() {
     let peer = Attr::Peer;
     check_rows(REFRESH, false, &[(437, "5: no allocation", &[])]);
     check_rows(CREATE_PERMISSION, false, &[(437, "5: no allocation", &[peer(PEER)])]);
@@ -212,7 +212,7 @@ fn a_channel_is_bound_once() {
 /// RFC 8656, section 5: an allocation is its user's, whatever the expiry of the credentials. Allocate itself is a mismatch
 /// and not 441 (section 7.4).
 #[test]
-fn errors_of_another_user() {
+fn another_user_cannot_use_an_allocation() {
     let mut turn = with(small);
     let client = turn.client("alice", CLIENT);
     turn.allocate(&client);

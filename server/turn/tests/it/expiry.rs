@@ -17,7 +17,7 @@ const OTHER_ADDR: &str = "20.0.1.2:9";
 const MINUTE: u64 = 60;
 const HOUR: u64 = 3600;
 
-/// Alice with credentials that expire then, and with a nonce of now.
+/// Alice with credentials that expire at `expires_s`, and a fresh nonce.
 fn alice(turn: &mut TurnRig, source: &str, expires_s: u64) -> Client {
     let login = login_as(&mut turn.rig, source, "alice", NOW_UNIX_S + expires_s);
     Client { login, source: source.to_owned() }

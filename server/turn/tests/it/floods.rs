@@ -1,8 +1,8 @@
-//! What strangers can make a server with a relay send, and keep.
+//! Floods: how much unauthenticated senders can make a relaying server send and store.
 //!
-//! Two bounds hold for whoever writes other people's addresses on packets. One victim gets no more
-//! than its source's budget. And in all, answers longer than their question come out of one
-//! budget, so that beyond it nobody gets more bytes than were sent in his name.
+//! Two bounds hold against an attacker who spoofs source addresses. One victim gets no more than its source's budget. And all
+//! responses that are longer than their request come out of one budget, beyond which no victim gets more bytes than were sent in
+//! its name.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -20,7 +20,7 @@ fn question(method: u16, attributes: &[Attr<'_>]) -> Payload {
     write(Class::Request, method, ID, attributes).finish()
 }
 
-/// As long as a client's, and wrong.
+/// A request as long as a real client's, with a wrong integrity value.
 fn forged(method: u16) -> Payload {
     let mut writer = write(Class::Request, method, ID, &[TRANSPORT]);
     writer.attribute(attr::USERNAME, b"1800003600:somebody");
@@ -30,7 +30,7 @@ fn forged(method: u16) -> Payload {
     writer.finish()
 }
 
-/// Everything a stranger can say that is answered, and some that is not.
+/// Every kind of unauthenticated request that gets a response, and some that do not.
 fn questions() -> Vec<Payload> {
     let mut all =
         vec![plain(), request_with(&[(attr::USERNAME, b"")]), request_with(&[(attr::USERNAME, b"a")])];
@@ -57,10 +57,10 @@ fn questions() -> Vec<Payload> {
     all
 }
 
-/// A plain Binding answer is at most 1.6 times its question, 2.2 times over IPv6; a challenge 3.0
-/// times, and 2.0 times with the headers of IP and UDP; whatever else is no longer than these.
+/// A plain Binding response is at most 1.6 times as long as its request, 2.2 times over IPv6; a challenge 3.0 times, and 2.0
+/// times with the headers of IP and UDP. No other response is longer than these.
 #[test]
-fn no_answer_is_much_longer_than_its_question() {
+fn amplification_factor_is_bounded() {
     for (source, header_len, binding_tenths) in [(CLIENT, HEADER_LENS[0], 16), (CLIENT6, HEADER_LENS[1], 22)]
     {
         for question in questions() {
@@ -76,9 +76,9 @@ fn no_answer_is_much_longer_than_its_question() {
     }
 }
 
-/// The addresses of RFC 5780 are told beyond that, and then out of the budget of all.
+/// The addresses of RFC 5780 exceed that factor, so they are charged to the shared budget.
 #[test]
-fn the_addresses_of_discovery_are_told_within_a_budget() {
+fn discovery_addresses_are_sent_within_a_budget() {
     let mut rig = Rig::new(square());
     let mut lens = [0; 2];
     for n in 0..10_000_u32 {
@@ -89,7 +89,7 @@ fn the_addresses_of_discovery_are_told_within_a_budget() {
     assert_eq!(lens, [2000, 8000], "the burst is spent, and all others are answered plainly");
 }
 
-/// What one datagram makes a machine send, in bytes.
+/// The bytes that the server sends in response to one datagram.
 fn given(rig: &mut Rig, source: SocketAddr, payload: &[u8]) -> usize {
     rig.server.handle(rig.now, Input::Datagram { listener: PRIMARY_MAIN, local: None, source, payload });
     let mut sent = 0;
@@ -101,7 +101,7 @@ fn given(rig: &mut Rig, source: SocketAddr, payload: &[u8]) -> usize {
     sent
 }
 
-/// Challenges in one name, whatever they answer: 200 a second and a burst of 400.
+/// Challenges to one address, for any kind of request: 200 a second and a burst of 400.
 #[test]
 fn a_victim_is_sent_a_bounded_number_of_challenges() {
     for payload in [question(ALLOCATE, &[TRANSPORT]), forged(ALLOCATE), forged(BINDING), forged(REFRESH)] {
@@ -117,8 +117,8 @@ fn a_victim_is_sent_a_bounded_number_of_challenges() {
     }
 }
 
-/// Challenges in all names together: 1000 a second and a burst of 2000 of those that are longer than
-/// their question; of the others as many as are asked for, since they make nothing longer.
+/// Challenges to all addresses together: 1000 a second and a burst of 2000 for those that are longer than their request. The
+/// others are unlimited, since they do not amplify.
 #[test]
 fn challenges_that_amplify_are_bounded_in_all() {
     let check = |payload: &[u8], is_bounded: bool| {
@@ -142,8 +142,7 @@ fn challenges_that_amplify_are_bounded_in_all() {
     check(&forged(BINDING), false);
 }
 
-/// A million packets from sources that do not exist, of each kind: the machine holds what it held, and a
-/// good client relays as before.
+/// After a million spoofed packets of each kind the server's memory is unchanged, and a legitimate client relays as before.
 #[test]
 fn a_flood_leaves_nothing_behind() {
     const PACKETS: usize = 1_000_000;

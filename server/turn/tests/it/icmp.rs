@@ -12,7 +12,7 @@ use crate::turn::{BOTH, END, PEER, TRANSPORT, TurnRig, relayed, turn, with, xor_
 const PEER6: &str = "[2a00::7]:7000";
 const MTU: [u8; 4] = [0, 0, 5, 0];
 
-/// What the client hears of an ICMP message: the peer and the value of ICMP.
+/// The peer and the ICMP attribute that the client receives for an ICMP message.
 fn tell(turn: &mut TurnRig, at: SocketAddr, peer: &str, kind: u8, code: u8) -> Option<(SocketAddr, Vec<u8>)> {
     let (id, _) = turn.sockets.iter().find(|(_, open)| **open == at).expect("a socket");
     let input = Input::Icmp { at: *id, peer: addr(peer), kind, code, data: MTU };
@@ -76,7 +76,7 @@ fn a_client_is_told_why_a_datagram_did_not_arrive() {
 /// Section 11.5: the peer's address needs a permission; its port is not considered, and is zero if
 /// the shell does not know it.
 #[test]
-fn only_peers_with_a_permission_are_told_of() {
+fn icmp_is_forwarded_only_for_permitted_peers() {
     let mut turn = turn();
     let [ipv4, _] = allocated(&mut turn);
     let mut check = |peer: &str, is_told: bool| {
@@ -92,7 +92,7 @@ fn only_peers_with_a_permission_are_told_of() {
     assert_eq!(turn.rig.counters().relay.dropped.no_permission, 2);
 }
 
-/// Whoever forges ICMP makes the server send a client no more than a few of these a second.
+/// Forged ICMP messages make the server send a client no more than a few indications a second.
 #[test]
 fn icmp_is_passed_on_at_a_bounded_rate() {
     let mut turn = turn();
@@ -109,7 +109,7 @@ fn icmp_is_passed_on_at_a_bounded_rate() {
     assert_eq!(count(&mut turn), 10);
     turn.rig.pass(Duration::from_secs(60));
     assert_eq!(count(&mut turn), 20, "no more than the burst");
-    // It costs the client nothing of what it relays.
+    // ICMP messages do not count against the client's byte rate.
     assert!(turn.arrive(ipv4, PEER, b"x").is_some());
 }
 

@@ -14,12 +14,12 @@ use crate::turn::{
 };
 
 const TICKET_REQUEST: Attr<'_> = Attr::Raw(attr::MOBILITY_TICKET, &[]);
-/// The form of a ticket: it would be that of the first allocation of the first shard.
+/// A well-formed ticket, which would name the first allocation of the first shard.
 const WELL_FORMED_TICKET: &[u8] = b"AAAAAAAAAAAAAAAAAAAAAA";
-/// Where the client is next.
+/// The client's next addresses.
 const SECOND_ADDR: &str = "20.0.1.1:40001";
 const THIRD_ADDR: &str = "20.0.1.9:9";
-/// How many shards there are, and which of them the client comes to. It was at the first.
+/// The number of shards, and the shard that the client moves to. It starts at the first.
 const SHARD_LAYOUTS: [(u8, usize); 2] = [(1, 0), (2, 1)];
 
 /// Alice at the first shard, her two relayed addresses, and her ticket. She has a channel.
@@ -75,7 +75,7 @@ fn an_allocation_follows_its_client() {
         let open: Vec<SocketAddr> = shards.at(to).sockets.values().copied().collect();
         assert!(relays.iter().all(|relay| open.contains(relay)), "both families: {open:?}");
 
-        // Who is at the old place now is a stranger.
+        // A client at the old address no longer has the allocation.
         assert_eq!(shards.at(0).channel(&alice, CHANNEL, b"x"), None);
         assert_eq!(error(&shards.ask(0, &alice, REFRESH, &[])), Some(437));
         if to != 0 {
@@ -88,7 +88,7 @@ fn an_allocation_follows_its_client() {
         assert_eq!(error(&answer), None);
         assert!(is_served(&mut shards, 0, &alice, &relays));
 
-        // Without a ticket it is a Refresh like any other, and tells none.
+        // Without a ticket it is an ordinary Refresh, whose response has no ticket.
         let answer = shards.ask(0, &alice, REFRESH, &[]);
         assert_eq!((error(&answer), raw(&answer, attr::MOBILITY_TICKET)), (None, None));
         assert_eq!(error(&shards.ask(0, &alice, REFRESH, &[END])), None);
@@ -98,7 +98,7 @@ fn an_allocation_follows_its_client() {
     }
 }
 
-/// Its end can be asked for from the new place too.
+/// The allocation can also be released from the new address.
 #[test]
 fn an_allocation_ends_where_its_client_is() {
     for (count, to) in SHARD_LAYOUTS {
@@ -112,7 +112,7 @@ fn an_allocation_ends_where_its_client_is() {
     }
 }
 
-/// Before the answer to the first one has arrived, and after it was lost.
+/// The request is repeated before the first response has arrived, and after it was lost.
 #[test]
 fn a_repeated_request_is_answered() {
     for (count, to) in SHARD_LAYOUTS {
@@ -133,7 +133,7 @@ fn a_repeated_request_is_answered() {
 }
 
 #[test]
-fn who_may_not_is_told_why_and_changes_nothing() {
+fn invalid_move_is_refused_and_changes_nothing() {
     let check = |user: &str, change: fn(&mut Vec<u8>), pass_s: u64, code: u16| {
         for (count, to) in SHARD_LAYOUTS {
             let Mobile { mut shards, alice, relays, mut ticket } = mobile(count, |_| {});
@@ -160,7 +160,7 @@ fn who_may_not_is_told_why_and_changes_nothing() {
     check("alice", |_| {}, 600, 437);
 }
 
-/// Only what was asked for can be taken along, and only by who was asked politely.
+/// An allocation can move only if its Allocate asked for a ticket in the valid form.
 #[test]
 fn mobility_has_to_be_asked_for() {
     for (count, to) in SHARD_LAYOUTS {
@@ -175,7 +175,7 @@ fn mobility_has_to_be_asked_for() {
     }
 }
 
-/// It counts where its client is.
+/// The allocation is charged to the source at which its client is now.
 #[test]
 fn the_quota_of_a_source_follows_too() {
     for (count, to) in SHARD_LAYOUTS {
@@ -195,9 +195,9 @@ fn the_quota_of_a_source_follows_too() {
     }
 }
 
-/// Messages between shards may be lost: nothing stays behind, and the client learns that it has to begin anew.
+/// Messages between shards may be lost: nothing leaks, and the client learns that it has to allocate again.
 #[test]
-fn what_is_lost_on_the_way_is_freed() {
+fn allocation_lost_between_shards_is_freed() {
     let Mobile { mut shards, alice, relays, ticket } = mobile(2, |_| {});
     let moved = shards.client(1, "alice", SECOND_ADDR);
     let request = shards.at(1).request(&moved, REFRESH, &[Attr::Raw(attr::MOBILITY_TICKET, &ticket)]);

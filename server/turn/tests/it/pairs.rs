@@ -13,7 +13,7 @@ use crate::turn::{CHANNEL, Client, TRANSPORT, TurnRig, data_indication, turn};
 const HOUR: Duration = Duration::from_secs(3600);
 const SOURCES: [&str; 2] = ["20.0.1.1:9", "20.0.1.2:9"];
 
-/// The session of node `n`.
+/// The presence of node `n`.
 fn node(n: u32) -> PresenceId {
     let mut bytes = [0; PresenceId::LEN];
     bytes[..4].copy_from_slice(&n.to_be_bytes());
@@ -57,7 +57,7 @@ impl ClientPair {
         }
     }
 
-    /// Whether they reach each other: both ways and each way of sending alike.
+    /// Whether the clients reach each other. Both directions and all ways of sending have to agree.
     fn meet(&mut self) -> bool {
         let reached = [(0, 1), (1, 0)].map(|(from, to)| {
             let peer = self.relayed[to].to_string();
@@ -70,9 +70,9 @@ impl ClientPair {
     }
 }
 
-/// A node meets whom it was introduced to; who is no node meets by permissions, and no node.
+/// A node reaches only nodes that it was introduced to. Other users reach each other by permissions, but no node.
 #[test]
-fn who_meets_whom() {
+fn nodes_reach_only_introduced_nodes() {
     let check = |users: [&str; 2], introduced: Option<(u32, u32)>, expected: bool| {
         let mut two = ClientPair::new(users);
         if let Some((a, b)) = introduced {
@@ -91,11 +91,11 @@ fn who_meets_whom() {
     check(["alice", &user(2)], Some((1, 2)), false);
     // Two allocations of one node were not introduced either: it needs none to reach itself.
     check([&user(1), &user(1)], Some((1, 1)), false);
-    // An operator's user may be called as he likes: what counts is how it begins.
+    // An operator's user may have any name; only the prefix marks a node.
     check([&node(1).to_string(), &node(2).to_string()], None, true);
 }
 
-/// An introduction alone lets nobody in: permissions are as always.
+/// An introduction does not replace permissions.
 #[test]
 fn an_introduction_is_no_permission() {
     let mut turn = turn();
@@ -110,9 +110,9 @@ fn an_introduction_is_no_permission() {
     assert_eq!(data_indication(sent), Some((relayed[0], b"x".to_vec())));
 }
 
-/// To the second, unless it is renewed; the last word counts, even if it says less.
+/// An introduction expires to the second unless it is renewed. The latest one counts, even if it is shorter.
 #[test]
-fn a_pair_runs_out() {
+fn introduction_expires() {
     let s = Duration::from_secs;
     let mut two = ClientPair::new([&user(1), &user(2)]);
     introduce(&mut two.turn, 1, 2, s(100));
@@ -132,9 +132,9 @@ fn a_pair_runs_out() {
     assert_eq!(two.turn.rig.server.introduced_pairs(), 0);
 }
 
-/// With a session go its pairs, and nobody else's.
+/// The end of a presence ends its introductions, and no others.
 #[test]
-fn a_session_that_ends_parts() {
+fn ended_presence_ends_its_introductions() {
     let check = |parted: u32, expected: bool| {
         let mut two = ClientPair::new([&user(1), &user(2)]);
         for (a, b) in [(1, 2), (3, 1), (2, 3), (4, 5)] {
@@ -153,7 +153,7 @@ fn a_session_that_ends_parts() {
     check(6, true);
 }
 
-/// However many are introduced, memory is bounded; the oldest make room, and what ran out goes first.
+/// Memory is bounded however many nodes are introduced: expired introductions are dropped first, then the oldest.
 #[test]
 fn pairs_are_bounded() {
     const MAX_INTRODUCTIONS: u32 = 1 << 16;
@@ -176,7 +176,7 @@ fn pairs_are_bounded() {
     assert_eq!(fill(&mut two, 2_000_000, 1), 1, "all others have run out");
 }
 
-/// A user in the nodes' form that names no session is nobody whom a server minted for.
+/// No server mints a user that has the node prefix but names no presence.
 #[test]
 fn a_node_without_a_session_is_granted_nothing() {
     let mut turn = turn();
@@ -187,10 +187,9 @@ fn a_node_without_a_session_is_granted_nothing() {
     assert_eq!(turn.rig.server.relay_sizes(), [0; 4]);
 }
 
-/// What a Binding proves is told with the username as it was, from which only a node's session can be
-/// read.
+/// An observation reports the username unchanged. Only a node's username yields a presence.
 #[test]
-fn a_nodes_binding_tells_its_session() {
+fn observation_of_a_node_names_its_presence() {
     for (user, expected) in [(user(7), Some(node(7))), (node(7).to_string(), None)] {
         let mut turn = turn();
         let client = turn.client(&user, CLIENT);

@@ -1,4 +1,4 @@
-//! What changes while clients are served: quotas, rates, whom they may send to, and that nobody new is taken.
+//! Policy changes while clients are served: quotas, rates, allowed peers, and draining.
 
 use std::net::SocketAddr;
 
@@ -22,7 +22,7 @@ fn allocates(turn: &mut TurnRig, user: &str, source: &str) -> Option<u16> {
 }
 
 #[test]
-fn a_policy_takes_back_nothing_that_was_granted() {
+fn new_policy_keeps_existing_grants() {
     let mut turn = turn();
     let alice = turn.client("alice", "20.0.0.1:40000");
     turn.allocate(&alice);
@@ -48,7 +48,7 @@ fn a_policy_takes_back_nothing_that_was_granted() {
 }
 
 #[test]
-fn who_drains_refreshes_and_allocates_nothing_new() {
+fn draining_relay_refreshes_but_grants_no_allocation() {
     let mut turn = turn();
     let alice = turn.client("alice", "20.0.0.1:40000");
     turn.allocate(&alice);
@@ -59,7 +59,7 @@ fn who_drains_refreshes_and_allocates_nothing_new() {
     assert!(turn.send(&alice, PEER, b"on").is_some());
 }
 
-/// New clients are relayed at the new address. Those who were relayed at the old one still reach each other there.
+/// New clients are relayed at the new address. Existing clients still reach each other at the old one.
 #[test]
 fn the_relay_moves_to_another_address() {
     let mut turn = turn();

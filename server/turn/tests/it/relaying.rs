@@ -1,4 +1,4 @@
-//! Permissions, channels, and what is relayed (RFC 8656, sections 9 to 12).
+//! Permissions, channels and relayed data (RFC 8656, sections 9 to 12).
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ fn channels_relay_both_ways() {
     // Another port of the peer has no channel, but the permission.
     let other = turn.arrive(relayed, "30.0.0.1:7001", b"hello");
     assert_eq!(data_indication(other), Some((addr("30.0.0.1:7001"), b"hello".to_vec())));
-    // An empty datagram is one too.
+    // An empty datagram is relayed too.
     assert_eq!(turn.channel(&client, CHANNEL, b""), to_peer(relayed, PEER, b""));
 }
 
@@ -240,14 +240,14 @@ fn permissions_and_channels_are_bounded() {
     assert_eq!(turn.code(&client, CREATE_PERMISSION, &three[..2]), None);
     assert_eq!(turn.permit(&client, "30.0.0.3:9"), None, "renewed");
     assert_eq!(turn.permit(&client, "30.0.0.9:9"), Some(508));
-    // What has run out makes room.
+    // Expired entries free their quota.
     turn.rig.pass(Duration::from_secs(300));
     assert_eq!(turn.permit(&client, "30.0.0.9:9"), None);
     assert!(raw(&turn.ask(&client, CREATE_PERMISSION, &[]), attr::ERROR_CODE).is_some());
 }
 
 /// Two clients of one server exchange packets inside of it, if both have a permission for the relay's address. A permission is
-/// for an IP address (section 9), so it is for all clients of this relay. What comes from outside with the source of a relayed
+/// for an IP address (section 9), so it is for all clients of this relay. A datagram from outside with the source of a relayed
 /// address is spoofed.
 #[test]
 fn clients_reach_each_other_inside() {

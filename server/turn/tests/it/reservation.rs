@@ -40,7 +40,7 @@ fn a_reserved_port_moves_to_its_client() {
     assert_eq!([0, 1].map(|n| shards.at(n).rig.server.relay_sizes()), [[1, 1, 0, 1]; 2]);
     assert_eq!(shards.at(1).rig.counters().relay.allocate, 1);
 
-    // It is a relayed address like any other, also for clients of the shard it comes from.
+    // The port is a relayed address like any other, also for clients of the shard it comes from.
     assert_eq!(shards.at(1).permit(&client, PEER), None);
     assert_eq!(shards.at(1).send(&client, PEER, b"x"), to_peer(at, PEER, b"x"));
     assert!(shards.at(1).arrive(at, PEER, b"x").is_some());
@@ -48,10 +48,10 @@ fn a_reserved_port_moves_to_its_client() {
     assert_eq!(shards.at(0).code(&alice, CREATE_PERMISSION, &[Attr::Peer(&at.to_string())]), None);
     assert!(shards.at(0).send(&alice, &at.to_string(), b"x").is_some());
 
-    // A token is good once.
+    // A token can be redeemed once.
     let third = shards.client(1, "alice", "20.0.1.3:9");
     assert_eq!(error(&redeem(&mut shards, 1, &third, &token)), Some(508));
-    // The port is its new shard's to give back.
+    // The new shard releases the port.
     assert_eq!(error(&shards.ask(1, &client, REFRESH, &[END])), None);
     let fresh = shards.client(0, "bob", "20.0.1.4:9");
     assert_eq!(relayed(&shards.ask(0, &fresh, ALLOCATE, &[TRANSPORT]))[0].port(), port);
@@ -59,7 +59,7 @@ fn a_reserved_port_moves_to_its_client() {
 
 /// At the same shard and at another.
 #[test]
-fn a_reserved_port_is_its_users_while_it_waits() {
+fn only_the_reserving_user_can_claim_a_port() {
     let check = |user: &str, change: fn(&mut [u8]), pass_s: u64, code: Option<u16>| {
         for to in [0, 1] {
             let (mut shards, port, mut token) = reserved();
@@ -88,10 +88,9 @@ fn a_reserved_port_is_its_users_while_it_waits() {
     check("alice", |token| token[0] = 255, 0, Some(508));
 }
 
-/// A message may be lost. The client is told so when a shell that answers would have, and nothing
-/// of what was underway is lost with it.
+/// A message between shards may be lost. The client then gets an error after the timeout for opening a socket, and nothing leaks.
 #[test]
-fn a_lost_claim_ends_in_time() {
+fn lost_claim_times_out() {
     let (mut shards, port, token) = reserved();
     let client = shards.client(1, "alice", SECOND_ADDR);
     let attributes = [TRANSPORT, Attr::Raw(attr::RESERVATION_TOKEN, &token)];
@@ -112,8 +111,7 @@ fn a_lost_claim_ends_in_time() {
     assert_eq!(relayed(&answer)[0].port(), port);
 }
 
-/// The socket arrives when its client has been told that it does not: it is closed, and its port is
-/// anybody's.
+/// The socket arrives after its client got an error: it is closed, and its port is free again.
 #[test]
 fn a_late_or_lost_socket_frees_its_port() {
     for is_late in [false, true] {
@@ -129,7 +127,7 @@ fn a_late_or_lost_socket_frees_its_port() {
             let now = shards.at(1).rig.now;
             assert_eq!(shards.at(1).rig.server.adopt(now, handed_over), None);
         } else {
-            // Until then the port is somebody's.
+            // Until then the port is in use.
             let fresh = shards.client(0, "bob", "20.0.1.4:9");
             assert_eq!(error(&shards.ask(0, &fresh, ALLOCATE, &[TRANSPORT])), Some(508));
             drop(handed_over);
@@ -141,7 +139,7 @@ fn a_late_or_lost_socket_frees_its_port() {
 
 /// Section 7.2: a retransmission is answered like the first one.
 #[test]
-fn a_retransmitted_claim_is_answered_alike() {
+fn retransmitted_claim_gets_the_same_response() {
     let (mut shards, _, token) = reserved();
     let client = shards.client(1, "alice", SECOND_ADDR);
     let attributes = [TRANSPORT, Attr::Raw(attr::RESERVATION_TOKEN, &token)];

@@ -1,5 +1,5 @@
-//! Whatever clients, lost messages, broken ports and time do among several shards: no port is held
-//! twice or leaks, no quota is exceeded, and everything comes to rest.
+//! Property test of several shards with random requests, lost messages, unusable ports and pauses: no port is held twice or
+//! leaks, no quota is exceeded, and in the end everything is released.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const PER_USER: usize = 2;
 enum Step {
     Allocate(usize),
     Reserve(usize),
-    /// The token that was told last, or another.
+    /// Redeems the most recent token, or another one.
     Redeem(usize, Option<u8>),
     End(usize),
     Lossy(bool),
@@ -57,7 +57,7 @@ impl World {
         )
     }
 
-    /// Sends a request, whose answer may be that there is none yet.
+    /// Sends a request, which may not be answered at once.
     fn ask(&mut self, index: usize, method: u16, attributes: &[Attr<'_>]) {
         let client = self.client(index);
         let shard = index % SHARDS;
@@ -117,7 +117,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_sequence_among_shards_comes_to_rest(steps in proptest::collection::vec(step(), 0..80)) {
+    fn any_sequence_across_shards_releases_everything(steps in proptest::collection::vec(step(), 0..80)) {
         let shards = shards(SHARDS as u8, |config| {
             let relay = config.relay.as_mut().expect("a relay");
             relay.ports = Some(50_000..=50_000 + PORTS as u16);
@@ -135,7 +135,7 @@ proptest! {
         world.take(&Step::Break(None));
         world.take(&Step::Pass(3600));
         prop_assert!(world.shards.shards.iter().all(|shard| shard.rig.server.relay_sizes() == [0; 4]));
-        // Every port and every seat can be had again.
+        // All ports and quotas are available again.
         let fresh: Vec<_> = [0, 1, 3, 4, 6, 7].map(|index| (index % SHARDS, world.client(index))).into();
         for (shard, client) in &fresh {
             let answer = world.shards.ask(*shard, client, ALLOCATE, &[TRANSPORT]);

@@ -1,4 +1,4 @@
-//! Several shards as one server: what is granted is counted once, whichever of them grants it.
+//! Several shards as one server: every limit is counted over all of them.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use meetpoint_turn::{
 use crate::common::{CLIENT, PRIMARY_MAIN, Rig, SEED, addr, error, plain, request_with, square, start};
 use crate::turn::{Attr, CHANNEL, Client, END, PEER, Relayed, TRANSPORT, TurnRig, relayed, turn_config};
 
-/// All shards of a server, and what their shells do. A client is at the shard a test says.
+/// All shards of a server, with their shells. The test chooses each client's shard.
 pub(crate) struct Shards {
     pub(crate) shards: Vec<TurnRig>,
     /// Messages between shards are lost.
@@ -36,7 +36,7 @@ impl Shards {
         &mut self.shards[shard]
     }
 
-    /// Lets time pass, and whatever is due happen. Returns what is sent to clients.
+    /// Advances the time and fires the due timers. Returns the datagrams sent to clients.
     pub(crate) fn pass(&mut self, time: Duration) -> Vec<Payload> {
         for shard in &mut self.shards {
             shard.rig.pass(time);
@@ -45,7 +45,7 @@ impl Shards {
         self.settle()
     }
 
-    /// Does what the shells do until there is nothing more to do, and returns the answers.
+    /// Carries out all outputs as the shells would, and returns the responses.
     pub(crate) fn settle(&mut self) -> Vec<Payload> {
         let mut answers = vec![];
         while let Some((shard, output)) = self.next_output() {
@@ -87,7 +87,7 @@ impl Shards {
         }
     }
 
-    /// Gives a request after which the first shard hands a socket over, and keeps what comes with it.
+    /// Sends a request after which the first shard hands a socket over, and holds that message back.
     pub(crate) fn hold_hand_over(&mut self, shard: usize, client: &Client, request: &[u8]) -> ShardMessage {
         self.at(shard).rig.hear(&client.source, request);
         loop {
@@ -144,10 +144,9 @@ impl Shards {
     }
 }
 
-/// A spoofer who spreads his packets over all shards gets his victim no more than one of them would
-/// send, and the budgets for all are for all.
+/// Spreading spoofed packets over all shards yields no more responses than one shard would send. The common budgets are shared too.
 #[test]
-fn a_budget_is_one_for_all_shards() {
+fn budgets_are_shared_by_all_shards() {
     let mut shards = shards(4, |config| {
         config.listeners = square();
         config.limits = Limits {
@@ -178,7 +177,7 @@ fn a_budget_is_one_for_all_shards() {
     assert_eq!(answered(&many, &elsewhere).len(), 5);
 }
 
-/// Each limit holds over all shards, exactly, and what is given back at one may be had at another.
+/// Each limit holds exactly over all shards, and quota released at one shard is available at another.
 #[test]
 fn quotas_are_counted_over_all_shards() {
     let check = |user: fn(usize) -> String, source: fn(usize) -> String, granted: usize, code: u16| {
@@ -216,7 +215,7 @@ fn quotas_are_counted_over_all_shards() {
     check(many, everywhere, 10, 508);
 }
 
-/// Permissions and channels have bounds in all, and what has run out is given back.
+/// Permissions and channels have total limits, and expired ones are released.
 #[test]
 fn permissions_and_channels_are_counted_over_all_shards() {
     let mut shards = shards(2, |config| {
@@ -284,7 +283,7 @@ fn bytes_are_counted_over_all_shards() {
     check(|limits| &mut limits.rate_total, |dropped| dropped.rate_total, users, sources);
 }
 
-/// What a spent source refuses is not taken from its user, who goes on from elsewhere.
+/// Bytes that the source's rate refuses are not charged to the user, who can continue from another source.
 #[test]
 fn a_spent_source_costs_its_user_nothing() {
     let mut shards = shards(2, |config| {
@@ -300,9 +299,9 @@ fn a_spent_source_costs_its_user_nothing() {
     }
 }
 
-/// Who ends his allocation and begins another has no more to spend for it; who waits has.
+/// Releasing an allocation and making another does not reset the rate; waiting does.
 #[test]
-fn a_new_allocation_is_no_new_rate() {
+fn new_allocation_does_not_reset_the_rate() {
     let check = |users: [&str; 2], sources: [&str; 2], pass_s: u64, expected: usize| {
         let mut shards = shards(2, |config| {
             config.limits.relay.rate_per_user = ByteRate::new(1000, 2000);
@@ -328,9 +327,9 @@ fn a_new_allocation_is_no_new_rate() {
     check(["alice", "bob"], two, 0, 8);
 }
 
-/// What is bought in advance is the most by which a rate is exceeded.
+/// A rate is exceeded by at most the prepaid bytes.
 #[test]
-fn a_large_rate_holds_within_what_is_bought_in_advance() {
+fn large_rate_is_exceeded_by_at_most_the_prepaid_bytes() {
     const BURST: usize = 1_000_000;
     const ALLOCATIONS: usize = 8;
     let mut shards = shards(2, |config| {
@@ -357,7 +356,7 @@ fn a_large_rate_holds_within_what_is_bought_in_advance() {
     assert!(sent(1) <= ALLOCATIONS * 16 * 1024);
 }
 
-/// A small range is used to its end by whoever comes, and again when it is given back.
+/// A small port range is used completely, whichever shards the clients reach, and again after it is released.
 #[test]
 fn all_shards_draw_from_one_range() {
     let mut shards = shards(3, |config| {
@@ -365,7 +364,7 @@ fn all_shards_draw_from_one_range() {
         relay.ports = Some(50_000..=50_009);
         relay.own_listeners = vec![addr("0.0.0.0:50003"), addr("0.0.0.0:50003"), addr("0.0.0.0:50007")];
     });
-    // Nobody is at the third one.
+    // The third shard has no clients.
     let clients: Vec<_> =
         (0..9).map(|n| shards.client(n % 2, &format!("user{n}"), &format!("20.0.1.{}:9", n + 1))).collect();
     let ports: BTreeSet<_> =
@@ -379,7 +378,7 @@ fn all_shards_draw_from_one_range() {
     assert_eq!(error(&shards.ask(1, &clients[3], REFRESH, &[END])), None);
     assert!(shards.allocate(0, &clients[8]).is_ok());
 
-    // A pair needs two that are next to each other; what is tried is given back.
+    // A reservation needs two adjacent ports; a failed attempt releases what it took.
     let reserve = [TRANSPORT, Attr::Raw(attr::EVEN_PORT, &[0x80])];
     assert_eq!(error(&shards.ask(1, &clients[3], ALLOCATE, &reserve)), Some(508));
     for n in [0, 1, 2, 4, 5, 6, 7, 8] {
@@ -391,7 +390,7 @@ fn all_shards_draw_from_one_range() {
     assert_eq!(pairs.into_iter().collect::<Vec<_>>(), [50_000, 50_004, 50_008]);
 }
 
-/// A port is nobody's before the socket on it is closed: the shell says so by asking for more.
+/// A port is not reused before its socket is closed. The shell confirms that by polling for the next output.
 #[test]
 fn a_port_is_free_when_its_socket_is_closed() {
     let mut shards = shards(2, |config| {
@@ -413,7 +412,7 @@ fn a_port_is_free_when_its_socket_is_closed() {
 }
 
 #[test]
-fn what_goes_to_no_client_is_dropped_at_either_end() {
+fn undeliverable_packets_are_dropped_at_either_shard() {
     let mut shards = shards(2, |config| {
         config.relay.as_mut().expect("a relay").ports = Some(50_000..=50_003);
         config.limits.relay.rate = ByteRate::new(1, 10);
@@ -429,7 +428,7 @@ fn what_goes_to_no_client_is_dropped_at_either_end() {
     assert_eq!(shards.at(1).permit(&bob, &at_alice.to_string()), None);
     assert_eq!(shards.at(0).send(&alice, &nobody.to_string(), b"x"), None);
     assert_eq!(shards.at(0).rig.counters().relay.dropped.forbidden, 1);
-    // The rate of the sender, at his shard; that of the receiver, at his.
+    // The sender's rate is charged at the sender's shard, the receiver's at the receiver's.
     let sent = shards.at(0).send(&alice, &at_bob.to_string(), b"sixsix").expect("within the rate");
     assert_eq!(shards.at(0).send(&alice, &at_bob.to_string(), b"sixsix"), None);
     assert!(shards.at(1).across(&sent).is_some());
@@ -443,7 +442,7 @@ fn what_goes_to_no_client_is_dropped_at_either_end() {
 
 /// Behind a 1:1 NAT relayed addresses are known by the outer address alone.
 #[test]
-fn the_inner_address_is_nobodys_at_another_shard_either() {
+fn inner_relay_address_is_unreachable_across_shards() {
     let mut shards = shards(2, |config| {
         let relay = config.relay.as_mut().expect("a relay");
         relay.ipv4 = Some(RelayIp { bind: addr("10.0.0.9:1").ip(), seen: addr("20.0.0.9:1").ip() });
@@ -474,9 +473,9 @@ fn outputs_alone_carry_packets_across() {
     assert_eq!(*arrived, datagram);
 }
 
-/// An operator's question names the shard.
+/// An allocation's id names its shard, so that an operator's request can be routed there.
 #[test]
-fn a_session_knows_its_shard() {
+fn allocation_id_names_its_shard() {
     let mut shards = shards(3, |_| {});
     let client = shards.client(2, "alice", CLIENT);
     shards.allocate(2, &client).expect("an allocation");
@@ -492,7 +491,7 @@ fn a_session_knows_its_shard() {
     assert_eq!(shards.sizes(), 0);
 }
 
-/// The same at once on as many threads: no limit gives way to a race.
+/// With one thread for each shard, no race exceeds a limit.
 #[test]
 fn limits_hold_among_threads() {
     const THREADS: u8 = 4;
@@ -541,7 +540,7 @@ fn limits_hold_among_threads() {
 }
 
 #[test]
-fn a_server_has_its_shards_and_no_others() {
+fn invalid_shards_are_refused() {
     let config = turn_config(|_| {});
     let shared = |count| Shared::new(&config, SEED, start(), count);
     assert_eq!(shared(0).err(), Some(ConfigError::Shards));

@@ -37,7 +37,7 @@ pub(crate) fn turn_over(at: ListenerId) -> TurnRig {
 }
 
 #[test]
-fn listeners_of_streams_are_counted_on() {
+fn stream_listener_ids_follow_the_datagram_listeners() {
     let check = |change: fn(&mut Config), expected: Option<ConfigError>| {
         let mut config = Config { streams: streams(1), ..config(lone()) };
         change(&mut config);
@@ -58,7 +58,7 @@ fn listeners_of_streams_are_counted_on() {
     check(|config| config.listeners.clear(), Some(ConfigError::ListenerCount));
 }
 
-/// RFC 8656, section 18.8: what the client's own transport is says nothing of the peers', which is UDP.
+/// RFC 8656, section 18.8: the transport towards peers is UDP, whatever transport the client uses.
 #[test]
 fn a_stream_carries_a_whole_session() {
     for (at, transport) in [(TCP_AT, Transport::Tcp), (TLS_AT, Transport::Tls)] {
@@ -98,9 +98,9 @@ fn channel_data_is_padded_in_a_stream_only() {
     }
 }
 
-/// Whatever is written to a stream is whole frames, one after the other.
+/// The server writes only whole frames to a stream.
 #[test]
-fn what_is_written_can_be_read_again() {
+fn stream_output_consists_of_whole_frames() {
     let mut turn = turn_over(TCP_AT);
     let client = turn.client("alice", CLIENT);
     let relayed = turn.allocate(&client);
@@ -165,8 +165,7 @@ fn a_connection_may_end_before_its_answer() {
     assert_eq!(turn.rig.server.relay_sizes(), [0; 4]);
 }
 
-/// A nonce is for the transport it went over as well: behind a NAT the same address and port are
-/// another client's there.
+/// A nonce is bound to its transport too: behind a NAT the same address and port may be another client's over another transport.
 #[test]
 fn a_nonce_is_good_for_its_transport() {
     let check = |from: ListenerId, to: ListenerId, code: Option<u16>| {
@@ -181,8 +180,8 @@ fn a_nonce_is_good_for_its_transport() {
     check(ListenerId(0), TCP_AT, Some(438));
 }
 
-/// The nonce that came with a node's credential saves the challenge: on a stream, for that user, for as long as others
-/// last. Where it is refused the challenge comes as ever, and is answered as ever.
+/// The nonce that came with a node's credential saves the challenge: on a stream, for that user, for as long as other nonces
+/// last. If it is refused, the usual challenge follows.
 #[test]
 fn a_welcomes_nonce_saves_the_challenge() {
     let check = |at: ListenerId, of: u8, age_s: u64, code: Option<u16>| {
@@ -196,7 +195,7 @@ fn a_welcomes_nonce_saves_the_challenge() {
             node.login.nonce = raw(&answer, attr::NONCE).expect("another nonce");
             assert_eq!(turn.code(&node, ALLOCATE, &[TRANSPORT]), None);
         }
-        // The rest of the session goes by the same nonce, and the broker is told who was lent what.
+        // Later requests use the same nonce, and the broker learns the node's relayed addresses.
         assert_eq!(turn.bind(&node, CHANNEL, PEER), None);
         assert_eq!(turn.refresh(&node, 600), None);
         let relayed = turn.sockets.values().next().copied();
@@ -211,8 +210,7 @@ fn a_welcomes_nonce_saves_the_challenge() {
     check(ListenerId(0), 1, 0, Some(438));
 }
 
-/// It is for the first allocation, wherever the next one is asked for from; and when there is none any more it is for
-/// the first again.
+/// The nonce is valid for an Allocate from any address, but only while the user has no allocation.
 #[test]
 fn a_welcomes_nonce_makes_one_allocation() {
     let mut turn = turn_over(TCP_AT);
@@ -226,7 +224,7 @@ fn a_welcomes_nonce_makes_one_allocation() {
     assert_eq!(turn.code(&again, ALLOCATE, &[TRANSPORT]), None);
 }
 
-/// The operator's own users are nobody's peers by the broker, which is told nothing of them.
+/// Allocations of the operator's users are not reported to the broker.
 #[test]
 fn the_broker_is_told_of_nodes_alone() {
     let mut turn = turn_over(TCP_AT);
@@ -250,10 +248,9 @@ fn a_stream_is_not_observed() {
     }
 }
 
-/// RFC 5780, section 6.1: what can't be done is an unknown attribute. An answer on a stream has
-/// nowhere else to go.
+/// RFC 5780, section 6.1: an unsupported option is an unknown attribute. A response on a stream can only go back by that stream.
 #[test]
-fn a_stream_answers_back_only() {
+fn stream_refuses_redirected_responses() {
     let mut rig = Rig::with(Config { streams: streams(4), ..config(square()) });
     rig.at = ListenerId(4);
     let answer = rig.ask(CLIENT, &plain()).expect("an answer");
@@ -273,8 +270,7 @@ fn a_stream_answers_back_only() {
     assert_eq!(rig.counters().binding.redirected, 0);
 }
 
-/// Who has shown by TCP's handshake that he receives costs nobody else anything: amplification
-/// does not matter, and his budget is his own.
+/// TCP's handshake proves the source, so amplification does not matter, and the client has a budget of its own.
 #[test]
 fn a_stream_needs_no_budget_against_amplification() {
     let short = request_with(&[(attr::USERNAME, b"1:a")]);
@@ -293,7 +289,7 @@ fn a_stream_needs_no_budget_against_amplification() {
     assert_eq!(count, 400, "and one connection no more than its burst");
 }
 
-/// Where the server listens for streams is no peer either, even among the addresses allowed.
+/// The addresses of stream listeners are forbidden as peers too, even if they are on the allow list.
 #[test]
 fn listeners_of_streams_are_no_peers() {
     let mut turn = with(|config| {
@@ -313,9 +309,9 @@ fn listeners_of_streams_are_no_peers() {
     assert_eq!(turn.code(&client, REFRESH, &[]), None);
 }
 
-/// RFC 8016: what a stream carried ends with it, so it follows nobody.
+/// RFC 8016: an allocation on a stream ends with the connection, so it can't move.
 #[test]
-fn what_a_stream_carries_is_not_mobile() {
+fn allocation_on_a_stream_is_not_mobile() {
     for at in [TCP_AT, TLS_AT] {
         let mut turn = turn_over(at);
         let client = turn.client("alice", CLIENT);

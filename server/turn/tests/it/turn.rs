@@ -1,4 +1,4 @@
-//! A relay on a clock of its own and its clients. Sockets are opened as soon as they are ordered.
+//! The TURN test rig: a relay with a fake clock, and its clients. Sockets are opened as soon as they are ordered.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,7 +22,7 @@ pub(crate) const V4: &[u8] = &[1, 0, 0, 0];
 pub(crate) const V6: &[u8] = &[2, 0, 0, 0];
 pub(crate) const CHANNEL: u16 = 0x4000;
 
-/// What each Allocate has.
+/// The attribute that every Allocate needs.
 pub(crate) const TRANSPORT: Attr<'_> = Attr::Raw(attr::REQUESTED_TRANSPORT, UDP);
 /// Asks for an IPv6 address as well.
 pub(crate) const BOTH: Attr<'_> = Attr::Raw(attr::ADDITIONAL_ADDRESS_FAMILY, V6);
@@ -83,7 +83,7 @@ pub(crate) struct Client {
     pub(crate) source: String,
 }
 
-/// What was relayed, in one piece.
+/// A relayed packet, with head and tail joined to its payload.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Relayed {
     ToPeer { from: SocketAddr, to: SocketAddr, payload: Vec<u8> },
@@ -101,7 +101,7 @@ impl TurnRig {
         Client { login, source: source.to_owned() }
     }
 
-    /// A node with what its welcome brought at that time, and nothing else.
+    /// A node that has only the credential and nonce from its welcome at `unix_s`.
     pub(crate) fn welcomed(&mut self, node: u8, source: &str, unix_s: u64) -> Client {
         let user = node_user(&PresenceId::from_bytes([node; 16]));
         let mut client = self.client(&user, source);
@@ -110,7 +110,7 @@ impl TurnRig {
         client
     }
 
-    /// Does what a shell does, and returns the rest.
+    /// Opens and closes sockets as a shell does, and returns the other outputs.
     pub(crate) fn run(&mut self) -> Vec<Output> {
         std::iter::from_fn(|| self.poll()).collect()
     }
@@ -210,7 +210,7 @@ impl TurnRig {
         self.relay(&client.source, &channel_data(number, data))
     }
 
-    /// What the machine wants relayed of a client's datagram.
+    /// Gives the server a client's datagram, and returns the packet to relay.
     pub(crate) fn relay(&mut self, source: &str, datagram: &[u8]) -> Option<Relayed> {
         let relay = self.rig.server.datagram(self.rig.now, self.rig.at, None, addr(source), datagram);
         let whole = relay.map(|relay| whole(&self.sockets, &relay));
@@ -218,14 +218,14 @@ impl TurnRig {
         whole
     }
 
-    /// What the machine wants relayed of what another shard gave it.
+    /// Gives the server a packet from another shard, and returns the packet to relay.
     pub(crate) fn across(&mut self, relayed: &Relayed) -> Option<Relayed> {
         let Relayed::Across { from, holder, to, payload, .. } = relayed else { panic!("{relayed:?}") };
         let relay = self.rig.server.from_shard(self.rig.now, *from, *holder, *to, payload);
         relay.map(|relay| whole(&self.sockets, &relay))
     }
 
-    /// What the machine wants relayed of a peer's datagram at a relayed address.
+    /// Gives the server a peer's datagram at a relayed address, and returns the packet to relay.
     pub(crate) fn arrive(&mut self, at: SocketAddr, peer: &str, data: &[u8]) -> Option<Relayed> {
         let (id, _) = self.sockets.iter().find(|(_, open)| **open == at).expect("a socket");
         let relay = self.rig.server.relayed(self.rig.now, *id, addr(peer), data);
@@ -266,7 +266,7 @@ pub(crate) fn channel_data(number: u16, data: &[u8]) -> Vec<u8> {
     [&number.to_be_bytes()[..], &len.to_be_bytes(), data].concat()
 }
 
-/// The relayed addresses an answer tells.
+/// The relayed addresses in a response.
 pub(crate) fn relayed(answer: &[u8]) -> Vec<SocketAddr> {
     let message = Message::parse(answer).expect("a good answer");
     let values = message.attributes().filter(|a| a.kind == attr::XOR_RELAYED_ADDRESS);

@@ -1,4 +1,4 @@
-//! Static users and secrets that rotate: who is let in, and how long (RFC 8489, section 9.2.4).
+//! Static users and rotating secrets: which credentials are accepted, and for how long (RFC 8489, section 9.2.4).
 
 use meetpoint_turn::credentials::PasswordAlgorithm;
 use meetpoint_turn::message::{ALLOCATE, Message};
@@ -22,7 +22,7 @@ fn users(passwords: &[(&str, &str)]) -> Users {
     Users::new(passwords.iter().map(user).collect()).expect("a few users")
 }
 
-/// Makes somebody else of a login.
+/// Changes the user and password of a login.
 fn as_user(mut login: Login, name: &str, password: &str) -> Login {
     login.username = name.to_owned();
     login.password = password.to_owned();
@@ -43,7 +43,7 @@ fn modern(mut login: Login, algorithm: PasswordAlgorithm, kind: IntegrityKind) -
     login
 }
 
-/// The same request, with this hash in place of the name.
+/// A signed request with this USERHASH in place of the username.
 fn hashed(login: &Login, hash: &[u8]) -> Payload {
     let mut writer = request();
     writer.attribute(attr::USERHASH, hash);
@@ -62,7 +62,7 @@ fn rig() -> Rig {
     rig
 }
 
-/// The answer's error, and who was observed.
+/// The response's error code, and the username that was observed.
 fn tried(rig: &mut Rig, question: &[u8]) -> (Option<u16>, Option<String>) {
     let mut outputs = rig.give(PRIMARY_MAIN, CLIENT, question).into_iter();
     let Some(Output::Transmit { payload, .. }) = outputs.next() else { panic!("an answer") };
@@ -97,7 +97,7 @@ fn a_static_user_is_let_in_by_name_and_by_hash() {
 }
 
 #[test]
-fn nobody_else_is() {
+fn unknown_users_and_wrong_passwords_are_refused() {
     fn check(what: &str, change: fn(&Login) -> Payload) {
         for prepare in
             [|login| login, |login| modern(login, PasswordAlgorithm::Sha256, IntegrityKind::Sha256)]
@@ -118,14 +118,14 @@ fn nobody_else_is() {
     check("a hash in another realm", |login| hashed(login, &userhash("alice", "elsewhere")));
     check("a part of the hash", |login| hashed(login, &userhash("alice", REALM)[..31]));
     check("no hash", |login| hashed(login, &[]));
-    // What stands in for the key of a name that nobody has is no key.
+    // The dummy key for unknown names authenticates nobody.
     check("the stand-in", |login| {
         let key = meetpoint_turn::IntegrityKey::new(login.key.kind(), &[0; 16]);
         Login { username: "carol".to_owned(), key, ..login.clone() }.request()
     });
 }
 
-/// Of a time-limited username there is no table of hashes.
+/// The server has no table of hashes for time-limited usernames.
 #[test]
 fn a_time_limited_user_has_no_hash() {
     let mut rig = rig();
@@ -167,7 +167,7 @@ fn username_anonymity_is_announced_if_asked_for() {
     }
 }
 
-/// An allocation of somebody at a place of his own.
+/// A client with an allocation at its own source address.
 fn allocated(turn: &mut TurnRig, source: &str, prepare: impl Fn(Login) -> Login) -> Client {
     let mut client = turn.client("node", source);
     client.login = prepare(client.login);
@@ -190,7 +190,7 @@ fn a_removed_user_refreshes_nothing() {
     let names: Vec<_> =
         turn.rig.server.allocations(turn.rig.now).map(|session| session.user.to_owned()).collect();
     assert_eq!(names, ["alice", "bob"]);
-    // 441 is for whoever is somebody else.
+    // Another user gets 441.
     let guest = Client { login: as_user(bob.login.clone(), "alice", "winter garden"), ..bob.clone() };
     assert_eq!(turn.refresh(&guest, 600), Some(441));
     assert_eq!(turn.permit(&guest, "30.0.0.1:1"), Some(441));
@@ -207,9 +207,9 @@ fn a_removed_user_refreshes_nothing() {
     assert_eq!(turn.refresh(&changed, 600), None);
 }
 
-/// A secret that goes takes with it what was granted under it, and nothing else.
+/// Dropping a secret invalidates the credentials minted with it, and no others.
 #[test]
-fn rotation_cuts_nobody_else() {
+fn dropped_secret_affects_only_its_own_credentials() {
     let mut turn = turn();
     let hold = |turn: &mut TurnRig, texts: &[&str]| {
         turn.rig.server.handle(turn.rig.now, Input::Secrets(secrets(texts)));

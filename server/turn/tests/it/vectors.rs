@@ -68,7 +68,7 @@ fn rfc_5769_responses() {
         let expected: SocketAddr = addr(expected);
         assert_eq!(mapped(&bytes), Some(expected));
 
-        // The same response, written by us; the vector pads SOFTWARE with a blank, as we do not.
+        // Our writer produces the same response; the vector pads SOFTWARE with a blank, as we do not.
         let mut writer = Writer::new(Class::Success, BINDING, message.transaction_id());
         writer.attribute(0x8022, b"test vector ");
         writer.xor_address(attr::XOR_MAPPED_ADDRESS, expected);
@@ -113,7 +113,7 @@ fn rfc_8489_long_term_credentials_with_sha_256() {
     let message = Message::parse(&bytes).expect("a good message");
     assert_eq!(message.integrity(), Some(IntegrityKind::Sha256));
     assert_eq!(message.attribute(attr::USERHASH), Some(&userhash(JAPANESE_USER, "example.org")[..]));
-    // What is stored of a static user is that key.
+    // That key is the one stored for a static user.
     let stored = LongTermKeys::derive(JAPANESE_USER, "example.org", "TheMatrIX");
     assert!(message.verify(&IntegrityKey::new(IntegrityKind::Sha256, &stored.sha256)));
     let key = long_term_key(
