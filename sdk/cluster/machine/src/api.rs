@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use meetpoint_proto::NodeId;
 
-/// Something that has happened.
+/// An input to a [`Membership`](crate::Membership).
 #[derive(Debug)]
 pub enum Input<'a> {
     /// A frame from another node of the cluster, whose identity the connection has proven.
@@ -15,28 +15,27 @@ pub enum Input<'a> {
         /// The bytes.
         bytes: &'a [u8],
     },
-    /// The server, or the user, names a node that may be a member: it is asked for what it knows.
+    /// The server or the user names a node that may be a member. This member asks it for its view.
     Contact(NodeId),
     /// A contact turned out to be a node without a member.
     NoMember(NodeId),
-    /// The server has seen this node's control connection close. Its neighbours probe it at once; it is evidence, not a
-    /// verdict.
+    /// The server has seen this node's control connection close. Its neighbours probe it at once; this is evidence, not a verdict.
     Disconnected(NodeId),
     /// An operator has removed this node from the cluster.
     Removed(NodeId),
-    /// This member has founded the cluster in an earlier life, and the others may come back within this time. Until one does it does not
-    /// take itself for the whole cluster.
+    /// This member founded the cluster before its restart, and the others may come back within this time. Until one does, it does
+    /// not consider itself the whole cluster.
     Return(Duration),
     /// An operator says that this dead member will not be back. From now on it does not count for the majority.
     Gone(NodeId),
-    /// The program tells something else of itself from now on; at most [`MAX_DETAILS`](crate::MAX_DETAILS) bytes. The
-    /// others hear of it once a period at most.
+    /// The program changes this member's details; at most [`MAX_DETAILS`](crate::MAX_DETAILS) bytes. The others learn of a change
+    /// at most once a period.
     Details(Vec<u8>),
-    /// Say goodbye.
+    /// Leave the cluster gracefully.
     Leave,
 }
 
-/// Something to be done.
+/// An effect for the shell to carry out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
     /// Send a frame as a datagram, over a path that is opened if there is none. It may get lost.
@@ -48,14 +47,14 @@ pub enum Output {
     },
     /// Keep paths to these members open; others may be closed when nothing else uses them.
     Neighbours(BTreeSet<NodeId>),
-    /// For the program.
+    /// An event for the program.
     Event(Event),
 }
 
-/// An event that a program may want to know.
+/// A change of the membership that the program may want to know of.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// A member takes part. Of two with one name only one is told of at a time.
+    /// A member has joined or returned. Of two members with the same name only one is reported at a time.
     Up {
         /// The member.
         node: NodeId,
@@ -73,17 +72,17 @@ pub enum Event {
         /// The reason.
         reason: Reason,
     },
-    /// A member tells something else of itself.
+    /// A member has changed its details.
     Updated(NodeId),
-    /// Many members went silent together: the network between them and this one has failed, rather than they. No
-    /// [`Event::Down`] follows for them. Told again if more of them are found.
+    /// Many members went silent together, which points to a network failure. No [`Event::Down`] follows for them. The event is
+    /// repeated if more such members are found.
     Partition {
         /// Members on this side.
         here: usize,
-        /// Members on the other.
+        /// Members on the other side.
         there: usize,
     },
-    /// Most of those that were on the other side are back.
+    /// Most members of the other side are back.
     Healed,
     /// This side of the cluster has the quorum, or has it no longer.
     Quorum(bool),
@@ -91,13 +90,13 @@ pub enum Event {
     NameTaken {
         /// The member that has the name.
         by: NodeId,
-        /// When its process started.
+        /// When that member's process started.
         started_unix_ms: u64,
     },
 }
 
 impl Event {
-    /// The member that it is about.
+    /// The member that the event is about.
     pub(crate) const fn member(&self) -> Option<NodeId> {
         match self {
             Self::Up { node, .. }
@@ -115,16 +114,16 @@ impl Event {
 pub enum Reason {
     /// The member gave no sign of life for too long.
     HeartbeatTimeout,
-    /// The member said goodbye.
+    /// The member left gracefully.
     GracefulShutdown,
-    /// An operator removed it.
+    /// An operator removed the member.
     Removed,
-    /// Another process has its name now.
+    /// Another process has the member's name now.
     Replaced,
 }
 
 impl Reason {
-    /// The word for it.
+    /// The reason as a word, for logs and APIs.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -141,7 +140,7 @@ impl Reason {
 pub struct Counters {
     /// Pings sent.
     pub pings: u64,
-    /// Answers to them.
+    /// Acknowledgements received for pings.
     pub acks: u64,
     /// Pings of others that this member has answered.
     pub answers: u64,

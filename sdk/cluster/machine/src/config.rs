@@ -1,4 +1,4 @@
-//! How the failure detector is set, and what decides about a quorum.
+//! The settings of the failure detector and of the quorum.
 
 use std::time::Duration;
 
@@ -12,16 +12,16 @@ pub struct Config {
     pub period: Duration,
     /// A direct probe that is unanswered for so long is made by other members too.
     pub probe_timeout: Duration,
-    /// How long a suspected member has to contradict before it is declared dead, once several members suspect it.
+    /// How long a suspected member has to refute the suspicion before it is declared dead, once several members suspect it.
     pub suspicion: Duration,
     /// How many times longer a suspicion lasts that no other member confirms (Lifeguard, section 4.2). 1: no longer.
     pub lone_suspicion: u32,
     /// How many times its probe limits a member adds to them at most when it may be the slow one itself (Lifeguard's local
     /// health, section 4.1). 0: it always blames the others, as in plain SWIM.
     pub max_local_health: u32,
-    /// Members that are asked to probe in one's place.
+    /// The number of members that are asked to probe indirectly.
     pub indirect_probes: usize,
-    /// Members that news are sent to at a time.
+    /// The number of members that gossip is sent to in each round.
     pub fan_out: usize,
     /// How long dead members are tried again.
     pub retry_dead_for: Duration,
@@ -32,10 +32,10 @@ pub struct Config {
 /// Which side of a partition has the quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Quorum {
-    /// More than half of the registered members: those who have neither left in order nor been removed.
+    /// More than half of the registered members: those that have neither left gracefully nor been removed.
     #[default]
     Majority,
-    /// So many members, this one included.
+    /// At least this many members, this one included.
     Members(usize),
     /// The side with this member.
     With(NodeName),
@@ -69,7 +69,7 @@ impl Config {
     #[must_use]
     pub fn heartbeat(interval: Duration, misses: u32) -> Self {
         let promised = interval * misses.max(1);
-        // A crash is suspected after a period and a bit, and news of it take a good half of one.
+        // A crash is suspected after a little more than a period, and the gossip takes a little more than half of one.
         let period = interval.min(promised / 4);
         Self { period, probe_timeout: period / 2, suspicion: promised - 2 * period, ..Self::default() }
     }

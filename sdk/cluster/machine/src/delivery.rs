@@ -1,11 +1,11 @@
-//! Reliable delivery from one member to another, in order: what was sent, and what the other program has taken.
+//! Reliable, ordered delivery of messages from one member to another.
 //!
 //! The sender numbers its messages and keeps each in its [`Outbox`] until the receiver says that its program has taken it. When
 //! the connection is lost, all others are sent again on the next one. The receiver's [`Inbox`] knows which numbers it has, so no
-//! message is delivered twice. Both belong to a process: a receiver that was restarted has lost its inbox, and whether the
-//! former process has taken a message that it was sent, nobody can tell. The sender learns just that ([`DeliveryOutcome::Unknown`]).
+//! message is delivered twice. Both belong to a process: a receiver that was restarted has lost its inbox, and nobody can tell
+//! whether the former process has taken a message that it was sent. The sender learns just that ([`DeliveryOutcome::Unknown`]).
 //!
-//! Deliberately absent: connections, priorities (each has a pair of boxes of its own) and what a message is.
+//! Deliberately absent: connections, priorities (each has its own outbox and inbox) and the content of messages.
 
 use std::collections::BTreeMap;
 
@@ -23,20 +23,20 @@ pub enum DeliveryOutcome {
 #[derive(Debug)]
 struct Entry<M> {
     message: M,
-    /// Connections that were lost, or could not be made, since it is here.
+    /// Connections that were lost, or could not be made, since the message was queued.
     losses: u32,
-    /// The receiver's process that it was sent to.
+    /// The receiver's process that the message was sent to.
     sent_to: Option<u64>,
 }
 
-/// Messages of one priority to one member that it has not taken yet.
+/// The unacknowledged messages of one priority to one member.
 #[derive(Debug)]
 pub struct Outbox<M> {
     entries: BTreeMap<u64, Entry<M>>,
     last: u64,
     /// The receiver's process on the present connection.
     receiver: Option<u64>,
-    /// The last one that was sent on the present connection.
+    /// The number of the last message sent on the present connection.
     sent: u64,
 }
 
@@ -47,27 +47,27 @@ impl<M> Default for Outbox<M> {
 }
 
 impl<M> Outbox<M> {
-    /// Takes one more message, and gives its number.
+    /// Queues a message, and returns its number.
     pub fn push(&mut self, message: M) -> u64 {
         self.last += 1;
         self.entries.insert(self.last, Entry { message, losses: 0, sent_to: None });
         self.last
     }
 
-    /// Messages that were not taken yet.
+    /// The number of unacknowledged messages.
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Everything was taken.
+    /// Whether all messages were acknowledged.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// There is a connection to this process of the receiver, which has these messages already. Those whose fate is
-    /// decided are given.
+    /// Handles a new connection to this process of the receiver, which has already taken the messages in `taken`. Returns the
+    /// messages whose outcome is now decided.
     pub fn connected(&mut self, receiver: u64, taken: &AckRanges) -> Vec<(M, DeliveryOutcome)> {
         (self.receiver, self.sent) = (Some(receiver), 0);
         let fate = |number: &u64, entry: &Entry<M>| match entry.sent_to {
@@ -91,7 +91,7 @@ impl<M> Outbox<M> {
         self.entries.remove(&number).map(|entry| entry.message)
     }
 
-    /// Takes back the first message of those that were never sent for which this is true.
+    /// Removes and returns the first unsent message that matches the predicate.
     pub fn withdraw(&mut self, is_it: impl Fn(&M) -> bool) -> Option<M> {
         let mut unsent = self.entries.range(self.sent + 1..).filter(|(_, entry)| entry.sent_to.is_none());
         let number = unsent.find(|(_, entry)| is_it(&entry.message)).map(|(number, _)| *number)?;
@@ -126,8 +126,8 @@ impl<M> Entry<M> {
     }
 }
 
-/// The numbers of messages that a program has taken. Programs may take messages of different names in another order than they
-/// came, so there may be gaps; as ranges they take no more memory than the messages that wait.
+/// The numbers of the messages that a program has taken, as ranges. Programs may take messages of different names in another
+/// order than they came, so there may be gaps; as ranges they take no more memory than the messages that wait.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AckRanges {
     /// First and last number of each range.
@@ -135,7 +135,7 @@ pub struct AckRanges {
 }
 
 impl AckRanges {
-    /// From what [`AckRanges::ranges`] gave. What is no range is ignored.
+    /// Builds the set from the output of [`AckRanges::ranges`]. Invalid ranges are ignored.
     #[must_use]
     pub fn from_ranges(ranges: impl IntoIterator<Item = (u64, u64)>) -> Self {
         Self { ranges: ranges.into_iter().filter(|(first, last)| first <= last).collect() }
@@ -158,18 +158,18 @@ impl AckRanges {
     }
 }
 
-/// The messages that have arrived of one series of a member, in one priority.
+/// Tracks which messages have arrived from one member's process, in one priority.
 #[derive(Debug, Default)]
 pub struct Inbox {
     sender: u64,
-    /// Counts connections: what still comes from an older one was sent again on the newest.
+    /// Counts connections. Messages from an older one are ignored, since they are sent again on the newest.
     stream: u64,
     received: u64,
     taken: AckRanges,
 }
 
 impl Inbox {
-    /// There is a connection from this process of the sender. Gives a name for it, and what was taken of its messages.
+    /// Handles a new connection from this process of the sender. Returns an id for the connection, and the messages already taken.
     pub fn connected(&mut self, sender: u64) -> (u64, &AckRanges) {
         if self.sender != sender {
             *self = Self { sender, stream: self.stream, ..Self::default() };
@@ -178,7 +178,7 @@ impl Inbox {
         (self.stream, &self.taken)
     }
 
-    /// A message has come on this connection. False if it is to be ignored: it had come before, or a newer connection brings it.
+    /// Records a message from this connection. False if it is to be ignored: it is a duplicate, or a newer connection will bring it.
     pub fn receive(&mut self, stream: u64, number: u64) -> bool {
         if stream != self.stream {
             return false;
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_never_sent_is_taken_back() {
+    fn only_unsent_messages_can_be_withdrawn() {
         let mut outbox = Outbox::default();
         outbox.push("sent");
         outbox.connected(1, &AckRanges::default());
@@ -220,8 +220,7 @@ mod tests {
         assert_eq!(outbox.len(), 1);
     }
 
-    /// A sender, and a receiver whose program takes what has come some time later. Both are cut off from each other, and
-    /// restarted, at random.
+    /// A sender, and a receiver whose program takes messages with a delay. Both are disconnected and restarted at random.
     struct World {
         rng: ChaCha20Rng,
         outbox: Outbox<u64>,
@@ -288,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_acknowledged_was_delivered_once_and_in_order() {
+    fn acknowledged_messages_were_delivered_once_and_in_order() {
         for seed in 0..64 {
             let may_restart = seed % 2 == 0;
             let rng = ChaCha20Rng::from_seed([seed; 32]);
@@ -319,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn fates_table() {
+    fn outcomes_after_lost_connections_are_correct() {
         let all = |up_to| AckRanges::from_ranges([(1, up_to)]);
         let mut outbox = Outbox::default();
         for message in ["a", "b", "c"] {
@@ -330,7 +329,7 @@ mod tests {
         assert_eq!(outbox.next_message(), Some((1, &"a")));
         assert_eq!(outbox.next_message(), Some((2, &"b")));
         assert_eq!(outbox.lost(3), []);
-        // Its program took the first one, and the answer got lost.
+        // The receiver's program took the first message, and the acknowledgement got lost.
         assert_eq!(outbox.connected(7, &all(1)), [("a", DeliveryOutcome::Taken)]);
         assert_eq!(outbox.next_message(), Some((2, &"b")));
         // Another process: it never saw the second, and the former one may have taken it.
@@ -341,9 +340,9 @@ mod tests {
         assert!(outbox.is_empty());
     }
 
-    /// What is left in the buffers of a lost connection would overtake what is sent again.
+    /// Messages left in the buffers of a lost connection would overtake the retransmitted ones.
     #[test]
-    fn an_older_connection_brings_nothing_more() {
+    fn messages_from_an_older_connection_are_ignored() {
         let mut inbox = Inbox::default();
         let (older, _) = inbox.connected(1);
         assert!(inbox.receive(older, 1));
@@ -355,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_close() {
+    fn adjacent_ranges_merge() {
         let mut taken = AckRanges::default();
         for (number, ranges) in [
             (2, &[(2, 2)][..]),

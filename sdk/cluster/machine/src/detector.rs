@@ -1,16 +1,16 @@
 //! The failure detector: which neighbour has not answered for too long.
 //!
-//! A neighbour that has not been heard of for a while gets a ping; any message counts as a sign of life. The while is drawn
-//! from an exponential distribution: then a crash is noticed as soon after a burst of messages as at any other time. A ping
-//! that is not answered is repeated. After [`Config::probe_timeout`] other members are asked to
-//! probe too, so that a path that fails between two members is told from a member that has failed. After
-//! [`Config::period`] without a sign the neighbour has failed.
+//! A neighbour that has not been heard of for a while gets a ping; any message counts as a sign of life. The interval is drawn
+//! from an exponential distribution: then a crash is noticed as soon after a burst of messages as at any other time. A ping that
+//! is not answered is repeated. After [`Config::probe_timeout`] other members are asked to probe too, so that a path that fails
+//! between two members can be distinguished from a member that has failed. After [`Config::period`] without a sign the neighbour
+//! has failed.
 //!
-//! A member that does not get enough processor time would take its own delay for that of others. So each failed probe and
-//! each suspicion that the member had to contradict makes its limits longer (Lifeguard's local health, section 4.1), and a
-//! timer that comes late starts the probes under way anew.
+//! A member that does not get enough processor time would take its own delay for that of others. So each failed probe and each
+//! suspicion that the member had to refute makes its limits longer (Lifeguard's local health, section 4.1), and a timer that
+//! comes late restarts the running probes.
 //!
-//! The detector does not know what became of members and what others say; it names the neighbours that failed.
+//! The detector knows neither the members' states nor the gossip; it only reports the neighbours that failed.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -33,17 +33,17 @@ const MAX_PING_INTERVAL_FACTOR: f64 = 3.0;
 pub(crate) enum DetectorOutput {
     /// Ask the neighbour for a sign of life.
     Ping(NodeId),
-    /// Have others ask it.
+    /// Ask other members to probe the neighbour.
     AskOthers(NodeId),
     /// The neighbour has given no sign of life.
     Failed(NodeId),
 }
 
-/// One neighbour.
+/// The detector's state for one neighbour.
 #[derive(Debug, Clone, Copy)]
 struct NeighbourState {
     heard: Instant,
-    /// Its timer says when to probe it if nothing was heard since then.
+    /// When the neighbour's timer was set. It is probed when the timer fires, unless it was heard since then.
     timer_set: Instant,
     probe: Option<Probe>,
 }
@@ -52,7 +52,7 @@ struct NeighbourState {
 struct Probe {
     since: Instant,
     others_asked: bool,
-    /// The server has seen its control connection close: that is as good as the silence of others.
+    /// The server has seen the neighbour's control connection close, which counts like a failed indirect probe.
     has_evidence: bool,
 }
 
@@ -64,7 +64,7 @@ pub(crate) struct Detector {
     neighbours: BTreeMap<NodeId, NeighbourState>,
     timers: Timers<NodeId>,
     findings: VecDeque<DetectorOutput>,
-    /// Lifeguard's local health: 0 while this member is prompt. So many times its limits it waits longer.
+    /// Lifeguard's local health: 0 while this member is responsive. Each point lengthens the probe timeouts by their base value.
     local_health: u32,
     max_local_health: u32,
     rng: ChaCha8Rng,
@@ -110,7 +110,7 @@ impl Detector {
         }
     }
 
-    /// Probes the neighbour at once: somebody suspects it. With `has_evidence` silence alone is enough.
+    /// Probes the neighbour at once, because another member suspects it. With `has_evidence` silence alone is enough.
     pub(crate) fn doubt(&mut self, now: Instant, node: NodeId, has_evidence: bool) {
         let Some(neighbour) = self.neighbours.get_mut(&node) else { return };
         match &mut neighbour.probe {
@@ -122,12 +122,12 @@ impl Detector {
         }
     }
 
-    /// This member had to contradict a suspicion: it may be the slow one.
+    /// This member had to refute a suspicion: it may be the slow one.
     pub(crate) fn was_suspected(&mut self) {
         self.local_health = (self.local_health + 1).min(self.max_local_health);
     }
 
-    /// This member has slept: what it did not hear meanwhile says nothing of others.
+    /// This member was paused, so silence during that time says nothing about the others.
     pub(crate) fn slept(&mut self, now: Instant) {
         self.was_suspected();
         for (node, neighbour) in &mut self.neighbours {
@@ -184,7 +184,7 @@ impl Detector {
         self.timers.set(node, Some(next));
     }
 
-    /// Sets the time of the next probe, should nothing be heard after this time.
+    /// Schedules the next probe, which is sent unless the neighbour is heard after `heard`.
     fn rest(&mut self, heard: Instant, node: NodeId) {
         let mean = (self.neighbours.len() as f64 / PINGS_PER_PERIOD).max(0.5);
         let drawn = -((f64::from(self.rng.next_u32()) + 1.0) / (f64::from(u32::MAX) + 1.0)).ln();

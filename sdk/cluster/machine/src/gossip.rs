@@ -1,29 +1,28 @@
-//! Which news still have to be passed on, and how often.
+//! The gossip queue: which members' changes still have to be passed on, and how often.
 //!
-//! The queue holds names, not claims: whatever is known of a member when a message leaves is what it says. So a member
-//! that restarts a thousand times is one entry and never more.
+//! The queue holds member ids, not claims: a message carries the state that is known when it leaves. So a member that restarts a
+//! thousand times is still one entry.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use meetpoint_proto::NodeId;
 
-/// Times that news are sent: so often, and once more for each doubling of the number of members. With 1,000 members
-/// that is 12; then each hears of them 12 times on average, and one in 100,000 never. The comparison of views
-/// reaches that one.
+/// A change is sent this many times, and once more for each doubling of the number of members. With 1,000 members that is 12;
+/// then each member hears of it 12 times on average, and one in 100,000 never. The comparison of views reaches that one.
 const MIN_SENDS: u32 = 3;
 
-/// The queue of news.
+/// The queue of members whose changes are being gossiped.
 #[derive(Debug, Default)]
 pub(crate) struct GossipQueue {
-    /// The number of each member's place in the queue, and how often its news were sent.
+    /// For each member the number of its entry in the queue, and how often its change was sent.
     places: BTreeMap<NodeId, (u64, u32)>,
-    /// The newest first; those that were sent go to the end. A place whose number is no longer that of its member is void.
+    /// The newest first; entries that were sent go to the end. An entry whose number is no longer its member's is stale.
     queue: VecDeque<(NodeId, u64)>,
     last: u64,
 }
 
 impl GossipQueue {
-    /// Something about this member has changed.
+    /// Queues a change of this member.
     pub(crate) fn add(&mut self, node: NodeId) {
         self.last += 1;
         self.places.insert(node, (self.last, 0));
@@ -34,8 +33,8 @@ impl GossipQueue {
         self.places.is_empty()
     }
 
-    /// Offers news until one does not fit into the message (`None`) or all were offered. Each that is taken (`true`) counts as
-    /// sent, and is dropped once that was often enough among so many `members`.
+    /// Offers entries until one does not fit into the message (`None`) or all were offered. Each that is taken (`true`) counts as
+    /// sent, and is dropped once it was sent often enough for a cluster of `members`.
     pub(crate) fn offer(&mut self, members: usize, mut take: impl FnMut(NodeId) -> Option<bool>) {
         let enough = MIN_SENDS + members.max(1).ilog2();
         for _ in 0..self.queue.len() {
@@ -59,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_go_first_and_all_are_sent_often_enough() {
+    fn newest_changes_go_first_and_all_are_sent_often_enough() {
         let node = |n: u8| NodeId::from_bytes([n; 32]);
         let mut news = GossipQueue::default();
         (0..10).for_each(|n| news.add(node(n)));

@@ -11,12 +11,12 @@ const MAX_REQUESTS: usize = 64;
 /// Requests of other members to probe a third one for them.
 #[derive(Debug, Default)]
 pub(crate) struct IndirectProbes {
-    /// By target and asker, with the time when the answer is no longer worth anything.
+    /// The deadline of each request, by target and requester.
     until: BTreeMap<(NodeId, NodeId), Instant>,
 }
 
 impl IndirectProbes {
-    /// Remembers a request until then. False: there are too many.
+    /// Remembers a request until its deadline. False if there are too many.
     pub(crate) fn add(&mut self, now: Instant, until: Instant, asker: NodeId, target: NodeId) -> bool {
         self.until.retain(|_, until| now < *until);
         let has_room = self.until.len() < MAX_REQUESTS;
@@ -26,7 +26,7 @@ impl IndirectProbes {
         has_room
     }
 
-    /// The target has answered: takes those who wanted to know.
+    /// Removes the requests for a target that has answered, and returns their requesters.
     pub(crate) fn answered(&mut self, target: NodeId) -> Vec<NodeId> {
         if self.until.is_empty() {
             return Vec::new();

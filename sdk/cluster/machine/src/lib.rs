@@ -1,4 +1,4 @@
-//! Who is in a cluster and who of them is alive, without any IO.
+//! Cluster membership and failure detection, and the protocols built on them, as pure state machines.
 //!
 //! # The model
 //!
@@ -12,30 +12,28 @@
 //!
 //! The protocol is SWIM with Lifeguard's refinements on a fixed overlay:
 //!
-//! * `overlay`: each member has some sixteen neighbours, with whom it keeps paths open. Whoever knows the members can
-//!   compute them.
+//! * `overlay`: each member has some sixteen neighbours, with whom it keeps paths open. Any member that knows the others can compute them.
 //! * `detector`: neighbours probe each other. One that does not answer, neither here nor to other members that are asked
 //!   to try, is suspect.
-//! * `record`, `view`: a claim is an incarnation and a standing, and the greater one wins everywhere. A suspected member
-//!   contradicts by a higher incarnation. If it does not within the time of `suspicion`, it is dead.
-//! * `indirect`: whom this member probes for others.
-//! * `gossip`: news travel on probes and, while there are any, to three neighbours five times a second. Now and then two
-//!   neighbours compare digests of their views, which repairs what got lost.
-//! * `partition`: when many members go silent together the network is to blame, and a quorum decides who goes on.
+//! * `record`, `view`: a claim is an incarnation and a standing, and the greater one wins everywhere. A suspected member refutes
+//!   by a higher incarnation. If it does not within the time of `suspicion`, it is dead.
+//! * `indirect`: the probes that this member makes for others.
+//! * `gossip`: changes travel on probes and, while there are any, to three neighbours five times a second. Now and then two
+//!   neighbours compare digests of their views, which repairs losses.
+//! * `partition`: when many members go silent together that counts as a network failure, and a quorum decides which side goes on.
 //! * `machine`: puts them together. `wire`: the frames.
 //!
 //! # Invariants
 //!
-//! * Silence of a server proves nothing; that it saw a connection close makes neighbours probe at once and no more.
-//! * A member that was paused or starved blames itself: its probes begin anew.
-//! * Everything is bounded: members, contacts, a frame's claims, the length of what a member tells of itself. News hold one
-//!   entry a member, however often it restarts.
+//! * A server's silence proves nothing. Its report of a closed connection only makes neighbours probe at once.
+//! * A member that was paused or starved does not accuse others: it restarts its probes.
+//! * Everything is bounded: members, contacts, a frame's claims, the length of a member's details. The gossip queue has one entry
+//!   for each member, however often it restarts.
 //!
-//! Beside the membership are the machines of what members do with each other: `delivery` and `topics` of messages, `state` of shared
-//! settings, `routing` of calls, `sessions` that outlive their member. `rank` says which member a key belongs to,
-//! `link` how good a connection is.
+//! Further machines build on the membership: `delivery` and `topics` for messages, `state` for shared settings, `routing` for
+//! calls, and `sessions` that outlive their member. `rank` assigns keys to members, and `link` rates a connection.
 //!
-//! Deliberately absent: who may join (the server's registry and certificates decide), connections, names of hosts.
+//! Deliberately absent: admission (the server's registry and certificates decide), connections, names of hosts.
 
 mod api;
 mod config;

@@ -1,9 +1,9 @@
-//! How good the connection to a member is, by what was measured every few seconds.
+//! The health of the connection to a member, from measurements every few seconds.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Round trips that the average and the percentile are of.
+/// The number of recent round trips from which the average and the percentile are computed.
 const MAX_ROUND_TRIPS: usize = 100;
 /// The round trip that halves the score.
 const HALF_SCORE_ROUND_TRIP: Duration = Duration::from_millis(100);
@@ -13,7 +13,7 @@ const HALF_SCORE_ROUND_TRIP: Duration = Duration::from_millis(100);
 pub struct LinkTraffic {
     /// Packets sent.
     pub packets: u64,
-    /// Of these, lost.
+    /// Packets lost, of those sent.
     pub lost: u64,
     /// Bytes in both directions.
     pub bytes: u64,
@@ -25,9 +25,9 @@ pub struct LinkTraffic {
 pub struct LinkHealth {
     /// The average of the last 100 round trips; one is measured every five seconds.
     pub average: Duration,
-    /// The 99th percentile of them.
+    /// The 99th percentile of those round trips.
     pub p99: Duration,
-    /// Of 1,000 packets so many were lost, in the last five seconds.
+    /// Packets lost per 1,000, in the last five seconds.
     pub lost_per_mille: u16,
     /// Bytes a second in both directions, in the last five seconds.
     pub bytes_per_second: u64,
@@ -51,7 +51,7 @@ impl Link {
             self.round_trips.pop_front();
         }
         self.round_trips.push_back(round_trip);
-        // A connection that was opened anew counts from zero.
+        // A reopened connection counts from zero.
         let since =
             self.last.filter(|(_, last)| last.packets <= carried.packets && last.bytes <= carried.bytes);
         if let Some((at, last)) = since {
@@ -87,7 +87,7 @@ mod tests {
     use crate::testing::start_of_time;
 
     #[test]
-    fn the_last_hundred_count() {
+    fn health_uses_the_last_hundred_round_trips() {
         let (mut link, begun) = (Link::default(), start_of_time());
         assert_eq!(link.health(), None);
         for sample in 0..200_u64 {
@@ -99,7 +99,7 @@ mod tests {
         assert_eq!((health.average, health.p99), (Duration::from_millis(104), Duration::from_millis(100)));
         assert_eq!((health.lost_per_mille, health.bytes_per_second), (100, 1_000));
         assert_eq!(health.score, 22, "half for the round trip, and 0.9 to the 8th of it");
-        // Opened anew.
+        // The connection was reopened.
         link.measured(begun + Duration::from_secs(1_001), Duration::from_millis(100), LinkTraffic::default());
         assert_eq!(link.health(), Some(health));
     }

@@ -1,5 +1,5 @@
-//! The machine itself: its state, its four verbs, and what follows from each step. What frames and timers lead to is in the
-//! modules below, by subject.
+//! The membership machine: its state, its inputs and outputs, and the work after each step. The submodules handle frames and
+//! timers, by subject.
 
 mod claims;
 mod exchange;
@@ -27,9 +27,9 @@ use crate::view::View;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
     Detector,
-    /// News are sent.
+    /// A round of gossip is sent.
     News,
-    /// The program's next details may be told.
+    /// The program's next details may be announced.
     Details,
     /// A neighbour's view is compared with this one.
     Compare,
@@ -37,7 +37,7 @@ enum Timer {
     Contacts,
     /// Dead members are tried again.
     Retry,
-    /// The last moment to contradict a suspicion.
+    /// The deadline for refuting a suspicion.
     Suspicion(NodeId),
     /// An earlier member with this one's name has had its time to answer.
     NameConflict(NodeId),
@@ -55,22 +55,22 @@ pub struct Membership {
     detector: Detector,
     requests: IndirectProbes,
     news: GossipQueue,
-    /// When news were last sent to several neighbours.
+    /// When the last round of gossip was sent.
     last_round: Option<Instant>,
     partition: Partition,
     /// Nodes that may know the cluster.
     contacts: BTreeSet<NodeId>,
-    /// When another member first told who is in the cluster.
+    /// When another member first sent its view.
     joined: Option<Instant>,
-    /// There was nobody to ask when it began: the others join this member.
+    /// This member had no contacts at its start, so the others join it.
     has_founded: bool,
     /// See [`Input::Return`].
     awaits_others: bool,
     /// Members with this one's name that were there before, and have not answered yet.
     name_conflicts: BTreeSet<NodeId>,
-    /// Members that take part under a name that another one still has. The program is told of them once it is free.
+    /// Members whose name another member still has. They are reported to the program once the name is free.
     unannounced: BTreeSet<NodeId>,
-    /// The details that the program has set, until they may be told.
+    /// The details that the program has set, until they may be announced.
     pending_details: Option<Vec<u8>>,
     has_quorum: bool,
     has_left: bool,
@@ -141,7 +141,7 @@ impl Membership {
         self.settle(now);
     }
 
-    /// Does what is due; then poll the outputs.
+    /// Handles the timers that are due; then poll the outputs.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.has_left {
             return;
@@ -169,7 +169,7 @@ impl Membership {
         self.timers.next().filter(|_| !self.has_left)
     }
 
-    /// The next thing to do.
+    /// The next output.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }
@@ -203,26 +203,26 @@ impl Membership {
         self.pending_details.as_deref().unwrap_or(&self.view.own().profile.details)
     }
 
-    /// This member knows the cluster: another one has told who is in it, or there is none that could.
+    /// Whether this member knows the cluster: another member has sent its view, or there is none that could.
     #[must_use]
     pub fn has_joined(&self) -> bool {
         self.joined.is_some() || self.has_founded || self.contacts.is_empty() && !self.awaits_others
     }
 
-    /// All nodes that this member was told of are known as members, or are none. Members that start together may hear from each other first,
-    /// and from those that were there before a moment later.
+    /// Whether every contact is known to be a member or not. Members that start together may hear from each other first, and from
+    /// the older members a moment later.
     #[must_use]
     pub fn knows_contacts(&self) -> bool {
         self.contacts.iter().all(|node| self.view.get(node).is_some())
     }
 
-    /// This member has left, was removed, or has given its name back. Nothing follows after the outputs that there are.
+    /// Whether this member has left, was removed, or has given up its name. No outputs follow those already queued.
     #[must_use]
     pub const fn has_left(&self) -> bool {
         self.has_left
     }
 
-    /// This side of the cluster may go on by [`Config::quorum`].
+    /// Whether this side of the cluster may go on by [`Config::quorum`].
     #[must_use]
     pub const fn has_quorum(&self) -> bool {
         self.has_quorum
@@ -234,7 +234,7 @@ impl Membership {
         self.partition.len()
     }
 
-    /// This member is on the other side of a partition.
+    /// Whether the given member is on the other side of a partition.
     #[must_use]
     pub fn is_parted(&self, node: &NodeId) -> bool {
         self.partition.contains(node) && !self.view.is_present(node)
@@ -252,7 +252,7 @@ impl Membership {
         }
     }
 
-    /// Does what the last step has led to.
+    /// Carries out the consequences of the last step.
     fn settle(&mut self, now: Instant) {
         if let Some(neighbours) =
             self.overlay.take_change().filter(|neighbours| *neighbours != self.neighbours)
@@ -280,7 +280,7 @@ impl Membership {
         }
     }
 
-    /// So many of these nodes, drawn at random.
+    /// A random sample of `count` of these nodes.
     fn some_of(&mut self, mut nodes: Vec<NodeId>, count: usize) -> Vec<NodeId> {
         let count = count.min(nodes.len());
         for place in 0..count {
@@ -292,7 +292,7 @@ impl Membership {
         nodes
     }
 
-    /// Sets a timer that repeats, each time a bit earlier or later.
+    /// Sets a periodic timer, with jitter.
     fn set_often(&mut self, now: Instant, timer: Timer, periods: u32) {
         let part = f64::from(self.rng.next_u32()) / f64::from(u32::MAX);
         let period: Duration = self.config.period * periods;

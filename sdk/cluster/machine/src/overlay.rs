@@ -1,10 +1,10 @@
 //! The neighbours that each member probes: a few, and the same for as long as the members are the same.
 //!
-//! Between NATs every pair of members that probes each other needs a punched path that is kept alive; a full mesh of
-//! 1,000 members would be 500,000 of them. So members stand on [`RINGS`] rings, in an order of its own on each, and the
-//! ones before and after a member on any ring are its neighbours. Random rings make an expander (Rapid, section 4.1):
-//! no group of members is connected to the rest by a few paths only, and news reach all in a few steps. Everybody
-//! computes the rings from the members' ids, so nobody negotiates.
+//! Between NATs every pair of members that probes each other needs a punched path that is kept alive; a full mesh of 1,000
+//! members would be 500,000 of them. So members stand on [`RINGS`] rings, in an order of its own on each, and the ones before and
+//! after a member on any ring are its neighbours. Random rings make an expander (Rapid, section 4.1): no group of members is
+//! connected to the rest by a few paths only, and gossip reaches all in a few steps. Everybody computes the rings from the
+//! members' ids, so nobody negotiates.
 
 use std::collections::BTreeSet;
 
@@ -73,7 +73,7 @@ impl Overlay {
         beside(&self.rings)
     }
 
-    /// Others that probe this member, as far as the members known here are all there are.
+    /// The neighbours of another member, computed from this member's view.
     pub(crate) fn neighbours_of(&self, node: &NodeId) -> BTreeSet<NodeId> {
         let mut rings = [Ring::default(); RINGS];
         for member in self.members.iter().chain([&self.own]).filter(|member| *member != node) {
@@ -89,7 +89,7 @@ impl Overlay {
 }
 
 impl Ring {
-    /// Takes a member in if it stands nearer than the one that was nearest.
+    /// Makes a member the neighbour on a ring if it is nearer than the current one.
     fn place(&mut self, number: usize, own: &NodeId, node: NodeId) {
         let distance = position(number, &node).wrapping_sub(position(number, own));
         if self.next.is_none_or(|next| (distance, node) < next) {
@@ -117,7 +117,7 @@ mod tests {
 
     fn node(n: u32) -> NodeId {
         let mut bytes = [0; 32];
-        // As ids are: spread over all values.
+        // Spread over all values, like real ids.
         bytes[..8].copy_from_slice(&u64::from(n).wrapping_mul(0x2545_f491_4f6c_dd1d).to_be_bytes());
         NodeId::from_bytes(bytes)
     }
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_goes_leaves_no_gap() {
+    fn rings_close_when_a_member_leaves() {
         let mut overlay = Overlay::new(node(0));
         (1..=100).for_each(|n| overlay.insert(node(n)));
         for n in 1..=70 {

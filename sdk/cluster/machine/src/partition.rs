@@ -1,4 +1,4 @@
-//! Whether members have failed or the network between them has, and which side may go on.
+//! Partition detection and quorum: whether members or the network have failed, and which side may go on.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -23,8 +23,8 @@ pub(crate) struct Partition {
 }
 
 impl Partition {
-    /// Counts silent members to a partition, if one began within `window` or if they are too many beside those that are
-    /// still `here` to have failed by themselves. Says whether it is a new one; `None` if there is none.
+    /// Adds silent members to a partition, if one began within `window` or if they are too many, compared with those still
+    /// `here`, to have failed independently. Returns whether the partition is new; `None` if there is none.
     pub(crate) fn add(
         &mut self,
         now: Instant,
@@ -51,7 +51,7 @@ impl Partition {
         self.there.len()
     }
 
-    /// A member is back; true if with it most of those that were away are.
+    /// Records that a member is back. True if most of the absent members have now returned.
     pub(crate) fn returned(&mut self, node: &NodeId) -> bool {
         if !self.there.contains(node) {
             return false;

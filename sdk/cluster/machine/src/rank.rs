@@ -1,6 +1,6 @@
 //! Rendezvous hashing (Thaler and Ravishankar, 1998): which member a key belongs to, without a table that all would have to share.
 //!
-//! Members are hashed by their names, so one that was restarted has the keys of before.
+//! Members are hashed by their names, so one that was restarted keeps its keys.
 
 /// A member's rank for a key. The key belongs to the member with the greatest.
 pub(crate) const fn rank(member: u64, key: u64) -> u64 {

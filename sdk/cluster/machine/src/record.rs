@@ -1,40 +1,40 @@
 //! The record of one member, and which of two claims about it is the newer.
 //!
-//! A claim is an incarnation and a [`Standing`]. The greater pair wins, whoever says it and in whatever order claims
-//! arrive, so all members end with the same view. Only a member itself raises its incarnation: when it starts, when its
-//! profile changes, and to contradict a claim that it is suspect or dead.
+//! A claim is an incarnation and a [`Standing`]. The greater pair wins, whichever member sends it and in whatever order claims
+//! arrive, so all members end with the same view. Only a member itself raises its incarnation: when it starts, when its profile
+//! changes, and to refute a claim that it is suspect or dead.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
 
 use meetpoint_proto::{NodeId, NodeName};
 
-/// The profile of a member, as it tells itself.
+/// A member's description of itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Profile {
-    /// Its name, unique among the living.
+    /// The member's name, unique among living members.
     pub name: NodeName,
-    /// When its process started, by its own clock.
+    /// When the member's process started, by its own clock.
     pub started_unix_ms: u64,
-    /// Whatever else the program tells of itself; at most [`MAX_DETAILS`] bytes.
+    /// Data that the program publishes about itself; at most [`MAX_DETAILS`] bytes.
     pub details: Vec<u8>,
 }
 
 /// Bytes of [`Profile::details`]: with it a profile still fits into one datagram.
 pub const MAX_DETAILS: usize = 800;
 
-/// Where a member stands. A later one overrides an earlier one of the same incarnation.
+/// The state of a member. Within one incarnation a later variant overrides an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Standing {
     /// The member answers.
     Alive,
-    /// Somebody gets no answer from it.
+    /// Some member gets no answer from it.
     Suspect,
-    /// The member has not contradicted a suspicion in time.
+    /// The member has not refuted a suspicion in time.
     Dead,
-    /// The member has said goodbye, or another one has taken its name after its death.
+    /// The member has left gracefully, or another one has taken its name after its death.
     Left,
-    /// An operator has removed it: no incarnation brings it back.
+    /// An operator has removed the member: no incarnation brings it back.
     Removed,
 }
 
@@ -55,7 +55,7 @@ impl Standing {
 /// Names a member that suspects another: the first bytes of its id.
 pub(crate) type Accuser = u32;
 
-/// Members that confirm a suspicion until it is as short as it gets (Lifeguard, section 4.2).
+/// The confirmations after which a suspicion has its shortest duration (Lifeguard, section 4.2).
 pub(crate) const CONFIRMATIONS: usize = 3;
 
 /// A claim about a member, as it travels.
@@ -72,17 +72,17 @@ pub(crate) struct Claim {
 /// One member, as this member sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Its id.
+    /// The member's id.
     pub id: NodeId,
-    /// The profile that the member tells.
+    /// The member's description of itself.
     pub profile: Profile,
-    /// Rises with each start of its process, each change of its profile and each contradiction.
+    /// Rises with each start of the member's process, each change of its profile and each refutation.
     pub incarnation: u64,
-    /// Where it stands.
+    /// The member's state.
     pub standing: Standing,
-    /// Since when.
+    /// When the member got this standing.
     pub since: Instant,
-    /// When this member last heard from it directly; only neighbours do.
+    /// When the member was last heard directly. Only its neighbours hear from it.
     pub last_heard: Option<Instant>,
     pub(crate) accusers: BTreeSet<Accuser>,
 }
@@ -90,11 +90,11 @@ pub struct Member {
 /// The change that a claim has made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// Nothing: it is known, or older than what is known.
+    /// No change: the claim is known or outdated.
     None,
-    /// More members suspect it than were known to.
+    /// The suspicion has more accusers.
     Confirmed,
-    /// Its incarnation or standing is another one, and was this.
+    /// The incarnation or standing has changed. This was the former standing.
     From(Standing),
 }
 
@@ -114,7 +114,7 @@ impl Member {
         }
     }
 
-    /// Takes a claim over if it is newer.
+    /// Applies a claim if it is newer.
     pub(crate) fn merge(&mut self, now: Instant, claim: Claim) -> Change {
         let (known, told) = ((self.incarnation, self.standing), (claim.incarnation, claim.standing));
         if told == known && self.standing == Standing::Suspect {

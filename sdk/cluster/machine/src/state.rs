@@ -5,10 +5,10 @@
 //! other, the one with the later clock wins, and all members agree on it. That holds whatever the clocks say: a change is never dropped
 //! because its time seems wrong. A wrong clock only decides between writes that have not seen each other.
 //!
-//! Changes are spread as they are made ([`crate::Topics`]). What gets lost is found by comparing digests with a neighbour from time
-//! to time: keys fall into buckets, and only the entries of buckets that differ are sent.
+//! Changes are spread as they are made ([`crate::Topics`]). Lost changes are found by comparing digests with a neighbour from
+//! time to time: keys fall into buckets, and only the entries of buckets that differ are sent.
 //!
-//! A deleted key leaves a mark for [`TOMBSTONE_TTL`], so that a member that was away does not bring it back.
+//! A deleted key leaves a tombstone for [`TOMBSTONE_TTL`], so that a member that was away does not bring it back.
 //!
 //! Deliberately absent: agreement. A write is acknowledged by nobody, and two members may see two writes in another order for a
 //! moment.
@@ -32,7 +32,7 @@ const BUCKETS: usize = 256;
 /// Bytes that an entry counts besides its key and value.
 const ENTRY_COST: usize = 64;
 
-/// When something was written, and by whom. Later ones win.
+/// The time and writer of a write. The later stamp wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stamp {
     /// Milliseconds since 1970, and a count for writes within one.
@@ -42,7 +42,7 @@ pub struct Stamp {
 }
 
 impl Stamp {
-    /// Of a write at this time, after the one that it replaces.
+    /// The stamp of a write at this time, later than the one that it replaces.
     fn after(replaced: Option<Self>, unix_ms: u64, by: NodeId) -> Self {
         let time = match replaced.map(|replaced| replaced.time) {
             Some((ms, count)) if ms >= unix_ms => match count.checked_add(1) {
@@ -58,11 +58,11 @@ impl Stamp {
 /// A write, or a deletion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// Of what.
+    /// The key.
     pub key: String,
     /// The value; `None`: it was deleted.
     pub value: Option<Bytes>,
-    /// When.
+    /// The time and writer.
     pub stamp: Stamp,
 }
 
@@ -106,14 +106,14 @@ pub struct SharedState {
 }
 
 impl SharedState {
-    /// Empty.
+    /// An empty state.
     #[must_use]
     pub fn new(own: NodeId) -> Self {
         let (entries, written) = (BTreeMap::new(), BTreeMap::new());
         Self { own, entries, written, digest: vec![0; BUCKETS] }
     }
 
-    /// There are neither values nor deletions.
+    /// Whether there are neither values nor deletions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
@@ -150,7 +150,7 @@ impl SharedState {
         Ok(change)
     }
 
-    /// Takes another member's change. True if it is news; then it is to be spread if it did not come from a topic.
+    /// Merges another member's change. True if it was new; it should then be spread, unless it came from a topic.
     pub fn merge(&mut self, change: &Change) -> bool {
         let Change { key, stamp, .. } = change;
         if key.is_empty() || key.len() > MAX_KEY_LEN {
@@ -161,7 +161,7 @@ impl SharedState {
         }
         let written = self.written.get(&stamp.by).copied().unwrap_or(0);
         if written + change.len() > 2 * MAX_WRITTEN_LEN {
-            // Its writer would not have allowed it.
+            // The writer would have refused this change.
             return false;
         }
         self.insert(change.clone());
@@ -223,7 +223,7 @@ fn hash(change: &Change) -> u64 {
     fnv(&stamp.concat())
 }
 
-/// FNV-1a, 64 bits: equal on all members and in all releases. It protects against nothing but chance.
+/// FNV-1a, 64 bits: equal on all members and in all releases. It is not collision-resistant against an attacker.
 fn fnv(bytes: &[u8]) -> u64 {
     bytes
         .iter()
@@ -249,9 +249,9 @@ mod tests {
         state.iter().map(|(key, value)| (key.to_owned(), value.clone())).collect()
     }
 
-    /// Members write at random and lose half of what the others tell, then compare.
+    /// Members write at random and lose half of each other's changes, then compare digests.
     #[test]
-    fn members_agree_whatever_got_lost() {
+    fn members_converge_despite_lost_changes() {
         for seed in 0..32 {
             let mut rng = ChaCha20Rng::from_seed([seed; 32]);
             let mut members = [1, 2, 3].map(|number| SharedState::new(id(number)));
@@ -291,12 +291,12 @@ mod tests {
         let second = slow.write(1_000, "k", value("second")).unwrap();
         assert!(fast.merge(&second) && !fast.merge(&first));
         assert_eq!(fast.get("k"), value("second").as_ref());
-        // A clock from the future is no reason for another one to stand still.
+        // A stamp from the future on one key does not affect the stamps of other keys.
         assert_eq!(slow.write(1_001, "other", None).unwrap().stamp.time, (1_001, 0));
     }
 
     #[test]
-    fn limits() {
+    fn key_and_size_limits_are_enforced() {
         let mut state = SharedState::new(id(1));
         assert_eq!(state.write(1, "", value("x")), Err(WriteError::Key));
         assert_eq!(state.write(1, &"k".repeat(256), value("x")), Err(WriteError::Key));
@@ -307,13 +307,13 @@ mod tests {
         assert!(matches!(state.write(1, "other", half.clone()), Err(WriteError::Full(_))));
         state.write(1, "same", None).unwrap();
         state.write(1, "other", half).unwrap();
-        // Nothing is later than the end of time, and nothing breaks there.
+        // The greatest possible time does not overflow.
         let last = state.write(u64::MAX, "same", None).unwrap();
         assert!(state.write(1, "same", None).unwrap().stamp > last.stamp);
     }
 
     #[test]
-    fn deletions_are_forgotten_at_last() {
+    fn tombstones_expire() {
         let mut state = SharedState::new(id(1));
         state.write(1, "gone", value("x")).unwrap();
         state.write(2, "gone", None).unwrap();

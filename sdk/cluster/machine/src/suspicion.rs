@@ -1,13 +1,13 @@
-//! How long a suspected member has to contradict.
+//! How long a suspected member has to refute the suspicion.
 
 use std::time::Duration;
 
 use crate::config::Config;
 use crate::record::CONFIRMATIONS;
 
-/// With each member that confirms it the time gets shorter, by the logarithm that Lifeguard has (section 4.2): from
-/// [`Config::lone_suspicion`] times [`Config::suspicion`] to just that. Where nobody else could confirm it, that is the time
-/// from the start.
+/// The duration of a suspicion. Each confirmation shortens it by Lifeguard's logarithm (section 4.2), from
+/// [`Config::lone_suspicion`] times [`Config::suspicion`] down to the latter. If no other member could confirm it, it has the
+/// shortest duration from the start.
 pub(crate) fn lasts(config: &Config, accusers: usize, present: usize) -> Duration {
     let Config { suspicion: least, lone_suspicion: most, .. } = *config;
     let possible = CONFIRMATIONS.min(present.saturating_sub(3));

@@ -9,9 +9,9 @@
 //! neighbours only, and they bring it to the others. A neighbour that had to ask for a message always gets the next ones.
 //!
 //! All members pass messages on, whether their program has subscribed or not. Links are expected to lose nothing while they last;
-//! what gets lost with one is asked for over another, as long as some neighbour remembers it.
+//! a message that is lost with one is requested over another, as long as some neighbour remembers it.
 //!
-//! Deliberately absent: who subscribes to what, and connections.
+//! Deliberately absent: subscriptions, and connections.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 const GRAFT_TIMEOUT: Duration = Duration::from_millis(300);
 /// Ids remembered, so that a message is delivered once.
 const MAX_SEEN_IDS: usize = 16_384;
-/// Messages remembered for neighbours that ask for them, and their bytes in all.
+/// The most messages cached for neighbours that ask for them, and their total bytes.
 const MAX_CACHED_MESSAGES: usize = 1_024;
 const MAX_CACHED_BYTES: usize = 4 << 20;
 /// Copies that a publisher sends of a new message, besides those for neighbours that had to ask.
@@ -37,14 +37,14 @@ const MAX_MISSING: usize = 4_096;
 pub struct MessageId {
     /// The member that has published it.
     pub from: NodeId,
-    /// A random number of its process, and the message's place among those it has published.
+    /// A random number that identifies the publisher's process, and the message's sequence number.
     number: (u64, u64),
 }
 
 /// A published message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Published {
-    /// Its name.
+    /// The message's id.
     pub id: MessageId,
     /// The topic.
     pub topic: String,
@@ -59,16 +59,16 @@ pub enum Gossip {
     Message(Published),
     /// The sender has these messages.
     Have(Vec<MessageId>),
-    /// Send these, and from now on all messages.
+    /// Send these messages, and from now on all messages.
     Graft(Vec<MessageId>),
     /// Send ids only from now on: the messages come another way.
     Prune,
 }
 
-/// Something is to be done.
+/// An effect for the shell to carry out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// Tell a neighbour.
+    /// Send a message to a neighbour.
     Send {
         /// The neighbour.
         to: NodeId,
@@ -82,11 +82,11 @@ pub enum Output {
 /// Whether a neighbour gets new messages at once, or only their ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Link {
-    /// Ids.
+    /// The neighbour gets only ids.
     Lazy,
-    /// Messages.
+    /// The neighbour gets messages.
     Eager,
-    /// Messages, because it did not get them another way.
+    /// The neighbour gets messages, because it had to ask for one.
     Asked,
 }
 
@@ -102,14 +102,14 @@ pub struct Topics {
     kept: BTreeMap<MessageId, Published>,
     kept_order: VecDeque<MessageId>,
     kept_len: usize,
-    /// Announced, and who has them.
+    /// Messages that were announced and have not arrived, with the neighbours that have them.
     missing: BTreeMap<MessageId, VecDeque<NodeId>>,
     timers: Timers<MessageId>,
     outputs: VecDeque<Output>,
 }
 
 impl Topics {
-    /// Without neighbours. `process` is a random number.
+    /// A member without neighbours. `process` is a random number.
     #[must_use]
     pub fn new(own: NodeId, process: u64) -> Self {
         Self {
@@ -149,7 +149,7 @@ impl Topics {
         self.kept_order.iter().rev().filter_map(|id| self.kept.get(id)).find(|message| message.topic == topic)
     }
 
-    /// Takes what a neighbour says.
+    /// Handles a neighbour's message.
     pub fn handle(&mut self, now: Instant, from: NodeId, gossip: Gossip) {
         match gossip {
             Gossip::Message(message) if self.seen.contains(&message.id) => {
@@ -207,8 +207,8 @@ impl Topics {
         self.outputs.pop_front()
     }
 
-    /// Changes what goes to a neighbour; true if it was something else. Members that are no neighbours stay what they are, and one that
-    /// had to ask stays so until it has messages twice.
+    /// Sets the kind of a link; true if it changed. Members that are not neighbours are ignored, and a neighbour that had to ask
+    /// stays so until it gets a message twice.
     fn set(&mut self, id: NodeId, link: Link) -> bool {
         let known =
             self.neighbours.get_mut(&id).filter(|known| (**known, link) != (Link::Asked, Link::Eager));
@@ -282,7 +282,7 @@ mod tests {
     struct World {
         now: Instant,
         members: BTreeMap<NodeId, Topics>,
-        /// By arrival: to, from, what.
+        /// Messages in flight, by arrival time: receiver, sender and message.
         links: BTreeMap<(Instant, u64), (NodeId, NodeId, Gossip)>,
         sent: u64,
         /// Copies of messages that each member has sent, and deliveries to each.
@@ -363,7 +363,7 @@ mod tests {
             self.now = end;
         }
 
-        /// Each of the others has each message once.
+        /// Checks that each of the other members got each message once.
         fn check_delivered(&self, messages: usize) {
             for (id, delivered) in &self.delivered {
                 let once: BTreeSet<&MessageId> = delivered.iter().collect();
@@ -389,7 +389,7 @@ mod tests {
         assert!(world.copies[&id(1)] <= 8 && all <= 60, "{} of {all}", world.copies[&id(1)]);
     }
 
-    /// Members that pass messages on disappear between two messages: the others ask for what does not come.
+    /// Members that pass messages on disappear between two messages: the others ask for the missing messages.
     #[test]
     fn a_broken_tree_mends() {
         let mut world = World::new(50, 4);

@@ -1,4 +1,4 @@
-//! All members that this one knows of, and what follows from their claims.
+//! The view: all members that this one knows of, and counts and digests derived from their claims.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -12,8 +12,8 @@ use crate::wire::GROUPS;
 /// Members remembered, the dead included. More are not taken: the largest clusters that were tried have 1,000.
 pub const MAX_MEMBERS: usize = 16_384;
 
-/// Ids in their order. Their first bytes, compared as a number, nearly always decide: views of 1,000 members are searched in
-/// half the time.
+/// The sort key of a member. The first bytes of the id, compared as a number, nearly always decide, which halves the search time
+/// in views of 1,000 members.
 type Key = (u64, NodeId);
 
 fn key(node: &NodeId) -> Key {
@@ -75,12 +75,12 @@ impl View {
         self.members.values()
     }
 
-    /// How many take part, this one included.
+    /// The number of present members, this one included.
     pub(crate) const fn present(&self) -> usize {
         self.present
     }
 
-    /// How many are members, whether they take part or not.
+    /// The number of registered members, present or not.
     pub(crate) const fn registered(&self) -> usize {
         self.registered
     }
@@ -88,7 +88,7 @@ impl View {
     /// The members that are suspected now.
     pub(crate) fn suspects(&self) -> impl Iterator<Item = NodeId> {
         let is_suspect = |member: &&Member| member.standing == Standing::Suspect;
-        // Mostly there is none.
+        // Usually there are no suspects.
         let members = (self.suspects > 0).then(|| self.iter());
         members.into_iter().flatten().filter(is_suspect).map(|member| member.id)
     }
@@ -156,7 +156,7 @@ impl View {
         }
     }
 
-    /// Drops what is known of a member that is no longer one.
+    /// Removes a node that is no longer a member.
     pub(crate) fn forget(&mut self, node: &NodeId) {
         let Some(member) = self.members.remove(&key(node)) else { return };
         self.account(node, Some((member.incarnation, member.standing)), None);
@@ -169,8 +169,7 @@ impl View {
         }
     }
 
-    /// One digest for each group of members, equal where two members know the same. Suspicions come and go and are left
-    /// out.
+    /// One digest for each group of members, equal where two views agree. Suspicions come and go and are left out.
     pub(crate) const fn digests(&self) -> [u64; GROUPS] {
         self.digests
     }

@@ -12,7 +12,7 @@ use thiserror::Error;
 
 use crate::record::{CONFIRMATIONS, Claim, MAX_DETAILS, Member, Profile, Standing};
 
-/// The version that this code writes. It reads all later ones of the same form.
+/// The version that this code writes. This code also reads all later versions of the same form.
 const VERSION: u8 = 1;
 /// The longest frame: with QUIC's and UDP's headers it fits into any path's packets.
 pub const MAX_FRAME: usize = 1_000;
@@ -24,9 +24,9 @@ pub(crate) const GROUPS: usize = 16;
 /// The purpose of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Send an [`Kind::Ack`] at once.
+    /// Asks for an immediate [`Kind::Ack`].
     Ping,
-    /// The answer.
+    /// Answers a ping.
     Ack,
     /// Ping this member, and send an [`Kind::IndirectAck`] if it answers.
     PingRequest(NodeId),
@@ -34,9 +34,9 @@ pub(crate) enum Kind {
     IndirectAck(NodeId),
     /// Nothing but claims.
     Gossip,
-    /// A digest of each group of what the sender knows. The receiver answers with [`Kind::Difference`].
+    /// A digest of each group of the sender's view. The receiver answers with [`Kind::Difference`].
     Digests([u64; GROUPS]),
-    /// All that the sender knows in the groups that differ; several frames if need be.
+    /// The sender's entries in the groups that differ; several frames if necessary.
     Difference,
 }
 
@@ -51,7 +51,7 @@ pub(crate) enum FrameError {
 
 #[derive(Deserialize)]
 struct FrameText<'a> {
-    /// Read so that what follows is found.
+    /// Read only to reach the following fields.
     #[serde(rename = "version")]
     _version: u8,
     kind: u8,
@@ -123,7 +123,7 @@ impl Kind {
 #[derive(Debug)]
 pub(crate) struct Writer {
     frame: Vec<u8>,
-    /// Where the number of claims stands.
+    /// The offset of the number of claims.
     count_at: usize,
 }
 
@@ -138,7 +138,7 @@ impl Writer {
         Self { count_at: frame.len() - 1, frame }
     }
 
-    /// Adds what is known of a member, if it fits.
+    /// Adds the claim about a member, if it fits.
     pub(crate) fn add(&mut self, member: &Member) -> bool {
         let text = ClaimText {
             incarnation: member.incarnation,
@@ -220,7 +220,7 @@ impl<'a> ReadClaim<'a> {
         })
     }
 
-    /// False if it adds nothing to what is known of the member.
+    /// Whether the claim adds anything to the known record of the member.
     pub(crate) fn is_news(&self, known: &Member) -> bool {
         let (told, known_so) = ((self.text.incarnation, self.standing), (known.incarnation, known.standing));
         told > known_so || told == known_so && !self.text.accusers.is_subset(&known.accusers)

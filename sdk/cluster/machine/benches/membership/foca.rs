@@ -1,4 +1,4 @@
-//! The crate `foca` (SWIM without Lifeguard and without an overlay) behind the same four verbs, for comparison.
+//! The crate `foca` (SWIM without Lifeguard and without an overlay) behind the simulator's interface, for comparison.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::{Cluster, Machine};
 
-/// A member, with a number that rises when it has to contradict its death.
+/// A member's identity, with a number that rises when the member has to refute its death.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Id {
     node: [u8; 32],
@@ -38,7 +38,7 @@ impl Identity for Id {
     }
 }
 
-/// See the module.
+/// A member that runs `foca`, with its timers and outputs.
 pub(crate) struct FocaMember {
     foca: Foca<Id, PostcardCodec, ChaCha8Rng, NoCustomBroadcast>,
     runtime: AccumulatingRuntime<Id>,
@@ -47,7 +47,7 @@ pub(crate) struct FocaMember {
     now: Instant,
 }
 
-/// A cluster of so many that know each other, with Meetpoint's periods and foca's own settings for a LAN.
+/// A cluster of `members` that know each other, with Meetpoint's periods and foca's own settings for a LAN.
 pub(crate) fn formed(seed: u64, members: u32) -> Cluster<FocaMember> {
     let mut cluster = Cluster::<FocaMember>::new(seed, Default::default());
     let ids: Vec<NodeId> = (0..members).map(|_| cluster.draw_id()).collect();
@@ -84,7 +84,7 @@ impl Machine for FocaMember {
     fn handle(&mut self, now: Instant, input: Input<'_>) {
         self.now = now;
         if let Input::Frame { bytes, .. } = input {
-            // It refuses frames for an identity that it no longer has, as it should.
+            // foca rightly refuses frames for an identity that it no longer has.
             let _ = self.foca.handle_data(bytes, &mut self.runtime);
         }
         self.take_timers();
@@ -92,7 +92,7 @@ impl Machine for FocaMember {
 
     fn handle_timeout(&mut self, now: Instant) {
         self.now = now;
-        // Its documentation asks for this order of timers that are due together.
+        // foca's documentation requires this order for timers that are due together.
         let later = self.timers.split_off(&(now + Duration::from_nanos(1), 0));
         let mut due: Vec<Timer<Id>> = std::mem::replace(&mut self.timers, later).into_values().collect();
         due.sort();

@@ -1,4 +1,4 @@
-//! How soon crashes are known, what that costs, and who is taken for dead by mistake, in virtual time.
+//! Benchmark of membership in virtual time: how soon crashes are detected, the traffic, and false positives.
 //!
 //! `cargo bench -p meetpoint-cluster-machine -- [crash | idle | mistakes | swim | foca]`; without a word the first three.
 //! `swim` and `foca` do the run of the mistakes with plain SWIM and with the crate `foca`; `foca` is measured idle too.
@@ -16,7 +16,7 @@ use cluster::{Cluster, Machine};
 use meetpoint_cluster_machine::{Config, Input, Standing};
 
 const SECOND: Duration = Duration::from_secs(1);
-/// What IP, UDP and QUIC put around a datagram: 28 bytes, and a short header, a tag and a frame's type.
+/// The overhead of IP, UDP and QUIC for a datagram: 28 bytes, and a short header, a tag and a frame type.
 const PACKET_OVERHEAD: u64 = 28 + 31;
 /// A path that was not used for so long has been closed.
 const PATH_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -47,7 +47,7 @@ fn main() {
     }
 }
 
-/// Of 1,000 members one after the other crashes.
+/// Crashes one member after the other in a cluster of 1,000.
 fn crashes(with_evidence: bool) {
     let mut cluster = Cluster::formed(1, 1_000);
     cluster.loss = 0.02;
@@ -86,7 +86,7 @@ fn crashes(with_evidence: bool) {
     println!("    known to all as dead after {} (suspicion: 5 s)", quantiles(&mut known));
 }
 
-/// What members send while nothing happens.
+/// Measures the traffic of an idle cluster.
 fn idle<M: Machine>(what: &str, cluster: &mut Cluster<M>) {
     let members = cluster.running().count();
     cluster.run(60 * SECOND);
@@ -137,7 +137,7 @@ fn mistakes<M: Machine>(what: &str, cluster: &mut Cluster<M>) {
     );
 }
 
-/// A number of the environment.
+/// Reads a number from an environment variable.
 fn number(name: &str, otherwise: f64) -> f64 {
     std::env::var(name).ok().and_then(|number| number.parse().ok()).unwrap_or(otherwise)
 }

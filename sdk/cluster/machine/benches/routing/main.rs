@@ -1,4 +1,4 @@
-//! How long calls take by which strategy, in virtual time.
+//! Benchmark of the routing strategies: the latency of calls, in virtual time.
 //!
 //! `cargo bench -p meetpoint-cluster-machine --bench routing`: 20 members with one worker each and a queue, and ten callers that know only
 //! what their own calls have shown. A call takes 10 ms of work on average, and half a millisecond each way. The environment's `SEED`
@@ -23,7 +23,7 @@ const ONE_WAY_DELAY: Duration = Duration::from_micros(500);
 const WARM_UP: Duration = Duration::from_secs(5);
 const RUN_DURATION: Duration = Duration::from_secs(125);
 
-/// What is special about a run.
+/// The scenario of a run.
 #[derive(Clone, Copy, PartialEq)]
 enum Schedule {
     Alike,
@@ -47,7 +47,7 @@ enum Event {
 
 struct Member {
     queue: VecDeque<Call>,
-    /// Its load a second ago, for news that are late.
+    /// The member's load over the last second, for delayed load reports.
     past: VecDeque<(Instant, u32)>,
 }
 
@@ -187,7 +187,7 @@ impl Run {
             let gap = self.exponential(1.0 / self.rate());
             next = self.now + gap;
         }
-        // Those without an answer took at least so long.
+        // Unanswered calls count with the time that they have waited so far.
         let waiting = self.members.iter().flat_map(|member| &member.queue);
         let waiting = waiting.filter(|call| call.begun - self.begun > WARM_UP);
         self.took_ms.extend(waiting.map(|call| (self.now - call.begun).as_secs_f64() * 1e3));

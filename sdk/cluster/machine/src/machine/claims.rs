@@ -1,4 +1,4 @@
-//! The effects of a claim about a member: events, timers, and news for the others.
+//! The effects of a claim about a member: events, timers and gossip.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -10,11 +10,11 @@ use crate::api::{Event, Reason};
 use crate::record::{Claim, MAX_DETAILS, Member, Profile, Standing, accuser};
 use crate::view::Effect;
 
-/// How long it is remembered that a member left or was replaced, so that late news do not bring it back.
+/// How long it is remembered that a member left or was replaced, so that late gossip does not bring it back.
 const LEFT_MEMBER_TTL: Duration = Duration::from_secs(600);
 
 impl Membership {
-    /// Takes over a claim about any member. True: it was new.
+    /// Merges a claim about any member. True if it was new.
     pub(super) fn learn(&mut self, now: Instant, claim: Claim) -> bool {
         let node = claim.node;
         if node == self.view.own {
@@ -38,7 +38,7 @@ impl Membership {
         true
     }
 
-    /// A member has another incarnation or standing than before: `known` was its incarnation, and when its process had started.
+    /// Handles a new incarnation or standing of a member. `known` is its former incarnation and the start time of its process.
     fn changed(&mut self, now: Instant, node: NodeId, former: Standing, known: Option<(u64, u64)>) {
         let Some(member) = self.view.get(&node) else { return };
         let (incarnation, started) = (member.incarnation, member.profile.started_unix_ms);
@@ -54,7 +54,7 @@ impl Membership {
         self.moved(now, node, Some(former));
     }
 
-    /// Claims something of another member in its present incarnation.
+    /// Makes a claim about another member in its present incarnation.
     pub(super) fn declare(&mut self, now: Instant, node: NodeId, standing: Standing) {
         let Some(member) = self.view.get(&node) else { return };
         let accusers = BTreeSet::from([accuser(&self.view.own)]);
@@ -73,7 +73,7 @@ impl Membership {
         }
     }
 
-    /// An operator says that a dead member will not be back. If it is all the same, it is a member again.
+    /// An operator says that a dead member will not be back. If it returns anyway, it is a member again.
     pub(super) fn give_up(&mut self, now: Instant, node: NodeId) {
         if self.view.get(&node).is_some_and(|member| member.standing == Standing::Dead) {
             self.declare(now, node, Standing::Left);
@@ -114,12 +114,12 @@ impl Membership {
             self.counters.suspicions += 1;
             self.event(Event::Suspected(node));
             self.time_suspicion(now, node);
-            // This member's own opinion confirms the suspicion or lets the suspect contradict at once.
+            // This member's own probe confirms the suspicion, or lets the suspect refute it at once.
             self.detector.doubt(now, node, false);
         }
     }
 
-    /// Says that a member is gone, or that the network has failed if many are.
+    /// Reports that a member is down, or a partition if many are.
     fn gone(&mut self, now: Instant, node: NodeId) {
         let Some(member) = self.view.get(&node) else { return };
         if self.unannounced.remove(&node) {
@@ -135,7 +135,7 @@ impl Membership {
             return self.event(Event::Down { node, reason });
         }
         if self.partition.contains(&node) {
-            // Told with the others.
+            // The member is reported as part of the partition.
             return;
         }
         let silent: BTreeSet<NodeId> = self.view.suspects().chain([node]).collect();
@@ -150,7 +150,7 @@ impl Membership {
         }
     }
 
-    /// Somebody claims something of this member: if it is not true, a higher incarnation says so.
+    /// Handles a claim about this member. A false one is refuted by a higher incarnation.
     fn contradict(&mut self, now: Instant, claim: &Claim) {
         let own = self.view.own();
         if claim.standing == Standing::Removed {
@@ -170,7 +170,7 @@ impl Membership {
         self.news.add(self.view.own);
     }
 
-    /// The program tells something else of itself. All hear of it, so it is told once a period at most, the last one.
+    /// Sets new details. They are gossiped to all members, so only the latest are announced, at most once a period.
     pub(super) fn describe(&mut self, now: Instant, mut details: Vec<u8>) {
         details.truncate(MAX_DETAILS);
         self.pending_details = Some(details);

@@ -1,4 +1,4 @@
-//! Whole views: how a newcomer learns the cluster, how gaps are mended, and how parts of a cluster find each other again.
+//! The exchange of whole views: how a newcomer learns the cluster, how gaps are repaired, and how partitions find each other again.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ const COMPARE_PERIODS: u32 = 10;
 const RETRY_PERIODS: u32 = 5;
 const RETRY_PERIODS_LATER: u32 = 60;
 const RECENT_DEATH: Duration = Duration::from_secs(600);
-/// Nodes that are asked for the cluster's view at a time, and most that are remembered for it.
+/// The contacts that are asked for their view at a time, and the most that are remembered.
 const CONTACTS_AT_ONCE: usize = 3;
 const MAX_CONTACTS: usize = 1_024;
 
@@ -28,7 +28,7 @@ impl Membership {
 
     pub(super) fn contact(&mut self, now: Instant, node: NodeId) {
         if self.view.get(&node).is_some_and(|member| member.standing == Standing::Removed) {
-            // The operator has taken that back: the server names members only.
+            // The operator has undone the removal: the server names only members.
             self.view.forget(&node);
         }
         if node != self.view.own && self.contacts.len() < MAX_CONTACTS && self.contacts.insert(node) {
@@ -49,8 +49,7 @@ impl Membership {
         }
     }
 
-    /// Asks nodes that are no members here for what they know: at first to join, later to find a cluster that was parted
-    /// from this one.
+    /// Asks contacts that are not in the view for theirs: at first to join, later to find the other side of a partition.
     pub(super) fn ask_contacts(&mut self, now: Instant) {
         if self.contacts.is_empty() {
             self.has_founded = true;
@@ -74,7 +73,7 @@ impl Membership {
         self.set_often(now, Timer::Compare, COMPARE_PERIODS);
     }
 
-    /// Tells a member all that is known here in the groups where it knows something else.
+    /// Sends a member all entries of the groups in which its digests differ.
     pub(super) fn tell_difference(&mut self, to: NodeId, theirs: &[u64; GROUPS]) {
         let ours = self.view.digests();
         if ours == *theirs {
@@ -92,9 +91,9 @@ impl Membership {
         frames.into_iter().for_each(|frame| self.push_frame(to, frame));
     }
 
-    /// Sees whether a dead member is back, or only this side of a partition was without it. One that is away for longer than
-    /// [`Config::retry_dead_for`](crate::Config::retry_dead_for) is taken for gone by the side that has the quorum, and counts
-    /// for it no more.
+    /// Checks whether a dead member is back, or was only on the other side of a partition. A member that is away for longer than
+    /// [`Config::retry_dead_for`](crate::Config::retry_dead_for) is considered gone by the side that has the quorum, and no
+    /// longer counts for it.
     pub(super) fn retry_dead(&mut self, now: Instant) {
         let dead = self.view.iter().filter(|member| member.standing == Standing::Dead);
         let dead: Vec<(NodeId, Instant)> = dead.map(|member| (member.id, member.since)).collect();

@@ -1,4 +1,4 @@
-//! Frames: what a received one leads to, and which news go out on which.
+//! Handles received frames, and adds gossip to outgoing ones.
 
 use std::time::Instant;
 
@@ -9,10 +9,10 @@ use crate::api::Output;
 use crate::record::Standing;
 use crate::wire::{Frame, Kind, Writer};
 
-/// How often news are sent in a period while there are any.
+/// Rounds of gossip in a period, while there are changes to pass on.
 const ROUNDS_PER_PERIOD: u32 = 5;
-/// The first news after a silence wait for a period divided by this: by then those that came with them are there too. So news cross a cluster
-/// in half a second, and not in two.
+/// The first round after a silence waits for a period divided by this, so that changes which arrive together leave together. A
+/// change then crosses a cluster in half a second instead of two.
 const FIRST_ROUND_DIVISOR: u32 = 50;
 
 impl Membership {
@@ -22,7 +22,7 @@ impl Membership {
             return;
         };
         self.counters.frames_received += 1;
-        // A newcomer learns the cluster from a member that knows it, like all others: that is no news.
+        // The view that a newcomer learns is already known to the others, so it is not gossiped.
         let has_just_joined = self.joined.is_none_or(|joined| now <= joined + self.config.period);
         let is_news = frame.kind != Kind::Difference || !has_just_joined;
         let mut is_doubted = false;
@@ -40,7 +40,7 @@ impl Membership {
             self.joined = Some(now);
         }
         if self.joined.is_none() {
-            // The sender takes this member for one that it knows, and can tell who else there is.
+            // The sender knows this member, and can send it the other members.
             self.contact(now, from);
         }
         self.heard(now, from);
@@ -63,7 +63,7 @@ impl Membership {
         }
     }
 
-    /// A node has given a sign of life, here or to a member that says so.
+    /// Handles a sign of life from a node, direct or reported by another member.
     fn heard(&mut self, now: Instant, node: NodeId) {
         self.detector.heard(now, node);
         self.view.heard(now, &node);
@@ -80,7 +80,7 @@ impl Membership {
         self.send(node, Kind::Ping);
     }
 
-    /// Sends the news to a few neighbours.
+    /// Sends a round of gossip to a few neighbours.
     pub(super) fn spread(&mut self, now: Instant) {
         let neighbours = self.neighbours.iter().copied().collect();
         for node in self.some_of(neighbours, self.config.fan_out) {
@@ -100,8 +100,8 @@ impl Membership {
         }
     }
 
-    /// Sends a frame with as many news as fit. What is said of the receiver goes first, so that it can contradict
-    /// (Lifeguard's buddy system, section 4.3).
+    /// Sends a frame with as much gossip as fits. A claim about the receiver goes first, so that it can refute it (Lifeguard's
+    /// buddy system, section 4.3).
     pub(super) fn send(&mut self, to: NodeId, kind: Kind) {
         let mut frame = Writer::new(kind);
         let Self { view, news, .. } = self;

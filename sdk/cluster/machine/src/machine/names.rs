@@ -1,8 +1,8 @@
-//! Names: one living member has each. And how a member leaves.
+//! Unique names among living members, and leaving the cluster.
 //!
-//! A name is what people know a member by, so a process that comes back under one ends what was left of the former process, whatever its
-//! key is. The server admits a second process only once it has lost the first one; whether that one lives all the same, the newcomer finds
-//! out by a probe. Until that is clear, programs are told of the first one only.
+//! People know a member by its name, so a process that comes back under a name replaces the former process, whatever its key is.
+//! The server admits a second process only after it has lost the first one; the newcomer probes to find out whether that one is
+//! still alive. Until that is clear, programs learn only of the first one.
 
 use std::time::Instant;
 
@@ -14,8 +14,8 @@ use crate::record::{Claim, Member, Standing};
 use crate::wire::Kind;
 
 impl Membership {
-    /// Of two living members of one name the one that started later gives way. A dead one's name is free at once: the new
-    /// one probes it, and declares it gone after a period without an answer.
+    /// If two living members have the same name, the one that started later gives way. A dead member's name is free at once: the
+    /// new member probes it, and declares it gone after a period without an answer.
     pub(super) fn look_for_namesake(&mut self, now: Instant, node: NodeId) {
         let (own, Some(other)) = (self.view.own(), self.view.get(&node)) else { return };
         let is_rival = other.standing.is_present() && other.profile.name == own.profile.name;
@@ -28,8 +28,8 @@ impl Membership {
         }
     }
 
-    /// Of the members of one name, those that do not answer are replaced by the one that does. Else a member that has crashed
-    /// and is back would count as missing too, and after a few crashes no majority would be left.
+    /// Among members with the same name, the one that answers replaces those that do not. Otherwise a member that has crashed and
+    /// is back would also count as missing, and after a few crashes no majority would be left.
     pub(super) fn settle_name(&mut self, now: Instant, node: NodeId) {
         let Some(member) = self.view.get(&node) else { return };
         let all = || self.view.namesakes(&node).chain([member]);
@@ -41,12 +41,12 @@ impl Membership {
         silent.into_iter().for_each(|node| self.declare(now, node, Standing::Left));
     }
 
-    /// The member takes part, and programs have been told so.
+    /// Whether the member is present and was announced to the program.
     pub(super) fn has_name(&self, member: &Member) -> bool {
         member.standing.is_present() && !self.unannounced.contains(&member.id)
     }
 
-    /// No other member has this one's name, nor had it later.
+    /// Whether no other member has this member's name, or had it later.
     pub(super) fn is_last_of_name(&self, member: &Member) -> bool {
         let started = |member: &Member| (member.profile.started_unix_ms, member.id);
         let is_later = |other: &Member| {
@@ -56,7 +56,7 @@ impl Membership {
             || !member.standing.is_present() && !self.view.namesakes(&member.id).any(is_later)
     }
 
-    /// Tells of a member that takes part, unless another one still has its name.
+    /// Announces a present member to the program, unless another member still has its name.
     pub(super) fn announce(&mut self, node: NodeId, is_known: bool) {
         let returned = is_known || self.view.namesakes(&node).next().is_some();
         if self.view.namesakes(&node).any(|other| self.has_name(other)) {
@@ -66,7 +66,7 @@ impl Membership {
         }
     }
 
-    /// A member is gone: tells of the one that has its name now.
+    /// After a member is gone, announces the member that has its name now.
     pub(super) fn announce_successor(&mut self, node: NodeId) {
         let successor = self.view.namesakes(&node).find(|other| self.unannounced.contains(&other.id));
         if let Some(successor) = successor.map(|member| member.id)
@@ -91,7 +91,7 @@ impl Membership {
         self.event(Event::NameTaken { by, started_unix_ms });
     }
 
-    /// Says goodbye to the neighbours, who pass it on.
+    /// Tells the neighbours that this member leaves. They pass it on.
     pub(super) fn leave(&mut self, now: Instant) {
         let own = self.view.own().claim();
         self.view.merge(now, Claim { standing: Standing::Left, ..own });

@@ -11,7 +11,7 @@ use crate::suspicion;
 use crate::wire::Kind;
 
 impl Membership {
-    /// After a pause of the whole process its own timers are late, and answers that have come wait to be read.
+    /// Detects a pause of the whole process. Its timers are late then, and answers that have arrived are still unread.
     pub(super) fn notice_sleep(&mut self, now: Instant) {
         let is_late = |due: Instant| now > due + self.config.probe_timeout;
         if self.config.max_local_health == 0 || !self.poll_timeout().is_some_and(is_late) {
@@ -38,7 +38,7 @@ impl Membership {
         }
     }
 
-    /// Has other members probe one that does not answer this one. Its neighbours have paths to it.
+    /// Asks other members to probe a target that does not answer this one. The target's neighbours have paths to it.
     fn ask_others(&mut self, target: NodeId) {
         let others =
             self.overlay.neighbours_of(&target).into_iter().filter(|node| *node != self.view.own).collect();
@@ -60,7 +60,7 @@ impl Membership {
         }
     }
 
-    /// Sets when a suspicion ends: the sooner, the more members share it.
+    /// Sets the deadline of a suspicion. The more members confirm it, the sooner that is.
     pub(super) fn time_suspicion(&mut self, now: Instant, node: NodeId) {
         let Some(member) = self.view.get(&node) else { return };
         let lasts = suspicion::lasts(&self.config, member.accusers.len(), self.view.present());

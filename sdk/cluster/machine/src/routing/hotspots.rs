@@ -1,7 +1,7 @@
 //! Keys that get so many calls that one member is not enough for them.
 //!
-//! Calls are counted over the last minute, in a sketch of fixed size (count-min, Cormode and Muthukrishnan, 2005), so any number of keys can be
-//! watched. It may take a key for busier than it is, by some calls in a thousand of all.
+//! Calls are counted over the last minute, in a sketch of fixed size (count-min, Cormode and Muthukrishnan, 2005), so any number
+//! of keys can be watched. The sketch may overestimate a key by a few thousandths of all calls.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ const MAX_HOT: usize = 256;
 pub struct Hotspot {
     /// Calls a second, on average over the last minute, at all members together.
     pub calls_per_second: u32,
-    /// Members that should share it.
+    /// The number of members that should share the key.
     pub members: u8,
     /// The key needs more members than before.
     pub is_news: bool,
@@ -47,7 +47,7 @@ impl Hotspots {
         }
     }
 
-    /// A call with this key has come, which `members` share: the others get as many.
+    /// Counts a call with this key. `members` share the key, and the others are assumed to get as many calls.
     pub fn count(&mut self, now: Instant, key: &[u8], members: u8) -> Option<Hotspot> {
         let key = hash(key);
         let began = self.turn(now);
@@ -62,7 +62,7 @@ impl Hotspots {
         self.judge(key, calls / WINDOW.as_secs_f64())
     }
 
-    /// The beginning of this minute.
+    /// Advances the window if a minute has passed, and returns the start of the current minute.
     fn turn(&mut self, now: Instant) -> Instant {
         let began = *self.began.get_or_insert(now);
         let windows = now.saturating_duration_since(began).as_secs() / WINDOW.as_secs();
@@ -81,7 +81,7 @@ impl Hotspots {
 
     fn judge(&mut self, key: u64, rate: f64) -> Option<Hotspot> {
         let known = self.hot.get(&key).copied();
-        // A little less does not count, else it would come and go.
+        // Hysteresis: a hot key stays hot slightly below the threshold, so that it does not flap.
         let least = if known.is_some() { 0.8 } else { 1.0 } * f64::from(self.threshold);
         if rate < least || (known.is_none() && self.hot.len() >= MAX_HOT) {
             self.hot.remove(&key);

@@ -1,11 +1,11 @@
-//! Which of the members that offer a service gets the next call.
+//! Load balancing: chooses the member that gets the next call of a service.
 //!
-//! Each caller decides for itself, by what its own calls have shown: a [`Target`] is one member as this caller sees it, and a
+//! Each caller decides for itself, from the results of its own calls: a [`Target`] is one member as this caller sees it, and a
 //! [`Router`] has those of one service. Choosing takes no lock, so callers never wait for each other. When members come or go the
 //! shell makes a new router with the targets that stay.
 //!
-//! * `target`: what is known of one member: calls under way, how quick it is, the calls of others, failures.
-//! * `strategy`: how one of them is picked.
+//! * `target`: the statistics of one member: calls in flight, service time, other callers' load, failures.
+//! * `strategy`: the strategies that pick a member.
 //! * `hotspots`: keys with too many calls for one member.
 //!
 //! Two rules hold for every strategy. A member that fails several times in a row is left alone for a while, and then tried by one call.
@@ -28,7 +28,7 @@ pub use hotspots::{Hotspot, Hotspots};
 pub use strategy::{Candidate, Choice, Strategy, Weights};
 pub use target::{Nearness, Offer, Outcome, Target};
 
-/// Calls that a member may have, compared with the average, before it gets no further ones by key.
+/// A member whose load exceeds the average by this factor gets no further calls by key.
 const MAX_RELATIVE_LOAD: f64 = 1.25;
 
 /// The key that a call belongs to.
@@ -36,15 +36,15 @@ const MAX_RELATIVE_LOAD: f64 = 1.25;
 pub struct Key<'a> {
     /// Any bytes.
     pub bytes: &'a [u8],
-    /// So many members share its calls: one, unless it is a [`Hotspot`].
+    /// The number of members that share the key's calls: one, unless it is a [`Hotspot`].
     pub members: usize,
 }
 
-/// The members that offer a service. See the module.
+/// Chooses among the members that offer one service, without a lock.
 #[derive(Debug)]
 pub struct Router {
     targets: Vec<Arc<Target>>,
-    /// Numbers the choices. With the seed it is all the chance that there is.
+    /// Counts the choices. Together with the seed it is the only source of randomness.
     choices: AtomicU64,
     seed: u64,
 }
@@ -79,7 +79,7 @@ impl Router {
             Some(key) => self.by_key(key, number, is_free),
             None => strategy.pick(now, &self.targets, mix(self.seed ^ number), number, is_free),
         };
-        // All of them have failed lately: better one of those than none.
+        // All members have failed lately: one of them is better than none.
         chosen.or_else(|| self.targets.iter().find(|target| !tried.contains(&target.id)).cloned())
     }
 

@@ -1,4 +1,4 @@
-//! How a member is picked.
+//! The strategies that pick a member for a call.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,35 +9,35 @@ use meetpoint_proto::NodeId;
 use super::target::{Nearness, Offer, Target};
 use crate::rank::mix;
 
-/// The most members that are all compared. Of more, [`SAMPLE_LEN`] are drawn and compared.
+/// Up to this many members are all compared. With more, a random sample of [`SAMPLE_LEN`] is compared.
 const MAX_COMPARED: usize = 32;
 const SAMPLE_LEN: u64 = 8;
-/// The part of chance in a member's cost: as much as a difference of a fifth in latency makes.
+/// The random part of a member's cost, equal to a latency difference of a fifth.
 const COST_NOISE: f64 = 0.2;
 
 /// How the members for calls are picked.
 #[derive(Clone, Default)]
 pub enum Strategy {
-    /// The one that will probably answer first, by the calls it has, how quick it is, its free capacity and its place.
+    /// The member that will probably answer first, judged by its load, latency, free capacity and location.
     #[default]
     Adaptive,
     /// As [`Strategy::Adaptive`], with other weights.
     Weighing(Weights),
-    /// One after the other.
+    /// Each member in turn.
     RoundRobin,
-    /// The one with the fewest calls of this caller.
+    /// The member with the fewest calls of this caller.
     LeastConnections,
-    /// That of two which are drawn.
+    /// The member with fewer calls of this caller, out of two that are drawn at random.
     TwoChoices,
-    /// Drawn, more often the more it can take.
+    /// A random member, weighted by capacity.
     Weighted,
-    /// One after the other in the same rack; if there is none, in the same data center, and then elsewhere.
+    /// Each member of the same rack in turn; if there is none, of the same data center, and then elsewhere.
     Locality,
     /// A function of the program's own.
     Own(Arc<Choice>),
 }
 
-/// Gives the place of a member in the list, which is never empty.
+/// A custom strategy: returns the index of a member in the list, which is never empty.
 pub type Choice = dyn Fn(&[Candidate]) -> usize + Send + Sync;
 
 /// How much each property of a member counts. Only the proportions matter.
@@ -45,11 +45,11 @@ pub type Choice = dyn Fn(&[Candidate]) -> usize + Send + Sync;
 pub struct Weights {
     /// Calls that the member is working on.
     pub load: f64,
-    /// How long it takes for one call.
+    /// The member's time for one call.
     pub latency: f64,
-    /// How much of its capacity its program says to be in use.
+    /// The share of the member's capacity that its program reports as in use.
     pub resources: f64,
-    /// How far it is: the same rack, data center, or elsewhere.
+    /// The member's distance: the same rack, the same data center, or elsewhere.
     pub locality: f64,
 }
 
@@ -59,19 +59,19 @@ impl Default for Weights {
     }
 }
 
-/// A member as a function of the program's own sees it.
+/// A member as a custom strategy sees it.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Candidate {
     /// The member.
     pub id: NodeId,
-    /// Calls of this caller that it has not answered.
+    /// This caller's calls that the member has not answered yet.
     pub in_flight: u32,
-    /// How long it takes for one call; zero before its first answer.
+    /// The member's time for one call; zero before its first answer.
     pub pace: Duration,
-    /// How much work it can take.
+    /// The member's relative capacity.
     pub capacity: f64,
-    /// Where it is.
+    /// The member's location relative to the caller.
     pub near: Nearness,
 }
 
@@ -130,13 +130,13 @@ fn candidate(target: &Target) -> Candidate {
     Candidate { id: target.id, in_flight: target.in_flight(), pace: target.pace(), capacity, near }
 }
 
-/// All of them, beginning elsewhere each time.
+/// All targets, starting at another one each time.
 fn in_turn(targets: &[Arc<Target>], turn: u64) -> impl Iterator<Item = &Arc<Target>> + Clone {
     let first = turn.checked_rem(targets.len() as u64).unwrap_or(0) as usize;
     targets.iter().cycle().skip(first).take(targets.len())
 }
 
-/// So many, some maybe twice.
+/// A random sample of `count` targets, possibly with duplicates.
 fn drawn(targets: &[Arc<Target>], chance: u64, count: u64) -> impl Iterator<Item = &Arc<Target>> + Clone {
     (1..=count).filter_map(move |draw| {
         let at = mix(chance.wrapping_add(draw)).checked_rem(targets.len() as u64)?;
@@ -180,7 +180,7 @@ fn cost(now: Instant, target: &Target, unknown: Duration, weights: &Weights) -> 
         + weights.locality * distance.ln()
 }
 
-/// From 0 to 1.
+/// Maps a random number to the range from 0 to 1.
 fn unit(chance: u64) -> f64 {
     (chance >> 11) as f64 / (1_u64 << 53) as f64
 }

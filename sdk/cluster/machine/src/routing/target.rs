@@ -18,13 +18,13 @@ const OVERLOAD_BACKOFF: Duration = Duration::from_millis(20);
 const LEAVING_BACKOFF: Duration = Duration::from_secs(60);
 /// Time until a new member gets its full share of the calls. It begins with a tenth.
 const SLOW_START: Duration = Duration::from_secs(10);
-/// How much the calls of other callers count: they are older news than this caller's own, and all callers hear the same. After the half-life
-/// they count half of that.
+/// The weight of other callers' load. It is older than this caller's own count, and all callers see the same value. The weight
+/// halves with each half-life.
 const OTHERS_WEIGHT: f64 = 0.5;
 const OTHERS_HALF_LIFE: Duration = Duration::from_millis(30);
-/// The age at which a measured pace counts half.
+/// The age at which a measured service time counts half.
 const SERVICE_TIME_HALF_LIFE: Duration = Duration::from_secs(1);
-/// How much the newest answer counts in the average pace: a single long one must not keep callers away.
+/// The weight of the newest answer in the average service time: a single slow answer must not keep callers away.
 const NEWEST_SERVICE_TIME_WEIGHT: f64 = 0.03;
 
 /// Where a member is, seen from the caller.
@@ -34,18 +34,18 @@ pub enum Nearness {
     Rack,
     /// In the same data center.
     Datacenter,
-    /// Elsewhere, or it does not say.
+    /// Elsewhere, or the member does not publish its location.
     Elsewhere,
 }
 
-/// The capacity of a member, and where it is, as it tells itself.
+/// The capacity and location that a member publishes.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Offer {
-    /// How much work it can take, compared with the others.
+    /// The member's capacity, relative to the others.
     pub capacity: f64,
-    /// How much of that its program says to be in use, from 0 to 1.
+    /// The share of the capacity that the member's program reports as in use, from 0 to 1.
     pub used: f64,
-    /// Where it is.
+    /// The member's location relative to the caller.
     pub near: Nearness,
 }
 
@@ -57,7 +57,7 @@ pub enum Outcome {
         /// Calls that the member is working on, by all callers.
         load: u32,
     },
-    /// The member refused it because it has too much to do.
+    /// The member refused the call because it is overloaded.
     Overloaded,
     /// There was no answer.
     Failed,
@@ -70,7 +70,7 @@ pub enum Outcome {
 pub struct Target {
     /// The member.
     pub id: NodeId,
-    /// Its name, hashed.
+    /// The hash of the member's name.
     pub(super) name: u64,
     capacity: AtomicU32,
     used: AtomicU32,
@@ -111,7 +111,7 @@ impl Target {
         target
     }
 
-    /// The capacity and place that the member tells.
+    /// The capacity and location that the member publishes.
     #[must_use]
     pub fn offer(&self) -> Offer {
         let number = |bits: &AtomicU32| f32::from_bits(bits.load(Relaxed)).into();
@@ -123,7 +123,7 @@ impl Target {
         Offer { capacity: number(&self.capacity), used: number(&self.used), near }
     }
 
-    /// The member tells another capacity or place.
+    /// Updates the member's capacity and location.
     pub fn set_offer(&self, Offer { capacity, used, near }: Offer) {
         self.capacity.store((capacity as f32).to_bits(), Relaxed);
         self.used.store((used as f32).to_bits(), Relaxed);
@@ -134,13 +134,13 @@ impl Target {
         u64::try_from(at.saturating_duration_since(self.since).as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// Calls of this caller that it has not answered.
+    /// This caller's calls that the member has not answered yet.
     #[must_use]
     pub fn in_flight(&self) -> u32 {
         self.in_flight.load(Relaxed)
     }
 
-    /// How long it takes for one call, if it has no other. Zero before its first answer.
+    /// The member's time for one call when it has no other. Zero before its first answer.
     #[must_use]
     pub fn pace(&self) -> Duration {
         Duration::from_micros(self.pace_us.load(Relaxed).into())
@@ -154,8 +154,8 @@ impl Target {
         until == 0 || (until <= self.micros(now) && (!is_on_trial || self.in_flight() == 0))
     }
 
-    /// Its pace in microseconds, which counts less the older it is: a member that was slow once has to get another call at some time.
-    /// Without any news it is as quick as the quickest.
+    /// The service time in microseconds, which counts less the older it is, so that a member that was slow once gets another call
+    /// eventually. Without a measurement the member counts as the quickest.
     pub(super) fn pace_now(&self, now: Instant, quickest: Duration) -> f64 {
         let (pace, quickest) = (f64::from(self.pace_us.load(Relaxed)), quickest.as_micros() as f64);
         let age = self.micros(now).saturating_sub(self.told_us.load(Relaxed)) as f64;
@@ -163,7 +163,7 @@ impl Target {
         if pace <= quickest { quickest } else { quickest + (pace - quickest) * trust }
     }
 
-    /// Calls that it is probably working on, and one more, compared with what it can take.
+    /// The member's estimated calls plus one, relative to its capacity.
     pub(super) fn load(&self, now: Instant) -> f64 {
         let age = self.micros(now).saturating_sub(self.told_us.load(Relaxed)) as f64;
         let trust = OTHERS_WEIGHT * (-age / OTHERS_HALF_LIFE.as_micros() as f64).exp2();
@@ -217,7 +217,7 @@ impl Target {
         self.closed_until_us.store(self.micros(until).max(1), Relaxed);
     }
 
-    /// An answer took so long while the member had so many calls: the average is of the time for one.
+    /// Records the latency of an answer while the member had `calls` calls. The average is of the time for one call.
     fn took(&self, latency: Duration, calls: u32) {
         let new = (latency.as_micros() as f64 / f64::from(calls.max(1))).clamp(1.0, u32::MAX.into());
         let before = f64::from(self.pace_us.load(Relaxed));

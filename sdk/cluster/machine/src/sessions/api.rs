@@ -11,11 +11,11 @@ use crate::rank::hash;
 pub struct Host {
     /// The member.
     pub id: NodeId,
-    /// How it is.
+    /// The member's availability.
     pub presence: Presence,
-    /// Its name, hashed.
+    /// The hash of the member's name.
     pub(super) name: u64,
-    /// Where it is, hashed; `None`: it does not say.
+    /// The hash of the member's site; `None` if it names none.
     pub(super) site: Option<u64>,
 }
 
@@ -28,25 +28,25 @@ impl Host {
     }
 }
 
-/// How a member is that keeps sessions.
+/// The availability of a member that keeps sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Presence {
     /// The member answers.
     Here,
-    /// The member answers, and hands over what it has.
+    /// The member answers, and is handing over its sessions.
     Leaving,
     /// The member does not answer.
     Away,
 }
 
-/// A request of a program about a session.
+/// A program's request about a session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionRequest {
-    /// Its state.
+    /// Read the state.
     Get,
-    /// This as its new state.
+    /// Store this state.
     Put(Bytes),
-    /// Its end.
+    /// Remove the session.
     Remove,
 }
 
@@ -57,7 +57,7 @@ pub enum SessionAnswer {
     State(Option<Bytes>),
     /// The state is stored, or removed.
     Stored {
-        /// Another member has it too, so it outlives the loss of one member.
+        /// The backup has the state too, so it survives the loss of one member.
         has_backup: bool,
     },
     /// Another member owns the session now. Ask that one.
@@ -73,7 +73,7 @@ pub(super) struct Term {
     pub(super) owner: NodeId,
 }
 
-/// Of two states of a session the one with the greater version is newer.
+/// The version of a session's state. The greater version is newer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Version {
     /// `None`: nothing was ever stored.
@@ -89,7 +89,7 @@ pub struct SessionMessage {
 }
 
 impl SessionMessage {
-    /// Roughly the bytes that it takes.
+    /// The approximate size of the message in bytes.
     #[must_use]
     pub fn cost(&self) -> usize {
         let state = match &self.about {
@@ -106,21 +106,21 @@ impl SessionMessage {
 pub(super) enum MessageKind {
     /// The sender is going to own the session, and has this version of it.
     Take { term: Term, known: Version },
-    /// Answers that: the receiver takes nothing of smaller terms any more. It had this, if that is newer.
+    /// Answers `Take`: the sender accepts no smaller terms any more. Includes its state, if that is newer.
     Took { term: Term, newer: Option<(Version, Option<Bytes>)> },
-    /// Refuses that, or a copy: there is a greater term.
+    /// Refuses a `Take` or a `Copy`: there is a greater term.
     Outranked { promised: Term },
     /// The owner's state, for its backup.
     Copy { version: Version, state: Option<Bytes> },
-    /// The backup has it, or has no room.
+    /// Answers `Copy`: the backup has stored the state, or has no room.
     Copied { version: Version, is_kept: bool },
     /// The sender has this version, and thinks that the session belongs to the receiver.
     Yours { version: Version },
-    /// Answers that: the receiver owns it, and a backup has it. The sender may forget what is no newer than this.
+    /// Answers `Yours`: the sender owns the session, and a backup has it. The receiver may forget its copy unless that is newer.
     Forget { version: Version },
     /// The owner asks its backup whether another member has a greater term by now.
     Check { term: Term },
-    /// None has, as far as the backup knows.
+    /// Answers `Check`: the backup knows no greater term.
     Checked { term: Term },
 }
 
@@ -134,9 +134,9 @@ pub enum SessionOutput {
         /// The message.
         message: SessionMessage,
     },
-    /// Answer the wish with this number.
+    /// Answer the request with this number.
     Answer {
-        /// As it was asked.
+        /// The number that was given with the request.
         number: u64,
         /// The answer.
         answer: SessionAnswer,
@@ -147,10 +147,10 @@ pub enum SessionOutput {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SessionCounters {
-    /// Sessions that it owns.
+    /// Sessions that the member owns.
     pub owned: usize,
-    /// Sessions that it keeps a copy of.
+    /// Sessions of which the member keeps a copy.
     pub copies: usize,
-    /// Sessions that it has taken over from other members so far.
+    /// Sessions that the member has taken over from others so far.
     pub migrations: u64,
 }

@@ -12,17 +12,17 @@ const ENTRY_COST: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct Entry {
-    /// Nothing of smaller terms is taken any more.
+    /// The greatest term that this member has promised. Smaller terms are refused.
     pub(super) promised: Option<Term>,
-    /// Of the state.
+    /// The version of the state.
     pub(super) version: Version,
     /// `None`: the session was removed, or there was none.
     pub(super) state: Option<Bytes>,
     pub(super) role: Role,
     pub(super) used: Instant,
-    /// When it last began to move.
+    /// When the session last began to move.
     pub(super) moved: Option<Instant>,
-    /// Wishes that wait until it is certain that this member owns the session.
+    /// Requests that wait until it is certain that this member owns the session.
     pub(super) requests: Vec<(u64, SessionRequest)>,
     /// Stores that wait for the backup: their counts and numbers.
     pub(super) unsaved: Vec<(u64, u64)>,
@@ -32,9 +32,9 @@ pub(super) struct Entry {
 pub(super) enum Role {
     /// Another member owns the session.
     Copy,
-    /// This one is going to, and waits for what these have.
+    /// This member is becoming the owner, and waits for the answers of these members.
     Taking { waiting: Vec<NodeId>, since: Instant },
-    /// This one does.
+    /// This member owns the session.
     Owner(Owner),
 }
 
@@ -45,9 +45,9 @@ pub(super) struct Owner {
     /// Whether the backup has the newest state.
     pub(super) is_copied: bool,
     pub(super) copied: Instant,
-    /// The backup has said then that no other member owns the session.
+    /// When the backup last confirmed that no other member owns the session.
     pub(super) checked: Instant,
-    /// So many members have answered that no other one can own the session.
+    /// Enough members have answered that no other one can own the session.
     pub(super) is_sure: bool,
 }
 
@@ -65,7 +65,7 @@ impl Entry {
         }
     }
 
-    /// Nothing was ever stored.
+    /// Whether nothing was ever stored.
     pub(super) fn is_void(&self) -> bool {
         self.version.count == 0
     }

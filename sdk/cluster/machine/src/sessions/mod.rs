@@ -1,23 +1,23 @@
 //! Sessions: state that survives the loss of the member that has it.
 //!
-//! Each session has an **owner**, which answers for it, and a **backup** with a copy. Both follow from the session's key and the members
-//! (`placement`), so everybody knows whom to ask. When members come or go, sessions move.
+//! Each session has an **owner**, which answers for it, and a **backup** with a copy. Both follow from the session's key and the
+//! members (`placement`), so every member can compute them. When members come or go, sessions move.
 //!
-//! A member becomes the owner by a greater **term** (`ownership`): it asks all other members for what they have, takes the newest, and copies it to
-//! the backup. Whoever has answered takes nothing of smaller terms any more, so a former owner that was paused or cut off can't store
-//! anything: its backup refuses. Nor does it tell anything old, since it asks the backup before it answers. That is the only way in
-//! which a session moves, whether a member has died, left, returned or is new.
+//! A member becomes the owner by a greater **term** (`ownership`): it asks all other members for their state, takes the newest,
+//! and copies it to the backup. A member that has answered accepts no smaller terms any more, so a former owner that was paused
+//! or cut off can't store anything: its backup refuses. Nor does it return stale state, since it asks the backup before it
+//! answers. Sessions move only in this way, whether a member has died, left, returned or is new.
 //!
-//! After members have changed, each looks through what it has, and offers the owners what belongs to them (`rebalance`).
+//! After a change of the members, each one scans its sessions and offers them to their new owners (`rebalance`).
 //!
-//! # What is certain
+//! # Guarantees
 //!
-//! A state that its backup has acknowledged is not lost with one member. An owner is **sure** if at most one member has not answered it, or if
-//! more than half have. Else another owner may be on the other side of a partition: it goes on with what it knows, says that nothing is
-//! safe, and yields to the other one afterwards.
+//! A state that its backup has acknowledged is not lost with one member. An owner is **sure** if at most one member has not
+//! answered it, or if more than half have. Else another owner may be on the other side of a partition: this owner goes on with
+//! the state that it has, reports that writes have no backup, and yields to the other one afterwards.
 //!
-//! Deliberately absent: who the members are (the shell tells), agreement of a majority on each write. If an owner and its backup are lost
-//! together, so are their sessions.
+//! Deliberately absent: the list of members (the shell provides it), agreement of a majority on each write. If an owner and its
+//! backup are lost together, so are their sessions.
 
 mod api;
 mod entry;
@@ -41,42 +41,42 @@ use crate::rank::hash;
 
 /// How long other members may take to answer. If one alone has not answered by then, this member goes on without it.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long several members may take that have not answered. They are busy, since so many can't be gone without anybody knowing, and asking
-/// again would make it worse.
+/// The timeout if several members have not answered. They are probably busy, since so many can't be gone unnoticed, and asking
+/// again would add load.
 const BUSY_ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
-/// How long a member that has not answered is not waited for, and gets no copies, unless it says something.
+/// How long a member that has not answered is not waited for, and gets no copies, unless it sends a message.
 const UNRESPONSIVE_PERIOD: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
     /// Look for sessions that belong elsewhere.
     Rebalance,
-    /// Forget what nobody has used.
+    /// Remove idle sessions.
     Tidy,
     /// An answer about this session is late.
     Late(String),
 }
 
-/// The sessions of one member. See the module.
+/// The sessions that one member owns or backs up, and the protocol that moves them.
 #[derive(Debug)]
 pub struct Sessions {
     own: NodeId,
     /// A session that nobody uses is forgotten after this time.
     idle: Duration,
-    /// Bytes that a member keeps.
+    /// The most bytes that the member keeps.
     limit: usize,
     hosts: Vec<Host>,
     entries: BTreeMap<String, Entry>,
     held: usize,
     migrations: u64,
-    /// The member that does not answer though it is here, and until when it is not waited for.
+    /// The member that is present but does not answer, and until when it is not waited for.
     mute: Option<(NodeId, Instant)>,
     timers: Timers<Timer>,
     outputs: VecDeque<SessionOutput>,
 }
 
 impl Sessions {
-    /// None yet. Sessions are forgotten `idle` after their last use, and take at most `limit` bytes.
+    /// A member without sessions. Sessions are forgotten `idle` after their last use, and take at most `limit` bytes.
     #[must_use]
     pub fn new(own: NodeId, idle: Duration, limit: usize) -> Self {
         Self {
@@ -111,7 +111,7 @@ impl Sessions {
         self.hosts.iter().filter(is_there).map(|host| host.id).collect()
     }
 
-    /// There is another member that sessions can go to.
+    /// Whether there is another member that can take over sessions.
     #[must_use]
     pub fn has_heirs(&self) -> bool {
         self.hosts.iter().any(|host| host.id != self.own && host.presence == Presence::Here)
@@ -137,7 +137,7 @@ impl Sessions {
         }
     }
 
-    /// A program wants something of a session. The answer comes with this number.
+    /// Handles a program's request about a session. The answer carries this number.
     pub fn ask(&mut self, now: Instant, number: u64, key: &str, request: SessionRequest) {
         let can_be_sure = self.is_sure(0);
         let entry = self.entry(now, key);
@@ -156,7 +156,7 @@ impl Sessions {
         }
     }
 
-    /// Another member says something.
+    /// Handles a message from another member.
     pub fn handle(&mut self, now: Instant, from: NodeId, message: SessionMessage) {
         if self.mute.take_if(|(mute, _)| *mute == from).is_some() {
             self.rebalance_soon(now);
@@ -181,7 +181,7 @@ impl Sessions {
         self.timers.next()
     }
 
-    /// Does what is due.
+    /// Handles the timers that are due; then poll the outputs.
     pub fn handle_timeout(&mut self, now: Instant) {
         while let Some(timer) = self.timers.pop_due(now) {
             match timer {
@@ -192,14 +192,14 @@ impl Sessions {
         }
     }
 
-    /// No session is moving, and none is going to.
+    /// Whether no session is moving, and none is about to.
     #[must_use]
     pub fn is_settled(&self) -> bool {
         self.timers.get(&Timer::Rebalance).is_none()
             && !self.entries.values().any(|entry| matches!(entry.role, Role::Taking { .. }))
     }
 
-    /// The next thing to do.
+    /// The next output.
     pub fn poll_output(&mut self) -> Option<SessionOutput> {
         self.outputs.pop_front()
     }

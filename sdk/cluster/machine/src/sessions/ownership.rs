@@ -1,4 +1,4 @@
-//! How a member becomes the owner of a session, and what it does as such.
+//! Ownership of a session: how a member acquires it, and how it serves requests as the owner.
 
 use std::time::{Duration, Instant};
 
@@ -10,14 +10,14 @@ use super::entry::{Entry, Owner, Role};
 use super::{ANSWER_TIMEOUT, BUSY_ANSWER_TIMEOUT, Sessions, Timer, UNRESPONSIVE_PERIOD, placement};
 use crate::rank::hash;
 
-/// Time until the next attempt to own a session that another member wants too: the two leave each other time to find out.
+/// The delay before another attempt to own a session that another member wants too, so that one of the two can finish.
 const OWNERSHIP_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How long an owner answers reads after its backup has confirmed that no other member owns the session. Another member becomes the owner
 /// without its knowledge only if it has been silent for longer.
 const READ_LEASE: Duration = Duration::from_millis(250);
 
 impl Sessions {
-    /// Begins to own a session: asks all other members for what they have.
+    /// Starts to take over a session: asks all other members for their state.
     pub(super) fn take(&mut self, now: Instant, key: &str) {
         let own = self.own;
         let others: Vec<(NodeId, Presence)> =
@@ -40,7 +40,7 @@ impl Sessions {
         self.timers.set(Timer::Late(key.to_owned()), Some(now + ANSWER_TIMEOUT));
     }
 
-    /// Another member is going to own the session.
+    /// Handles [`MessageKind::Take`]: another member is taking over the session.
     pub(super) fn asked_for(&mut self, now: Instant, from: NodeId, key: &str, term: Term, known: Version) {
         let entry = self.entry(now, key);
         if let Some(promised) = entry.promised.filter(|promised| *promised >= term) {
@@ -48,7 +48,7 @@ impl Sessions {
         }
         let newer = (entry.version > known).then(|| (entry.version, entry.state.clone()));
         if !entry.is_void() {
-            // Then it is seen whether the copy is still needed.
+            // Rebalancing then checks whether the copy is still needed.
             self.rebalance_soon(now);
         }
         self.send(from, key, MessageKind::Took { term, newer });
@@ -74,7 +74,7 @@ impl Sessions {
         }
         if let Some((version, state)) = newer {
             self.set_state(key, version, state);
-            // Stores of the meantime are lost.
+            // Writes made in the meantime are lost.
             self.send_away_stores(key);
         }
         self.no_longer_waits(now, key, |host| *host == from);
@@ -91,7 +91,7 @@ impl Sessions {
         }
     }
 
-    /// All have answered that could. Those that `waiting` still has could not.
+    /// Completes the takeover. The members that are still in `waiting` did not answer.
     fn taken(&mut self, now: Instant, key: &str) {
         let Some(Entry { role: Role::Taking { waiting: silent, .. }, .. }) = self.entries.get(key) else {
             return;
@@ -121,7 +121,7 @@ impl Sessions {
         }
     }
 
-    /// Another member has a greater term than this one, for whatever it wanted to do.
+    /// Handles a refusal because another member has a greater term.
     pub(super) fn outranked(&mut self, now: Instant, key: &str, promised: Term) {
         let is_own = self.owner(key) == Some(self.own);
         let Some(entry) = self.entries.get_mut(key) else { return };
@@ -137,7 +137,7 @@ impl Sessions {
         }
     }
 
-    /// Tells all that wait for an answer to ask the new owner.
+    /// Redirects all waiting requests to the new owner.
     fn send_away(&mut self, key: &str) {
         self.send_away_stores(key);
         let requests = self.entries.get_mut(key).map(|entry| std::mem::take(&mut entry.requests));
@@ -153,7 +153,7 @@ impl Sessions {
         }
     }
 
-    /// Does what a program wants of a session that this member owns.
+    /// Serves a request for a session that this member owns.
     pub(super) fn serve(&mut self, now: Instant, key: &str, number: u64, request: SessionRequest) {
         let Some(entry) = self.entries.get(key) else { return };
         let Role::Owner(owner) = &entry.role else { return };
@@ -177,7 +177,7 @@ impl Sessions {
         self.copy(now, key);
     }
 
-    /// Asks the backup whether this member still owns the session, before it tells the state.
+    /// Asks the backup whether this member still owns the session, before it returns the state.
     fn check(&mut self, now: Instant, key: &str, number: u64) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         let (Role::Owner(Owner { backup: Some(backup), .. }), Some(term)) = (&entry.role, entry.promised)
@@ -192,7 +192,7 @@ impl Sessions {
         }
     }
 
-    /// The owner asks that. Its copy is in use, too.
+    /// Handles [`MessageKind::Check`] from the owner. It also counts as a use of the copy.
     pub(super) fn asked_whether(&mut self, now: Instant, from: NodeId, key: &str, term: Term) {
         let known = self.entries.get_mut(key);
         let promised = known.and_then(|entry| {
@@ -206,7 +206,7 @@ impl Sessions {
         self.send(from, key, about);
     }
 
-    /// The backup has answered that.
+    /// Handles [`MessageKind::Checked`] from the backup.
     pub(super) fn checked(&mut self, now: Instant, from: NodeId, key: &str, term: Term) {
         let Some(entry) = self.entries.get_mut(key).filter(|entry| entry.promised == Some(term)) else {
             return;
@@ -231,7 +231,7 @@ impl Sessions {
         }
     }
 
-    /// Sends the state to the backup. Without one, whoever has stored something learns that.
+    /// Sends the state to the backup. If there is none, the waiting writers are told so.
     fn copy(&mut self, now: Instant, key: &str) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         let (is_void, version, state) = (entry.is_void(), entry.version, entry.state.clone());
@@ -245,7 +245,7 @@ impl Sessions {
         }
     }
 
-    /// The owner has something for its backup, which is this member.
+    /// Stores the owner's state as its backup.
     pub(super) fn keep(
         &mut self,
         now: Instant,
@@ -285,7 +285,7 @@ impl Sessions {
         self.saved(key, version.count, is_kept && self.is_sure(0));
     }
 
-    /// Answers those whose stores the backup has, or never will.
+    /// Answers the writes that the backup has stored, or never will.
     fn saved(&mut self, key: &str, count: u64, has_backup: bool) {
         let Some(entry) = self.entries.get_mut(key) else { return };
         let answered: Vec<_> = entry.unsaved.extract_if(.., |(stored, _)| *stored <= count).collect();

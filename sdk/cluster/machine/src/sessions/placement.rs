@@ -1,4 +1,4 @@
-//! Where a session belongs.
+//! Placement: chooses the owner and the backup of a session.
 
 use meetpoint_proto::NodeId;
 
@@ -11,7 +11,7 @@ pub(super) fn owner<'a>(hosts: &'a [Host], key: u64, silent: &[NodeId]) -> Optio
     hosts.iter().filter(is_fit).max_by_key(|host| rank(host.name, key))
 }
 
-/// The member that keeps the copy for this owner: at another site, if there is one. None of those that did not answer lately.
+/// The member that keeps the copy for this owner: at another site, if there is one. Members that did not answer lately are skipped.
 pub(super) fn backup(hosts: &[Host], key: u64, owner: NodeId, silent: &[NodeId]) -> Option<NodeId> {
     let site = hosts.iter().find(|host| host.id == owner).and_then(|host| host.site);
     let is_fit =

@@ -1,4 +1,4 @@
-//! Rebalancing: after members have changed, sessions go where they belong, and what nobody needs is forgotten.
+//! Rebalancing: after a change of the members, sessions move to their new owners, and unneeded copies are removed.
 
 use std::time::{Duration, Instant};
 
@@ -33,14 +33,14 @@ impl Sessions {
         for (key, entry) in &mut self.entries {
             match &entry.role {
                 Role::Taking { waiting, .. } if waiting.iter().any(is_gone) => taking.push(key.clone()),
-                // The backup is gone, and was to say something.
+                // The backup whose answer is awaited is gone.
                 Role::Owner(owner)
                     if (!owner.is_copied || entry.is_asked())
                         && owner.backup.as_ref().is_some_and(is_gone) =>
                 {
                     stuck.push(key.clone());
                 }
-                // Members that are new here may have something.
+                // New members may have a state for the session.
                 Role::Owner(_) if entry.is_void() && !entry.is_asked() => entry.role = Role::Copy,
                 Role::Taking { .. } | Role::Owner(_) | Role::Copy => {}
             }
@@ -119,7 +119,7 @@ impl Sessions {
         }
     }
 
-    /// Another member has a session that it thinks to be this one's.
+    /// Handles [`MessageKind::Yours`]: another member has a session that it thinks belongs to this one.
     pub(super) fn offered(&mut self, now: Instant, from: NodeId, key: &str, version: Version) {
         // The other member may know already that it leaves.
         if ![self.own, from].map(Some).contains(&self.owner(key)) {
@@ -152,12 +152,12 @@ impl Sessions {
         (self.idle / 10).clamp(Duration::from_secs(1), EMPTY_SESSION_TTL)
     }
 
-    /// Forgets what nobody has used for long.
+    /// Removes sessions that were idle for too long.
     pub(super) fn tidy(&mut self, now: Instant) {
         let is_over = |entry: &Entry| {
             let life = match &entry.role {
                 _ if entry.is_void() => EMPTY_SESSION_TTL,
-                // The owner's own life counts from a use that the copy may have missed.
+                // The owner's idle time counts from a use that the copy may have missed.
                 Role::Copy => self.idle * 2,
                 Role::Owner(_) | Role::Taking { .. } => self.idle,
             };

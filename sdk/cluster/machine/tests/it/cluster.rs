@@ -1,4 +1,4 @@
-//! Many members in virtual time: frames are delayed and lost, processes stop, sleep and start again.
+//! A simulator of many members in virtual time: frames are delayed and lost; processes stop, sleep and restart.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -9,7 +9,7 @@ use meetpoint_proto::NodeId;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-/// The shortest time that a frame takes. Up to as much comes on top by chance.
+/// The shortest delay of a frame. A random delay of up to the same length is added.
 const MIN_DELAY: Duration = Duration::from_millis(20);
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,7 +19,7 @@ enum Due {
     Wake(usize),
 }
 
-/// The four verbs, by which another protocol can take part in the same simulation.
+/// The interface of a state machine, by which another protocol can run in the same simulation.
 pub(crate) trait Machine {
     fn handle(&mut self, now: Instant, input: Input<'_>);
     fn handle_timeout(&mut self, now: Instant);
@@ -46,12 +46,12 @@ struct Process<M> {
     id: NodeId,
     machine: M,
     is_running: bool,
-    /// Frames that wait while it sleeps.
+    /// The frames that wait while the process sleeps.
     asleep: Option<Vec<(usize, Vec<u8>)>>,
     awake_since: Instant,
     /// Frames, and their bytes.
     sent: (u64, u64),
-    /// To whom it sent something, and when last.
+    /// When the process last sent to each other process.
     sent_to: BTreeMap<usize, Instant>,
     side: u8,
     neighbours: usize,
@@ -66,9 +66,9 @@ pub(crate) struct Cluster<M = Membership> {
     pub(crate) loss: f64,
     /// Frames of this process get lost.
     mute: Option<usize>,
-    /// Members that were declared dead though they ran and had not slept for ten seconds: when, by whom, and who.
+    /// False positives: members that were declared dead though they ran and had not slept for ten seconds. Time, accuser and victim.
     pub(crate) mistakes: Vec<(Duration, usize, usize)>,
-    /// Whether to note who sends to whom.
+    /// Whether to record which process sends to which.
     pub(crate) notes_paths: bool,
     config: Config,
     queue: BinaryHeap<Reverse<(Instant, u64, Due)>>,
@@ -80,14 +80,14 @@ pub(crate) struct Cluster<M = Membership> {
 }
 
 impl Cluster {
-    /// So many members that know each other.
+    /// A cluster of `members` that know each other.
     pub(crate) fn formed(seed: u64, members: usize) -> Self {
         Self::formed_with(seed, members, Config::default())
     }
 
     pub(crate) fn formed_with(seed: u64, members: usize, config: Config) -> Self {
         let mut cluster = Self::new(seed, config);
-        // The first one hears of all others before it tells them. So they learn the cluster at once, and not by 1,000 news.
+        // The first member hears from all others before it answers. So they learn the cluster at once, and not by 1,000 gossiped changes.
         cluster.mute = Some(0);
         for _ in 0..members {
             let newcomer = cluster.spawn(None);
@@ -127,7 +127,7 @@ impl Cluster {
         self.launch(id, machine, again)
     }
 
-    /// Whether all running processes see this one so.
+    /// Whether all running processes see this one with this standing.
     pub(crate) fn all_see(&self, of: usize, standing: Standing) -> bool {
         let id = self.id(of);
         self.running()
@@ -203,7 +203,7 @@ impl<M: Machine> Cluster<M> {
         self.processes[index].is_running = false;
     }
 
-    /// Stops the process for a while; what arrives waits.
+    /// Pauses the process for a while; arriving frames wait.
     pub(crate) fn sleep(&mut self, index: usize, time: Duration) {
         if self.processes[index].is_running && self.processes[index].asleep.is_none() {
             self.processes[index].asleep = Some(Vec::new());
@@ -223,7 +223,7 @@ impl<M: Machine> Cluster<M> {
         self.run_until(end, |_| false);
     }
 
-    /// Runs until something is so, and tells how long that took; `None`: it was not so until `end`.
+    /// Runs until the condition holds, and returns how long that took; `None` if it did not hold by `end`.
     pub(crate) fn run_until(&mut self, end: Instant, is_so: impl Fn(&Self) -> bool) -> Option<Duration> {
         let start = self.now;
         while self.queue.peek().is_some_and(|Reverse((at, ..))| *at <= end) {
@@ -255,7 +255,7 @@ impl<M: Machine> Cluster<M> {
         self.last
     }
 
-    /// A number below `limit`, by chance.
+    /// A random number below `limit`.
     pub(crate) fn draw(&mut self, limit: u32) -> usize {
         (self.rng.next_u32() % limit) as usize
     }
@@ -275,7 +275,7 @@ impl<M: Machine> Cluster<M> {
         self.processes[index].neighbours
     }
 
-    /// What has happened at a process since the last call.
+    /// The events of a process since the last call.
     pub(crate) fn events(&mut self, index: usize) -> Vec<Event> {
         std::mem::take(&mut self.processes[index].events).into_iter().map(|(_, event)| event).collect()
     }

@@ -37,11 +37,11 @@ fn crashes_are_suspected_and_then_known_to_all() {
 }
 
 #[test]
-fn what_the_server_saw_makes_neighbours_look_at_once() {
+fn disconnect_from_the_server_triggers_immediate_probes() {
     let mut cluster = Cluster::formed(2, 40);
     let (victim, id) = (3, cluster.id(3));
     cluster.kill(victim);
-    // Of a member that lives, the same evidence means nothing.
+    // For a living member the same evidence has no effect.
     let (healthy, healthy_id) = (4, cluster.id(4));
     for index in cluster.running().collect::<Vec<_>>() {
         cluster.input(index, Input::Disconnected(id));
@@ -76,9 +76,9 @@ fn a_member_that_sleeps_accuses_nobody_and_comes_back() {
     }
 }
 
-/// What a member says against its death may get lost each time that it is sent.
+/// A member's refutation of its death may get lost each time that it is sent.
 #[test]
-fn a_member_that_sleeps_comes_back_whatever_gets_lost() {
+fn paused_member_returns_despite_lost_refutations() {
     for seed in 0..50 {
         let mut cluster = Cluster::formed(seed, 2);
         cluster.sleep(1, 9 * SECOND);
@@ -94,7 +94,7 @@ fn a_member_that_sleeps_comes_back_whatever_gets_lost() {
 }
 
 #[test]
-fn a_thousand_restarts_leave_no_more_than_one() {
+fn thousand_restarts_leave_one_record() {
     let mut cluster = Cluster::formed(4, 10);
     let bytes = |cluster: &mut Cluster| {
         let before = cluster.machine(0).counters().bytes_sent;
@@ -116,7 +116,7 @@ fn a_thousand_restarts_leave_no_more_than_one() {
 }
 
 #[test]
-fn who_says_goodbye_is_not_suspected() {
+fn leaving_member_is_not_suspected() {
     let mut cluster = Cluster::formed(5, 30);
     (0..30).for_each(|index| drop(cluster.events(index)));
     let id = cluster.id(9);
@@ -139,7 +139,7 @@ fn a_starved_member_makes_no_other_one_flap() {
     let mut cluster = Cluster::formed(6, 20);
     cluster.loss = 0.02;
     (0..20).for_each(|index| drop(cluster.events(index)));
-    // It runs for a twentieth of a second in every three.
+    // The member runs for a twentieth of a second in every three seconds.
     for _ in 0..200 {
         cluster.sleep(7, 3 * SECOND);
         cluster.run(3 * SECOND + SECOND / 20);

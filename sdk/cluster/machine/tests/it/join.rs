@@ -21,7 +21,7 @@ fn members_find_each_other_by_one_contact() {
 }
 
 #[test]
-fn the_name_of_the_dead_is_free_at_once() {
+fn name_of_a_dead_member_is_free_at_once() {
     let mut cluster = Cluster::formed(12, 10);
     cluster.kill(4);
     let newcomer = cluster.spawn_named(None, "member4");
@@ -36,7 +36,7 @@ fn the_name_of_the_dead_is_free_at_once() {
 }
 
 #[test]
-fn the_name_of_the_living_is_not() {
+fn name_of_a_living_member_is_refused() {
     let mut cluster = Cluster::formed(13, 10);
     let (holder, started) =
         (cluster.id(4), cluster.machine(4).member(&cluster.id(4)).unwrap().profile.started_unix_ms);
@@ -51,7 +51,7 @@ fn the_name_of_the_living_is_not() {
 }
 
 #[test]
-fn who_was_removed_is_told_and_does_not_come_back() {
+fn removed_member_is_told_and_stays_out() {
     let mut cluster = Cluster::formed(14, 12);
     let id = cluster.id(6);
     cluster.input(0, Input::Removed(id));
@@ -80,7 +80,7 @@ fn a_founder_has_a_quorum_and_a_newcomer_waits_for_one() {
 }
 
 #[test]
-fn what_a_member_tells_of_itself_reaches_all() {
+fn details_reach_all_members() {
     let mut cluster = Cluster::formed(16, 50);
     let id = cluster.id(8);
     cluster.input(8, Input::Details(b"rack=b".to_vec()));
@@ -92,7 +92,7 @@ fn what_a_member_tells_of_itself_reaches_all() {
 }
 
 #[test]
-fn who_restarts_is_back_within_a_period() {
+fn restarted_member_is_back_within_a_period() {
     let mut cluster = Cluster::formed(17, 20);
     cluster.kill(4);
     cluster.run(SECOND / 10);
@@ -109,7 +109,7 @@ fn who_restarts_is_back_within_a_period() {
 }
 
 #[test]
-fn who_finds_no_members_founds_the_cluster() {
+fn node_that_finds_no_members_founds_the_cluster() {
     let mut cluster = Cluster::new(18, Config::default());
     let (founder, plain) = (cluster.spawn(None), cluster.spawn(None));
     cluster.kill(plain);
@@ -122,7 +122,7 @@ fn who_finds_no_members_founds_the_cluster() {
 }
 
 #[test]
-fn what_changes_all_the_time_is_told_once_a_period() {
+fn changing_details_are_announced_once_a_period() {
     let mut cluster = Cluster::formed(19, 5);
     let id = cluster.id(1);
     let incarnation = |cluster: &Cluster| cluster.machine(0).member(&id).unwrap().incarnation;

@@ -1,4 +1,4 @@
-//! Networks that break in two and heal.
+//! Network partitions and their healing.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ fn one_returns_while_another_is_away() {
 }
 
 #[test]
-fn the_quorum_is_what_the_settings_say() {
+fn quorum_follows_the_configured_rule() {
     for (quorum, large, small) in [
         (Quorum::Majority, true, false),
         (Quorum::Members(3), true, true),
@@ -71,7 +71,7 @@ fn the_quorum_is_what_the_settings_say() {
 }
 
 #[test]
-fn the_dead_come_back_for_a_while_and_then_no_longer_count() {
+fn dead_members_are_retried_for_a_while_and_then_no_longer_count() {
     let retry_dead_for = 60 * SECOND;
     let mut cluster = Cluster::formed_with(24, 5, Config { retry_dead_for, ..Config::default() });
     cluster.part(|index| u8::from(index >= 3));

@@ -52,9 +52,9 @@ fn three_that_crash_in_turn_keep_the_quorum() {
     }
 }
 
-/// The program hears of the end of the former process first, however soon the next one is there.
+/// The program learns of the former process's end first, however soon the next one starts.
 #[test]
-fn who_is_back_is_down_and_then_up() {
+fn restarted_member_is_reported_down_and_then_up() {
     for away in [Duration::from_millis(50), SECOND, 3 * SECOND] {
         let mut cluster = Cluster::formed(31, 8);
         (0..8).for_each(|index| drop(cluster.events(index)));
@@ -84,9 +84,9 @@ fn who_is_back_is_down_and_then_up() {
     }
 }
 
-/// What the former process had in its memory is gone, so programs have to hear of it.
+/// The former process's memory is gone, so programs have to learn of the restart.
 #[test]
-fn who_is_back_with_its_key_is_another_process() {
+fn restart_with_the_same_key_is_reported() {
     let mut cluster = Cluster::formed(32, 5);
     (0..5).for_each(|index| drop(cluster.events(index)));
     cluster.kill(2);
@@ -112,13 +112,13 @@ fn the_dead_do_not_count_once_an_operator_has_given_them_up() {
     }
     cluster.run(5 * SECOND);
     assert!([0, 1].into_iter().all(|index| cluster.machine(index).has_quorum()), "two of three");
-    // The living are not given up.
+    // A living member can't be given up.
     cluster.input(0, Input::Gone(cluster.id(1)));
     assert!(cluster.all_see(1, Standing::Alive));
 }
 
 #[test]
-fn who_was_removed_can_be_taken_back() {
+fn removed_member_can_be_restored() {
     let mut cluster = Cluster::formed(34, 5);
     let id = cluster.id(3);
     cluster.input(0, Input::Removed(id));

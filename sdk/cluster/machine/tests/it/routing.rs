@@ -1,4 +1,4 @@
-//! Which member gets a call.
+//! Routing: the choice of the member that gets a call.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ fn one(bytes: &[u8]) -> Key<'_> {
     Key { bytes, members: 1 }
 }
 
-/// Calls that are answered after so many milliseconds, and who got how many.
+/// Makes calls that are answered after the given milliseconds, and returns how many each member got.
 fn share(
     router: &Router,
     now: Instant,
@@ -58,10 +58,10 @@ fn a_member_that_fails_is_left_alone_for_a_while() {
     for strategy in [Strategy::Adaptive, Strategy::RoundRobin, Strategy::TwoChoices, Strategy::Weighted] {
         assert_eq!(share(&router, now, &strategy, |_| 1).len(), 1, "{strategy:?}");
     }
-    // Better than nobody.
+    // A failing member is better than none.
     assert_eq!(router.choose(now, &Strategy::Adaptive, None, &[id(2)]).map(|target| target.id), Some(id(1)));
     assert!(router.choose(now, &Strategy::Adaptive, None, &[id(1), id(2)]).is_none());
-    // Then it is tried by one call, and the others wait for what comes of that.
+    // Then one trial call goes to the member, and no others until it has ended.
     let later = now + 2 * SECOND;
     assert!(bad.is_open(later));
     bad.begin();
@@ -70,7 +70,7 @@ fn a_member_that_fails_is_left_alone_for_a_while() {
     assert!(bad.is_open(later));
 }
 
-/// Also while it is working on other calls of this caller.
+/// That also holds while the member is working on other calls of this caller.
 #[test]
 fn an_overloaded_member_gets_calls_again_soon() {
     let now = start();
@@ -82,19 +82,19 @@ fn an_overloaded_member_gets_calls_again_soon() {
 }
 
 #[test]
-fn the_quicker_the_more() {
+fn quicker_members_get_more_calls() {
     let now = start();
     let router = Router::new((1..=4).map(|number| target(now, number, OFFER)).collect(), 1);
     let slow = |member| if member == id(1) { 100 } else { 10 };
     let shares = share(&router, now, &Strategy::Adaptive, slow);
     assert!(shares.get(&id(1)).is_none_or(|calls| *calls < 20), "{shares:?}");
-    // In turn all get the same.
+    // Round robin gives all members the same share.
     let shares = share(&router, now, &Strategy::RoundRobin, slow);
     assert!(shares.values().all(|calls| *calls == 250), "{shares:?}");
 }
 
 #[test]
-fn the_nearer_and_the_larger_first() {
+fn nearer_and_larger_members_are_preferred() {
     let now = start();
     let near = Offer { near: Nearness::Rack, ..OFFER };
     let large = Offer { capacity: 3.0, ..OFFER };

@@ -34,13 +34,13 @@ enum Due {
         to: usize,
         message: SessionMessage,
     },
-    /// A client's wish arrives.
+    /// A client's request arrives.
     Asked {
         to: usize,
         client: usize,
         attempt: u64,
     },
-    /// A client has no answer.
+    /// A client's request has timed out.
     Impatient {
         client: usize,
         attempt: u64,
@@ -53,7 +53,7 @@ struct Process {
     site: &'static str,
     machine: Option<Sessions>,
     is_paused: bool,
-    /// Of a partition.
+    /// The side of a partition that the process is on.
     side: u8,
     is_leaving: bool,
 }
@@ -120,7 +120,7 @@ impl World {
         self.processes[from].side == self.processes[to].side
     }
 
-    /// All members learn how the others are.
+    /// All members learn the others' availability.
     fn notice(&mut self) {
         for own in 0..self.processes.len() {
             let host = |(other, process): (usize, &Process)| {
@@ -204,7 +204,7 @@ impl World {
             SessionAnswer::Moved => {}
             SessionAnswer::State(_) | SessionAnswer::Full => panic!("{answer:?}"),
         }
-        // The next write comes after a while, by its own impatience.
+        // The next write follows when the client's retry timer fires.
     }
 
     fn arrives(&mut self, due: Due) {
@@ -327,13 +327,13 @@ impl World {
             Fault::Pause | Fault::CutOff => {}
         }
         self.run(Duration::from_millis(300));
-        // So that nothing replaces what was lost.
+        // The clients pause, so that new writes do not hide a loss.
         self.are_resting = true;
         self.run(DETECTION_TIME);
         self.notice();
     }
 
-    /// Each session has one owner, which has what was acknowledged last, and its backup has that too.
+    /// Checks that each session has one owner, and that owner and backup have the last acknowledged state.
     fn check(&mut self) {
         for client in 0..KEYS {
             let key = client.to_string();
@@ -361,7 +361,7 @@ impl World {
 }
 
 #[test]
-fn what_was_acknowledged_outlives_any_member() {
+fn acknowledged_state_survives_the_loss_of_any_member() {
     for seed in 0..40 {
         let mut world = World::new(seed, &["north", "north", "south", "south", "south"]);
         world.run(Duration::from_secs(5));
@@ -389,7 +389,7 @@ fn the_copy_is_at_another_site() {
 }
 
 #[test]
-fn the_smaller_side_of_a_partition_promises_nothing() {
+fn minority_side_reports_no_backup() {
     let mut world = World::new(2, &["a", "b", "c", "d", "e"]);
     world.run(Duration::from_secs(5));
     for member in [0, 1] {
@@ -412,7 +412,7 @@ fn the_smaller_side_of_a_partition_promises_nothing() {
 }
 
 #[test]
-fn an_owner_that_was_paused_replaces_nothing() {
+fn paused_owner_cannot_overwrite_newer_state() {
     let mut world = World::new(5, &["a", "b", "c"]);
     world.are_resting = true;
     world.run(Duration::from_secs(5));
@@ -425,7 +425,7 @@ fn an_owner_that_was_paused_replaces_nothing() {
     let heir = (1..3).find(|member| owner == Some(world.processes[*member].id));
     let heir = heir.expect("another member");
     assert_eq!(world.ask(heir, &key, put("2")), SessionAnswer::Stored { has_backup: true });
-    // It does not know that yet.
+    // The former owner does not know that yet.
     world.processes[0].is_paused = false;
     assert_eq!(world.ask(0, &key, put("late")), SessionAnswer::Moved);
     assert_eq!(world.ask(0, &key, SessionRequest::Get), SessionAnswer::State(Some(Bytes::from("2"))));
@@ -435,7 +435,7 @@ fn an_owner_that_was_paused_replaces_nothing() {
 }
 
 #[test]
-fn an_owner_that_was_paused_tells_nothing_old() {
+fn paused_owner_returns_no_stale_state() {
     let mut world = World::new(7, &["a", "b", "c"]);
     world.are_resting = true;
     world.run(Duration::from_secs(5));
@@ -447,14 +447,14 @@ fn an_owner_that_was_paused_tells_nothing_old() {
     let owner = world.machine(1).owner(&key);
     let heir = (1..3).find(|member| owner == Some(world.processes[*member].id)).expect("another member");
     assert_eq!(world.ask(heir, &key, put("2")), SessionAnswer::Stored { has_backup: true });
-    // It does not know that yet.
+    // The former owner does not know that yet.
     world.processes[0].is_paused = false;
     assert_eq!(world.ask(0, &key, SessionRequest::Get), SessionAnswer::State(Some(Bytes::from("2"))));
 }
 
 /// Between the end of a partition and the moves that follow.
 #[test]
-fn an_owner_that_was_cut_off_tells_nothing_old() {
+fn partitioned_owner_returns_no_stale_state() {
     let mut world = World::new(6, &["a", "b", "c", "d", "e"]);
     world.are_resting = true;
     world.run(Duration::from_secs(5));
@@ -491,7 +491,7 @@ fn sessions_that_nobody_uses_are_forgotten() {
 }
 
 #[test]
-fn what_finds_no_room_is_refused() {
+fn write_beyond_the_memory_limit_is_refused() {
     let mut world = World::new(4, &["a"]);
     let state = |len| SessionRequest::Put(Bytes::from(vec![0; len]));
     assert_eq!(world.ask(0, "big", state(2 << 20)), SessionAnswer::Full);
