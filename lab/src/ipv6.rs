@@ -1,5 +1,5 @@
-//! IPv6 on the lab's public network: hosts have addresses of their own there, without translation, and a firewall that
-//! lets in what answers them, as an access line at home has it (RFC 6092).
+//! IPv6 on the lab's public network: hosts have their own addresses without translation, behind a stateful firewall like a home
+//! router's (RFC 6092).
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
@@ -7,19 +7,19 @@ use std::time::Duration;
 use super::wiring::{self, Plug};
 use super::{Host, Lab, LabError, PUBLIC_DEVICE, SITE_BASE};
 
-/// The server's addresses of IPv6, primary and alternate. They look like the internet's, as those of IPv4 do.
+/// The server's IPv6 addresses, primary and alternate. Like the IPv4 ones they look like global addresses.
 pub const SERVER_ADDRS_V6: [Ipv6Addr; 2] = [public_addr(1), public_addr(2)];
 
-/// By which a host that has IPv4 elsewhere is on the public network for IPv6.
+/// The device that connects a host to the public network for IPv6 if its IPv4 uplink is elsewhere.
 const SECOND_DEVICE: &str = "six";
 
 /// All of the public network is one link.
 const PREFIX_LEN: u8 = 64;
 
-/// How long a new link may take to pass packets, in seconds.
+/// How long a new link may take to pass packets.
 const LINK_UP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Answers, and what makes IPv6 work (RFC 4890, section 4.4), get in.
+/// Admits replies, and the ICMPv6 messages that IPv6 needs (RFC 4890, section 4.4).
 const FIREWALL: &str = "table ip6 home {
     chain unasked {
         type filter hook input priority filter; policy drop;
@@ -35,7 +35,7 @@ const fn public_addr(number: u16) -> Ipv6Addr {
 }
 
 impl Lab {
-    /// Gives the server host its addresses of IPv6. Before a server starts there.
+    /// Gives the server host its IPv6 addresses. Call it before a server starts there.
     ///
     /// # Errors
     ///
@@ -46,7 +46,7 @@ impl Lab {
             .try_for_each(|addr| self.add_addr_v6(self.server.namespace(), PUBLIC_DEVICE, addr))
     }
 
-    /// A host that has IPv6 and nothing else.
+    /// A new host that has only IPv6.
     ///
     /// # Errors
     ///
@@ -59,7 +59,7 @@ impl Lab {
         Ok(host)
     }
 
-    /// Gives a host that has IPv4 an address of IPv6 besides.
+    /// Adds an IPv6 address to a host that has IPv4.
     ///
     /// # Errors
     ///
@@ -82,7 +82,7 @@ impl Lab {
         self.await_server_v6(host)
     }
 
-    /// Without the duplicate detection that would keep the address unusable for a second.
+    /// Adds an address without duplicate address detection, which would keep it unusable for a second.
     fn add_addr_v6(&self, namespace: &str, device: &str, addr: Ipv6Addr) -> Result<(), LabError> {
         let batch = format!("addr add {addr}/{PREFIX_LEN} dev {device} nodad\n");
         self.tools.ip(Some(namespace), &batch)

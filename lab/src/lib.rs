@@ -6,15 +6,14 @@
 //! the kernel behave like one [`NatKind`]. The addresses look public on purpose: software that treats reserved ranges
 //! correctly must treat these as the internet. There is no uplink, so nothing leaves the machine.
 //!
-//! What a gateway does is measured, not assumed. [`probe::measure`] finds out with plain UDP sockets what a gateway
-//! really does, and [`punch::attempt`] finds out which pairs can really meet; both share no code with the product they
-//! judge.
+//! A gateway's behaviour is measured, not assumed. [`probe::measure`] finds out with plain UDP sockets what a gateway really
+//! does, and [`punch::attempt`] finds out which pairs can really meet; both share no code with the product they judge.
 //!
-//! A lab removes itself when dropped, with every process still running inside it. What a killed process leaves behind
-//! is removed by the next lab. Labs side by side have different names, in containers that share them too.
+//! A lab removes itself when dropped, with every process still running inside it. The next lab removes the leftovers of a killed
+//! process. Labs side by side have different names, in containers that share them too.
 //!
-//! Between the public addresses of two sites lies one hop: what has no time to live left for it does not arrive. The
-//! lab does not emulate latency or loss, and knows nothing of Meetpoint: it runs any program.
+//! Between the public addresses of two sites lies one hop: a packet with no time to live left for it does not arrive. The lab
+//! does not emulate latency or loss, and knows nothing of Meetpoint: it runs any program.
 
 mod host;
 mod ipv6;
@@ -79,7 +78,7 @@ pub enum LabError {
         "the kernel refuses to create a network namespace ({reason}): in a container, run it with --privileged"
     )]
     Refused {
-        /// What the refusing program said.
+        /// The error message of the program that was refused.
         reason: String,
     },
     /// `ip` or `nft` failed. Whatever was already built goes away with the lab.
@@ -87,7 +86,7 @@ pub enum LabError {
     Tool {
         /// The command line.
         command: String,
-        /// What it wrote to its standard error, or why it did not start.
+        /// The command's standard error, or why it did not start.
         reason: String,
     },
     /// A namespace could not be entered or set up; it is gone if its lab was dropped.
@@ -95,15 +94,15 @@ pub enum LabError {
     Namespace {
         /// The name of the namespace.
         namespace: String,
-        /// What went wrong.
+        /// The cause of the failure.
         reason: String,
     },
     /// The address plan has no room for one more.
     #[error("the lab is full: at most {limit} {what}")]
     Full {
-        /// What there is no more room for.
+        /// The kind of thing that has reached its limit.
         what: &'static str,
-        /// How many fit.
+        /// The limit.
         limit: u8,
     },
 }
@@ -121,7 +120,7 @@ impl LabError {
     }
 }
 
-/// A small internet on this machine; see the module's text. Dropping it removes everything.
+/// A small internet of network namespaces on this machine. Dropping it removes everything.
 #[derive(Debug)]
 pub struct Lab {
     tools: Arc<Tools>,
@@ -155,7 +154,7 @@ pub struct Uplink {
 }
 
 impl Gateway {
-    /// The uplink of its hosts until they are given another one.
+    /// The uplink of the gateway's hosts until they are given another one.
     #[must_use]
     pub const fn uplink(&self) -> Uplink {
         Uplink { device: wiring::WAN, router: lan_addr(self.site, 1) }
@@ -167,7 +166,7 @@ impl Gateway {
         public_addr(self.site)
     }
 
-    /// What this gateway does to UDP.
+    /// The gateway's kind of NAT.
     #[must_use]
     pub const fn kind(&self) -> NatKind {
         self.kind
@@ -188,7 +187,7 @@ const fn carrier_addr(site: u8, number: u8) -> Ipv4Addr {
 }
 
 impl Lab {
-    /// Builds the public network and its server host, after removing what dead processes left behind.
+    /// Builds the public network and its server host, after removing the leftovers of dead processes.
     ///
     /// # Errors
     ///
@@ -300,8 +299,8 @@ impl Lab {
         Ok(Host::new(&self.tools, &name, addr, gateway.addr()))
     }
 
-    /// One more uplink for a host: a cable to another gateway's LAN, with an address there. What the host sends to the
-    /// world goes by its first gateway, until [`Lab::switch_uplink`] says otherwise.
+    /// One more uplink for a host: a cable to another gateway's LAN, with an address there. The host's outgoing traffic uses its
+    /// first gateway, until [`Lab::switch_uplink`] says otherwise.
     ///
     /// # Errors
     ///
@@ -323,8 +322,7 @@ impl Lab {
         Ok(Uplink { device: wiring::SECOND_WAN, router: lan_addr(gateway.site, 1) })
     }
 
-    /// Pulls one uplink of a host out, and has all that goes to the world go by the other one. The one pulled out
-    /// before is plugged in again.
+    /// Unplugs one uplink of a host, and routes all outgoing traffic through the other one, which is plugged in again if necessary.
     ///
     /// # Errors
     ///
@@ -336,7 +334,7 @@ impl Lab {
         self.tools.ip(Some(host.namespace()), &batch)
     }
 
-    /// A gateway's router as a machine of its own, for what a test has to add to it.
+    /// A gateway's router as a host, so that a test can configure it further.
     #[must_use]
     pub fn router(&self, gateway: &Gateway) -> Host {
         Host::new(&self.tools, &gateway.namespace, lan_addr(gateway.site, 1), gateway.addr())

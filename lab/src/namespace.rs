@@ -1,4 +1,4 @@
-//! Network namespaces: how they are made, entered and removed, also after their owner was killed.
+//! Creates, enters and removes network namespaces, also those whose owner was killed.
 
 use std::fmt::Display;
 use std::fs::{self, File, OpenOptions};
@@ -20,7 +20,7 @@ use super::tools::Tools;
 /// Where `ip netns` keeps its names.
 const NAMESPACE_DIR: &str = "/run/netns";
 
-/// Every name is this, the lab's own word, and a role.
+/// Every namespace name consists of this prefix, the lab's id and a role.
 const PREFIX: &str = "mp";
 
 /// Holds a locked file for each running lab, named after the lab. The kernel unlocks the file when the lab's process
@@ -28,22 +28,22 @@ const PREFIX: &str = "mp";
 /// its own.
 const CLAIM_DIR: &str = "/run/meetpoint-lab";
 
-/// The letters of a lab's word: 32 bits in hexadecimal.
+/// The length of a lab's id: 32 bits in hexadecimal.
 const ID_LEN: usize = 8;
 
-/// Words that are drawn until one is free: each draw fails by chance once in four billion.
+/// The most random ids that are tried until one is free. Each collides by chance once in four billion.
 const MAX_ID_ATTEMPTS: u32 = 8;
 
-/// A lab's word, which is its own for as long as this lives.
+/// A lab's id, which is reserved for as long as this value lives.
 #[derive(Debug)]
 pub(super) struct Claim {
     id: String,
-    /// Locked.
+    /// The locked claim file.
     _file: File,
 }
 
 impl Claim {
-    /// Draws a word, and removes what dead labs left behind.
+    /// Reserves a random id, and removes the leftovers of dead labs.
     pub(super) fn new() -> Result<Self, LabError> {
         let failed = |error: io::Error| LabError::namespace(CLAIM_DIR, "claiming a name", &error);
         fs::create_dir_all(CLAIM_DIR).map_err(failed)?;
@@ -121,8 +121,8 @@ impl Drop for Namespace {
     }
 }
 
-/// Removes what labs left behind whose owners are dead: nobody holds their claims locked. What has no claim is not a
-/// lab's, or one's whose claim can't be seen from here, and stays.
+/// Removes the namespaces of labs whose owners are dead, that is, whose claim files are not locked. A namespace without a claim
+/// stays: it is not a lab's, or its claim is not visible from here.
 fn sweep() {
     let claims = fs::read_dir(CLAIM_DIR).into_iter().flatten().flatten();
     for id in claims.filter_map(|entry| entry.file_name().into_string().ok()) {
@@ -142,7 +142,7 @@ fn sweep() {
     }
 }
 
-/// The word in a lab's namespace name, and `None` for every other name.
+/// The lab's id in a namespace name, or `None` if the name is not a lab's.
 fn owner(name: &str) -> Option<&str> {
     let (id, role) = name.strip_prefix(PREFIX)?.split_once('-')?;
     let is_id = id.len() == ID_LEN && id.bytes().all(|byte| byte.is_ascii_hexdigit());

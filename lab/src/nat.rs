@@ -16,12 +16,12 @@ const SEQUENTIAL_POOL: u16 = 4_096;
 /// address.
 pub(super) const BLOCK_SIZE: u16 = 1_024;
 
-/// What [`NatKind::Remap`] flips in each port. Equal bytes make it the same in either byte order, and bits this low
-/// keep an ephemeral port ephemeral.
+/// The bits that [`NatKind::Remap`] flips in each port. Equal bytes make it the same in either byte order, and bits this low keep
+/// an ephemeral port ephemeral.
 const REMAP_MASK: u16 = 0x1515;
 
-/// What a host's way to the public network does to UDP, in the words of RFC 3489 where users know them and of RFC 4787
-/// where those are exact. Everything but UDP is translated plainly and never let in unasked.
+/// The NAT behaviour for UDP between a host and the public network, in the terms of RFC 3489 where users know them and of RFC
+/// 4787 where those are exact. Everything but UDP is translated plainly and never let in unasked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum NatKind {
     /// No NAT: the host has a public address.
@@ -30,12 +30,12 @@ pub enum NatKind {
     FullCone,
     /// Endpoint-independent mapping; lets in any port of an address that was sent to.
     AddressRestricted,
-    /// Endpoint-independent mapping that keeps ports; lets in only what was sent to.
+    /// Endpoint-independent mapping that keeps ports; lets in only addresses and ports that were sent to.
     PortRestricted,
-    /// The same, but a packet that comes in before its target has sent moves the target's next mapping towards that
-    /// sender to another port: a plain Linux router without a firewall in front of its own ports.
+    /// Port-restricted, but a packet that comes in before its target has sent moves the target's next mapping towards that sender
+    /// to another port: a plain Linux router without a firewall in front of its own ports.
     PortRestrictedEarlyInbound,
-    /// Endpoint-independent mapping that changes every port; lets in only what was sent to.
+    /// Endpoint-independent mapping that changes every port; lets in only addresses and ports that were sent to.
     Remap,
     /// A random port for each destination.
     SymmetricRandom,
@@ -47,9 +47,9 @@ pub enum NatKind {
     DoubleNat,
     /// A port-restricted NAT that passes no UDP.
     UdpBlocked,
-    /// A random port for each destination, and a router that maps a port for whoever asks it by UPnP.
+    /// A random port for each destination, and a router that maps ports on request by UPnP.
     UpnpRouter,
-    /// The same for whoever asks by PCP or NAT-PMP.
+    /// A random port for each destination, and a router that maps ports on request by PCP or NAT-PMP.
     PcpRouter,
 }
 
@@ -71,7 +71,7 @@ impl NatKind {
         Self::PcpRouter,
     ];
 
-    /// What [`probe::measure`](super::probe::measure) must find on a host of this kind.
+    /// The result that [`probe::measure`](super::probe::measure) must give on a host of this kind.
     #[must_use]
     pub const fn promise(self) -> Measurement {
         use {Allocator as Ports, Dependence as On, EarlyInbound as Early};
@@ -106,7 +106,7 @@ impl NatKind {
         })
     }
 
-    /// What its router lets its hosts ask for ports by.
+    /// The port-mapping protocol that the router offers, if any.
     pub(super) const fn port_mapping(self) -> Option<Protocol> {
         match self {
             Self::UpnpRouter => Some(Protocol::Upnp),
@@ -161,10 +161,10 @@ impl NatKind {
         )
     }
 
-    /// One row of the table of recipes: what each kind adds to the common router, which by itself is port-restricted.
+    /// The rules that this kind adds to the common router, which by itself is port-restricted.
     ///
-    /// That router drops new packets towards itself. Without that the kernel remembers them, finds the port taken when
-    /// the host behind it later sends to the same place, and moves the mapping: the early-inbound kind.
+    /// The common router drops new packets towards itself. Without that the kernel remembers them, finds the port taken when the
+    /// host behind it later sends to the same place, and moves the mapping: the early-inbound kind.
     fn recipe(self, wan: Ipv4Addr) -> Recipe {
         let mut recipe = Recipe::default();
         match self {
@@ -204,26 +204,25 @@ impl NatKind {
     }
 }
 
-/// What one kind adds to the common router, each part nftables text.
+/// The nftables fragments that one kind adds to the common router.
 #[derive(Default)]
 struct Recipe {
     /// Maps and sets.
     declarations: String,
     /// New packets from the world that the router itself takes.
     admit_to_router: String,
-    /// What is not passed on in either direction.
+    /// Rules for packets that are dropped in both directions.
     refuse: String,
-    /// Which host a new packet from the world goes to.
+    /// Rules that forward a new inbound packet to a host.
     let_in: String,
-    /// What every outgoing packet makes the router remember, before it is translated.
+    /// Rules that record each outgoing packet, before it is translated.
     note_use: String,
     /// How a new outgoing flow is translated.
     translate: String,
 }
 
-/// Between any two sites of an internet lie routers, and this lab's public network has none. What would have died at
-/// one of them, because it had one hop left to live when it got there, dies before the kernel that it must not reach
-/// takes note of it.
+/// Real sites have routers between them, and the lab's public network has none. This rule drops a packet that would have expired
+/// at such a router, before the receiving kernel's connection tracking sees it.
 const DROP_EXPIRING_TTL: &str = r#"iifname "wan" ip ttl 1 drop"#;
 
 const OUTGOING_UDP: &str = r#"oifname "wan" meta l4proto udp"#;

@@ -14,7 +14,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The longest lifetime of a mapping by PCP, whatever is asked for: so short that a test can see the end of it.
 const MAX_PCP_LIFETIME: Duration = Duration::from_secs(24);
 
-/// What the service speaks.
+/// The port-mapping protocol that the service speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocol {
     /// UPnP, as an Internet Gateway Device.
@@ -61,7 +61,7 @@ impl PortMappingService {
     /// Starts the service of a router whose rules are loaded, and waits until it listens.
     pub(super) fn start(tools: &Tools, namespace: &str, protocol: Protocol) -> Result<Self, LabError> {
         let program = Tools::miniupnpd()?;
-        // Without UPnP the service does not answer PCP either, so there its search is made unheard.
+        // Without UPnP the service does not answer PCP either, so a PCP router enables UPnP and drops its discovery packets.
         let (pcp, refused) = match protocol {
             Protocol::Upnp => ("no", ""),
             Protocol::Pcp => ("yes", "udp dport 1900 drop"),
@@ -96,7 +96,7 @@ impl PortMappingService {
 
 impl Drop for PortMappingService {
     fn drop(&mut self) {
-        // It is not there if the service never came so far.
+        // The file is missing if the service ended before it wrote one.
         let _ = fs::remove_file(&self.pid_file);
     }
 }

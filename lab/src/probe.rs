@@ -1,11 +1,11 @@
-//! Measures what a NAT really does, with plain UDP sockets at both ends.
+//! Measures a NAT's behaviour, with plain UDP sockets at both ends.
 //!
 //! The tests of RFC 4787 need no protocol of their own when one program holds both ends: a packet is sent from one side
 //! and looked for on the other. So nothing here can share a mistake with a STUN implementation. The probe assumes a
 //! path that does not lose packets, which a lab's is.
 //!
-//! That a packet did *not* come through is told without waiting for time to pass: another packet is sent after it, over
-//! the same path, that is certain to arrive, and a path of the lab keeps order.
+//! The probe needs no timeout to tell that a packet did *not* come through: it sends a second packet over the same path that is
+//! certain to arrive, and the lab's paths keep order.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -57,7 +57,7 @@ pub enum Allocator {
     Random,
 }
 
-/// What happens to a mapping when its peer's packet comes in before the host has sent to that peer.
+/// The effect on a mapping when a peer's packet arrives before the host has sent to that peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum EarlyInbound {
     /// The mapping stays.
@@ -69,11 +69,11 @@ pub enum EarlyInbound {
 /// Everything that was measured on a host whose UDP passes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Behavior {
-    /// Whether the world sees another address than the host's own.
+    /// Whether the public network sees another address than the host's own.
     pub translated: bool,
-    /// What the public endpoint depends on.
+    /// The mapping behaviour: the parts of the destination that the public endpoint depends on.
     pub mapping: Dependence,
-    /// What lets a packet in depends on.
+    /// The filtering behaviour: the parts of the source that decide whether a packet is let in.
     pub filtering: Dependence,
     /// How ports are chosen.
     pub allocator: Allocator,
@@ -103,7 +103,7 @@ pub enum ProbeError {
     /// A packet that had to arrive did not, so that nothing can be concluded.
     #[error("the probe lost {what}")]
     Lost {
-        /// Which packet.
+        /// The packet that was lost.
         what: &'static str,
     },
 }
@@ -136,8 +136,8 @@ pub(super) fn bind(host: &Host) -> Result<UdpSocket, ProbeError> {
     Ok(host.run_in(|| UdpSocket::bind((host.addr(), 0)))??)
 }
 
-/// Receives until a datagram with this payload comes and tells where from; `None` if it does not come in time. All
-/// others are strays of an earlier step and are passed over.
+/// Receives until a datagram with this payload comes and returns its source; `None` if it does not come in time. All others are
+/// strays of an earlier step and are skipped.
 pub(super) fn receive(
     socket: &UdpSocket,
     payload: &[u8],
@@ -164,7 +164,7 @@ pub(super) fn expect(
     receive(socket, payload, ARRIVAL_TIMEOUT)?.ok_or(ProbeError::Lost { what })
 }
 
-/// Where the world saw one socket come from, for each of its own sockets.
+/// The source addresses at which each public socket saw one socket of the host.
 pub type ObservedAddrs = [[SocketAddrV4; PORTS_PER_ADDR]; SERVER_ADDRS.len()];
 
 /// The public end of the probe: several sockets on each of two addresses.
@@ -200,7 +200,7 @@ impl PublicSockets {
         Ok(seen)
     }
 
-    /// RFC 4787 section 5: after a fresh socket has sent to one public socket, who else may answer?
+    /// RFC 4787 section 5: after a fresh socket has sent to one public socket, finds out which other sources get through.
     fn filtering(&self, near: &UdpSocket) -> Result<Dependence, ProbeError> {
         let [[known, same_addr, ..], [other_addr, ..]] = &self.sockets;
         let mapped = sighting(near, known)?;
@@ -219,8 +219,8 @@ impl PublicSockets {
         })
     }
 
-    /// Lets a public socket knock on a mapping it learnt from elsewhere, then looks whether the host, sending to that
-    /// socket, still comes from the mapping.
+    /// Lets a public socket send to a mapping that it learnt from elsewhere, then checks whether the host keeps that mapping
+    /// towards this socket.
     fn early_inbound(&self, near: &UdpSocket) -> Result<EarlyInbound, ProbeError> {
         let [[known, ..], [early, ..]] = &self.sockets;
         let mapped = sighting(near, known)?;
@@ -241,7 +241,7 @@ pub(super) fn sighting(near: &UdpSocket, far: &UdpSocket) -> Result<SocketAddrV4
     expect(far, b"sighting", "a packet towards the public network")
 }
 
-/// Where everything came from that was heard before a packet that must arrive.
+/// The sources of all datagrams that arrive before a packet that must arrive.
 pub(super) fn sources_until(socket: &UdpSocket, last: &[u8]) -> Result<Vec<SocketAddrV4>, ProbeError> {
     socket.set_read_timeout(Some(ARRIVAL_TIMEOUT))?;
     let mut sources = Vec::new();
@@ -262,7 +262,7 @@ pub(super) fn sources_until(socket: &UdpSocket, last: &[u8]) -> Result<Vec<Socke
     }
 }
 
-/// What a socket says when nothing came within its read timeout.
+/// Whether an error means that the socket's read timeout has passed.
 fn is_timeout(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
@@ -273,7 +273,7 @@ fn try_each<T, U, const N: usize>(items: [T; N], f: impl FnMut(T) -> io::Result<
     made.try_into().map_err(|_| io::Error::other("one result for each item"))
 }
 
-/// Judges mapping and allocator by what each public socket saw of one socket bound to `local`.
+/// Classifies mapping and allocator by the addresses at which the public sockets saw one socket bound to `local`.
 #[must_use]
 pub fn classify(local: SocketAddrV4, seen: &ObservedAddrs) -> (Dependence, Allocator) {
     let same_on_each_addr = seen.iter().all(|addr| addr.iter().all(|sighting| *sighting == addr[0]));

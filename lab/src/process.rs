@@ -35,7 +35,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProcessError {
-    /// It could not be started.
+    /// The child could not be started.
     #[error("{name} did not start: {source}")]
     Start {
         /// Name of the process.
@@ -43,39 +43,39 @@ pub enum ProcessError {
         /// The reason.
         source: io::Error,
     },
-    /// It did not write the line in time; it is still running.
+    /// The child did not write the line in time, and is still running.
     #[error("{name}: no {what} within {waited:?}\n{output}")]
     NoLine {
         /// Name of the process.
         name: String,
-        /// What was waited for.
+        /// A description of the expected line.
         what: String,
-        /// How long.
+        /// The time waited.
         waited: Duration,
         /// The last lines of its output.
         output: Output,
     },
-    /// It closed its standard output, most likely by ending, without writing the line.
+    /// The child closed its standard output, most likely by ending, without writing the line.
     #[error("{name}: ended without {what}\n{output}")]
     Ended {
         /// Name of the process.
         name: String,
-        /// What was waited for.
+        /// A description of the expected line.
         what: String,
         /// The last lines of its output.
         output: Output,
     },
-    /// It did not end in time; it is still running, unless it was asked to terminate.
+    /// The child did not end in time. It is still running, unless it was asked to terminate.
     #[error("{name}: still running after {waited:?}\n{output}")]
     StillRunning {
         /// Name of the process.
         name: String,
-        /// How long was waited.
+        /// The time waited.
         waited: Duration,
         /// The last lines of its output.
         output: Output,
     },
-    /// The operating system refused to signal it or to wait for it.
+    /// The operating system refused to signal the child or to wait for it.
     #[error("{name}: {source}")]
     Io {
         /// Name of the process.
@@ -88,9 +88,9 @@ pub enum ProcessError {
 /// The last lines a process wrote.
 #[derive(Debug, Clone, Default)]
 pub struct Output {
-    /// Of its standard output, those that were already taken.
+    /// The last lines of standard output that were already taken.
     pub stdout: Vec<String>,
-    /// Of its standard error.
+    /// The last lines of standard error.
     pub stderr: Vec<String>,
 }
 
@@ -260,7 +260,7 @@ impl Process {
         }
     }
 
-    /// Asks the child to end by SIGTERM and waits until it has. One that has already ended just tells how.
+    /// Asks the child to end by SIGTERM and waits until it has. If it has already ended, returns its status.
     ///
     /// # Errors
     ///
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_line_is_told_with_all_output() {
+    fn missing_line_error_includes_the_output() {
         let mut script = shell("echo something else; echo a reason >&2; exec >&-; sleep 60");
         let error =
             script.expect_line("greeting", STEP_TIMEOUT, |line| (line == "hello").then_some(())).unwrap_err();
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn an_early_end_is_told_with_its_last_words() {
+    fn early_exit_error_includes_the_last_output() {
         let mut script = shell("echo a reason >&2; exit 3");
         let error = script.expect_line("greeting", STEP_TIMEOUT, |_| Some(())).unwrap_err();
         assert!(
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn terminate_lets_it_clean_up_and_kill_does_not() {
+    fn terminate_allows_cleanup_and_kill_does_not() {
         let script = "trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done";
         let ready = |line: &str| (line == "ready").then_some(());
         let mut polite = shell(script);
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn dropping_kills() {
+    fn dropping_kills_the_child() {
         let mut script = shell("echo $$; exec sleep 60");
         let pid =
             script.expect_line("its id", STEP_TIMEOUT, |line| line.parse::<i32>().ok()).expect("its id");

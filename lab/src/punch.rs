@@ -17,7 +17,7 @@ const ROUNDS: usize = 3;
 const PUNCH: &[u8] = b"punch";
 const SETTLED: &[u8] = b"settled";
 
-/// Who sends in an attempt.
+/// The hosts that send in an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Senders {
     /// Only the first host, as if the second knew nothing of the attempt.
@@ -26,7 +26,7 @@ pub enum Senders {
     Both,
 }
 
-/// What came of an attempt.
+/// The result of an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Outcome {
     /// Where the first host heard the second from.
@@ -77,8 +77,8 @@ impl Side {
         Ok(Self { socket, mapped, heard: None })
     }
 
-    /// Sends to all that is known of the other side and waits until that has arrived wherever it could: a packet after
-    /// it to the meeting point, and one from there to the other side, travel every stretch of its way in its wake.
+    /// Sends to all known addresses of the other side, and waits until those packets have arrived or were dropped: a later packet
+    /// to the meeting point, and one from there to the other side, follow them over every link.
     fn send(&mut self, other: &mut Self, meeting_point: &UdpSocket) -> Result<(), ProbeError> {
         self.socket.send_to(PUNCH, other.mapped)?;
         if let Some(heard) = self.heard.filter(|heard| *heard != other.mapped) {

@@ -59,7 +59,7 @@ fn find(tool: &'static str, package: &'static str) -> Result<PathBuf, LabError> 
         .ok_or(LabError::MissingTool { tool, package })
 }
 
-/// Runs a command with `input` on its standard input and turns failure into its own words.
+/// Runs a command with `input` on its standard input. On failure the error has the command's own message.
 fn feed(command: &mut Command, input: &str) -> Result<(), LabError> {
     let mut run = || {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;

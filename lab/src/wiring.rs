@@ -38,12 +38,12 @@ pub(super) struct Plug<'a> {
     pub(super) device: &'a str,
 }
 
-/// Where a namespace sends what it has no route for.
+/// The default route of a namespace.
 #[derive(Clone, Copy)]
 pub(super) enum DefaultRoute {
     /// The next router towards the public network.
     Via(Ipv4Addr),
-    /// Nowhere: the world ends at the public network, and what leaves it must not come back another way.
+    /// No route: the lab ends at the public network, and a packet that leaves it must not come back another way.
     Blackhole,
 }
 
