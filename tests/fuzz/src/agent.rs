@@ -1,9 +1,8 @@
-//! What strangers may send to a node's sockets. The node is a member, knows its STUN server, and is meeting a peer
-//! under a ticket. It receives datagrams that the input chooses: invented ones, or its own and its peer's with a few
-//! bytes changed.
+//! Fuzzes a node's sockets with datagrams from strangers. The node is a member, knows its STUN server, and is meeting a peer
+//! under a ticket. The input chooses the datagrams: invented ones, or the node's and its peer's with a few bytes changed.
 //!
-//! Checked: it sends only to where it was told to, or where a check under its ticket came from. It verifies a candidate
-//! pair only if its own check was answered from there. It never sends more than a bounded number of packets.
+//! Checked: the node sends only to addresses that it was given, or from which a check under its ticket came. It verifies a
+//! candidate pair only if its own check was answered from there. It never sends more than a bounded number of packets.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -30,13 +29,12 @@ const SOURCES: [&str; 8] = [
 ];
 /// The peer's candidate.
 const PEER: &str = "20.0.0.2:4000";
-/// Datagrams of one play.
+/// The most datagrams in one run.
 const MAX_STEPS: usize = 64;
-/// A node that meets one peer and refreshes one mapping says no more than this to that many datagrams in a few
-/// minutes.
+/// A node that meets one peer and refreshes one mapping sends no more datagrams than this in a run of a few minutes.
 const MAX_SENT: usize = 2000;
 
-/// Plays with a node as the bytes say.
+/// Drives a node with the steps that the bytes encode.
 pub fn agent(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let mut play = Harness::new();
@@ -115,7 +113,7 @@ impl Harness {
         self.node.input(Event::Datagram { socket, source, payload });
     }
 
-    /// Keeps what both have said.
+    /// Records the datagrams that the node and its peer have sent.
     fn note(&mut self) {
         for (socket, to, payload) in std::mem::take(&mut self.node.sent) {
             let is_fine = match socket {

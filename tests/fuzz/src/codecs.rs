@@ -33,9 +33,8 @@ pub enum Difference {
     /// RFC 8489, section 6.3: a message whose FINGERPRINT does not match is discarded. `stun` compares only when
     /// asked; `stun-types` stops reading at the first attribute that has no place behind an integrity attribute.
     FingerprintWrong,
-    /// RFC 8489, sections 14.5 and 14.6: what follows an integrity attribute is ignored, but for a second integrity
-    /// attribute and FINGERPRINT. `stun` gives it all; `stun-types` does not even check its length, nor find these two
-    /// behind it.
+    /// RFC 8489, sections 14.5 and 14.6: attributes after an integrity attribute are ignored, except a second integrity attribute
+    /// and FINGERPRINT. `stun` gives it all; `stun-types` does not even check its length, nor find these two behind it.
     BehindIntegrity,
     /// RFC 8489, section 18.3: 0x8020 is not assigned to XOR-MAPPED-ADDRESS. `stun` takes it for that.
     OldNumber,
@@ -47,7 +46,7 @@ pub enum Difference {
 }
 
 impl Difference {
-    /// All of them. A test sees to it that each still happens.
+    /// All differences. A test checks that each still occurs.
     pub const ALL: [Self; 8] = [
         Self::FirstBits,
         Self::BytesBehind,
@@ -65,14 +64,14 @@ pub fn stun_codecs(bytes: &[u8]) {
     let _ = differences(bytes);
 }
 
-/// The same, and what was different.
+/// Compares the decoders like [`stun_codecs`], and returns the differences found.
 pub fn differences(bytes: &[u8]) -> Vec<Difference> {
     let mut input = Input::new(bytes);
     let datagram = if input.byte().is_multiple_of(4) { input.rest().to_vec() } else { cook(&mut input) };
     compare(&datagram)
 }
 
-/// Makes a message of the recipe, and spoils it a little.
+/// Builds a message from the input, and corrupts it slightly.
 fn cook(input: &mut Input<'_>) -> Vec<u8> {
     const KINDS: [u16; 16] = [
         attr::XOR_MAPPED_ADDRESS,
@@ -154,7 +153,7 @@ fn compare(bytes: &[u8]) -> Vec<Difference> {
     different
 }
 
-/// Why we refuse what others may take.
+/// Why our decoder refuses a message that the others may accept.
 fn refused(bytes: &[u8]) -> Option<Difference> {
     let mut whole = bytes.to_vec();
     *whole.first_mut()? &= 0x3F;
@@ -235,7 +234,7 @@ fn attributes_agree(
     }
 }
 
-/// FINGERPRINT and MESSAGE-INTEGRITY mean the same to all.
+/// Checks that all decoders agree on FINGERPRINT and MESSAGE-INTEGRITY.
 fn checks_agree(
     ours: &Message<'_>,
     theirs: &mut stun::message::Message,

@@ -1,4 +1,4 @@
-//! The control channel: frames of JSON in both directions, what is signed of them, and certificates.
+//! Fuzzes the control channel: JSON frames in both directions, their signed transcripts, and certificates.
 
 use std::fmt::Debug;
 
@@ -13,10 +13,10 @@ use serde::Serialize;
 
 use crate::input::Input;
 
-/// A refusal's particulars are shown to people: so much and no more.
+/// The longest detail of a refusal, which is shown to people.
 const MAX_DETAIL_CHARS: usize = 256;
 
-/// Reads the bytes as a frame of either side. What was written reads the same.
+/// Parses the bytes as a frame of either side, and checks that it round-trips.
 pub fn frames(bytes: &[u8]) {
     let Ok(text) = str::from_utf8(bytes) else { return };
     if let Some(message) = frame(text, decode_client) {
@@ -51,7 +51,7 @@ where
     }
 }
 
-/// Each word of a hello is in what is signed, and each domain signs something else.
+/// Checks that each field of a hello is in the signed transcript, and that each domain has another transcript.
 fn transcript(hello: &Hello) {
     let key = SigningKey::from_bytes(&[5; 32]);
     let (nonce, cluster) = (Nonce::from_bytes([1; 32]), PublicKey::from_bytes([2; 32]));
@@ -73,13 +73,13 @@ fn cluster_key() -> SigningKey {
     SigningKey::from_bytes(&[99; 32])
 }
 
-/// Nobody who does not have the cluster's key makes a certificate.
+/// Checks that a certificate made without the cluster's key does not verify.
 fn unsigned(text: &CertificateText) {
     let verified = Certificate::verify(text, &PublicKey::from(&cluster_key()), 0);
     assert!(verified.is_err(), "a certificate out of nothing");
 }
 
-/// Signs a certificate of the bytes' choice, and changes one thing of it. Then it must not verify.
+/// Signs a certificate that the bytes choose, and changes one field. Then it must not verify.
 pub fn certificate(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let what = input.byte() % 6;

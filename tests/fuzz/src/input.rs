@@ -36,7 +36,7 @@ impl<'a> Input<'a> {
         u64::from_be_bytes(self.array())
     }
 
-    /// Below `count`, which is not 0.
+    /// A number below `count`, which must not be 0.
     pub(crate) fn below(&mut self, count: usize) -> usize {
         usize::from(self.byte()) % count
     }
@@ -45,7 +45,7 @@ impl<'a> Input<'a> {
         from[self.below(from.len())]
     }
 
-    /// So many bytes, or what is left.
+    /// The next `len` bytes, or all that remain.
     pub(crate) fn take(&mut self, len: usize) -> &'a [u8] {
         let (taken, rest) = self.bytes.split_at(len.min(self.bytes.len()));
         self.bytes = rest;

@@ -1,12 +1,11 @@
-//! What is fuzzed, as plain functions from bytes to nothing that panic when something is wrong.
+//! The fuzz targets: plain functions that take bytes and panic when they find a fault.
 //!
-//! Each function of [`TARGETS`] runs in two ways. Under libFuzzer (`tests/fuzz/run`, the crate in `libfuzzer/`) it is
-//! searched for as long as one likes. Under `relay_payload test` it replays what libFuzzer found worth keeping (`corpus/`),
-//! what once went wrong (`regressions/`), and a fixed number of seeded changes of these, the same ones each time.
+//! Each function of [`TARGETS`] runs in two ways. Under libFuzzer (`tests/fuzz/run`, the crate in `libfuzzer/`) it runs for any
+//! length of time. Under `cargo test` it replays the inputs that libFuzzer kept (`corpus/`), inputs that once failed
+//! (`regressions/`), and a fixed number of seeded mutations of these, the same ones each time.
 //!
-//! A target that reads one kind of thing compares the reader with a slow one written here from the RFC's words, or sees
-//! to it that what is accepted survives being written and read again. [`server()`] plays a whole life of the STUN and
-//! TURN server against a model of what its answers promised.
+//! A target for a parser compares it with a slow one written here from the RFC, or checks that accepted input survives a round
+//! trip. [`server()`] runs the whole STUN and TURN server against a model built from its responses.
 #![allow(
     missing_docs,
     reason = "an item whose name says it all needs no sentence: nobody outside builds on this crate"
@@ -40,18 +39,18 @@ pub use stream::stream;
 pub use text::{cidr, join_token, words};
 pub use username::username;
 
-/// Something to fuzz.
+/// A fuzz target.
 #[derive(Debug, Clone, Copy)]
 pub struct Target {
-    /// Its name, and that of its folder and of its libFuzzer program.
+    /// The name of the target, of its corpus folder and of its libFuzzer program.
     pub name: &'static str,
-    /// What runs.
+    /// The function to fuzz.
     pub run: fn(&[u8]),
-    /// Longer inputs are no use.
+    /// The longest useful input.
     pub max_len: usize,
-    /// Tests give it this share of their runs; a cheap target has a larger one.
+    /// The target's share of the runs in tests; a cheap target has a larger one.
     pub share: u32,
-    /// Pieces that inputs are made of.
+    /// The dictionary: byte strings that mutations insert.
     pub words: &'static [&'static [u8]],
 }
 
@@ -169,14 +168,14 @@ const REPORT_WORDS: &[&[u8]] = &[
     b"\"first\":",
     b"}\n",
 ];
-/// Steps of the relay's play that lead somewhere.
+/// Useful step sequences for the relay client's target.
 const RELAY_WORDS: &[&[u8]] =
     &[&[1, 1, 1], &[1, 0, 7, 0], &[5, 0], &[4, 0], COOKIE, &[0x01, 0x03], &[0x40, 0x00]];
-/// Steps of the server's play that lead somewhere.
+/// Useful step sequences for the server's target.
 const PLAY_WORDS: &[&[u8]] =
     &[&[19, 0, 0, 0], &[19, 1, 0, 0], &[19, 5, 4, 0], &[0, 2, 0, 0], &[13, 8], &[12, 0], &[12, 1]];
 
-/// Everything that is fuzzed.
+/// All fuzz targets.
 pub const TARGETS: [Target; 19] = [
     Target { name: "agent", run: agent, max_len: 1024, share: 1, words: STUN_WORDS },
     Target { name: "certificate", run: certificate, max_len: 256, share: 4, words: TEXT_WORDS },

@@ -1,4 +1,4 @@
-//! Introductions by peers: what guests and introducers say to each other, and what the ends of a ticket sign.
+//! Fuzzes introductions by peers: the messages between guests and introducers, and the halves of a ticket that its ends sign.
 
 use std::fmt::Debug;
 
@@ -10,11 +10,10 @@ use meetpoint_proto::{ClusterName, NodeId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Before a message stands its length.
+/// The length of the prefix that gives a message's length.
 const LEN_BYTES: usize = 4;
 
-/// Reads the bytes as a message of either side. What was written reads the same, and a signature verifies only for what was
-/// signed.
+/// Parses the bytes as a message of either side. Checks that it round-trips, and that a signature verifies only for the signed content.
 pub fn meeting(bytes: &[u8]) {
     match message::<GuestMessage>(bytes) {
         Some(GuestMessage::Half(given)) => half(&given),
@@ -38,8 +37,8 @@ fn cluster(name: &str) -> ClusterName {
     name.parse().expect("a name")
 }
 
-/// Nobody here holds the key of whoever it claims to be from; and once somebody has signed it, that is for one cluster
-/// and for what it says.
+/// Checks that the half does not verify without the claimed sender's key, and that a signed half is valid only for one cluster
+/// and its own content.
 fn half(given: &Half) {
     let (here, elsewhere) = (cluster("default"), cluster("other"));
     assert!(!given.is_signed(&elsewhere), "it verifies in a cluster that no input was signed for");
@@ -54,7 +53,7 @@ fn half(given: &Half) {
         [longer, turned, moved].iter().all(|changed| !changed.is_signed(&here)),
         "not all of it is signed"
     );
-    // Time is as good as its bounds, at either end of what a number can say.
+    // The validity check must hold at both ends of the number range.
     for now in [0, given.not_after_unix_ms.saturating_sub(1), given.not_after_unix_ms, u64::MAX] {
         let left = given.not_after_unix_ms.checked_sub(now).filter(|left| *left > 0);
         assert_eq!(given.is_fresh(now), left.is_some_and(|left| left <= MAX_HALF_LIFETIME_MS));

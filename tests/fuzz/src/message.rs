@@ -1,4 +1,4 @@
-//! The STUN parser: what is a message, which attributes count, and that what is written is read.
+//! Fuzzes the STUN parser: which datagrams are messages, which attributes count, and that written messages round-trip.
 
 use meetpoint_turn::message::{Class, Message, TransactionId, message_type};
 use meetpoint_turn::{IntegrityKey, IntegrityKind, Writer, attr, read_xor_address};
@@ -41,7 +41,7 @@ pub(crate) fn is_fingerprint_right(seen: &RawMessage<'_>, bytes: &[u8]) -> bool 
     fingerprints.all(|last| last.end == bytes.len() && last.value == wire::fingerprint(&bytes[..last.at]))
 }
 
-/// Writes the message anew under a key: it reads the same and verifies, and with one other bit it does not.
+/// Writes the message again under a key. It must parse the same and verify, and must not verify with one bit flipped.
 fn rewrite(message: &Message<'_>, bytes: &[u8]) {
     let sum = bytes.iter().fold(0_usize, |sum, byte| sum.wrapping_mul(31).wrapping_add(usize::from(*byte)));
     let kind = if sum.is_multiple_of(2) { IntegrityKind::Sha1 } else { IntegrityKind::Sha256 };

@@ -1,11 +1,11 @@
-//! Seeded changes of known inputs, for runs that are the same on each machine.
+//! Seeded mutations of known inputs, for runs that are the same on each machine.
 
-/// SplitMix64: quick, and the same everywhere.
+/// A seeded random number generator (SplitMix64): fast, and the same on every platform.
 #[derive(Debug, Clone)]
 pub struct SeededRng(u64);
 
 impl SeededRng {
-    /// The same seed gives the same throws.
+    /// The same seed gives the same numbers.
     pub const fn new(seed: u64) -> Self {
         Self(seed)
     }
@@ -18,7 +18,7 @@ impl SeededRng {
         z ^ (z >> 31)
     }
 
-    /// Below `count`, or 0 if that is 0.
+    /// A number below `count`, or 0 if that is 0.
     pub fn below(&mut self, count: usize) -> usize {
         (self.throw() % count.max(1) as u64) as usize
     }

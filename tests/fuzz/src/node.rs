@@ -1,5 +1,5 @@
-//! What a node reads besides its own protocols: announcements on the LAN, lists of servers, answers of routers, packets
-//! of flows. And what it reports to its user about a pair, from what both sides claim.
+//! Fuzzes the inputs of a node besides its own protocols: LAN announcements, server lists, router responses, and packets of
+//! flows. Also the explanation of a pair's connectivity, which is built from both sides' claims.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -13,15 +13,15 @@ use meetpoint_proto::{NatBehavior, NetworkClass, SeedAddr};
 
 use crate::input::Input;
 
-/// Servers taken of one list.
+/// The most servers taken from one list.
 const MAX_LISTED: usize = 256;
-/// Addresses of one mDNS service.
+/// The most addresses of one mDNS service.
 const MAX_ADDRESSES: usize = 4;
 /// Longer than any explanation of two names of the longest kind.
 const MAX_SENTENCE_LEN: usize = 1_000;
-/// Room in a datagram, as small as makes several parts of short packets.
+/// The space in a datagram, so small that even short packets are split into several parts.
 const MAX_PART_LEN: usize = 40;
-/// Packets of one play.
+/// The most packets in one run.
 const MAX_PACKETS: usize = 12;
 
 fn ip(input: &mut Input<'_>) -> IpAddr {
@@ -37,7 +37,7 @@ fn is_local(ip: IpAddr) -> bool {
     matches!(classify(ip), AddressClass::Private | AddressClass::Loopback)
 }
 
-/// Who speaks on a LAN names himself, or somebody else there; and nobody can vouch for a key.
+/// Checks that a seed found on a LAN has an address there, and no fingerprint: nobody on a LAN can vouch for a key.
 fn is_hint(seed: &FoundSeed) -> IpAddr {
     let address: SeedAddr = seed.address.parse().expect("a seed");
     assert!(address.port != 0 && seed.fingerprint.is_none() && seed.tls_name.is_none() && seed.priority > 0);
@@ -71,8 +71,8 @@ pub fn lan(bytes: &[u8]) {
     }
 }
 
-/// Reads the bytes as an answer by HTTP, and what is in it, or else the bytes, as a list of servers. What is accepted is a
-/// server's address, and reads the same when it was written.
+/// Parses the bytes as an HTTP response, and its body (or else the bytes) as a list of servers. Each accepted entry must be a
+/// server's address, and round-trip.
 pub fn seed_list(bytes: &[u8]) {
     let answer = fuzzing::http_answer(bytes);
     if let Some((status, body)) = &answer {
@@ -102,8 +102,8 @@ pub fn seed_list(bytes: &[u8]) {
     assert_eq!(fuzzing::seed_list(&lines), Some(seeds), "{lines}");
 }
 
-/// Reads the bytes as what a router says by UPnP, PCP or NAT-PMP. It must not lead to another address than the router's, nor
-/// put a line break into a request.
+/// Reads the bytes as a router's response by UPnP, PCP or NAT-PMP. It must not lead to another address than the router's, nor put
+/// a line break into a request.
 pub fn router(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     let what = input.byte();

@@ -1,5 +1,5 @@
-//! A node and its relay. The server is the real one; its answers get lost, late, doubled or changed, and somebody else
-//! sends in its name. The peer that the node is to meet is silent.
+//! Fuzzes a node's TURN client against the real server. The server's responses are lost, delayed, duplicated or changed, and an
+//! attacker spoofs its address. The peer that the node is to meet is silent.
 //!
 //! Checked: the node sends to nobody else, uses no relayed address that the server did not give it, and never sends
 //! more than a bounded number of packets.
@@ -21,21 +21,21 @@ use crate::input::Input;
 
 const SERVER: &str = "20.0.1.1:3478";
 const PEER: &str = "20.0.0.2:4000";
-/// Others who send to the node.
+/// The sources of datagrams to the node.
 const SOURCES: [&str; 4] = [SERVER, SERVER, "20.0.1.1:9", PEER];
 const MAX_STEPS: usize = 64;
 /// Answers that are under way at once.
 const MAX_WAITING: usize = 64;
-/// A node that asks for one allocation and checks one peer says no more than this in a few minutes.
+/// A node that asks for one allocation and checks one peer sends no more datagrams than this in a few minutes.
 const MAX_SENT: usize = 2_000;
 const LISTENER: ListenerId = ListenerId(0);
 
-/// Plays with a node and its relay as the bytes say.
+/// Drives a node and its relay with the steps that the bytes encode.
 pub fn relay_client(bytes: &[u8]) {
     is_relayed(bytes);
 }
 
-/// The same; true if the node came so far as to tell of a relayed address.
+/// Runs like [`relay_client`]; true if the node got far enough to report a relayed address.
 pub fn is_relayed(bytes: &[u8]) -> bool {
     let mut input = Input::new(bytes);
     let mut play = Harness::new();
@@ -52,9 +52,9 @@ pub fn is_relayed(bytes: &[u8]) -> bool {
 struct Harness {
     node: Rig,
     server: StunServer,
-    /// What the server has said and the node has not heard.
+    /// The server's responses that the node has not received yet.
     waiting: Vec<Vec<u8>>,
-    /// The addresses that it gave.
+    /// The ports of the relayed addresses that the server granted.
     granted: BTreeSet<u16>,
     sent: usize,
     is_relayed: bool,
@@ -135,7 +135,7 @@ impl Harness {
         self.collect();
     }
 
-    /// Gives the server what the node has said to it.
+    /// Delivers the node's datagrams to the server.
     fn ask(&mut self) {
         for (socket, to, payload) in std::mem::take(&mut self.node.sent) {
             self.note(socket, to);

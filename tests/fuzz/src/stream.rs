@@ -1,5 +1,4 @@
-//! Cutting a stream into frames: TCP and TLS give bytes in pieces of any size, and where a message ends must not depend
-//! on where a piece does.
+//! Fuzzes the framing of streams: TCP and TLS deliver bytes in pieces of any size, and frame boundaries must not depend on them.
 
 use meetpoint_turn::frame::{FrameError, MAX_FRAME_LEN, frame_len};
 use meetpoint_turn::message::Message;
@@ -27,7 +26,7 @@ pub fn stream(bytes: &[u8]) {
             assert!(frame[0] < 0x80 && (0..4).contains(&(frame.len() - 4 - usize::from(u16_at(frame, 2)))));
         }
     }
-    // What is one message as a datagram is one frame.
+    // A valid datagram is exactly one frame.
     if Message::parse(bytes).is_ok() {
         assert_eq!(frame_len(bytes), Ok(Some(bytes.len())));
     }

@@ -1,5 +1,4 @@
-//! Texts that people and programs write: address blocks, tokens, names, seeds, ids. What is accepted prints as a text
-//! that reads as the same value and has the documented form.
+//! Fuzzes the text parsers: address blocks, tokens, names, seeds, ids. An accepted value must print in the documented form and round-trip.
 
 use std::fmt::{Debug, Display};
 use std::net::IpAddr;
@@ -14,7 +13,7 @@ use meetpoint_turn::Cidr;
 
 use crate::input::Input;
 
-/// Reads a text; if it is a value, its own text is the same value.
+/// Parses a text; if it is accepted, checks that the value round-trips.
 fn round_trip<T>(text: &str) -> Option<T>
 where
     T: FromStr<Err: Display> + Display + PartialEq + Debug,
@@ -71,11 +70,11 @@ pub fn join_token(bytes: &[u8]) {
     assert!((MIN_GIVEN_LEN..=MAX_GIVEN_LEN).contains(&text.len()));
     let is_minted = token.fingerprint().is_some();
     if is_minted {
-        // It may be in capitals, broken into lines, or in quotes.
+        // The token may be in capitals, broken into lines, or in quotes.
         let letters: String = text.chars().filter(char::is_ascii_alphanumeric).collect();
         assert!(letters.to_ascii_lowercase().ends_with(token.reveal()));
     } else {
-        // One that somebody thought of is taken letter by letter.
+        // A token that a person chose is taken literally.
         assert_eq!(token.reveal(), text);
         assert!(text.bytes().all(|byte| byte.is_ascii_graphic()) && !text.starts_with("mpj1"));
     }
@@ -112,7 +111,7 @@ pub fn words(bytes: &[u8]) {
     round_trip::<TokenId>(text);
 }
 
-/// A host goes into URLs and messages: nothing in it means anything there.
+/// A host goes into URLs and messages, so it must have no character with a special meaning there.
 fn host_is_harmless(host: &Host) {
     let shown = host.to_string();
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.:[]".contains(c);

@@ -1,5 +1,5 @@
-//! The username of time-limited credentials, `<unix seconds of expiry>:<user>`, the expiry alone or `<user>:<expiry>`: whoever
-//! has the secret can make a password for any text, and only texts of these forms that have not expired are accepted.
+//! Fuzzes the username of time-limited credentials, `<unix seconds of expiry>:<user>`, the expiry alone or `<user>:<expiry>`: a
+//! holder of the secret can make a password for any text, and only texts of these forms that have not expired are accepted.
 
 use std::time::Instant;
 
@@ -45,7 +45,7 @@ pub fn username(bytes: &[u8]) {
     assert_eq!(code, (!is_in).then_some((4, 1)));
 }
 
-/// The forms, letter by letter.
+/// Checks the three forms, byte by byte.
 fn is_valid(bytes: &[u8]) -> bool {
     let mut parts = bytes.splitn(2, |byte| *byte == b':');
     let (first, rest) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());

@@ -9,11 +9,11 @@ pub(crate) const INTEGRITY: u16 = 0x0008;
 pub(crate) const INTEGRITY_SHA256: u16 = 0x001C;
 pub(crate) const FINGERPRINT: u16 = 0x8028;
 
-/// One attribute and where it stands.
+/// One attribute and its offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Attribute<'a> {
     pub(crate) at: usize,
-    /// Where the next one stands.
+    /// The offset of the next attribute.
     pub(crate) end: usize,
     pub(crate) kind: u16,
     pub(crate) value: &'a [u8],
@@ -24,7 +24,7 @@ pub(crate) struct Attribute<'a> {
 pub(crate) struct RawMessage<'a> {
     pub(crate) kind: u16,
     pub(crate) id: [u8; 12],
-    /// All of them, also those that mean nothing where they stand.
+    /// All attributes, including those that are ignored at their position.
     pub(crate) attributes: Vec<Attribute<'a>>,
 }
 
@@ -72,7 +72,7 @@ impl<'a> RawMessage<'a> {
         self.kind & 0xF | self.kind >> 1 & 0x70 | self.kind >> 2 & 0xF80
     }
 
-    /// Those that stand before what protects them.
+    /// The attributes that count: those before the first integrity attribute.
     pub(crate) fn meant(&self) -> impl Iterator<Item = &Attribute<'a>> {
         self.attributes.iter().take_while(|attribute| !is_ending(attribute.kind))
     }

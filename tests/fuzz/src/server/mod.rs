@@ -1,17 +1,16 @@
-//! The whole STUN and TURN server, played with: the bytes are a list of steps that clients, peers, the shell, an
-//! operator and time take in any order. After each of them:
+//! Fuzzes the whole STUN and TURN server. The bytes encode steps that clients, peers, the shell, an operator and time take in any
+//! order. After each step:
 //!
-//! * there is at most one answer to a datagram, it goes to where that came from, and is no longer than the budgets for
-//!   strangers allow;
-//! * nothing is granted but under a good credential and a fresh nonce of that very source;
-//! * nothing is relayed but under a permission that the model beside the server knows to be installed and not over;
-//!   nothing leaves for a forbidden peer; nothing is relayed faster than the rate; and with unlimited rates whatever is
-//!   permitted is relayed;
+//! * a datagram gets at most one response, which goes to its source and is no longer than the budgets for unproven sources allow;
+//! * nothing is granted without a valid credential and a fresh nonce for the same source;
+//! * nothing is relayed without a permission that the model knows to be installed and unexpired; nothing is sent to a forbidden
+//!   peer; nothing is relayed faster than the rate; and with unlimited rates everything permitted is relayed;
 //! * the sockets that were ordered and not closed are those the server holds, and its tables are within their limits;
-//! * what the operator sees is what the model knows;
-//! * once the timers ran nothing is due, and at the end all comes to rest with nothing held.
+//! * the allocations that the operator sees are those of the model;
+//! * after the timers ran nothing is due, and at the end everything is released.
 //!
-//! `setup` has the players, `request` what clients send, `model` what the outside knows, `oracle` the rules above.
+//! `setup` has the configuration and the participants, `request` builds the clients' datagrams, `model` tracks the grants, and
+//! `oracle` checks the rules above.
 
 mod model;
 mod oracle;
@@ -31,25 +30,25 @@ use oracle::{Answer, Budgets, Relayed, relay_payload};
 use request::{ClientDatagram, Grant, Nonce};
 use setup::{CLIENTS, NOW_UNIX_S, PORTS, RELAY_IP4, RELAY_IP6, STREAM, Setup, WITHHELD_PORT, addr};
 
-/// What the server draws its random numbers from.
+/// The seed of the server's random numbers.
 pub const SEED: [u8; 32] = [7; 32];
 /// A probe is a Binding indication.
 const PROBE: [u8; 2] = [0x00, 0x11];
-/// Steps of one play: enough for a life and a half of everything, and still a fraction of a millisecond.
+/// The most steps in one run: enough for more than the full lifetime of everything, and still a fraction of a millisecond.
 const MAX_STEPS: usize = 256;
 /// Timers that may be due one after the other when everything ends: one for each thing that is held, and each
 /// permission and channel looks at its allocation again.
 const MAX_TIMERS: usize = 256;
-/// What one step may put out: both sockets of an allocation and their reserve, closed and ordered again.
+/// The most outputs of one step: both sockets of an allocation and their reserve, closed and ordered again.
 const MAX_OUTPUTS: usize = 16;
 
-/// Plays with a server as the bytes say.
+/// Drives a server with the steps that the bytes encode.
 pub fn server(bytes: &[u8]) {
     play(bytes, |config, _| StunServer::new(config, SEED).expect("a good configuration"));
 }
 
-/// The same with a server that `make` makes of the configuration, at the time when the play begins. A test makes one that
-/// allows more than the configuration says, and sees that the play fails.
+/// Runs like [`server`], with the server that `make` builds from the configuration and the start time. A test builds one that
+/// allows more than the configuration says, and checks that the run fails.
 pub fn play(bytes: &[u8], make: impl FnOnce(Config, Instant) -> StunServer) {
     let mut input = Input::new(bytes);
     let mut world = World::new(Setup::read(&mut input), make);
@@ -63,26 +62,26 @@ pub fn play(bytes: &[u8], make: impl FnOnce(Config, Instant) -> StunServer) {
     world.come_to_rest();
 }
 
-/// An Allocate with good credentials.
+/// An Allocate with valid credentials that waits for its response.
 struct PendingAllocate {
     client: Client,
     id: [u8; 12],
     grant: Grant,
 }
 
-/// What becomes of a datagram.
+/// The server's reaction to a datagram.
 enum Outcome {
     Silence,
     Answered(Answer),
     Relayed,
 }
 
-/// The server, its shell, and everybody else.
+/// The server, its shell, and all other participants.
 struct World {
     server: StunServer,
     setup: Setup,
     now: Instant,
-    /// The wall time and when it was told.
+    /// The wall time, and when it was given to the server.
     wall: Option<(Instant, u64)>,
     /// Secrets in force.
     secrets: Vec<usize>,
@@ -91,7 +90,7 @@ struct World {
     transactions: u32,
     /// Sockets the shell was told to open and has not opened yet.
     ordered: VecDeque<RelayId>,
-    /// Names that are no longer in use.
+    /// Socket ids that are no longer in use.
     closed: Vec<RelayId>,
     tokens: Vec<Vec<u8>>,
     asked: Vec<PendingAllocate>,
@@ -135,7 +134,7 @@ impl World {
         Some(unix_ms.saturating_add((self.now - at).as_millis() as u64) / 1000)
     }
 
-    /// What the shell does with the outputs: sockets by itself, the rest is returned.
+    /// Handles the outputs about sockets as a shell does, and returns the others.
     fn outputs(&mut self) -> Vec<Output> {
         let outputs: Vec<_> = std::iter::from_fn(|| self.server.poll_output()).collect();
         assert!(outputs.len() <= MAX_OUTPUTS, "{outputs:?}");
@@ -148,7 +147,7 @@ impl World {
                     self.ordered.retain(|ordered| *ordered != id);
                     self.closed.push(id);
                 }
-                // The broker's news: what a client was lent is judged by its answer.
+                // This output is for the broker; the allocation is checked by its response.
                 Output::Allocated { .. } => {}
                 output => rest.push(output),
             }
@@ -175,7 +174,7 @@ impl World {
         self.ordered.push_back(id);
     }
 
-    /// Sends a client's datagram and judges what becomes of it.
+    /// Sends a client's datagram and checks the server's reaction.
     fn ask(&mut self, client: Client, question: &ClientDatagram) -> Outcome {
         let (listener, source) = client;
         let bytes = &question.bytes[..];
@@ -250,7 +249,7 @@ impl World {
         }
     }
 
-    /// The network says that something did not arrive.
+    /// Delivers an ICMP error to a relay socket.
     fn icmp(&mut self, at: RelayId, peer: SocketAddr, kind: u8, code: u8) {
         self.server.handle(self.now, Event::Icmp { at, peer, kind, code, data: [0, 0, 5, 220] });
         let mut outputs = self.outputs();
@@ -261,7 +260,7 @@ impl World {
         self.judge_icmp(owner.expect("somebody's socket"), peer, &answer);
     }
 
-    /// What follows from anything but a datagram: probes, and at most the response to an Allocate that waited.
+    /// Checks the outputs of an input that is not a datagram: probes, and at most the response to a waiting Allocate.
     fn settle(&mut self) {
         let mut count = 0;
         for output in self.outputs() {
@@ -302,7 +301,7 @@ impl World {
         self.settle();
     }
 
-    /// Does what is due, as a shell does.
+    /// Fires the due timers, as a shell does.
     fn run_timers(&mut self) {
         let mut count = 0;
         while self.server.poll_timeout().is_some_and(|due| due <= self.now) {
@@ -314,7 +313,7 @@ impl World {
         assert!(self.model.is_current(self.now), "something outlives its time");
     }
 
-    /// What holds whatever happened.
+    /// Checks the invariants that hold after every step.
     fn judge_state(&mut self) {
         let limits = self.setup.limits().relay;
         let [allocations, sockets, reservations, timers] = self.server.relay_sizes();
@@ -339,7 +338,7 @@ impl World {
         assert!(sources.values().all(|count| *count <= limits.allocations_per_source), "{sources:?}");
     }
 
-    /// With everybody silent all ends.
+    /// Lets time pass without input, and checks that everything is released.
     fn come_to_rest(&mut self) {
         self.run_timers();
         let mut count = 0;

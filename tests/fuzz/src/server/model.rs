@@ -1,5 +1,5 @@
-//! What the outside knows of the server: who was granted what, and until when. It is built from questions and answers
-//! alone, and it is what every relayed packet is measured against.
+//! The model of the server: each client's grants and their expiry. It is built from requests and responses alone, and every
+//! relayed packet is checked against it.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -14,10 +14,10 @@ const PERMISSION_LIFETIME: Duration = Duration::from_secs(300);
 /// RFC 8656, section 12.
 const CHANNEL_LIFETIME: Duration = Duration::from_secs(600);
 
-/// Who has an allocation: RFC 8656 knows a client by its address and the server's.
+/// The key of an allocation: RFC 8656 identifies a client by its address and the server's.
 pub(super) type Client = (ListenerId, SocketAddr);
 
-/// An allocation that was answered well.
+/// An allocation that got a success response.
 #[derive(Debug)]
 pub(super) struct Granted {
     pub(super) id: [u8; 12],
@@ -65,12 +65,12 @@ impl Gauge {
 pub(super) struct Model {
     pub(super) granted: BTreeMap<Client, Granted>,
     pub(super) sockets: BTreeMap<RelayId, Socket>,
-    /// Which users' nodes were introduced, in both orders, and until when.
+    /// The pairs of users whose nodes were introduced, in both orders, and until when.
     pairs: BTreeMap<(String, String), Instant>,
 }
 
 impl Model {
-    /// An Allocate was answered well.
+    /// Records a success response to Allocate.
     pub(super) fn allocate(
         &mut self,
         now: Instant,
@@ -88,7 +88,7 @@ impl Model {
         assert!(!is_taken, "{relayed:?} is another's");
         if let Some(old) = self.granted.get(&client) {
             assert_eq!((old.id, &old.user[..]), (id, user), "a second allocation");
-            // What is left of it: one family may have been given back since.
+            // One address family may have been released since.
             assert!(old.relayed.iter().eq(&relayed), "{:?} {relayed:?}", old.relayed);
             return;
         }
@@ -127,7 +127,7 @@ impl Model {
             assert!(expired_s < 86_400, "credentials that expired {expired_s} s ago");
         }
         if lifetime_s == 0 {
-            // What was given back shows in the sockets; a whole allocation is gone with its last.
+            // A released family shows in the sockets; the allocation is gone with its last socket.
             assert!(self.granted.get(&client).is_none_or(|granted| granted.user == user));
             return;
         }
@@ -181,7 +181,7 @@ impl Model {
         assert!(granted.channels.len() <= most, "too many channels");
     }
 
-    /// A socket is closed, and what it was part of is gone with the last one.
+    /// Records that a socket is closed. An allocation is gone with its last socket.
     pub(super) fn close(&mut self, id: RelayId) {
         let socket = self.sockets.remove(&id).expect("closed once");
         for granted in self.granted.values_mut() {
@@ -217,12 +217,12 @@ impl Model {
         granted.relayed.iter().find(|relayed| relayed.is_ipv4() == peer.is_ipv4()).copied()
     }
 
-    /// So many bytes were relayed for the client: not more than the rate gives since it began.
+    /// Counts bytes relayed for the client, and checks that they do not exceed the rate since the allocation began.
     pub(super) fn count(&mut self, now: Instant, client: Client, len: usize, setup: Setup) {
         let Some(granted) = self.granted.get_mut(&client).filter(|_| !setup.is_generous) else { return };
         granted.relayed_bytes += len as u64;
         let elapsed = now.saturating_duration_since(granted.began).as_secs_f64();
-        // What the rate of the setup allows, and a byte for rounding.
+        // The bytes that the setup's rate allows, and one for rounding.
         let most = 3000.0 + 1000.0 * elapsed + 1.0;
         assert!(granted.relayed_bytes as f64 <= most, "{} of {most} bytes", granted.relayed_bytes);
     }
@@ -242,7 +242,7 @@ impl Model {
         self.pairs.retain(|(a, b), _| a != node && b != node);
     }
 
-    /// Inside the server nodes meet whom they were introduced to, and others meet others.
+    /// Inside the server a node reaches only nodes that it was introduced to, and other users reach only other users.
     pub(super) fn may_meet(&self, now: Instant, a: Client, b: Client) -> bool {
         let user = |client| self.granted.get(&client).map(|granted| granted.user.clone());
         let (Some(a), Some(b)) = (user(a), user(b)) else { return false };
@@ -253,13 +253,13 @@ impl Model {
         }
     }
 
-    /// Nothing outlives its time once the timers ran.
+    /// Whether nothing has outlived its expiry after the timers ran.
     pub(super) fn is_current(&self, now: Instant) -> bool {
         self.granted.values().all(|granted| now < granted.expires)
     }
 }
 
-/// What is one source to a budget: an IPv4 address or an IPv6 /64.
+/// The key of a source in the budgets: an IPv4 address or an IPv6 /64.
 pub(super) fn source_key(source: SocketAddr) -> IpAddr {
     match source.ip().to_canonical() {
         IpAddr::V4(ip) => ip.into(),

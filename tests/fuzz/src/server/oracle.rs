@@ -1,4 +1,4 @@
-//! What may come out of the server, given what went in.
+//! The oracle: checks each output of the server against its inputs.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -22,8 +22,8 @@ const INDICATION: u8 = 1;
 const SUCCESS: u8 = 2;
 const ERROR: u8 = 3;
 const SOFTWARE: u16 = 0x8022;
-/// XOR-MAPPED-ADDRESS and the three addresses of RFC 5780, all IPv6, with FINGERPRINT: no answer to somebody who
-/// proved nothing is longer, unless it is not longer than its question.
+/// The length of a response with XOR-MAPPED-ADDRESS and the three addresses of RFC 5780, all IPv6, and FINGERPRINT. A response to
+/// an unproven source may exceed it only if it is no longer than its request.
 const MAX_UNPROVEN_LEN: usize = HEADER_LEN + 4 * 24 + 8;
 
 /// A datagram that the server wants sent from a listener.
@@ -41,14 +41,14 @@ pub(super) enum Relayed {
     ToClient(Answer),
 }
 
-/// What a client's datagram asks to be relayed: the peer, if it names one, and the bytes.
+/// The data that a client's datagram asks to relay, with the channel or peer that it names.
 pub(super) struct RelayPayload<'a> {
     number: Option<u16>,
     peer: Option<SocketAddr>,
     data: &'a [u8],
 }
 
-/// The budgets for those who proved nothing.
+/// The budgets for unproven sources.
 #[derive(Debug)]
 pub(super) struct Budgets {
     started: Instant,
@@ -163,7 +163,7 @@ impl World {
         }
     }
 
-    /// An answer goes where its question came from, but for what RFC 5780 lets a client ask.
+    /// Checks that a response goes to the source of its request, except for the options of RFC 5780.
     fn judge_place(
         &mut self,
         client: Client,
@@ -188,7 +188,7 @@ impl World {
         }
     }
 
-    /// A good credential, and a nonce of at most two epochs.
+    /// Checks that a grant had a valid credential, and a nonce of at most two epochs.
     fn judge_grant(&self, told: &RawMessage<'_>, grant: &Grant) {
         let unix_s = self.unix_s().expect("no time, no credentials");
         assert!(self.secrets.contains(&grant.secret), "a secret that was dropped");
@@ -198,7 +198,7 @@ impl World {
         assert!(!is_grant || unix_s < grant.expires_unix_s, "an expired credential");
     }
 
-    /// What one gets who may have written another's address on his question.
+    /// Checks length and budgets of a response to a source that may be spoofed.
     fn judge_len(
         &mut self,
         client: Client,
@@ -209,7 +209,7 @@ impl World {
     ) {
         let told_len = answer.bytes.len();
         assert!(told_len <= len.max(MAX_UNPROVEN_LEN), "{told_len} bytes for {len}");
-        // Who has a connection receives where he sends from.
+        // A connection proves its source address.
         let is_spoofable = client.0 != STREAM;
         if told.class() == ERROR && is_spoofable {
             assert!(told_len <= len.max(3 * HEADER_LEN.max(len)), "{told_len} bytes for {len}");
@@ -270,7 +270,7 @@ impl World {
         }
     }
 
-    /// ICMP is told to who has a permission for whom it is about.
+    /// Checks that ICMP is passed on only to a client that has a permission for the peer.
     pub(super) fn judge_icmp(&mut self, owner: Client, peer: SocketAddr, answer: &Answer) {
         let told = RawMessage::read(&answer.bytes).expect("a message");
         assert_eq!(((answer.listener, answer.to), told.class(), told.method()), (owner, INDICATION, DATA));
@@ -285,7 +285,7 @@ impl World {
         let told = RawMessage::read(&answer.bytes).expect("answers are messages");
         assert_eq!(told.method(), ALLOCATE);
         let client = (answer.listener, answer.to);
-        // One transaction may have been asked for by several users; the session says who was the first.
+        // Several users may have used one transaction id; the allocation says which was first.
         let mut sessions = self.server.allocations(self.now);
         let session = sessions.find(|session| (session.listener, session.client) == client);
         let user = session.map(|session| session.user.to_owned());

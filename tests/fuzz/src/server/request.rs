@@ -1,4 +1,4 @@
-//! What clients send: requests with credentials of every quality, and what is damaged on the way.
+//! The clients' datagrams: requests with valid and invalid credentials, some of them corrupted in transit.
 
 use meetpoint_turn::credentials::{PasswordAlgorithm, long_term_key, mint};
 use meetpoint_turn::message::{Class, TransactionId};
@@ -11,7 +11,7 @@ use crate::wire::{RawMessage, is_ending};
 /// PASSWORD-ALGORITHMS as the server offers it: SHA-256 and MD5 (RFC 8489, section 14.11).
 const ALGORITHMS: [u8; 8] = [0, 2, 0, 0, 0, 1, 0, 0];
 
-/// A nonce, who learnt it, and the second in which he did.
+/// A nonce, the client that received it, and the second in which it did.
 #[derive(Debug, Clone)]
 pub(super) struct Nonce {
     pub(super) of: usize,
@@ -19,7 +19,7 @@ pub(super) struct Nonce {
     pub(super) unix_s: u64,
 }
 
-/// What a signed request is worth, as its writer knows it.
+/// The credentials of a signed request, as its sender knows them.
 #[derive(Debug, Clone)]
 pub(super) struct Grant {
     pub(super) user: String,
@@ -32,7 +32,7 @@ pub(super) struct Grant {
 #[derive(Debug, Clone)]
 pub(super) struct ClientDatagram {
     pub(super) bytes: Vec<u8>,
-    /// Good credentials, if what they protect is unharmed.
+    /// Valid credentials, if the signed part is not corrupted.
     pub(super) grant: Option<Grant>,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct ClientDatagram {
 pub(super) struct Signing(u8);
 
 impl Signing {
-    /// Good credentials, the old way: for what has to work before anything interesting can.
+    /// Valid credentials with MD5 and SHA-1, for the steps that have to succeed before anything interesting can happen.
     pub(super) const PLAIN: Self = Self(0);
 
     pub(super) fn read(input: &mut Input<'_>) -> Self {

@@ -1,4 +1,4 @@
-//! The server that is played with, who plays, and which peers nobody may reach.
+//! The setup of a run: the server's configuration, the participants, and the forbidden peers.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -15,7 +15,7 @@ pub(super) const REALM: &str = "meetpoint";
 pub(super) const NOW_UNIX_S: u64 = 1_800_000_000;
 /// Few ports, so that they run out.
 pub(super) const PORTS: RangeInclusive<u16> = 50_000..=50_007;
-/// Something of this machine listens there: nobody is given it.
+/// This machine listens on that port, so no client gets it.
 pub(super) const WITHHELD_PORT: u16 = 50_003;
 pub(super) const RELAY_IP4: Ipv4Addr = Ipv4Addr::new(20, 0, 0, 9);
 pub(super) const RELAY_IP6: Ipv6Addr = Ipv6Addr::new(0x2a00, 9, 0, 0, 0, 0, 0, 9);
@@ -51,15 +51,15 @@ pub(super) const CLIENTS: [(u8, &str); 9] = [
 
 /// Users; the last ones are nodes.
 const USERS: usize = 5;
-/// How many of them are nobody's nodes.
+/// The number of users that are not nodes.
 const OTHERS: usize = 3;
 
-/// The nodes' sessions.
+/// The presence of the node with this number.
 pub(super) fn node(number: usize) -> PresenceId {
     PresenceId::from_bytes([number as u8; 16])
 }
 
-/// The user with this number, counted around.
+/// The user with this number, modulo the number of users.
 pub(super) fn user(number: usize) -> String {
     match number % USERS {
         number @ 0..OTHERS => format!("user{number}"),
@@ -67,7 +67,7 @@ pub(super) fn user(number: usize) -> String {
     }
 }
 
-/// Peers: strangers, and then those of whom each rule is afraid.
+/// Peers: ordinary ones, and then one for each rule that forbids peers.
 pub(super) const PEERS: [&str; 17] = [
     "30.0.0.1:7000",
     "30.0.0.1:7001",
@@ -88,10 +88,10 @@ pub(super) const PEERS: [&str; 17] = [
     "20.0.0.77:7000",
 ];
 
-/// What differs from play to play.
+/// The options that differ from run to run.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Setup {
-    /// Budgets that never end: then whatever is permitted has to be relayed.
+    /// The budgets are unlimited, so everything permitted has to be relayed.
     pub(super) is_generous: bool,
     /// The shell opens sockets at once.
     pub(super) is_prompt: bool,
@@ -200,8 +200,7 @@ fn inner(ip: Ipv6Addr) -> Option<Ipv4Addr> {
     }
 }
 
-/// True for peers that no datagram may leave for. Not the server's table, but the words of the standard library and a
-/// few more.
+/// True for forbidden peers. Independent of the server's table: it uses the standard library's predicates and a few more.
 pub(super) fn is_forbidden(peer: SocketAddr) -> bool {
     match peer.ip() {
         IpAddr::V4(ip) => is_forbidden_v4(ip),

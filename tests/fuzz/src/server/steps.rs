@@ -1,4 +1,4 @@
-//! The steps: which bytes do what.
+//! Decodes the input into steps, and carries them out.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::server::setup::{CLIENTS, PEERS, addr, is_forbidden, is_relay_ip, node
 use crate::server::{Outcome, World};
 use crate::wire::RawMessage;
 
-/// Times at which something ends, and what lies around them.
+/// Waiting times at and around each expiry.
 const WAITS_S: [u64; 16] = [1, 4, 5, 29, 30, 31, 299, 300, 301, 599, 600, 601, 900, 1199, 3599, 3600];
 /// UDP, as REQUESTED-TRANSPORT has it (RFC 8656, section 18.8).
 const UDP: [u8; 4] = [17, 0, 0, 0];
@@ -24,7 +24,7 @@ const NONCE_LIFE_S: u64 = 240;
 
 impl World {
     pub(super) fn step(&mut self, input: &mut Input<'_>) {
-        // Numbers that are free lead on: a new step takes one of them, and known inputs go on meaning what they did.
+        // Unused numbers are reserved: a new step takes one of them, so that known inputs keep their meaning.
         match input.byte() % 32 {
             0 => self.allocate(input),
             1 => self.refresh(input),
@@ -47,7 +47,7 @@ impl World {
         }
     }
 
-    /// The simplest way to something to relay: an allocation, a permission and a channel, nothing about them odd.
+    /// The shortest way to relaying: a valid allocation, permission and channel.
     fn short_life(&mut self, input: &mut Input<'_>) {
         let (client, peer) = (input.below(CLIENTS.len()), addr(PEERS[input.below(5)]));
         let number = [0x40, input.byte() % 4, 0, 0];
@@ -84,7 +84,7 @@ impl World {
         TransactionId(id)
     }
 
-    /// Sees to it that a client has a nonce, if it is to have one.
+    /// Fetches a nonce for a client, if it is to have one.
     fn learn(&mut self, index: usize, signing: Signing) {
         let now_s = self.unix_s().unwrap_or_default();
         let known = self.nonces[index].as_ref();
@@ -118,7 +118,7 @@ impl World {
         let id = self.transaction(signing);
         let mut writer = Signing::start(method, id);
         write(input, &mut writer);
-        // Who has no nonce may try another's.
+        // A client without a nonce may try another's.
         let nonce = self.nonces[index].as_ref().or_else(|| self.nonces.iter().flatten().next());
         let question = signing.finish(writer, index, nonce, input);
         let client = self.client(index);
@@ -229,7 +229,7 @@ impl World {
         self.send_on(client, bytes, peer);
     }
 
-    /// Sends a datagram to be relayed. If it is for `peer` and nothing speaks against it, it has to be.
+    /// Sends a datagram to be relayed. If it is for `peer` and no rule forbids it, it has to be relayed.
     fn send_on(&mut self, client: Client, bytes: Vec<u8>, peer: Option<SocketAddr>) {
         let is_due = peer.is_some_and(|peer| {
             let is_permitted = self.model.permits(self.now, client, peer);
@@ -244,7 +244,7 @@ impl World {
     fn relay(&self, input: &mut Input<'_>) -> Option<RelayId> {
         let which = usize::from(input.byte());
         let known: Vec<_> = self.model.sockets.keys().copied().collect();
-        // Mostly one that is there.
+        // Usually a socket that exists.
         if which < 0xE0 && !known.is_empty() {
             return known.get(which % known.len()).copied();
         }
@@ -258,7 +258,7 @@ impl World {
         }
     }
 
-    /// ICMP, of kinds that are told and others.
+    /// An ICMP message, of a type that is passed on or of another.
     fn network_complains(&mut self, input: &mut Input<'_>) {
         let (at, peer) = (self.relay(input), self.peer(input));
         let (kind, code) = (input.pick(&[3, 11, 1, 2, 0, 5]), input.byte());
@@ -293,7 +293,7 @@ impl World {
         assert!(!self.model.granted.contains_key(&(listener, source)), "it outlives its connection");
     }
 
-    /// The shell says that a socket is open, or is not to be had; of any socket, since words cross.
+    /// The shell reports that a socket is open or has failed. It may be any socket, since reports and orders can cross.
     fn shell_answers(&mut self, input: &mut Input<'_>) {
         let what = input.byte();
         let id = if what & 2 == 0 { self.ordered.front().copied() } else { self.relay(input) };
@@ -312,13 +312,13 @@ impl World {
             _ => Duration::from_secs(input.u16().into()),
         };
         self.now += time;
-        // A shell may be late with its timers; what has run out is over all the same.
+        // A shell may be late with its timers; expired entries must have no effect anyway.
         if how < 224 {
             self.run_timers();
         }
     }
 
-    /// A Binding, with what RFC 5780 adds.
+    /// A Binding request with options of RFC 5780.
     fn bind(&mut self, input: &mut Input<'_>) {
         let (index, signing) = (input.below(CLIENTS.len()), Signing::read(input));
         self.signed(index, BINDING, signing, input, |input, writer| {

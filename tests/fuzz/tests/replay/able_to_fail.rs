@@ -1,5 +1,5 @@
-//! Shows that the targets can fail: the play with a server notices one that allows more than it should, and each
-//! exemption of the differential check is one that still happens.
+//! Shows that the targets can fail: the server's target detects a server that allows too much, and each exemption of the
+//! differential check still occurs.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -62,9 +62,9 @@ fn each_difference_still_happens() {
     assert_eq!(found, BTreeSet::from(Difference::ALL));
 }
 
-/// What is only ever refused shows nothing about what is granted.
+/// A target whose requests are all refused would show nothing about grants.
 #[test]
-fn the_relay_is_got() {
+fn corpus_reaches_a_granted_allocation() {
     let relayed = corpus("relay_client").iter().filter(|bytes| is_relayed(bytes)).count();
     assert!(relayed > 1, "{relayed} inputs");
 }

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use meetpoint_fuzz::{SeededRng, TARGETS, Target, mutate};
 
-/// A share when nothing is said: a second or two in all.
+/// The default runs for each share: a second or two in all.
 const RUNS_PER_SHARE: usize = 50;
 
 fn folder(kind: &str, target: &str) -> PathBuf {
@@ -27,7 +27,7 @@ fn inputs(folder: &Path) -> Vec<(String, Vec<u8>)> {
     paths.into_iter().map(read).collect()
 }
 
-/// What a panic said.
+/// The message of a panic.
 fn said(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default()
