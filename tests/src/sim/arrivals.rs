@@ -1,4 +1,4 @@
-//! Delivery: which machine gets what arrives.
+//! Delivers each arriving datagram or message to its state machine.
 
 use std::net::SocketAddr;
 
@@ -24,7 +24,7 @@ impl World {
             Arrival::AtHost { site, from, to, payload } => self.at_host(site, from, to, &payload),
             Arrival::Carried { node, carrier, from, payload } => self.carried(node, carrier, from, &payload),
             Arrival::PeerEvent(peer_event) => self.peer_event(peer_event),
-            // Nobody is there.
+            // The server is dead.
             Arrival::AtServer { .. } | Arrival::ToServer { .. } if self.introducers.is_server_dead => {}
             Arrival::AtServer { listener, from, payload } => {
                 self.tap.iter_mut().for_each(|tap| tap.push((None, from, payload.clone())));

@@ -1,4 +1,4 @@
-//! One seed, one case: two nodes in some setting, the run, and the judgement.
+//! One simulated case, made from a seed: two nodes in some setting, the run, and the checks of its result.
 
 use std::net::IpAddr;
 use std::sync::LazyLock;
@@ -26,22 +26,22 @@ const PORTS: [Ports; 3] = [Ports::Preserved, Ports::Sequential(1), Ports::Random
 
 /// A connect request has ended by then: waiting for candidates takes 5 s, a ticket 10 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
-/// From the start until both are classified and know their NAT.
+/// Timeout for both nodes to be classified and to know their NAT.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(15);
-/// Attempts in lossy weather.
+/// Attempts under packet loss.
 const ATTEMPTS: u32 = 3;
 /// How long a path is watched after it was found: longer than consent lasts.
 const PATH_WATCH_TIME: Duration = Duration::from_secs(35);
-/// Until silence has killed a path that no data goes by.
+/// The time until an idle path has lost consent.
 const CONSENT_TIMEOUT: Duration = Duration::from_secs(32);
-/// From the loss of a path until it is back: noticing takes up to 30 s, and a ticket that comes before
-/// the new mapping was observed may run out for nothing.
+/// Timeout for a lost path to come back: detecting the loss takes up to 30 s, and a ticket that comes before the new mapping was
+/// observed may expire unused.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);
-/// Datagrams of one node for one ticket: its own checks, answers to as many of the peer's, and
-/// what it says to the server meanwhile.
+/// The most datagrams of one node for one ticket: its own checks, answers to as many of the peer's, and its datagrams to the
+/// server meanwhile.
 const MAX_SENT: u64 = 2 * 128 + 100;
 
-/// Guesses of one node for one ticket, besides.
+/// The most additional datagrams of one node for one ticket that guess ports.
 const MAX_GUESSES: u64 = 3 * (2 * 1_200 + 200);
 
 static NODE_KEYS: LazyLock<[SigningKey; 2]> =
@@ -59,12 +59,12 @@ pub enum Setting {
     Loopback,
 }
 
-/// What happens once a path was found.
+/// The disturbance that follows once a path was found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trial {
     /// The case ends.
     None,
-    /// Nothing, for a while.
+    /// The path is idle for a while.
     Time,
     /// Node 0 loses its control connection.
     CutControl,
@@ -76,15 +76,15 @@ pub enum Trial {
 pub struct Case {
     pub seed: u64,
     pub setting: Setting,
-    /// How far and how lossy.
+    /// Latency and loss.
     pub conditions: Conditions,
     /// The nodes have been classified before one asks for the other.
     pub warm: bool,
-    /// How long they then rest before that: mappings must be kept alive.
+    /// How long the nodes then idle before the connect call, so that mappings must be kept alive.
     pub rest: Duration,
     /// Both ask for each other at once.
     pub mutual: bool,
-    /// What the path has to stand.
+    /// The disturbance that the path has to survive.
     pub trial: Trial,
     /// Both LANs have the same addresses.
     pub twin_lans: bool,
@@ -94,14 +94,14 @@ pub struct Case {
 
 #[derive(Debug)]
 pub struct Report {
-    /// A hash over every datagram, its time and its way.
+    /// A hash over every datagram, with its time and route.
     pub trace: u64,
     /// Time from the connect call to the path, if one was found.
     pub direct_after: Option<Duration>,
     pub attempts: u32,
     /// Datagrams both nodes sent.
     pub datagrams: u64,
-    /// What went against expectation.
+    /// The violated expectations.
     pub faults: Vec<String>,
 }
 
@@ -247,7 +247,7 @@ impl Case {
         }
     }
 
-    /// Each side must take data from where the other sends it, although each chose its way alone.
+    /// Checks that each side accepts data from where the other sends it, although each chose its path alone.
     fn exchange_data(&self, world: &mut World, faults: &mut Vec<String>) {
         if self.is_lossy() {
             return;
@@ -273,7 +273,7 @@ impl Case {
                 world.restart_middlebox(0);
                 let lost = |world: &World| world.nodes[0].paths.is_empty();
                 world.run_until(start + CONSENT_TIMEOUT, lost);
-                // With a kept port nothing may have happened, and else the way back takes time.
+                // If the port was kept, the path may be unaffected; otherwise the repair takes time.
                 world.run_until(start + REPAIR_TIMEOUT, have_paths);
             }
         }
@@ -309,7 +309,7 @@ impl Case {
                 faults.push(format!("node {index}: {found:?}, expected {behavior:?}"));
             }
             let tickets = u64::from(attempts) * if self.mutual { 2 } else { 1 };
-            // Refreshes, about three a minute, are no part of the storm.
+            // Refreshes, about three a minute, do not count against the limit.
             let most = self.rest.as_secs() / 10
                 + MAX_SENT * tickets
                 + if self.trial == Trial::None { 0 } else { MAX_SENT };

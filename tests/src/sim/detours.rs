@@ -8,10 +8,10 @@ use meetpoint_proto::NodeId;
 
 use super::world::{Arrival, DATA, World};
 
-/// What has been done to the routes between nodes.
+/// The changes that a test has made to the routes between nodes.
 #[derive(Debug, Default)]
 pub(super) struct Routes {
-    /// Between which sites datagrams take how much longer.
+    /// The extra delay between pairs of sites.
     slow: Vec<([usize; 2], Duration)>,
     /// This node carries nothing any more.
     idle: Option<usize>,
@@ -31,7 +31,7 @@ impl World {
         self.routes.slow.push((sites, by));
     }
 
-    /// This node carries nothing any more, and says so to nobody.
+    /// Makes this node silently stop carrying datagrams.
     pub fn stop_carrying(&mut self, node: usize) {
         self.routes.idle = Some(node);
     }

@@ -1,9 +1,9 @@
-//! A random history of one cluster: seeds are added, deleted and fail, nodes join, move and lose their connection,
-//! secrets rotate. After each step, what the server and the nodes have must be what is expected.
+//! A random history of one cluster: seeds are added, deleted and fail, nodes join, move and lose their connection, secrets
+//! rotate. After each step, the state of the server and the nodes must match a model.
 //!
-//! The server is on the internet and on a LAN of its own, so that a PRIVATE cluster can become a PUBLIC one while it
-//! has members. What is expected follows from the rules' tables, the NATs, and how long things take, and from nothing
-//! that the machines said. The tables themselves are tested in `sdk/proto/src/rules`.
+//! The server is on the internet and on a LAN of its own, so that a PRIVATE cluster can become a PUBLIC one while it has members.
+//! The model's expectations follow from the rules' tables, the NATs, and how long things take, and from nothing that the machines
+//! said. The tables themselves are tested in `sdk/proto/src/rules`.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -28,24 +28,24 @@ const SERVER_ON_LAN: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
 const LAN_SITE: usize = 0;
 const HOME_SITE: usize = 1;
 const HOSTS_SITE: usize = 2;
-/// Steps of one life.
+/// The steps of one history.
 const STEPS: u64 = 12;
-/// Nodes at once.
+/// The most nodes that are alive at once.
 const MAX_ALIVE: usize = 4;
-/// Nodes in all.
+/// The most nodes in one history.
 const MAX_NODES: usize = 10;
-/// From the rules: whoever fails has so long to pass.
+/// The time that the rules give a failing member to meet them again.
 const PROBATION: Duration = Duration::from_secs(60);
 /// How long a node that joins may take to be seen by STUN.
 const STUN_TIMEOUT: Duration = Duration::from_secs(10);
-/// A join, with the first delay after a broken connection.
+/// Timeout for a join, including the first delay after a broken connection.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(6);
-/// From a change until a node's class is what it will be: its mapping is refreshed every 20 s, a dial-back follows
-/// the one before after 10 s, and takes 2 s.
+/// Timeout for a node's class to settle after a change: its mapping is refreshed every 20 s, a dial-back follows the one before
+/// after 10 s, and takes 2 s.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(45);
-/// Until a node's new mapping is seen.
+/// Timeout for a node's new mapping to be observed.
 const REMAP_NOTICE_TIMEOUT: Duration = Duration::from_secs(22);
-/// A second way to break a connection within this would let the node wait for long.
+/// A connection is broken again only after this time, because an earlier break would make the node back off for long.
 const MIN_STABLE_TIME: Duration = Duration::from_secs(40);
 /// How late a verdict may be.
 const MAX_VERDICT_DELAY: Duration = Duration::from_secs(8);
@@ -53,10 +53,10 @@ const MAX_VERDICT_DELAY: Duration = Duration::from_secs(8);
 static KEYS: LazyLock<Vec<SigningKey>> =
     LazyLock::new(|| (0..MAX_NODES).map(|n| SigningKey::from_bytes(&[n as u8 + 100; 32])).collect());
 
-/// A mistake for the model to make, to show that it would be noticed.
+/// A deliberate mistake in the model, to show that the comparison would detect it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flaw {
-    /// None.
+    /// No mistake.
     None,
     /// Members that fail are out at once.
     NoProbation,
@@ -95,7 +95,7 @@ struct Seed {
 /// Whether a node is, and will be, a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Expectation {
-    /// A member, from then on as what the rules say.
+    /// A member, whose class is the one that the rules give from `settled` on.
     In { settled: Duration },
     /// A member till `from` (if it had been one before), gone by `by`.
     Leaving { from: Duration, by: Duration, reason: Code },
@@ -109,7 +109,7 @@ struct ModelNode {
     declared: Option<NetworkType>,
     named: Option<IpAddr>,
     token: usize,
-    /// Where its control connection comes from.
+    /// The source address of the node's control connection.
     source: IpAddr,
     joined: Duration,
     expectation: Expectation,
@@ -127,7 +127,7 @@ pub struct History {
     seeds: Vec<Seed>,
     admit_relayed: bool,
     token: usize,
-    /// By the world's numbers; those that are out stay.
+    /// Indexed by the world's node numbers; nodes that are out keep their entry.
     subjects: Vec<ModelNode>,
     story: Vec<String>,
     outcomes: BTreeSet<String>,
@@ -137,14 +137,14 @@ pub struct History {
 #[derive(Debug)]
 pub struct HistoryReport {
     pub story: Vec<String>,
-    /// As what nodes were in, or why they were out, at a time when the model was certain of it.
+    /// The classes of admitted nodes and the reasons of refused ones, at times when the model was certain of them.
     pub outcomes: BTreeSet<String>,
-    /// Where server, nodes and model were not of one mind.
+    /// The disagreements between server, nodes and model.
     pub divergences: Vec<String>,
 }
 
 impl History {
-    /// The life of a seed, with a model that makes this mistake.
+    /// The history of a seed, with a model that makes this mistake.
     pub fn new(seed: u64, flaw: Flaw) -> Self {
         let mut rng = SeededRng::new(seed ^ 0x11FE);
         let one_way = [rng.below(60), rng.below(60)].map(Duration::from_millis);
@@ -249,7 +249,7 @@ impl History {
         }
     }
 
-    // What the operator does.
+    // The operator's actions.
 
     fn seed_facts(&self) -> Vec<SeedFacts> {
         let counts = |seed: &Seed| seed.public && (seed.is_up || self.flaw != Flaw::DownIsGone);
@@ -305,8 +305,8 @@ impl History {
         (0..self.subjects.len()).map(|at| self.expected(at)).collect()
     }
 
-    /// Tells the server what the rules make of the seeds; what follows for those of whom something else was
-    /// expected `before` is the model's to know.
+    /// Configures the server with the result of the rules for the seeds, and updates the model for nodes whose expectation
+    /// differs from `before`.
     fn configure(&mut self, before: Vec<Result<Found, Code>>) {
         let facts: Vec<SeedFacts> = self.seeds.iter().map(|seed| SeedFacts { public: seed.public }).collect();
         let was = self.world.effective();
@@ -321,14 +321,14 @@ impl History {
         }
     }
 
-    // What happens to nodes.
+    // The nodes' actions.
 
     fn alive(&self) -> Vec<usize> {
         let is_alive = |at: &usize| !matches!(self.subjects[*at].expectation, Expectation::Leaving { by, .. } if by <= self.world.now());
         (0..self.subjects.len()).filter(is_alive).collect()
     }
 
-    /// One that has been connected for long enough.
+    /// Picks a node that has been connected for long enough.
     fn pick_stable(&mut self) -> Option<usize> {
         let now = self.world.now();
         let stable: Vec<usize> = self
@@ -377,7 +377,7 @@ impl History {
         let Some(at) = self.pick_stable() else { return };
         let (site, ip) = self.somewhere(at);
         self.note(&format!("node {at} moves to {ip}"));
-        // Loopback sockets have ports of their own, which a simulated node keeps for life.
+        // Loopback sockets have ports of their own, which a simulated node never changes.
         if ip.is_loopback() || self.subjects[at].ip.is_loopback() {
             return;
         }
@@ -391,8 +391,8 @@ impl History {
         self.joins(at);
     }
 
-    /// A site's external address changes under its hosts: what they send comes from elsewhere, while their control
-    /// connections go on (by another line).
+    /// A site's external address changes: its hosts' datagrams come from another address, while their control connections
+    /// continue (by another line).
     fn move_middlebox(&mut self) {
         let site = self.rng.pick(&[LAN_SITE, HOME_SITE]);
         self.external_host[site] += 1;
@@ -434,9 +434,9 @@ impl History {
         }
     }
 
-    // What the model expects.
+    // The model's expectations.
 
-    /// The server has the node's mapping, or will.
+    /// Whether the server has observed the node's mapping, or will.
     fn is_observed(&self, at: usize) -> bool {
         let subject = &self.subjects[at];
         self.world.effective() == EffectiveNetwork::Public
@@ -464,11 +464,11 @@ impl History {
         }
     }
 
-    /// What becomes of a node as things are.
+    /// The expected verdict for a node in the current state.
     fn expected(&self, at: usize) -> Result<Found, Code> {
         let subject = &self.subjects[at];
         let from_source = self.answer(at, subject.source);
-        // Whoever is refused is not checked, and so is not seen anywhere else.
+        // A refused node is not checked, so no other address of it is observed.
         let is_checked = !matches!(from_source, Admission::Reject(_));
         let mapped = self.world.external(subject.site).unwrap_or(subject.ip);
         let (answer, found) = match self.is_observed(at) && is_checked {
@@ -529,7 +529,7 @@ impl History {
         let probation = if self.flaw == Flaw::NoProbation { Duration::ZERO } else { PROBATION };
         let expectation = match (self.subjects[at].expectation, self.expected(at)) {
             (_, Ok(_)) => Expectation::In { settled: now + SETTLE_TIMEOUT },
-            // Nobody has judged it yet: it joins into the cluster as it is now.
+            // The node has no verdict yet: it joins the cluster as it is now.
             (Expectation::In { .. }, Err(Code::Unreachable))
                 if !anew && now < self.subjects[at].joined + STUN_TIMEOUT =>
             {
@@ -546,13 +546,13 @@ impl History {
         self.subjects[at].expectation = expectation;
     }
 
-    // How the two are held against each other.
+    // The comparison of model and machines.
 
     fn diverge(&mut self, text: &str) {
         self.divergences.push(format!("{:>6.1} s: {text}", self.world.now().as_secs_f64()));
     }
 
-    /// Time passes; more of it if a verdict is due any moment.
+    /// Lets time pass; longer if a verdict is about to come.
     fn rest(&mut self, pause: Duration) {
         let mut end = self.world.now() + pause;
         let due = |subject: &ModelNode, end: Duration| {
@@ -612,7 +612,7 @@ impl History {
         let Some(server) = server.filter(|_| node.over.is_none()) else {
             return Some(format!("is a member; the server has {server:?}, it is over with {:?}", node.over));
         };
-        // While a node that came back is being judged it knows what it was before.
+        // While a returning node is being judged, it still reports its former class.
         if (server != own && server.0.is_some()) || node.effective != Some(self.world.effective()) {
             return Some(format!("the server has {server:?}, it was told {own:?}, {:?}", node.effective));
         }

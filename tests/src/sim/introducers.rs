@@ -12,18 +12,18 @@ use meetpoint_proto::meet::{GuestMessage, IntroducerMessage};
 
 use super::world::{Arrival, World};
 
-/// What travels between a guest and an introducer, by their numbers.
+/// An event on a connection between a guest and an introducer, which are named by their node numbers.
 #[derive(Debug)]
 pub(super) enum PeerEvent {
-    /// The guest's connection is there, or not.
+    /// The guest learns whether its connection is open.
     Opened { guest: usize, host: usize, open: bool },
-    /// The introducer hears that it is.
+    /// The introducer learns that the connection is open.
     Came { guest: usize, host: usize },
-    /// The introducer hears that it is gone.
+    /// The introducer learns that the connection is closed.
     Gone { guest: usize, host: usize },
-    /// From the guest.
+    /// A message from the guest.
     Asked { guest: usize, host: usize, message: GuestMessage },
-    /// From the introducer.
+    /// A message from the introducer.
     Answered { guest: usize, host: usize, message: IntroducerMessage },
 }
 
@@ -33,11 +33,11 @@ pub struct Introducers {
     pub(super) machines: BTreeMap<usize, Introducer>,
     /// Open connections: guest and introducer.
     lines: BTreeSet<(usize, usize)>,
-    /// This node introduces nobody by itself: a test speaks for it, and finds here what guests say to it.
+    /// A node that runs no introducer: a test sends its messages, and reads the guests' messages from `heard`.
     pub liar: Option<usize>,
-    /// How often nodes have looked for somebody to introduce them.
+    /// How often nodes have searched for an introducer.
     pub looked: usize,
-    /// What guests have said to the liar.
+    /// The messages that guests have sent to the `liar`.
     pub heard: Vec<(usize, GuestMessage)>,
 }
 
@@ -51,20 +51,20 @@ impl World {
         }
     }
 
-    /// It is there again, and knows of no session.
+    /// Restarts the server, without any presences.
     pub fn revive_server(&mut self) {
         self.introducers.is_server_dead = false;
         self.restart_server();
     }
 
-    /// The liar says something to a guest.
+    /// Sends a message from the `liar` to a guest.
     pub fn lie(&mut self, guest: usize, message: IntroducerMessage) {
         if let Some(host) = self.introducers.liar {
             self.answer(host, guest, message);
         }
     }
 
-    /// Which guests have a connection to an introducer.
+    /// The guests that have a connection to an introducer.
     pub fn guests_of(&self, host: usize) -> Vec<usize> {
         self.introducers.lines.iter().filter(|(_, of)| *of == host).map(|(guest, _)| *guest).collect()
     }
@@ -97,7 +97,7 @@ impl World {
             Output::ToIntroducer { peer, message } => {
                 let Some(host) = self.number_of(&peer) else { return };
                 if let GuestMessage::Half(half) = &message {
-                    // Where a node wants to be met the other one may send, whatever becomes of its word on the way.
+                    // The peer may send to the addresses in a signed half, whether or not the half reaches it.
                     if let Some(to) = self.number_of(&half.to) {
                         self.nodes[to].may_send.extend(&half.candidates);
                     }
@@ -211,7 +211,7 @@ impl World {
         self.push(delay, Arrival::PeerEvent(PeerEvent::Answered { guest, host, message }));
     }
 
-    /// Where an introducer sees a guest.
+    /// The address at which an introducer sees a guest.
     pub fn seen(&self, host: usize, guest: usize) -> Option<SocketAddr> {
         self.nodes[host].paths.get(&self.nodes[guest].id).map(|path| path.pair.remote)
     }

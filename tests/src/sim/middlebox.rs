@@ -1,9 +1,8 @@
-//! What stands between a site and the internet: a NAT, or a firewall in front of public addresses.
+//! The middlebox between a site and the internet: a NAT, or a firewall in front of public addresses.
 //!
-//! RFC 4787's model: a *mapping* gives an internal endpoint an external one, chosen anew for each
-//! destination or not; a *filter* lets in what comes from those that were sent to, by address, by
-//! address and port, or from anybody. Beyond it, what carriers' and Linux' NATs do: blocks of ports, a port
-//! that serves several destinations, and a mapping that an early packet moves.
+//! The model is that of RFC 4787: a *mapping* gives an internal endpoint an external one, which may depend on the destination; a
+//! *filter* admits packets from endpoints that were sent to, by address, by address and port, or from anybody. It adds behaviour
+//! of carrier and Linux NATs: blocks of ports, a port that serves several destinations, and a mapping that an early packet moves.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -19,9 +18,9 @@ const MAPPING_LIFETIME: Duration = Duration::from_secs(120);
 const EARLY_LIFETIME: Duration = Duration::from_secs(30);
 /// Ports of a carrier's block.
 pub const BLOCK_SIZE: u16 = 1_024;
-/// What [`Ports::Rewritten`] flips in each port.
+/// The bits that [`Ports::Rewritten`] flips in each port.
 const REWRITE_MASK: u16 = 0x1515;
-/// Ports below it are nobody's.
+/// Lower ports are never allocated.
 const FIRST_PORT: u16 = 1_024;
 
 /// How external ports are chosen.
@@ -31,7 +30,7 @@ pub enum Ports {
     Preserved,
     /// Another one that follows from the internal port.
     Rewritten,
-    /// One after the other, so far apart.
+    /// Consecutive ports, with this step.
     Sequential(u16),
     /// Any free one of [`BLOCK_SIZE`].
     Block {
@@ -48,25 +47,25 @@ pub enum Ports {
 pub struct MiddleboxKind {
     /// How the external endpoint is chosen.
     pub mapping: Mapping,
-    /// Who is let in.
+    /// The sources that are admitted.
     pub filtering: Filtering,
-    /// Which port.
+    /// How the external port is chosen.
     pub ports: Ports,
     /// A packet that comes in before its target has sent to its sender moves the target's next mapping
     /// towards that sender to another port.
     pub early_moves: bool,
-    /// Whoever is behind it reaches others behind it by its external address.
+    /// Hosts behind the middlebox reach each other by its external address.
     pub hairpin: bool,
 }
 
 impl MiddleboxKind {
-    /// One that early packets do not confuse, with hairpin.
+    /// A kind with hairpinning, whose mappings early packets do not move.
     pub const fn new(mapping: Mapping, filtering: Filtering, ports: Ports) -> Self {
         Self { mapping, filtering, ports, early_moves: false, hairpin: true }
     }
 }
 
-/// What of a destination a mapping depends on.
+/// The parts of a destination that a mapping depends on.
 type DestinationKey = (Option<IpAddr>, Option<u16>);
 const ANY: DestinationKey = (None, None);
 
@@ -78,7 +77,7 @@ type Slot = (SocketAddr, DestinationKey);
 struct Binding {
     internal: SocketAddr,
     key: DestinationKey,
-    /// Where it was used for, and when last: each is forgotten by itself.
+    /// When the endpoint last sent to each destination. Each entry expires separately.
     sent_to: BTreeMap<SocketAddr, Duration>,
     last_sent: Duration,
 }
@@ -90,10 +89,10 @@ pub struct Middlebox {
     public: Option<IpAddr>,
     mappings: BTreeMap<(SocketAddr, DestinationKey), SocketAddr>,
     bindings: BTreeMap<Slot, Binding>,
-    /// Packets that came too early: to which external endpoint, from whom, and when last.
+    /// Packets that came too early: when each source last sent to each external endpoint.
     early: BTreeMap<(SocketAddr, SocketAddr), Duration>,
     next_port: u16,
-    /// How long it remembers a mapping that nothing leaves by.
+    /// The lifetime of a mapping without outgoing packets.
     lifetime: Duration,
     /// Added to ports that follow from the internal one.
     shift: u16,
@@ -140,7 +139,7 @@ impl Middlebox {
         self.kind.hairpin
     }
 
-    /// A packet leaves: the source that the internet sees. `None` if all ports are taken.
+    /// Translates an outgoing packet, and returns the source that the internet sees. `None` if all ports are taken.
     pub fn outbound(
         &mut self,
         now: Duration,
@@ -271,7 +270,7 @@ impl Middlebox {
         None
     }
 
-    /// No port of a block that serves one destination a port is left.
+    /// Whether all ports are taken, in a block whose ports serve one destination each.
     fn is_exhausted(&self, now: Duration, first: u16) -> bool {
         let in_block = |port: u16| (first..first + BLOCK_SIZE).contains(&port);
         let alive = self
@@ -306,9 +305,9 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// The model NATs must be what they are called, or all else proves nothing.
+    /// The model NATs must behave as their names say, or the other tests prove nothing.
     #[test]
-    fn rfc_4787_words() {
+    fn mapping_and_filtering_follow_rfc_4787() {
         use Filtering as F;
         use Mapping as M;
         let mappings = [M::None, M::EndpointIndependent, M::AddressDependent, M::AddressAndPortDependent];
@@ -352,7 +351,7 @@ mod tests {
         assert_ne!(middlebox.outbound(MAPPING_LIFETIME, &mut rng, inside, to), Some(external));
     }
 
-    /// A plain Linux router: who knocks before he is expected spoils the mapping towards himself, and no other.
+    /// A plain Linux router: a packet that arrives too early moves the mapping towards its sender, and no other.
     #[test]
     fn an_early_packet_moves_the_mapping_towards_its_sender() {
         let strict = Filtering::AddressAndPortDependent;
@@ -377,7 +376,7 @@ mod tests {
 
     /// Carriers' blocks: 1,024 ports, for all destinations together or for each.
     #[test]
-    fn a_block_has_so_many_ports() {
+    fn port_block_is_limited_to_its_size() {
         for reused in [false, true] {
             let ports = Ports::Block { first: 40_000, reused };
             let symmetric = Mapping::AddressAndPortDependent;

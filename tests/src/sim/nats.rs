@@ -14,23 +14,23 @@ const BLOCK_ONCE: Ports = Ports::Block { first: BLOCK_START, reused: false };
 pub enum Nat {
     /// A public address, and nothing in between.
     Open,
-    /// Anybody gets in.
+    /// Any source is admitted.
     FullCone,
-    /// Those whose address was sent to get in.
+    /// Addresses that were sent to are admitted.
     AddressRestricted,
-    /// Those whose address and port was sent to get in.
+    /// Addresses and ports that were sent to are admitted.
     PortRestricted,
-    /// The same, with other ports than the hosts'.
+    /// Port-restricted, with other ports than the hosts'.
     Remap,
-    /// The same, and an early packet moves a mapping.
+    /// Port-restricted, and an early packet moves a mapping.
     EarlyInbound,
-    /// Two in a row.
+    /// Two NATs in a row.
     DoubleNat,
     /// The next port for each destination.
     Sequential,
     /// Any port of a block for each destination; a port serves several.
     Block,
-    /// The same, but a port serves one.
+    /// Any port of a block for each destination; a port serves only one.
     BlockOnce,
     /// Any port for each destination.
     Random,
@@ -72,7 +72,7 @@ impl Nat {
         }
     }
 
-    /// What all its gates amount to.
+    /// The combined behaviour of all middleboxes of this NAT.
     pub const fn kind(self) -> MiddleboxKind {
         use Filtering::{AddressAndPortDependent, AddressDependent, EndpointIndependent};
         let (mapping, filtering, ports) = match self {

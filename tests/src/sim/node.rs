@@ -1,4 +1,4 @@
-//! One node of the world: the machine under test, what it has said so far, and what it has sent.
+//! One node of the world: the machine under test, its reported state, and its traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -13,8 +13,8 @@ use meetpoint_proto::{EffectiveNetwork, Evidence, NatBehavior, NetworkClass, Nod
 pub struct Traffic {
     /// UDP datagrams, with the headers of IPv4 and UDP.
     pub udp: [u64; 2],
-    /// What goes by TCP: each frame of a stream, and, in a world whose control messages travel as JSON, each of these,
-    /// as if TCP, TLS and the WebSocket put their headers around each and TCP acknowledged each.
+    /// Bytes over TCP: each frame of a stream and, if control messages travel as JSON, each of these. Each counts with its own
+    /// TCP, TLS and WebSocket headers and its own acknowledgement.
     pub tcp: [u64; 2],
 }
 
@@ -37,39 +37,39 @@ impl Traffic {
     }
 }
 
-/// A node and what it has said so far.
+/// A node, and the state that its agent has reported.
 #[derive(Debug)]
 pub struct Node {
     /// The machine under test.
     pub agent: Agent,
     pub id: NodeId,
     pub name: String,
-    /// As what it was judged last.
+    /// The node's latest class.
     pub class: Option<(NetworkClass, Evidence)>,
-    /// It can only be relayed.
+    /// The node can only be relayed.
     pub relayed: bool,
-    /// What its cluster amounts to, as it was told.
+    /// The cluster's effective network, as the node was told.
     pub effective: Option<EffectiveNetwork>,
     pub classes: Vec<NetworkClass>,
     pub behavior: Option<NatBehavior>,
-    /// Where its peers are.
+    /// The paths to the node's peers.
     pub paths: BTreeMap<NodeId, Path>,
-    /// Where it takes its peers' data from.
+    /// The candidate pairs on which the node accepts its peers' data.
     pub heard: BTreeSet<(NodeId, CandidatePair)>,
-    /// How data goes by its relay legs.
+    /// The TURN channel of each relayed candidate pair.
     pub(super) channels: BTreeMap<CandidatePair, Channel>,
-    /// How its connect requests ended.
+    /// The results of the node's connect requests.
     pub ended: BTreeMap<u32, Result<NodeId, Refusal>>,
     pub over: Option<Ended>,
-    /// Datagrams it sent, by the main, the probe, and extra sockets.
+    /// Datagrams sent by the main socket, the probe socket, and extra sockets.
     pub sent: [u64; 3],
-    /// What it sent and was sent, in bytes on the wire.
+    /// Bytes on the wire, sent and received.
     pub traffic: Traffic,
     pub(super) site: usize,
     pub(super) ip: IpAddr,
-    /// Its address on a second network of its site, if it is on two.
+    /// The node's address on a second network of its site, if it is on two.
     pub(super) second_ip: Option<IpAddr>,
-    /// It has its peer's data.
+    /// The node has received its peer's data.
     pub has_data: bool,
     pub(super) main_port: u16,
     pub(super) probe: Option<u16>,
@@ -77,14 +77,14 @@ pub struct Node {
     pub(super) extras: BTreeMap<u16, u16>,
     pub(super) next_probe: u16,
     pub(super) conn: Option<ConnId>,
-    /// Where its main socket may send: candidates it was given, and sources it heard from since.
+    /// The addresses that the main socket may send to: candidates that it was given, and sources that it heard from since.
     pub(super) may_send: BTreeSet<SocketAddr>,
-    /// And ports it may guess.
+    /// The port windows that the node may guess in.
     pub(super) windows: Vec<PortWindow>,
 }
 
 impl Node {
-    /// Which of its sockets has this port.
+    /// The node's socket with this port.
     pub(super) fn socket_at(&self, port: u16) -> Option<Socket> {
         if self.main_port == port {
             return Some(Socket::Main);
@@ -94,7 +94,7 @@ impl Node {
         if self.probe == Some(port) { Some(Socket::Probe) } else { extra() }
     }
 
-    /// Its ports are in this window of a ticket.
+    /// Whether the address is in a port window of one of the node's tickets.
     pub(super) fn may_guess(&self, to: SocketAddr) -> bool {
         let fits =
             |window: &PortWindow| window.ip == to.ip() && (window.first..=window.last).contains(&to.port());
@@ -111,7 +111,7 @@ impl Node {
         self.ip == ip || self.second_ip == Some(ip)
     }
 
-    /// The address it sends from: the one on the network of the destination.
+    /// The source address towards a destination: the one on the destination's network.
     pub(super) fn source_ip(&self, to: IpAddr) -> IpAddr {
         let network = |ip: IpAddr| match ip {
             IpAddr::V4(v4) => v4.octets()[..3].to_vec(),

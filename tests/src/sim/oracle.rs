@@ -13,15 +13,15 @@ use super::middlebox::{MiddleboxKind, Ports};
 pub enum Verdict {
     /// By sending to observed addresses, for certain.
     Direct,
-    /// By foreseeing which ports come next, or of which few.
+    /// By predicting the next ports, or a small set of them.
     Predictable,
     /// By many sockets on one side and many guesses on the other, almost certainly.
     Birthday,
     /// By many flows on both sides within small blocks of ports, likely.
     Block,
-    /// Not worth trying: of many flows within blocks of ports most get no port at all.
+    /// Not worth trying: with many flows, the blocks of ports are exhausted.
     UsedUp,
-    /// Perhaps, by luck that nobody promises.
+    /// Perhaps by luck, without a guarantee.
     Unclear,
     /// Not directly.
     Relay,
@@ -70,7 +70,7 @@ fn is_fixed(middlebox: MiddleboxKind) -> bool {
     matches!(middlebox.mapping, Mapping::None | Mapping::EndpointIndependent)
 }
 
-/// What the server must find: reachable by proof exactly if the filter lets anybody in.
+/// The class that the server must find: proven reachable exactly if the filter admits any source.
 pub fn class(middlebox: MiddleboxKind) -> (NetworkClass, Evidence) {
     match (middlebox.filtering, middlebox.mapping) {
         (Filtering::EndpointIndependent, _) => (NetworkClass::PublicReachable, Evidence::Proven),

@@ -14,11 +14,11 @@ use meetpoint_turn::{ListenerId, RelayConfig, RelayId, RelayIp, StreamListener, 
 use super::transport::{SERVER, SERVER_V6, STUN_PORTS};
 use super::world::{Arrival, World};
 
-/// Behind those of the datagrams: TCP's, and TLS's.
+/// The ids of the TCP and TLS listeners, which follow those for datagrams.
 const STREAM_LISTENERS: [ListenerId; 2] = [ListenerId(5), ListenerId(6)];
-/// Where they are.
+/// The ports of the TCP and TLS listeners.
 const STREAM_PORTS: [u16; 2] = [STUN_PORTS[0], 5349];
-/// Where streams come from: each has a port of its own.
+/// The first source port of streams; each has its own.
 const FIRST_STREAM_PORT: u16 = 20_000;
 /// Relayed addresses have ports from here on.
 const FIRST_RELAY_PORT: u16 = 49_152;
@@ -61,13 +61,13 @@ pub(super) fn stream_listeners() -> Vec<StreamListener> {
     [Transport::Tcp, Transport::Tls].into_iter().enumerate().map(listener).collect()
 }
 
-/// An address that the server relays at.
+/// Whether this is one of the server's relayed addresses.
 pub(super) fn is_relayed(addr: SocketAddr) -> bool {
     addr.ip() == IpAddr::V4(SERVER[0]) && addr.port() >= FIRST_RELAY_PORT
 }
 
 impl World {
-    /// What the STUN machine wants of its relay sockets.
+    /// Carries out an output of the STUN server about its relay sockets.
     pub(super) fn relay_output(&mut self, output: meetpoint_turn::Output) {
         use meetpoint_turn::Output as Out;
         match output {
@@ -140,7 +140,7 @@ impl World {
         self.push_at(at, Arrival::AtServer { listener, from: source, payload });
     }
 
-    /// What the server sends by a stream. False if it is no stream's.
+    /// Sends a frame from the server over a stream. False if the listener is not for streams.
     pub(super) fn frame_to_node(&mut self, listener: ListenerId, to: SocketAddr, payload: &[u8]) -> bool {
         if !STREAM_LISTENERS.contains(&listener) {
             return false;
@@ -174,8 +174,7 @@ impl World {
         };
     }
 
-    /// What a shell does with ChannelData: data is the application's if it comes by a way that was named, checks are
-    /// the agent's.
+    /// Handles ChannelData as a shell does: data goes to the application if it comes by a known pair, checks go to the agent.
     pub(super) fn channel_data(
         &mut self,
         index: usize,
@@ -197,7 +196,7 @@ impl World {
         true
     }
 
-    /// A node sends a packet by a way, as QUIC would.
+    /// Sends a packet from a node over a candidate pair, as QUIC would.
     pub(super) fn send_by(&mut self, node: usize, pair: CandidatePair, packet: &[u8]) {
         let direct = match pair.base {
             Base::Main => Some(Socket::Main),
@@ -219,7 +218,7 @@ impl World {
         self.transmit(node, socket, server, frame, None);
     }
 
-    /// What concerns relaying of what a node says.
+    /// Carries out a node's output that concerns relaying.
     pub(super) fn relay_command(&mut self, node: usize, output: Output) {
         match output {
             Output::OpenStream { stream, tls, .. } => self.open_stream(node, stream, tls),
@@ -241,17 +240,17 @@ impl World {
         self.set_cluster_admitting_relayed();
     }
 
-    /// What the nodes send each other directly does not arrive; what a server relays does.
+    /// Blocks or unblocks direct datagrams between the nodes. Relayed ones still arrive.
     pub fn block_between(&mut self, is_blocked: bool) {
         self.relaying.is_apart = is_blocked;
     }
 
-    /// How many addresses the server lends at this moment.
+    /// The number of relayed addresses that are allocated now.
     pub fn relayed_addresses(&self) -> usize {
         self.relaying.sockets.len()
     }
 
-    /// The relay is reached by TLS, and by TCP without that it is not. Before anybody joins.
+    /// Makes the relay reachable by TLS but not by plain TCP. Call it before any node joins.
     pub fn set_tls_only(&mut self) {
         self.relaying.is_tls_only = true;
         self.offer_relay_anew();

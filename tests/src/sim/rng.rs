@@ -1,10 +1,10 @@
-//! The simulator's random numbers: SplitMix64, which is fast and good enough for delays, losses and choices.
+//! The simulator's random number generator: SplitMix64, which is fast and good enough for delays, losses and choices.
 
 #[derive(Debug, Clone)]
 pub struct SeededRng(u64);
 
 impl SeededRng {
-    /// The same seed gives the same throws.
+    /// The same seed gives the same numbers.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
@@ -17,7 +17,7 @@ impl SeededRng {
         z ^ (z >> 31)
     }
 
-    /// Evenly from `0..n`; 0 if there is nothing to choose from.
+    /// A uniform number from `0..n`; 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
         self.throw() % n.max(1)
     }

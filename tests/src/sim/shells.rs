@@ -1,5 +1,4 @@
-//! What the machines' outputs mean: the part of the real shells, and of the registry, that matters
-//! here.
+//! The simulated shells: they carry out the machines' outputs, and stand in for the registry.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;
@@ -18,13 +17,13 @@ use super::transport::{SERVER, STUN_PORTS, listeners};
 use super::world::{Arrival, Connection, FIRST_PROBE_PORT, ServerLocation, World};
 
 pub(super) const CERTIFICATE_LIFE_S: u64 = 30 * 86_400;
-/// A relay's credential holds for so long at most.
+/// The longest lifetime of a relay credential.
 const CREDENTIAL_LIFE_S: u64 = 86_400;
-/// Where dial-backs come from: any port that no node has sent to.
+/// The source port of dial-backs: any port that no node has sent to.
 const DIAL_BACK_PORT: u16 = 50_000;
 
-/// What the registry keeps of the join tokens, which come one after the other. Keys are made once:
-/// deriving them anew for each case would take a tenth of its time.
+/// The registry's public keys of the successive join tokens. Keys are made once: deriving them anew for each case would take a
+/// tenth of its time.
 static TOKEN_KEYS: LazyLock<Vec<PublicKey>> =
     LazyLock::new(|| (0..MAX_TOKENS).map(|number| join_token(number).public_key()).collect());
 /// Join tokens of one world.
@@ -231,7 +230,7 @@ impl World {
         Some(connection.to_node)
     }
 
-    /// The registry: one token, and whoever holds it is in.
+    /// The registry: there is one token, and it admits every node that has it.
     fn admit(&mut self, request: AdmitRequest) {
         let AdmitRequest { conn, presence: session, admission, .. } = request;
         let key = &TOKEN_KEYS[self.token_number];

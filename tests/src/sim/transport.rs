@@ -1,4 +1,4 @@
-//! How datagrams and control messages travel, and the rules about sending that every case must keep.
+//! The transport of datagrams and control messages, and the rules about sending that every case must keep.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -13,24 +13,24 @@ use super::world::{Arrival, ServerLocation, World};
 
 /// The server's two public addresses.
 pub(super) const SERVER: [Ipv4Addr; 2] = [Ipv4Addr::new(20, 0, 0, 1), Ipv4Addr::new(20, 0, 0, 2)];
-/// Where it is by IPv6, which nothing stands in the way of.
+/// The server's IPv6 address. No middlebox affects IPv6.
 pub(super) const SERVER_V6: Ipv6Addr = Ipv6Addr::new(0x2a00, 0, 0, 0, 0, 0, 0, 1);
 pub(super) const STUN_PORTS: [u16; 2] = [3478, 3479];
 /// The site that the server is on, if it is on one.
 pub(super) const SERVER_SITE: usize = 0;
 /// From the server to the middle of the internet, unless a world says otherwise.
 pub(super) const SERVER_ONE_WAY: Duration = Duration::from_millis(1);
-/// How uneven a site's own network is in uneven weather.
+/// The most jitter within a site.
 const LAN_JITTER: Duration = Duration::from_micros(300);
 /// The first router of the internet on the way to the server.
 const FIRST_ROUTER: [u8; 4] = [20, 255, 0, 1];
 /// Routers of the internet between two sites, at the least.
 const ROUTERS: usize = 3;
-/// Within a site.
+/// The one-way delay within a site.
 const LAN_ONE_WAY: Duration = Duration::from_micros(200);
 
 impl World {
-    /// A node sends a datagram: watched, then carried.
+    /// Checks a node's datagram against the rules about sending, and then delivers it.
     pub(super) fn transmit(
         &mut self,
         index: usize,
@@ -76,7 +76,7 @@ impl World {
         }
         let (now, rng) = (self.now, &mut self.rng);
         let depth = self.sites[site].middleboxes.len();
-        // Who forwards a packet with a time to live of one drops it.
+        // A router drops a packet whose time to live is one.
         let passed = depth.min(ttl.map_or(depth, |ttl| usize::from(ttl.saturating_sub(1))));
         let mut middleboxes = self.sites[site].middleboxes.iter_mut().take(passed);
         let Some(seen) = middleboxes.try_fold(from, |from, middlebox| middlebox.outbound(now, rng, from, to))
@@ -96,7 +96,7 @@ impl World {
         self.cross(self.sites[site].one_way, seen, to, payload);
     }
 
-    /// What the routers say of whom a node asks: each answers from its address on the near side.
+    /// Answers a node's traceroute: each router responds from its address on the near side.
     pub(super) fn trace_route(&mut self, index: usize, number: u32, to: SocketAddr) {
         let primary = SocketAddr::new(IpAddr::V4(SERVER[0]), STUN_PORTS[0]);
         if to != primary || self.nodes[index].effective != Some(EffectiveNetwork::Public) {
@@ -111,7 +111,7 @@ impl World {
         self.push(self.sites[site].one_way * 2, Arrival::RouteTold { node: index, number, hops });
     }
 
-    /// The rules about sending that hold in every case.
+    /// Checks the rules about sending that hold in every case.
     fn watch(&mut self, index: usize, socket: Socket, to: SocketAddr) {
         let primaries =
             [IpAddr::V4(SERVER[0]), IpAddr::V6(SERVER_V6)].map(|ip| SocketAddr::new(ip, STUN_PORTS[0]));
@@ -184,7 +184,7 @@ impl World {
         self.control_one_way(node) + self.jitter()
     }
 
-    /// Where a node finds the server.
+    /// The address at which a node reaches the server.
     pub(super) fn control_ip(&self, node: usize) -> IpAddr {
         let node = &self.nodes[node];
         match self.server_location {
@@ -195,7 +195,7 @@ impl World {
         }
     }
 
-    /// Where the server sees a node's control connection come from.
+    /// The source address of a node's control connection, as the server sees it.
     pub(super) fn control_source(&self, node: usize) -> IpAddr {
         let node = &self.nodes[node];
         let is_beside = match self.server_location {

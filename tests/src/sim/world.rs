@@ -1,8 +1,7 @@
 //! The simulated internet, and the shells around the machines.
 //!
-//! It does what the real shells do: it carries bytes and messages, answers the broker's requests to the registry, and
-//! wakes each machine at its own deadline. It also checks: a node that sends where it must not, or too much, is
-//! recorded as a violation.
+//! The world does what the real shells do: it carries bytes and messages, answers the broker's requests to the registry, and
+//! wakes each machine at its own deadline. It also records a violation when a node sends where it must not, or too much.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -30,10 +29,10 @@ const MAIN_PORT: u16 = 40_000;
 pub(super) const FIRST_PROBE_PORT: u16 = 50_000;
 /// Seconds since 1970 when the world begins.
 pub(super) const START_UNIX_S: u64 = 1_790_000_000;
-/// A case that takes more steps is a storm.
+/// A case that takes more steps counts as a packet storm.
 const MAX_STEPS: u64 = 200_000;
 
-/// Where the server stands.
+/// The network on which the server is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServerLocation {
     /// On two public addresses; the cluster is effectively PUBLIC.
@@ -44,16 +43,16 @@ pub enum ServerLocation {
     Both(IpAddr),
 }
 
-/// What makes one node differ from another.
+/// The settings that differ between nodes.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Claims {
-    /// What it says of itself.
+    /// The network type that the node declares.
     pub declared: Option<NetworkType>,
-    /// The address that its user names.
+    /// The address that the node's user configured.
     pub node_addr: Option<SocketAddr>,
 }
 
-/// The ways of the network.
+/// The network conditions: latency, jitter and loss.
 #[derive(Debug, Clone, Copy)]
 pub struct Conditions {
     /// From each site to the middle of the internet.
@@ -66,7 +65,7 @@ pub struct Conditions {
     pub json: bool,
 }
 
-/// What arrives where.
+/// A datagram or message in flight, by its destination.
 #[derive(Debug)]
 pub(super) enum Arrival {
     AtMiddlebox { site: usize, from: SocketAddr, to: SocketAddr, payload: Vec<u8> },
@@ -90,7 +89,7 @@ pub(super) enum Arrival {
 
 #[derive(Debug)]
 pub(super) struct Site {
-    /// What is passed on the way out, in this order.
+    /// The middleboxes on the way out, in this order.
     pub(super) middleboxes: Vec<Middlebox>,
     pub(super) one_way: Duration,
     /// UDP by IPv4 does not pass.
@@ -105,10 +104,10 @@ pub(super) struct Connection {
     pub(super) to_node: Duration,
 }
 
-/// A datagram that reached a node, or `None`, the server: whence, and what.
+/// A captured datagram: the receiving node (`None` for the server), its source, and its payload.
 pub type Tapped = (Option<usize>, SocketAddr, Vec<u8>);
 
-/// What stands for data: no STUN, and not for the agent.
+/// The payload that stands for application data: it is not STUN, and not for the agent.
 pub(super) const DATA: &[u8] = b"\x40 data";
 
 pub struct World {
@@ -123,7 +122,7 @@ pub struct World {
     pub(super) stun: StunMachine,
     pub(super) secrets: Secrets,
     rotations: u32,
-    /// The one that admits now.
+    /// The join token that is valid now.
     pub(super) token: JoinToken,
     pub(super) token_number: usize,
     pub(super) cluster: ClusterConfig,
@@ -135,7 +134,7 @@ pub struct World {
     sequence: u64,
     steps: u64,
     trace: u64,
-    /// What must never happen, and did.
+    /// The invariants that were violated.
     pub violations: Vec<String>,
     pub(super) relaying: Relaying,
     relays: bool,
@@ -145,7 +144,7 @@ pub struct World {
     pub membership_s: u64,
     /// Nodes that introduce others.
     pub introducers: Introducers,
-    /// Who listens on the line hears here what arrives.
+    /// If set, every arriving datagram is captured here.
     pub tap: Option<Vec<Tapped>>,
     pub(super) routes: Routes,
 }
@@ -160,7 +159,7 @@ impl World {
         Self::build(seed, server_location, conditions, false)
     }
 
-    /// The same, with a server that relays, by datagrams and by TCP.
+    /// A world whose server also relays, over UDP and TCP.
     pub fn with_relay(seed: u64, server_location: ServerLocation, conditions: Conditions) -> Self {
         Self::build(seed, server_location, conditions, true)
     }
@@ -209,7 +208,7 @@ impl World {
         world
     }
 
-    /// The server serves its cluster anew, to whose members it offers the relay as that is now.
+    /// Configures the server's cluster again, so that members are offered the relay in its current state.
     pub(super) fn offer_relay_anew(&mut self) {
         let (at, cluster) = (self.start + self.now, self.cluster.clone());
         let gone = meetpoint_broker::Input::ClusterGone { cluster: cluster.name.clone() };
@@ -225,7 +224,7 @@ impl World {
         }
     }
 
-    /// The cluster becomes this.
+    /// Changes the cluster's network type and settings.
     pub fn set_cluster(&mut self, kind: ClusterNetwork, effective: EffectiveNetwork, admit_relayed: bool) {
         self.cluster = ClusterConfig { kind, effective, admit_relayed, ..self.cluster.clone() };
         let input = meetpoint_broker::Input::Cluster(self.cluster.clone());
@@ -233,12 +232,12 @@ impl World {
         self.drain_broker();
     }
 
-    /// What the cluster amounts to.
+    /// The cluster's effective network.
     pub fn effective(&self) -> EffectiveNetwork {
         self.cluster.effective
     }
 
-    /// Where the server would see a node's next control connection come from.
+    /// The source address of a node's control connection, as the server sees it.
     pub fn source(&self, node: usize) -> IpAddr {
         self.control_source(node)
     }
@@ -248,7 +247,7 @@ impl World {
         self.broker.presence_of(&self.cluster.name, &self.nodes[node].id)
     }
 
-    /// The server starts anew: it knows of no session, and all its connections break.
+    /// Restarts the server: it loses all presences, and all its connections break.
     pub fn restart_server(&mut self) {
         self.broker = Broker::new(Limits::default(), self.rng.seed());
         let at = self.start + self.now;
@@ -262,7 +261,7 @@ impl World {
         }
     }
 
-    /// Somebody sets the server's clock, by so many seconds.
+    /// Moves the server's clock by this many seconds.
     pub fn set_clock(&mut self, by_s: i64) {
         self.clock_set_s += by_s;
         let (at, unix_ms) = (self.start + self.now, self.unix_s() * 1000);
@@ -271,12 +270,12 @@ impl World {
         self.drain_broker();
     }
 
-    /// What the server's clock shows, in seconds since 1970.
+    /// The server's wall time, in seconds since 1970.
     pub(super) fn unix_s(&self) -> u64 {
         (START_UNIX_S + self.now.as_secs()).saturating_add_signed(self.clock_set_s)
     }
 
-    /// A new join token; none of those before admits any more. False if there have been too many.
+    /// Replaces the join token; earlier ones no longer admit. False if there have been too many.
     pub fn rotate_token(&mut self) -> bool {
         if self.token_number + 1 == MAX_TOKENS {
             return false;
@@ -286,7 +285,7 @@ impl World {
         true
     }
 
-    /// Credentials are minted with another secret from now on; those of the ones before still hold.
+    /// Mints credentials with another secret from now on. Those of earlier secrets stay valid.
     pub fn rotate_secret(&mut self) {
         if self.rotations as usize + 1 == MAX_SECRETS {
             return;
@@ -298,7 +297,7 @@ impl World {
         self.stun.handle(self.start + self.now, input);
     }
 
-    /// UDP by IPv4 passes a site, or not.
+    /// Blocks or unblocks UDP over IPv4 at a site.
     pub fn block_udp(&mut self, site: usize, is_blocked: bool) {
         self.sites[site].is_blocked = is_blocked;
     }
@@ -345,7 +344,7 @@ impl World {
         self.add_site_behind(middlebox.as_slice())
     }
 
-    /// The same, with several gates in a row, the outermost last.
+    /// Adds a site behind several middleboxes in a row, the outermost last.
     pub fn add_site_behind(&mut self, kinds: &[MiddleboxKind]) -> usize {
         let site = self.sites.len();
         let next_port = 1024 + self.rng.below(60_000) as u16;
@@ -366,7 +365,7 @@ impl World {
         self.add_node_as(site, ip, prefix_len, key, Claims::default())
     }
 
-    /// The same, with a node that says something of itself.
+    /// Adds and starts a node that declares a network type or an address.
     pub fn add_node_as(
         &mut self,
         site: usize,
@@ -450,7 +449,7 @@ impl World {
         self.send_by(node, pair, DATA);
     }
 
-    /// The same, to one of several peers.
+    /// Sends data from a node to one of several peers.
     pub fn send_data_to(&mut self, node: usize, peer: usize) {
         let peer = self.nodes[peer].id;
         let Some(pair) = self.nodes[node].paths.get(&peer).map(|path| path.pair) else { return };
@@ -472,7 +471,7 @@ impl World {
         self.trace
     }
 
-    /// Gives a node an input and does what it says.
+    /// Gives a node an input and carries out its outputs.
     pub fn input(&mut self, node: usize, input: Input<'_>) {
         let at = self.start + self.now;
         self.nodes[node].agent.handle(at, input);
@@ -507,7 +506,7 @@ impl World {
         }
     }
 
-    /// Somebody gives a node, or the server, a datagram under any source.
+    /// Injects a datagram with any source into a node or the server.
     pub fn inject(&mut self, node: Option<usize>, source: SocketAddr, payload: &[u8]) {
         match node {
             Some(node) => self.input(node, Input::Datagram { socket: Socket::Main, source, payload }),
@@ -518,7 +517,7 @@ impl World {
         }
     }
 
-    /// How many datagrams the server's relay has refused, since nobody has an allocation where they came from.
+    /// The number of datagrams that the relay dropped because their source has no allocation.
     pub fn without_allocation(&self) -> u64 {
         self.stun.counters().relay.dropped.no_allocation
     }
@@ -576,7 +575,7 @@ impl World {
         self.queue.insert((at, self.sequence), arrival);
     }
 
-    /// FNV-1a over when, where, whence and what.
+    /// Adds an event's time, destination, source and payload to the FNV-1a trace.
     pub(super) fn note(&mut self, place: u64, from: SocketAddr, payload: &[u8]) {
         let mut hash = self.trace;
         let mut eat = |byte: u8| hash = (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01B3);

@@ -13,7 +13,7 @@ const DAY_S: i64 = 86_400;
 const YEAR_S: i64 = 365 * DAY_S;
 const MIDDLEBOX: MiddleboxKind =
     MiddleboxKind::new(Mapping::EndpointIndependent, Filtering::AddressAndPortDependent, Ports::Preserved);
-/// A join and an introduction take less than this.
+/// Timeout for a join and an introduction.
 const MEET_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn add_node(world: &mut World, site: u8) -> usize {

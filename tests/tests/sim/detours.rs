@@ -12,7 +12,7 @@ use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 const ONE_WAY: Duration = Duration::from_millis(5);
 const DETOUR_DELAY: Duration = Duration::from_secs(60);
 
-/// All three have paths to each other, and the first two speak.
+/// A world in which all three nodes have paths to each other, and the first two exchange data.
 fn world(slower_by: Duration) -> World {
     let conditions =
         Conditions { one_way: [ONE_WAY; 2], jitter: Duration::ZERO, loss_permille: 0, json: false };
@@ -87,7 +87,7 @@ fn a_quick_pair_takes_no_detour() {
     assert_eq!(world.violations, [""; 0]);
 }
 
-/// Nobody measures ways through others for a path without data.
+/// Detours are not measured for a path without data.
 #[test]
 fn an_idle_pair_takes_no_detour() {
     let mut world = world(Duration::from_millis(80));

@@ -1,9 +1,9 @@
 //! NATs that forget a mapping after 30 s of silence, and give all nodes behind them other ports every minute.
 //! Connections survive, and idle nodes send little.
 //!
-//! Counted is what a node sends by UDP and by its control connection: payloads, the headers of IPv4, UDP and TCP (with
-//! timestamps), of TLS records and WebSocket frames, and one acknowledgement for each frame received, though TCP
-//! combines most of these with answers. QUIC's keepalives are counted with their real length.
+//! The figures count what a node sends by UDP and by its control connection: payloads, the headers of IPv4, UDP and TCP (with
+//! timestamps), of TLS records and WebSocket frames, and one acknowledgement for each frame received, though TCP combines most of
+//! these with answers. QUIC's keepalives are counted with their real length.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -19,27 +19,27 @@ const ONE_WAY: Duration = Duration::from_millis(12);
 const REQUEST: u32 = 1;
 /// How long the NATs remember a mapping.
 const MAPPING_LIFETIME: Duration = Duration::from_secs(30);
-/// How often they give other ports.
+/// How often the NATs change their ports.
 const REBIND_INTERVAL: Duration = Duration::from_secs(60);
-/// How long it goes on.
+/// The duration of a run.
 const RUN_DURATION: Duration = Duration::from_secs(600);
 /// QUIC's own keepalive: a PING and its acknowledgement, each with a short header, a packet number and a tag.
 const QUIC_INTERVAL: Duration = Duration::from_secs(100);
 const QUIC_PACKET_LEN: u64 = 1 + 8 + 2 + 4 + 16;
-/// What stands for one in the simulator is shorter.
+/// The length of the simulator's stand-in for such a packet, which is shorter.
 const DATA_LEN: u64 = 6;
 /// How long a connection without a path lasts.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(40);
-/// What an idle node may send in all, in bytes a second, by a direct path and by a relayed one.
+/// The most that an idle node may send, in bytes a second, on a direct path and on a relayed one.
 const MAX_DIRECT_BYTES_PER_S: f64 = 45.0;
 const MAX_RELAYED_BYTES_PER_S: f64 = 60.0;
-/// From the moment that a rebinding was noticed until data goes both ways again, by a direct path and by a relayed one.
+/// Timeout from the detection of a rebinding until data flows both ways again, on a direct path and on a relayed one.
 const DIRECT_RESUME_TIMEOUT: Duration = Duration::from_secs(1);
 const RELAYED_RESUME_TIMEOUT: Duration = Duration::from_secs(2);
-/// Within so long a node knows for how long its NAT remembers.
+/// Timeout for a node to measure its NAT's mapping lifetime.
 const LIFETIME_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(1_200);
 
-/// Of 24 rebindings, at different moments, so many are noticed by who was moved, at the least.
+/// Out of 24 rebindings at different moments, at least this many are noticed by the node whose port changed.
 const MIN_NOTICED_BY_REBOUND_NODE: usize = 18;
 
 const RESTRICTED: MiddleboxKind =
@@ -47,7 +47,7 @@ const RESTRICTED: MiddleboxKind =
 const SYMMETRIC: MiddleboxKind =
     MiddleboxKind::new(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent, Ports::Random);
 
-/// What was seen of a run.
+/// The measurements of a run.
 #[derive(Debug)]
 struct Measurements {
     /// Bytes a second and node: UDP sent and received, TCP sent and received.
@@ -93,7 +93,7 @@ fn rebound(world: &World) -> u64 {
     world.nodes.iter().map(|node| node.agent.counters().rebound).sum()
 }
 
-/// True once data has come through both ways, tried again and again for so long. What that costs each node is counted.
+/// Retries until data has passed in both directions, or the timeout. The extra bytes are counted for each node.
 fn exchange(world: &mut World, timeout: Duration, extra: &mut u64) -> bool {
     let end = world.now() + timeout;
     world.nodes.iter_mut().for_each(|node| node.has_data = false);
@@ -192,18 +192,18 @@ fn check(middleboxes: [MiddleboxKind; 2], relay: bool, kind: PathKind) {
 }
 
 #[test]
-fn an_idle_pair_lives_on_and_says_little() {
+fn idle_connection_survives_rebinding_with_little_traffic() {
     check([RESTRICTED; 2], false, PathKind::Direct);
     check([RESTRICTED; 2], true, PathKind::Direct);
     check([SYMMETRIC; 2], true, PathKind::Relayed);
 }
 
-/// Both nodes know for how long their NATs remember.
+/// Whether both nodes have measured their NAT's mapping lifetime.
 fn knows_memory(world: &World) -> bool {
     world.nodes.iter().all(|node| node.behavior.is_some_and(|nat| nat.lifetime_s.is_some()))
 }
 
-/// What both nodes have counted together: introductions, and checks that no peer has answered.
+/// The sum of both nodes' counters: introductions, and checks that no peer has answered.
 fn counted(world: &World) -> [u64; 2] {
     let counters = world.nodes.iter().map(|node| node.agent.counters());
     counters.fold([0; 2], |[tickets, lost], of| {
@@ -214,7 +214,7 @@ fn counted(world: &World) -> [u64; 2] {
 /// One gate rebinds, in each second of the time from one check to the next. A node looks at its mapping shortly before
 /// the next check, so that as a rule one introduction is enough (each node counts it), or none by a relay that follows.
 #[test]
-fn who_was_moved_notices_first() {
+fn rebound_node_notices_first() {
     for (middleboxes, kind, usual, most) in [
         ([RESTRICTED; 2], PathKind::Direct, [2, 1], [4, 8]),
         ([SYMMETRIC; 2], PathKind::Relayed, [0, 2], [2, 32]),
@@ -223,7 +223,7 @@ fn who_was_moved_notices_first() {
         for second in 0..24 {
             let mut world = world(middleboxes, kind == PathKind::Relayed);
             connect(&mut world, kind);
-            // The measurement of a NAT's memory keeps silent and looks in a rhythm of its own.
+            // The measurement of a mapping's lifetime has its own silences and checks, so it has to finish first.
             assert!(world.run_until(world.now() + LIFETIME_DISCOVERY_TIMEOUT, knows_memory), "{kind:?}");
             world.run_until(world.now() + Duration::from_secs(30 + second), |_| false);
             let before = counted(&world);
@@ -242,9 +242,9 @@ fn who_was_moved_notices_first() {
     }
 }
 
-/// Bisected between 15 s and 4 min, to within a quarter; what is longer than that is not told apart.
+/// The lifetime is bisected between 15 s and 4 min, to within a quarter; longer ones are not distinguished.
 #[test]
-fn what_a_nat_remembers_is_measured() {
+fn mapping_lifetime_is_measured() {
     for (memory_s, kind) in [
         (18, RESTRICTED),
         (30, RESTRICTED),

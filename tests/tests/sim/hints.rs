@@ -1,4 +1,4 @@
-//! What one node found out about its NAT saves the next one behind it some waiting, and decides nothing.
+//! NAT hints: one node's discovery saves the next node behind the same NAT some waiting, and decides nothing.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -23,7 +23,7 @@ fn world() -> World {
     World::new(3, ServerLocation::Internet, conditions)
 }
 
-/// What a node found out, and how long after its start the server knew enough to plan with, and all.
+/// A node's discovery result, and the times after its start at which the server had enough of it to plan with, and all of it.
 #[derive(Debug)]
 struct Discovery {
     behavior: NatBehavior,
@@ -70,7 +70,7 @@ fn the_second_node_behind_a_symmetric_nat_knows_sooner_how_to_meet() {
     assert!(world.violations.is_empty(), "{:?}", world.violations);
 }
 
-/// The router was replaced: what was said of it is wrong now.
+/// The router was replaced, so the hint is wrong now.
 #[test]
 fn a_false_hint_changes_no_verdict() {
     let strict = Filtering::AddressAndPortDependent;

@@ -1,4 +1,4 @@
-//! Random histories of a cluster, in which server and nodes must be what the rules' tables say.
+//! Random histories of a cluster, in which server and nodes must agree with the tables of the rules.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,15 +7,15 @@ use std::time::Instant;
 use meetpoint_tests::sim::history::{Flaw, History, HistoryReport};
 use parking_lot::Mutex;
 
-/// Names the one life that `replay` plays.
+/// Names the one history that `replay` runs.
 const SEED_VARIABLE: &str = "MEETPOINT_SIM_SEED";
-/// How many lives `histories` plays; a longer run is one variable away.
+/// Sets the number of histories, for a longer run.
 const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
 const DEFAULT_HISTORIES: u64 = 1_000;
-/// Lives in which each of the model's mistakes must be noticed.
+/// The number of histories within which each of the model's mistakes must be detected.
 const FLAWED_HISTORIES: u64 = 150;
 
-/// What becomes of nodes in some life, or the lives show too little.
+/// Each of these outcomes must occur in some history, or the histories cover too little.
 const OUTCOMES: [&str; 14] = [
     "Loopback observed",
     "Private observed",
@@ -41,8 +41,7 @@ fn complain(seed: u64, report: &HistoryReport) -> String {
     )
 }
 
-/// Lives the seeds from 0 on two threads; gives those in which the model and the rest were not of one mind, and all
-/// that became of nodes.
+/// Runs the seeds from 0 on two threads. Returns the histories that diverged from the model, and all outcomes of nodes.
 fn run_histories(histories: u64, flaw: Flaw, enough: usize) -> (Vec<(u64, String)>, BTreeSet<String>) {
     let (next, found) = (AtomicU64::new(0), Mutex::new(Vec::new()));
     let outcomes = Mutex::new(BTreeSet::new());
@@ -81,7 +80,7 @@ fn histories() {
     assert!(missing.is_empty() || histories < DEFAULT_HISTORIES, "{missing:?} never happened");
 }
 
-/// The comparison sees: whatever mistake the model makes, some life shows it.
+/// The comparison works: each deliberate mistake in the model makes some history diverge.
 #[test]
 fn each_mistake_is_noticed() {
     for flaw in Flaw::ALL {
@@ -89,7 +88,7 @@ fn each_mistake_is_noticed() {
     }
 }
 
-/// Plays the one life that `MEETPOINT_SIM_SEED` names.
+/// Runs the one history that `MEETPOINT_SIM_SEED` names.
 #[test]
 fn replay() {
     let Ok(seed) = std::env::var(SEED_VARIABLE) else { return };

@@ -19,19 +19,19 @@ use meetpoint_tests::sim::oracle::{self, Verdict};
 use meetpoint_tests::sim::world::{Conditions, Node, ServerLocation, World};
 use parking_lot::Mutex;
 
-/// How many cases a cell has; a longer run is one variable away.
+/// Sets the number of cases in a cell, for a longer run.
 const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
 const DEFAULT_CASES: u64 = 12;
 /// All round trips of a clear case.
 const ROUND_TRIP: Duration = Duration::from_millis(50);
-/// From the start until both have found out about their NATs.
+/// Timeout for both nodes to discover their NATs.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(15);
-/// A ticket lasts ten seconds; what comes later has failed.
+/// A ticket lasts ten seconds; a later path counts as a failure.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(16);
-/// Attempts in weather in which ten seconds may go by without luck.
+/// Attempts under conditions in which a ticket may expire without success.
 const ATTEMPTS: u32 = 3;
 
-/// What the network does.
+/// The network conditions of a matrix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LinkQuality {
     /// All round trips are equal and nothing is lost.
@@ -56,7 +56,7 @@ impl LinkQuality {
     }
 }
 
-/// How one case went.
+/// The result of one case.
 struct Outcome {
     /// From the connect call until both sides have a path.
     direct_after: Option<Duration>,
@@ -81,7 +81,7 @@ fn play(pair: [Nat; 2], quality: LinkQuality, seed: u64) -> Outcome {
     world.run_until(WARM_UP_TIMEOUT, |world| {
         world.nodes.iter().zip(pair).all(|(node, nat)| is_warm(node, nat))
     });
-    // Nobody asks at the very moment at which everything is known.
+    // The connect call does not come at the very moment at which discovery ends.
     let idle = world.now() + Duration::from_millis(500 + rng.below(1_000));
     world.run_until(idle, |_| false);
     let mut direct_after = None;
@@ -98,7 +98,7 @@ fn play(pair: [Nat; 2], quality: LinkQuality, seed: u64) -> Outcome {
     Outcome { direct_after, violations: std::mem::take(&mut world.violations) }
 }
 
-/// Of a block a node first says that it is one, and later whether its ports serve several destinations.
+/// Behind a block of ports a node first reports the block, and later whether its ports serve several destinations.
 fn knows_its_nat(node: &Node, nat: Nat) -> bool {
     let is_block = matches!(nat, Nat::Block | Nat::BlockOnce);
     node.behavior.is_some_and(|behavior| !is_block || behavior.port_reuse.is_some())
@@ -113,7 +113,7 @@ fn connect(world: &mut World, request: u32) -> Option<Duration> {
     both(world).then(|| world.now() - asked)
 }
 
-/// What the cases of one cell amount to.
+/// The summary of one cell's cases.
 #[derive(Default, Clone)]
 struct Cell {
     cases: usize,
@@ -153,7 +153,7 @@ fn run(quality: LinkQuality) -> Matrix {
     let work = || {
         while let Some(&pair) = pairs.get(next.fetch_add(1, Ordering::Relaxed)) {
             let mut cell = Cell::default();
-            // A cell in which nothing can happen needs no thousands of tries.
+            // A cell in which no direct path is possible needs few cases.
             let cases = if verdict(pair) == Verdict::Relay { cases.min(DEFAULT_CASES) } else { cases };
             for seed in 0..cases {
                 let outcome = play(pair, quality, seed);
@@ -214,7 +214,7 @@ fn complaints(matrix: &Matrix, mut expect: impl FnMut([Nat; 2], &Cell) -> Option
 }
 
 #[test]
-fn every_pair_in_clear_weather() {
+fn every_pair_matches_the_oracle_without_loss() {
     let matrix = run(LinkQuality::Clear);
     print(LinkQuality::Clear, &matrix);
     let mut by_verdict: BTreeMap<Verdict, Cell> = BTreeMap::new();
@@ -235,7 +235,7 @@ fn every_pair_in_clear_weather() {
         (!holds).then(|| format!("{:?}, but {all:.1} % direct, {times}", verdict(pair)))
     });
     assert!(wrong.is_empty(), "{wrong:#?}");
-    // Luck is judged over all cells that need it: a dozen cases of one tell nothing.
+    // Success rates of guessing are judged over all cells that need it: a dozen cases of one cell say nothing.
     for (verdict, limit_s, least) in [(Verdict::Birthday, 5, 99.0), (Verdict::Block, 10, 95.0)] {
         let soon = by_verdict[&verdict].within(Duration::from_secs(limit_s));
         println!("{verdict:?}: {soon:.2} % within {limit_s} s, of {}", by_verdict[&verdict].cases);
@@ -244,7 +244,7 @@ fn every_pair_in_clear_weather() {
 }
 
 #[test]
-fn every_pair_where_a_fifth_is_lost() {
+fn every_pair_matches_the_oracle_with_a_fifth_lost() {
     let matrix = run(LinkQuality::Lossy);
     print(LinkQuality::Lossy, &matrix);
     let mut all = Cell::default();
@@ -261,7 +261,7 @@ fn every_pair_where_a_fifth_is_lost() {
 }
 
 #[test]
-fn every_pair_in_rough_weather() {
+fn every_pair_matches_the_oracle_with_jitter_and_loss() {
     let matrix = run(LinkQuality::Rough);
     print(LinkQuality::Rough, &matrix);
     let mut guessed = Cell::default();
@@ -272,7 +272,7 @@ fn every_pair_in_rough_weather() {
                 guessed.add(cell);
                 true
             }
-            // In such weather not every node knows in time that its ports serve one destination each.
+            // Under these conditions not every node knows in time that its ports serve one destination each.
             Verdict::Block | Verdict::UsedUp | Verdict::Unclear => true,
             Verdict::Relay => cell.times.is_empty(),
         };
@@ -283,7 +283,7 @@ fn every_pair_in_rough_weather() {
     assert!(guessed.percent() >= 95.0, "{:.2} %", guessed.percent());
 }
 
-/// What a node says of its NAT, in clear weather, is what the NAT does.
+/// Without loss, each node reports its NAT's real behaviour.
 #[test]
 fn every_type_is_recognised() {
     for nat in Nat::ALL.into_iter().filter(|nat| !nat.is_blocked()) {
@@ -322,7 +322,7 @@ fn every_type_is_recognised() {
             };
             assert!(is_right, "{nat:?}: {:?}", found.allocator);
             let is_fixed = kind.mapping == Mapping::EndpointIndependent;
-            // Of two in a row the outer one sends back, and the inner one's mapping lets it in.
+            // With two NATs in a row the outer one hairpins, and the inner one's mapping admits the packet.
             assert_eq!(found.hairpin, is_fixed.then_some(has_hairpin), "{nat:?}");
             assert_eq!(found.early_inbound, is_fixed.then_some(nat == Nat::EarlyInbound), "{nat:?}");
             world.run_until(world.now() + Duration::from_secs(1), |_| false);

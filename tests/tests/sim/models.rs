@@ -30,7 +30,7 @@ impl Bench {
         Self { middleboxes, rng: SeededRng::new(seed), host: host.into() }
     }
 
-    /// Where the world sees a packet come from.
+    /// The source address at which the public side sees a packet.
     fn sighting(&mut self, near: u16, far: SocketAddrV4) -> SocketAddrV4 {
         let from = SocketAddr::from((self.host, near));
         let rng = &mut self.rng;
@@ -73,7 +73,7 @@ impl Bench {
 }
 
 #[test]
-fn models_keep_the_labs_promises() {
+fn model_nats_behave_like_the_labs() {
     assert_eq!(PORTS_PER_ADDR, 4);
     let pairs = [
         (Nat::Open, NatKind::Open),
@@ -100,7 +100,7 @@ fn models_keep_the_labs_promises() {
         }
     }
     let rest = NatKind::ALL.into_iter().filter(|kind| pairs.iter().all(|(_, modelled)| modelled != kind));
-    // The one lets nothing pass to be measured, the others are random NATs until somebody asks them for a port.
+    // The first passes no UDP to measure; the others are random NATs until a host asks them for a port.
     let not_modelled = [NatKind::UdpBlocked, NatKind::UpnpRouter, NatKind::PcpRouter];
     assert_eq!(rest.collect::<Vec<_>>(), not_modelled);
 }

@@ -13,7 +13,7 @@ use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
 /// Names the one case that `replay` plays.
 const SEED_VARIABLE: &str = "MEETPOINT_SIM_SEED";
-/// How many seeds `seeds` plays; a longer run is one variable away.
+/// Sets the number of seeds, for a longer run.
 const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
 const DEFAULT_CASES: u64 = 3_000;
 
@@ -26,7 +26,7 @@ fn complain(case: &Case, faults: &[String]) -> String {
 
 /// Plays the seeds from 0 on two threads, and prints how fast.
 #[test]
-fn seeds() {
+fn random_cases_have_no_faults() {
     let cases = std::env::var(CASES_VARIABLE).map_or(DEFAULT_CASES, |n| n.parse().expect("a number"));
     let (next, datagrams) = (AtomicU64::new(0), AtomicU64::new(0));
     let start = Instant::now();
@@ -60,9 +60,9 @@ fn seeds() {
     assert!(found.is_empty(), "{} cases failed: {seeds:?}; the first:\n{}", found.len(), found[0].1);
 }
 
-/// Every pair of gates in clear weather: the table of `who can meet whom`, exhaustively.
+/// Every pair of middleboxes without loss: the whole table of which pairs can meet.
 #[test]
-fn every_pair_of_gates() {
+fn every_pair_of_middleboxes_has_no_faults() {
     let kinds = || {
         MAPPINGS.iter().flat_map(|&mapping| {
             FILTERS.iter().map(move |&filtering| MiddleboxKind::new(mapping, filtering, Ports::Random))
@@ -124,12 +124,12 @@ fn a_stranger_finds_a_node_open() {
     assert!(world.violations.is_empty(), "{:?}", world.violations);
 }
 
-/// A node with IPv4 and IPv6 meets one that has IPv4 alone, both behind usual home routers. When they are introduced no
-/// packet of the first by IPv4 has reached the server yet, so the second hears of a place that it has no way to, and
-/// waits to be met. Once one has, they are introduced again, and meet directly; a relay is all that they would have
-/// else. Where the second's router is one that early packets confuse, and that is known, none may have come meanwhile.
+/// A node with IPv4 and IPv6 meets one that has only IPv4, both behind usual home routers. At their introduction no IPv4 packet
+/// of the first has reached the server yet, so the second gets only an address that it can't reach, and waits. Once the first is
+/// observed by IPv4, they are introduced again and meet directly; otherwise they would have only the relay. If the second's
+/// router is known to be confused by early packets, no packet may have reached it meanwhile.
 #[test]
-fn who_is_seen_by_ipv4_later_is_met_directly() {
+fn node_observed_late_by_ipv4_is_met_directly() {
     let strict = MiddleboxKind::new(
         Mapping::EndpointIndependent,
         Filtering::AddressAndPortDependent,
@@ -154,7 +154,7 @@ fn who_is_seen_by_ipv4_later_is_met_directly() {
         let peer = world.nodes[1].name.clone();
         world.input(0, Input::Connect { request: 1, peer, wait: true });
         let soon = world.now() + Duration::from_secs(1);
-        // Who is behind such a router borrows an address when it is introduced, and not before.
+        // A node behind such a router allocates a relayed address when it is introduced, and not before.
         assert!(world.run_until(soon, |world| world.relayed_addresses() > 0), "they are not introduced");
         let observed = world.session(0).expect("it is a member").observed;
         assert!(observed.iter().all(SocketAddr::is_ipv6), "{observed:?}");

@@ -15,12 +15,12 @@ use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 const ONE_WAY: Duration = Duration::from_millis(20);
 const TO_SERVER: Duration = Duration::from_millis(42);
 const REQUEST: u32 = 1;
-/// Where times are told: between a node and the server, and between two nodes.
+/// The round trip in the tests that assert times: between a node and the server, and between two nodes.
 const ROUND_TRIP: Duration = Duration::from_millis(50);
 /// From a node to the server, from there to another, and all the way back.
 const RELAYED_ROUND_TRIP: Duration = Duration::from_millis(100);
 
-/// Between two checks to one address: where one comes before the permission it needs, the next one does not.
+/// The time between two checks to one address: if one comes before the permission that it needs, the next one does not.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 const SYMMETRIC: MiddleboxKind =
@@ -76,7 +76,7 @@ fn finish(world: &World) {
     assert!(world.violations.is_empty(), "{:#?}", world.violations);
 }
 
-/// The relay carries at once what physics keeps apart.
+/// The relay at once connects two nodes that have no direct path.
 #[test]
 fn two_symmetric_nodes_are_relayed() {
     assert!(!oracle::direct(SYMMETRIC, SYMMETRIC));
@@ -87,7 +87,7 @@ fn two_symmetric_nodes_are_relayed() {
     assert!(elapsed <= TO_SERVER * 7, "{elapsed:?}");
     wait_for(&mut world, 2, PathKind::Relayed);
     exchange(&mut world);
-    // It stays so for much longer than any permission lasts.
+    // The path stays for much longer than any permission lasts.
     let end = world.now() + Duration::from_secs(1800);
     let is_lost = |world: &World| kinds(world) != [Some(PathKind::Relayed); 2];
     assert!(!world.run_until(end, is_lost), "lost at {:?}", world.now());
@@ -95,7 +95,7 @@ fn two_symmetric_nodes_are_relayed() {
     finish(&world);
 }
 
-/// Two nodes behind these, all of whose round trips are equal.
+/// Two nodes behind these NATs, with equal round trips everywhere.
 fn equal_world(pair: [Nat; 2]) -> World {
     nearly_equal_world(5, Duration::ZERO, pair)
 }
@@ -156,7 +156,7 @@ fn a_relayed_path_takes_one_and_a_half_round_trips() {
         if path > longest {
             late.push((names, path));
         }
-        // Where nothing helps nothing is tried.
+        // No ports are guessed where guessing can't succeed.
         let guesses = world.nodes.iter().map(|node| node.agent.counters().guesses_sent).sum::<u64>();
         assert_eq!(guesses, 0, "{names:?}");
         finish(&world);
@@ -164,8 +164,7 @@ fn a_relayed_path_takes_one_and_a_half_round_trips() {
     assert!(late.is_empty(), "{late:#?}");
 }
 
-/// Whichever of the two is heard first at the relay: an answer that comes before it is let in goes again with the next
-/// check.
+/// Whichever node reaches the relay first: an answer that comes before its permission is repeated with the next check.
 #[test]
 fn a_permission_that_comes_late_costs_one_check() {
     use Nat::{PortRestricted, Random, UdpBlocked};
@@ -183,7 +182,7 @@ fn a_permission_that_comes_late_costs_one_check() {
     assert!(slowest <= RELAYED_ROUND_TRIP * 3 / 2 + CHECK_INTERVAL + jitter * 12, "{slowest:?}");
 }
 
-/// Nobody is warm: nodes that were to meet directly, and can't; and nodes that have just joined.
+/// Neither node has an allocation yet: nodes that were expected to meet directly and can't, and nodes that have just joined.
 #[test]
 fn a_cold_relay_takes_longer() {
     let mut world = equal_world([Nat::PortRestricted; 2]);
@@ -207,8 +206,8 @@ fn join(world: &mut World) {
     assert!(world.run_until(Duration::from_secs(5), joined), "they do not join");
 }
 
-/// What has come about of a connection: streams opened, addresses lent, and of both nodes the tickets, the allocations
-/// they know of, and the kinds of their paths.
+/// The progress of a connection as text: streams opened, addresses allocated, and each node's tickets, known allocations and
+/// kinds of paths.
 fn stage(world: &World) -> String {
     let counters = [0, 1].map(|node| *world.nodes[node].agent.counters());
     format!(
@@ -221,7 +220,7 @@ fn stage(world: &World) -> String {
     )
 }
 
-/// From the connect call to the path, told step by step.
+/// Connects, and returns the time to the path with a log of each step.
 fn connect_step_by_step(world: &mut World) -> (Duration, String) {
     let asked = world.now();
     let peer = world.nodes[1].name.clone();
@@ -243,11 +242,11 @@ fn connect_step_by_step(world: &mut World) -> (Duration, String) {
 
 /// UDP does not pass at one side or at both, and nobody knows it yet: both have joined at this moment.
 ///
-/// Whoever asks opens a stream at once; who is asked for opens one when it hears of that, half a round trip after the
-/// server. Three halves later it is lent an address, of which the server tells both: another half. A check and its
-/// answer take two. TLS takes one more to be open.
+/// The caller opens a stream at once; the callee opens one when it is told, half a round trip after the server. One and a half
+/// round trips later it has a relayed address, which the server passes to both in another half. A check and its answer take two.
+/// TLS takes one more to open.
 #[test]
-fn without_udp_who_has_just_joined_is_met_within_five_round_trips() {
+fn new_node_without_udp_is_met_within_five_round_trips() {
     use Nat::{AddressRestricted, Block, FullCone, Open, PortRestricted, Random, Sequential, UdpBlocked};
     let kinds = [Open, FullCone, AddressRestricted, PortRestricted, Random, Sequential, Block];
     let one = kinds.into_iter().flat_map(|kind| [[UdpBlocked, kind], [kind, UdpBlocked]]);
@@ -276,8 +275,8 @@ fn without_udp_who_has_just_joined_is_met_within_five_round_trips() {
     assert!(late.is_empty(), "{late:#?}");
 }
 
-/// Where UDP works each side opens one stream in vain at most, if somebody is to be met before that is known, and
-/// closes it as soon as it is. Later none is opened.
+/// Where UDP works, each side opens at most one needless stream, if a peer is to be met before that is known, and closes it as
+/// soon as it is. Later none is opened.
 #[test]
 fn where_udp_works_no_stream_stays_open() {
     use Nat::{AddressRestricted, FullCone, Open, PortRestricted, Random};
@@ -304,9 +303,9 @@ fn where_udp_works_no_stream_stays_open() {
     }
 }
 
-/// An allocation is held by those who are likely to need it, for as long as they are.
+/// A node holds an allocation only while it is likely to need one.
 #[test]
-fn only_who_is_likely_to_be_relayed_holds_an_address() {
+fn only_nodes_likely_to_be_relayed_hold_an_allocation() {
     for (nat, held) in [
         (Nat::Open, 0),
         (Nat::FullCone, 0),
@@ -322,10 +321,10 @@ fn only_who_is_likely_to_be_relayed_holds_an_address() {
             world.run_until(Duration::from_secs(60 * minutes), |_| false);
             assert_eq!(world.relayed_addresses(), held, "{nat:?} after {minutes} min");
         }
-        // It goes to another network, which keeps nobody out.
+        // The node moves to a network on which direct paths are possible.
         let site = world.add_site(Some(RESTRICTED));
         world.move_node(0, site, [10, 0, 9, 2].into());
-        // What was allocated from where it was before ends by itself after ten minutes.
+        // The allocation from the former network expires after ten minutes.
         let end = world.now() + Duration::from_secs(11 * 60);
         assert!(
             world.run_until(end, |world| world.relayed_addresses() == 0),
@@ -337,7 +336,7 @@ fn only_who_is_likely_to_be_relayed_holds_an_address() {
 
 /// A link that is only relayed is upgraded as soon as a network changes.
 #[test]
-fn a_better_network_makes_it_direct() {
+fn relayed_path_upgrades_on_a_better_network() {
     let mut world = world(2, 0, [SYMMETRIC; 2]);
     world.run_until(Duration::from_secs(10), |_| false);
     connect(&mut world);
@@ -351,9 +350,9 @@ fn a_better_network_makes_it_direct() {
     finish(&world);
 }
 
-/// Where both can be had the direct path is used, however the relay raced it; and when it dies the relay is there.
+/// If both are possible the direct path is used, even if the relay was first; when it dies the relay takes over.
 #[test]
-fn a_direct_path_that_dies_leaves_the_relay() {
+fn dead_direct_path_falls_back_to_the_relay() {
     let mut world = world(3, 0, [RESTRICTED; 2]);
     world.run_until(Duration::from_secs(10), |_| false);
     connect(&mut world);
@@ -368,8 +367,8 @@ fn a_direct_path_that_dies_leaves_the_relay() {
     finish(&world);
 }
 
-/// Nobody asks an idle path more often than NATs forget, so it may be dead unnoticed. Once data goes by it and nothing
-/// comes back, four checks that nobody answers are the proof, and with the last of them the relay carries the data.
+/// An idle path is checked only as often as NATs require, so it may be dead unnoticed. Once data is sent and nothing comes back,
+/// four unanswered checks prove that, and with the last of them the relay carries the data.
 #[test]
 fn data_on_an_idle_path_that_died_soon_goes_by_the_relay() {
     let mut world = world(7, 0, [RESTRICTED; 2]);
@@ -418,10 +417,10 @@ fn loss_is_survived() {
     }
 }
 
-/// By so many of the sockets that were opened two nodes meet at the most: by one as a rule, by two now and then.
+/// The most guessing sockets by which two nodes meet: usually one, sometimes two.
 const MAX_SUCCESSFUL_SOCKETS: usize = 2;
 
-/// What is opened to be met is closed again, whether somebody was met or not; but for what they were met by.
+/// Sockets opened for guessing are closed again whether or not the nodes met, except those by which they met.
 #[test]
 fn sockets_of_guesses_are_closed_again() {
     for (seed, wins) in [(1, true), (2, true), (3, false), (4, false)] {
@@ -483,8 +482,7 @@ fn a_fresh_session_replaces_the_allocation() {
         ([Nat::Random, Nat::Random], 200),
         ([Nat::Random, Nat::Sequential], 200),
         ([Nat::UdpBlocked, Nat::Random], 200),
-        // Both legs are the relay's, which parts the two with the session that ends; there is nothing to make before
-        // that breaks.
+        // Both nodes use the relay, which ends their introduction with the old presence; no new path can be made before that.
         ([Nat::UdpBlocked, Nat::UdpBlocked], 3_000),
     ] {
         let names = pair.map(Nat::short);
@@ -499,7 +497,7 @@ fn a_fresh_session_replaces_the_allocation() {
         let gaps = longest_gaps(&mut world, Duration::from_secs(30));
         println!("{names:?}: gaps of {gaps:?}, {} addresses", world.relayed_addresses());
         assert!(gaps.iter().all(|gap| *gap <= Duration::from_millis(most_ms)), "{names:?}: {gaps:?}");
-        // Until long after the credential of before has ended.
+        // Run until long after the former credential has expired.
         let is_lost = |world: &World| kinds(world) != [Some(PathKind::Relayed); 2];
         let end = world.now() + Duration::from_secs(3 * LIFE_S);
         assert!(!world.run_until(end, is_lost), "{names:?}: lost at {:?}", world.now());

@@ -1,4 +1,4 @@
-//! The server is dead, and a node that anybody can reach introduces its peers: in virtual time, honest and not.
+//! Introductions by a peer while the server is dead, with honest and malicious introducers, in virtual time.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -12,10 +12,10 @@ use meetpoint_tests::sim::nats::Nat;
 use meetpoint_tests::sim::rng::SeededRng;
 use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
-/// How many seeds are played; a longer run is one variable away.
+/// Sets the number of seeds, for a longer run.
 const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
 const DEFAULT_CASES: u64 = 200;
-/// Whose mapping is the same towards everybody, so that every pair of them can meet.
+/// The NATs with endpoint-independent mapping, so that every pair of them can meet.
 const NATS: [Nat; 6] = [
     Nat::FullCone,
     Nat::AddressRestricted,
@@ -28,7 +28,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(20);
 const ALICE: usize = 0;
 const BOB: usize = 1;
 const CAROL: usize = 2;
-/// Nobody's here, and certainly not a node's.
+/// An address that belongs to no node.
 const VICTIM: &str = "20.0.99.99:443";
 
 fn conditions(one_way_ms: [u64; 2]) -> Conditions {
@@ -72,7 +72,7 @@ fn have_path(world: &World) -> bool {
     world.nodes[ALICE].paths.contains_key(&bob) && world.nodes[BOB].paths.contains_key(&alice)
 }
 
-/// One seed: two NATs, some weather, and one of the two asks by name or id, before or after it has an introducer.
+/// Runs one seed: two NATs, random network conditions, and one node that asks by name or id, before or after it has an introducer.
 fn play(seed: u64) -> Result<Duration, String> {
     let mut rng = SeededRng::new(seed ^ 0x5EED);
     let nats = [rng.pick(&NATS), rng.pick(&NATS)];
@@ -127,7 +127,7 @@ fn warm_guests_meet_within_five_round_trips() {
     assert!(took <= Duration::from_millis(500), "{took:?}");
 }
 
-/// When the server is back, its word counts again, and guests are guests no more.
+/// When the server is back it introduces again, and the guests leave their introducer.
 #[test]
 fn a_server_that_comes_back_takes_over() {
     let mut world = world_without_server(2, [Nat::PortRestricted, Nat::Remap], conditions([10, 20]));
@@ -147,14 +147,14 @@ fn a_server_that_comes_back_takes_over() {
 
 /// A node that was not proven to be reachable introduces nobody: its peers are refused, and ask others.
 #[test]
-fn whoever_is_not_proven_introduces_nobody() {
+fn unproven_node_does_not_introduce() {
     let world = world_without_server(3, [Nat::PortRestricted, Nat::FullCone], conditions([10, 10]));
     let now = std::time::Instant::now();
     let serves = world.nodes.iter().map(|node| node.agent.serving(now).is_some());
     assert_eq!(serves.collect::<Vec<bool>>(), [false, true, true], "port-restricted, full cone, open");
 }
 
-/// In an effectively PRIVATE cluster nobody looks for one, whatever its peers are.
+/// In an effectively PRIVATE cluster no node searches for an introducer, whatever its peers are.
 #[test]
 fn private_nodes_ask_nobody() {
     let mut world = World::new(4, ServerLocation::Inside([10, 0, 0, 1].into()), conditions([1, 1]));
@@ -177,7 +177,7 @@ fn private_nodes_ask_nobody() {
     assert!(world.nodes.iter().all(|node| node.agent.serving(std::time::Instant::now()).is_none()));
 }
 
-/// A world whose Carol says what the test says. Both are her guests, and one has asked for the other.
+/// A world in which the test controls Carol's messages. Alice and Bob are her guests, and one has asked for the other.
 struct MaliciousIntroducer {
     world: World,
     taken: usize,
@@ -199,7 +199,7 @@ impl MaliciousIntroducer {
         liar
     }
 
-    /// What guests have said since it was last asked.
+    /// The guests' messages since the last call.
     fn heard(&mut self) -> Vec<(usize, GuestMessage)> {
         let new = self.world.introducers.heard[self.taken..].to_vec();
         self.taken = self.world.introducers.heard.len();
@@ -258,7 +258,7 @@ impl MaliciousIntroducer {
         run(&mut self.world, 2);
     }
 
-    /// Bob has sent where nobody has asked him to.
+    /// Whether Bob has sent to an address that no peer asked him to.
     fn has_hit_somebody(&self) -> bool {
         self.world.violations.iter().any(|violation| violation.contains(VICTIM))
     }
@@ -280,7 +280,7 @@ fn victim() -> SocketAddr {
     VICTIM.parse().expect("an address")
 }
 
-/// Carol writes Alice's half herself. What Alice has signed herself is taken.
+/// Carol forges Alice's half, which is refused. The half that Alice has signed is accepted.
 #[test]
 fn a_forged_half_is_refused() {
     let mut liar = MaliciousIntroducer::new(false);
@@ -333,7 +333,7 @@ fn an_old_half_is_refused() {
     assert_eq!((liar.meetings_refused(BOB), liar.meetings(BOB)), (refused + 1, 1));
 }
 
-/// The same within another ticket, which Bob has just agreed to.
+/// Carol replays the half within another ticket, which Bob has just agreed to.
 #[test]
 fn a_half_of_another_ticket_is_refused() {
     let mut liar = MaliciousIntroducer::new(true);
@@ -410,9 +410,9 @@ fn nobody_signs_for_a_stranger() {
     }
 }
 
-/// Only with nobody's signature is a half refused whatever else is right with it.
+/// A half without a signature is refused, even if everything else in it is right.
 #[test]
-fn an_empty_signature_is_none() {
+fn empty_signature_is_refused() {
     let mut liar = MaliciousIntroducer::new(true);
     let [of_alice, _] = liar.propose_each_other(1);
     let half = of_alice.expect("a half");

@@ -1,4 +1,4 @@
-//! Frames of a relay that somebody has recorded, and sends again: to a node, and to the server.
+//! Replay attacks: recorded frames of a relay are sent again, to a node and to the server.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -71,10 +71,9 @@ impl Tapped {
         found.expect("such a frame")
     }
 
-    /// Gives a node what was recorded, and tells what became of it: its counters before and after, and what it has
-    /// sent.
+    /// Gives a node a recorded frame. Returns the node's counters before and after, and what it has sent.
     fn replay(&mut self, to: usize, source: SocketAddr, frame: &[u8]) -> (Counters, Counters, u64) {
-        // Consent goes on as it does: nothing of it falls into this moment.
+        // Consent checks continue as usual, and none is due at this moment.
         let (node, sent) = (&self.world.nodes[to], self.world.nodes[to].sent[0]);
         let before = *node.agent.counters();
         self.world.inject(Some(to), source, frame);
@@ -88,7 +87,7 @@ fn run(world: &mut World, seconds: u64) {
     world.run_until(end, |_| false);
 }
 
-/// A peer's check, in the frame in which the server had passed it on: whoever repeats it would have the node speak.
+/// A peer's check, in the frame in which the server passed it on. A replay must not make the node send.
 #[test]
 fn a_replayed_check_is_not_answered() {
     let mut tapped = Tapped::new();
@@ -98,7 +97,7 @@ fn a_replayed_check_is_not_answered() {
     assert_eq!(after.checks_repeated, before.checks_repeated + 1, "it is the peer's check");
 }
 
-/// The answer to a check of the node: whoever repeats it would make a dead path look alive.
+/// The answer to a check of the node. A replay must not make a dead path look alive.
 #[test]
 fn a_replayed_answer_confirms_nothing() {
     let mut tapped = Tapped::new();
@@ -107,7 +106,7 @@ fn a_replayed_answer_confirms_nothing() {
     assert_eq!(after.unsolicited, before.unsolicited + 1);
 }
 
-/// The same frame under another source is not the relay's at all.
+/// A recorded frame from another source is not treated as the relay's.
 #[test]
 fn a_frame_from_elsewhere_is_not_the_relays() {
     let mut tapped = Tapped::new();
@@ -120,8 +119,8 @@ fn a_frame_from_elsewhere_is_not_the_relays() {
     }
 }
 
-/// A node's own frame: under another source it is nobody's, and from where it came the peer has had it already. It is
-/// the answer to a check, since of two idle nodes only one checks.
+/// A node's own frame: from another source it has no allocation, and from its own source the peer has had it already. It is the
+/// answer to a check, since only one of two idle nodes checks.
 #[test]
 fn a_replayed_frame_to_the_server_reaches_nobody() {
     let mut tapped = Tapped::new();

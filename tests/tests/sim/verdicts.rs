@@ -1,4 +1,4 @@
-//! What a node reports of its network: that no UDP passes, and that there is a second NAT.
+//! A node's reports about its network: that no UDP passes, and that there is a second NAT.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -28,7 +28,7 @@ fn add(world: &mut World) -> usize {
     world.add_node(site, [10, 0, 1, 2].into(), 24, SigningKey::from_bytes(&[1; 32]))
 }
 
-/// The node knows, and so does the server.
+/// Whether both the node and the server have a NAT behaviour that matches the predicate.
 fn both_say(world: &mut World, node: usize, what: impl Fn(NatBehavior) -> bool) -> bool {
     let end = world.now() + VERDICT_TIMEOUT;
     world.run_until(end, |world| {
@@ -38,7 +38,7 @@ fn both_say(world: &mut World, node: usize, what: impl Fn(NatBehavior) -> bool) 
 }
 
 #[test]
-fn no_udp_is_said_and_taken_back() {
+fn blocked_udp_is_reported_and_withdrawn() {
     let mut world = world();
     let node = add(&mut world);
     world.block_udp(0, true);
@@ -51,7 +51,7 @@ fn no_udp_is_said_and_taken_back() {
     assert!(world.violations.is_empty(), "{:?}", world.violations);
 }
 
-/// A router that maps ports says what it has on its far side.
+/// A router that maps ports reports its external address, which reveals a second NAT.
 #[test]
 fn a_nat_behind_the_nat_is_told_by_the_router() {
     let external = "20.0.10.1:4000";
