@@ -33,12 +33,12 @@ use super::workload::{Settings, Sources, Target, Workload};
 #[derive(Debug, Parser)]
 #[command(name = "meetpoint-bench")]
 pub struct Cli {
-    /// What to do.
+    /// The benchmark to run.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// What to do.
+/// The benchmark to run.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Measure one server, wherever it runs.
@@ -63,13 +63,13 @@ pub enum Command {
     Messages(MessagesArgs),
     /// Let members send messages while one after the other is killed, and see whether any is lost or delivered twice.
     Kills(KillsArgs),
-    /// One of them.
+    /// Run one member process of `kills`.
     #[command(hide = true)]
     Member(MemberArgs),
     /// Call services of many members, one of which is slow, killed or restarted, beside HAProxy. And see whether sessions or
     /// transactions are lost when members are. Over loopback.
     Services(ServicesArgs),
-    /// One of these members.
+    /// Run one worker process of `services`.
     #[command(hide = true)]
     Worker(WorkerArgs),
     /// Let a member publish to many subscribers, and send a long stream, beside a plain QUIC stream. Over loopback.
@@ -91,16 +91,16 @@ pub enum Command {
     },
 }
 
-/// How to measure.
+/// The measurement's settings.
 #[derive(Debug, Args)]
 pub struct MeasureArgs {
     /// Only this kind of work; may be repeated.
     #[arg(long, value_enum, value_name = "WORKLOAD")]
     pub only: Vec<Workload>,
-    /// Seconds that are counted.
+    /// Seconds that are measured.
     #[arg(long, default_value_t = 3.0)]
     pub seconds: f64,
-    /// Seconds before that, which are not counted.
+    /// Seconds of warm-up, which are not measured.
     #[arg(long, default_value_t = 0.5, value_name = "SECONDS")]
     pub warm_up: f64,
     /// latency: round trips a second. Without it half of what a closed loop reaches.
@@ -126,7 +126,7 @@ impl MeasureArgs {
         if self.only.is_empty() { &Workload::ALL } else { &self.only }
     }
 
-    /// How to measure them.
+    /// The settings for the workloads.
     pub fn settings(&self) -> Result<Settings, BenchError> {
         let seconds = |flag: &str, value: f64| {
             Duration::try_from_secs_f64(value)
@@ -151,7 +151,7 @@ impl MeasureArgs {
     }
 }
 
-/// One server.
+/// The arguments of `meetpoint-bench run`.
 #[derive(Debug, Args)]
 pub struct RunArgs {
     /// The server.
@@ -179,7 +179,7 @@ pub struct RunArgs {
     /// 127.1.0.1+8192.
     #[arg(long, value_name = "IP+COUNT", value_parser = sources)]
     pub sources: Option<Sources>,
-    /// How to measure.
+    /// The measurement's settings.
     #[command(flatten)]
     pub measure: MeasureArgs,
 }
@@ -208,7 +208,7 @@ impl RunArgs {
     }
 }
 
-/// The address this machine has towards another.
+/// This machine's source address towards the server.
 fn towards(server: SocketAddrV4) -> Result<Ipv4Addr, BenchError> {
     let probe = || -> std::io::Result<UdpSocket> {
         let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
@@ -227,10 +227,10 @@ fn sources(text: &str) -> Result<Sources, String> {
     parts.ok_or_else(|| "expected IP+COUNT, for example 127.1.0.1+8192".to_owned())
 }
 
-/// Several servers.
+/// The arguments of `meetpoint-bench compare`.
 #[derive(Debug, Args)]
 pub struct CompareArgs {
-    /// How often each is measured.
+    /// How often each server is measured.
     #[arg(long, default_value_t = 5)]
     pub rounds: usize,
     /// coturn's program; the first one is what all are compared with. `none` leaves it out.
@@ -278,7 +278,7 @@ impl CompareArgs {
     }
 }
 
-/// What a `turnserver` says of itself; its path if it says nothing. One that cannot be run says so when it is started.
+/// The version that a `turnserver` prints, or its path if it prints none. A program that cannot be run fails later, when it is started.
 fn version(program: &Path) -> String {
     let output = std::process::Command::new(program).arg("--version").output();
     let said =

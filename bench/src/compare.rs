@@ -1,10 +1,10 @@
-//! Several servers, in turn, round by round, so that whatever changes on the machine changes for all of them.
+//! Measures several servers in turn, round by round, so that changes on the machine affect all of them alike.
 
 use super::BenchError;
 use super::servers::{Contestant, MeasuredServer};
 use super::workload::{Figure, Settings, Workload, measure};
 
-/// What one server showed in all rounds of one workload.
+/// One server's results in all rounds of one workload.
 #[derive(Debug, Clone)]
 pub struct Series {
     pub name: String,

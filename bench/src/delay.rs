@@ -1,9 +1,9 @@
-//! A lab's public network, made as slow as a real one.
+//! Adds latency to a lab's public network.
 //!
-//! The kernels that the lab runs on have no `netem`. So a thread takes the place of the switch's bridge: it has a
-//! packet socket on each port, learns who is where as a switch does, and passes each frame on after a fixed time. A
-//! round trip between any two machines of the public network, and so between any node and the server, takes twice that;
-//! within a LAN nothing changes. Only the requests for a neighbor's address go through at once.
+//! The kernels that the lab runs on have no `netem`. So a thread takes the place of the switch's bridge: it has a packet socket
+//! on each port, learns addresses as a switch does, and passes each frame on after a fixed time. A round trip between any two
+//! machines of the public network, and so between any node and the server, takes twice that; within a LAN nothing changes. Only
+//! the requests for a neighbor's address go through at once.
 //!
 //! One pair of machines may have a slower route than all others. Frames that take equally long are passed on in the order in
 //! which they came. Nothing is lost on purpose.
@@ -28,37 +28,36 @@ use nix::sys::time::TimeSpec;
 
 use super::{BenchError, run_command};
 
-/// Room at each port for a few thousand frames that the thread has not come to yet.
+/// The receive buffer of each port: room for a few thousand frames that the thread has not read yet.
 const BUFFER_BYTES: usize = 8 << 20;
-/// A frame of the usual MTU, with its header and a tag. Longer ones cannot come: no machine here leaves its work to
-/// the hardware.
+/// A frame of the usual MTU, with its header and a tag. Longer ones cannot come: no machine here uses offloading.
 const FRAME_BYTES: usize = 2048;
 /// How soon the thread notices that it is to end.
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// `PACKET_OUTGOING` of packet(7): the thread's own frame.
 const OUTGOING: u8 = 4;
 
-/// The program that tells a device to finish its frames itself, and the Debian package that holds it.
+/// The program that turns off a device's offloading, and the Debian package that holds it.
 pub const TOOL: &str = "ethtool";
 
-/// Where a frame says what it carries.
+/// The offset of a frame's EtherType.
 const ETHERTYPE: std::ops::Range<usize> = 12..14;
 const ARP: [u8; 2] = [0x08, 0x06];
 const IPV6: [u8; 2] = [0x86, 0xDD];
-/// Where IPv6 says what follows, and where that says what it is (RFC 8200, section 3).
+/// The offsets of IPv6's Next Header and of the ICMPv6 type (RFC 8200, section 3).
 const NEXT_HEADER: usize = 14 + 6;
 const ICMPV6_TYPE: usize = 14 + 40;
 const ICMPV6: u8 = 58;
 /// Neighbor solicitation and advertisement (RFC 4861, sections 4.3 and 4.4).
 const NEIGHBORS: [u8; 2] = [135, 136];
 
-/// Where IPv4 says from whom to whom (RFC 791, section 3.1).
+/// IPv4's EtherType, and the offsets of its source and destination (RFC 791, section 3.1).
 const IPV4: [u8; 2] = [0x08, 0x00];
 const IPV4_ENDS: [std::ops::Range<usize>; 2] = [14 + 12..14 + 16, 14 + 16..14 + 20];
 
 type Mac = [u8; 6];
 
-/// What two machines send each other by IPv4 takes longer by so much.
+/// An extra delay for IPv4 packets between two machines.
 #[derive(Debug, Clone, Copy)]
 pub struct SlowRoute {
     pub between: [Ipv4Addr; 2],
@@ -74,7 +73,7 @@ impl SlowRoute {
     }
 }
 
-/// In place of a lab's switch until it is dropped; then the public network is cut.
+/// Replaces a lab's switch until it is dropped; then the public network is cut.
 pub struct SlowSwitch {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -84,8 +83,7 @@ impl SlowSwitch {
     /// Slows down the public network between the machines that are there by now.
     pub fn replace(lab: &Lab, one_way: Duration, slower: Option<SlowRoute>) -> Result<Self, BenchError> {
         for (machine, device) in lab.public_machines() {
-            // What a virtual device leaves to the hardware, a packet socket would see unfinished: checksums
-            // that are still missing, and segments that are still one.
+            // With offloading a packet socket would see unfinished frames: missing checksums, and segments that are not split yet.
             run_command(machine.command(TOOL).args(["-K", device, "tx", "off"]))?;
         }
         let switch = lab.switch();
@@ -172,14 +170,14 @@ impl Forwarder {
         }
     }
 
-    /// Until a frame comes or is due.
+    /// Waits until a frame arrives or is due.
     fn wait(&self) {
         let now = Instant::now();
         let next =
             self.waiting.front().map_or(STOP_POLL_INTERVAL, |frame| frame.due.saturating_duration_since(now));
         let mut fds: Vec<PollFd<'_>> =
             self.ports.iter().map(|port| PollFd::new(port.as_fd(), PollFlags::POLLIN)).collect();
-        // Whatever it says, the ports are looked at, and they are not waited for.
+        // The result does not matter: the ports are read without blocking afterwards.
         let _ = ppoll(&mut fds, Some(TimeSpec::from_duration(next.min(STOP_POLL_INTERVAL))), None);
     }
 
@@ -199,7 +197,7 @@ impl Forwarder {
             let extra = self.slower.filter(|slower| slower.is_for(&bytes[..len])).map(|slower| slower.by);
             let due = Instant::now() + self.one_way + extra.unwrap_or_default();
             let frame = Frame { due, from: port, bytes: bytes[..len].to_vec() };
-            // Who has which address is a request of this lab, and none that a packet on the internet waits for.
+            // Address resolution is not delayed: a packet on the internet does not wait for it either.
             if asks_for_an_address(&frame.bytes) {
                 self.forward(&frame);
             } else {

@@ -17,9 +17,9 @@ use super::program::program;
 use meetpoint_tests::binary::STEP_TIMEOUT;
 
 const PORT: &str = "4369";
-/// Requests of which the median counts.
+/// The number of requests whose median is taken.
 const REQUESTS: usize = 9;
-/// A way has to be quicker for a minute, and is looked for every ten seconds.
+/// Timeout for a detour to be chosen. It has to be quicker for a minute, and is probed every ten seconds.
 const DETOUR_TIMEOUT: Duration = Duration::from_secs(100);
 /// A request that takes longer is lost.
 const LOST_AFTER: Duration = Duration::from_secs(10);

@@ -1,9 +1,9 @@
-//! Asks, waits for answers, and counts.
+//! The load generator: sends requests, waits for answers, and counts.
 //!
-//! One thread drives all clients of a workload, and the peers that echo what is relayed to them. In a closed loop each
-//! client has a fixed number of requests under way and asks the next one when an answer comes: that measures cost. In
-//! an open loop requests are asked on a schedule, whatever the server does, and a latency counts from the moment the
-//! request was due: a server that stalls cannot make the clients wait with asking, and so look better than it is.
+//! One thread drives all clients of a workload, and the peers that echo relayed data. In a closed loop each client has a fixed
+//! number of requests in flight, and sends the next one when an answer comes: that measures cost. In an open loop requests are
+//! sent on a schedule, whatever the server does, and latency counts from the moment a request was due: a server that stalls
+//! cannot delay the requests and so look better than it is.
 
 use std::os::fd::AsFd as _;
 use std::time::{Duration, Instant};
@@ -18,21 +18,21 @@ use super::histogram::Histogram;
 use super::meter::{Lap, Meter, Stopwatch};
 use super::socket::BatchSocket;
 
-/// A request that was not answered by then is lost, and asked anew under another number.
+/// A request without an answer after this time is lost, and is sent again under another number.
 pub const LOST_AFTER: Duration = Duration::from_millis(250);
-/// How often it is looked for lost ones.
+/// How often the engine checks for lost requests.
 const LOSS_SWEEP_INTERVAL: Duration = Duration::from_millis(25);
 /// Requests that one client may have under way in an open loop: a quarter of a second at 16,000 a second.
 const OPEN_WINDOW: u16 = 4096;
 /// The low bits of a request's number name its slot.
 const SLOT_BITS: u32 = 16;
 
-/// When requests are asked.
+/// A closed or an open loop.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum LoadModel {
-    /// Always so many under way for each client.
+    /// Each client always has this many requests in flight.
     Closed { window: u16 },
-    /// So many a second, all clients together.
+    /// This many requests a second, from all clients together.
     Open { per_s: f64 },
 }
 
@@ -45,17 +45,17 @@ pub struct Span {
 
 #[derive(Debug, Clone, Default)]
 pub struct Tally {
-    /// Of each right answer.
+    /// The latency of each correct answer.
     pub latency: Histogram,
     /// Requests that had no answer for [`LOST_AFTER`].
     pub lost: u64,
-    /// Answers that were not what was asked for.
+    /// Answers with wrong content.
     pub wrong: u64,
     /// Right answers to no open request: late or doubled.
     pub stray: u64,
-    /// Requests of an open loop that were not asked because too many were under way.
+    /// Requests of an open loop that were not sent because too many were in flight.
     pub unasked: u64,
-    /// How long it took, and what it cost the server and the clients.
+    /// The elapsed time, and the CPU time of the server and the clients.
     pub lap: Lap,
 }
 
@@ -89,7 +89,7 @@ impl Lane {
         Self { wire, slots, free: (0..window).collect() }
     }
 
-    /// Asks one more, if there is a free slot.
+    /// Sends one more request, if there is a free slot.
     fn ask<E: Exchange>(&mut self, index: usize, exchange: &mut E, at: Instant) -> bool {
         let Some(free) = self.free.pop() else { return false };
         let slot = &mut self.slots[usize::from(free)];
@@ -145,10 +145,10 @@ fn close(slots: &mut [Slot], free: &mut Vec<u16>, number: u64) -> Option<Instant
     Some(asked_at)
 }
 
-/// What peers do to the bytes they send back: nothing, but in tests.
+/// The change that peers make to the bytes they echo: none, except in tests.
 pub type Change = fn(&mut [u8]);
 
-/// Clients, peers, and what they talk about.
+/// The clients and peers of a workload, and their kind of request.
 pub struct Engine<E> {
     exchange: E,
     wires: Vec<BatchSocket>,
@@ -191,7 +191,7 @@ impl<E: Exchange> Engine<E> {
         Ok(tally)
     }
 
-    /// Goes on for so long.
+    /// Runs the loop for the given time.
     fn turn(
         &mut self,
         lanes: &mut [Lane],
@@ -262,7 +262,7 @@ impl Schedule {
         }
     }
 
-    /// Asks what is due, and says when there is more to ask.
+    /// Sends the requests that are due, and returns when the next ones are.
     fn ask<E: Exchange>(
         &mut self,
         now: Instant,

@@ -1,7 +1,7 @@
 //! Requests whose answers can be checked to the last byte.
 //!
-//! Each request carries a number, and bytes that follow from that number. So an answer tells what it answers, and that
-//! nothing in it was changed.
+//! Each request carries a number, and bytes derived from that number. So an answer identifies its request, and shows that nothing
+//! was changed.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -15,12 +15,12 @@ pub const CHANNEL: u16 = 0x4000;
 /// Channel number and length (RFC 8656, section 12.4).
 const CHANNEL_HEADER_LEN: usize = 4;
 
-/// What a datagram turned out to be.
+/// The result of checking a received datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
     /// The whole answer to the request of this number.
     Right(u64),
-    /// Something else than was asked for; with the request's number, if that can still be told.
+    /// A wrong answer, with the request's number if that is still readable.
     Wrong(Option<u64>),
 }
 
@@ -28,7 +28,7 @@ pub enum Answer {
 pub trait Exchange {
     /// Appends the request of this number to the bytes.
     fn ask(&mut self, lane: usize, number: u64, bytes: &mut Vec<u8>);
-    /// Reads and checks what came back.
+    /// Parses and checks an answer.
     fn answer(&self, lane: usize, datagram: &[u8]) -> Answer;
 }
 
@@ -125,7 +125,7 @@ impl Exchange for Plain {
 /// Bytes to a peer through a channel, and back.
 #[derive(Debug, Clone, Copy)]
 pub struct Channel {
-    /// Length of what the peer gets, bytes.
+    /// The length of the payload that the peer gets, in bytes.
     pub len: usize,
 }
 
@@ -148,10 +148,10 @@ impl Exchange for Channel {
     }
 }
 
-/// The same by Send and Data indications.
+/// Bytes to a peer and back, by Send and Data indications.
 #[derive(Debug, Clone)]
 pub struct Indication {
-    /// Length of what the peer gets, bytes.
+    /// The length of the payload that the peer gets, in bytes.
     pub len: usize,
     pub peers: Vec<SocketAddrV4>,
 }
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_belongs_to_its_question() {
+    fn answer_is_matched_to_its_request() {
         let own = "20.0.0.1:5000".parse().expect("an address");
         let binding = Binding { own: vec![own] };
         let answer = |mapped: &str, id: TransactionId| {

@@ -31,8 +31,8 @@ impl Histogram {
         self.total
     }
 
-    /// The latency that this share of all does not exceed, 0 < `share` <= 1. Of all are also those that are `missing`
-    /// here because they had no end: nothing is returned if they are among the share, or if nothing was counted.
+    /// The latency that this share of all requests does not exceed, 0 < `share` <= 1. The total includes `missing` requests that
+    /// never ended. `None` if they fall within the share, or if nothing was counted.
     pub fn quantile(&self, share: f64, missing: u64) -> Option<Duration> {
         let rank = (((self.total + missing) as f64 * share).ceil() as u64).max(1);
         let mut seen = 0;
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn quantiles() {
+    fn quantiles_are_within_the_bucket_error() {
         let mut histogram = Histogram::default();
         assert_eq!(histogram.quantile(0.5, 0), None);
         for nanos in 1..=60 {

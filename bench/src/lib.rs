@@ -1,4 +1,4 @@
-//! The benchmark: what Meetpoint costs, measured from outside.
+//! The benchmarks of Meetpoint, which measure it from outside.
 //!
 //! `meetpoint-bench run` measures any STUN and TURN server. `meetpoint-bench compare` starts several servers, each in a
 //! fresh network namespace, measures them in turn, round by round, and prints the medians as Markdown.
@@ -6,9 +6,9 @@
 //! * [`workload`]: the kinds of work, one module each. [`engine`] drives most of them.
 //! * [`exchange`]: requests whose answers are checked to the last byte. Wrong and lost ones are counted and shown.
 //! * [`socket`]: UDP in batches, so that the clients cost less than the server they measure.
-//! * [`turn`]: a client's requests. [`meter`]: what the kernel says that the server used.
-//! * [`priority`]: which threads run first. [`servers`]: the servers and their namespaces. [`compare`]: the rounds.
-//!   [`table`]: what is printed. [`program`]: which program is measured.
+//! * [`turn`]: a client's requests. [`meter`]: the server's CPU time and memory.
+//! * [`priority`]: which threads run first. [`servers`]: the servers and their namespaces. [`compare`]: the rounds. [`table`]:
+//!   the output. [`program`]: which program is measured.
 //!
 //! The other commands: `joins` ([`joins`]) measures the control channel, `blocks` ([`blocks`]) the directory beside Redis, `faults` ([`faults`]) breaks servers that have one
 //! registry, `etcd` ([`etcd`]) measures what such servers are compared with, `matrix` ([`matrix`]) lets nodes behind all
@@ -57,7 +57,7 @@ use meetpoint_lab::{LabError, ProcessError};
 use nix::errno::Errno;
 use thiserror::Error;
 
-/// Why nothing was measured.
+/// Why a benchmark failed.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum BenchError {
@@ -67,7 +67,7 @@ pub enum BenchError {
     /// The server, or the machine, is not as it must be.
     #[error("{0}")]
     Unexpected(String),
-    /// No namespace.
+    /// A namespace could not be set up.
     #[error(transparent)]
     Lab(#[from] LabError),
     /// A server did not start.
@@ -75,7 +75,7 @@ pub enum BenchError {
     Process(#[from] ProcessError),
 }
 
-/// Runs a command; gives what it prints.
+/// Runs a command, and returns its output.
 fn run_command(command: &mut Command) -> Result<String, BenchError> {
     let output = command.output().map_err(BenchError::io(format!("{command:?}")))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();

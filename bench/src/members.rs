@@ -113,7 +113,7 @@ fn start(program: &Path, folder: &Path, number: usize, host: &Host) -> Result<Pr
     Ok(Process::spawn(&name, &mut command)?)
 }
 
-/// Waits until all see so many members that answer, and no other ones.
+/// Waits until each member sees exactly `members` living members.
 fn agree(sockets: &[PathBuf], members: usize, since: Instant) -> Result<Duration, BenchError> {
     let mut left: Vec<&PathBuf> = sockets.iter().collect();
     while !left.is_empty() {

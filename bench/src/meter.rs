@@ -1,4 +1,4 @@
-//! What a process costs, as the kernel counts it, and on what machine.
+//! The CPU time and memory of a process, as the kernel counts them, and a description of the machine.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -48,13 +48,13 @@ impl Meter {
     }
 }
 
-/// What passed between two moments.
+/// The elapsed time and CPU time of an interval.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Lap {
     pub elapsed: Duration,
-    /// What the server's process used meanwhile, if it is known.
+    /// The CPU time of the server's process, if it is known.
     pub server_cpu: Option<Duration>,
-    /// What the calling thread used.
+    /// The CPU time of the calling thread.
     pub own_cpu: Duration,
 }
 

@@ -5,11 +5,10 @@ use std::sync::Once;
 
 use super::BenchError;
 
-/// The profile of what is handed out: see `Cargo.toml`.
+/// The Cargo profile of released programs: see `Cargo.toml`.
 const PROFILE: &str = "release";
 
-/// The given program, or the `meetpoint` beside this one. Says on standard error if its figures are not those of what
-/// is handed out.
+/// The given program, or the `meetpoint` beside this one. Warns on standard error if it is not a release build.
 pub fn program(given: Option<&Path>) -> Result<PathBuf, BenchError> {
     let program = match given {
         Some(program) => program.to_owned(),

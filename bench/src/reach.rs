@@ -1,7 +1,7 @@
 //! One machine reaches another by `meetpoint forward` and `meetpoint send`, beside `ssh -L` and `rsync` over ssh. Over loopback.
 //! `trips`: what a round trip takes.
 //!
-//! Counted is the processor time of all processes on both sides, from their start to their end.
+//! The figures count the CPU time of all processes on both sides, from their start to their end.
 
 mod trips;
 
@@ -26,7 +26,7 @@ const SMALL_LEN: usize = 10_000;
 /// Where the tunnels listen.
 const SSH_TUNNEL: &str = "9022";
 
-/// What to send.
+/// The arguments of `meetpoint-bench reach`.
 #[derive(Debug, Args)]
 pub struct ReachArgs {
     /// Megabytes of a tunnel's transfer, and of the large file.
@@ -50,7 +50,7 @@ fn broken(error: impl std::fmt::Display) -> BenchError {
     BenchError::Unexpected(error.to_string())
 }
 
-/// Of all children that have ended, and of theirs.
+/// The CPU time of all children that have ended, and of their children.
 fn cpu_of_children() -> Result<Duration, BenchError> {
     let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(BenchError::os("getrusage"))?;
     let time =
@@ -73,7 +73,7 @@ fn cost(
     Ok(Cost { took, cpu: cpu_of_children()? - before })
 }
 
-/// Takes what comes, and says how much that was.
+/// Starts a server that discards its input and replies with the number of bytes.
 fn sink() -> Result<u16, BenchError> {
     let listener = TcpListener::bind("127.0.0.1:0").map_err(BenchError::io("a port"))?;
     let port = listener.local_addr().map_err(BenchError::io("a port"))?.port();
@@ -137,7 +137,7 @@ impl Setup<'_> {
 
     fn sshd(&self) -> Process {
         for key in ["host", "user", "host.pub", "user.pub"] {
-            // Of the run before.
+            // The file is left from the run before.
             let _ = std::fs::remove_file(self.folder.join(key));
         }
         ssh::start(Command::new(ssh::PROGRAM), self.folder)
@@ -196,7 +196,7 @@ impl Setup<'_> {
     }
 }
 
-/// Prints what both ways cost, as Markdown.
+/// Prints the cost of both programs, as Markdown.
 pub fn run(args: &ReachArgs) -> Result<(), BenchError> {
     let program = program(args.meetpoint.as_deref())?;
     let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;

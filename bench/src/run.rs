@@ -1,4 +1,4 @@
-//! What the command line does.
+//! The commands `run` and `compare`.
 
 use nix::sys::prctl::set_timerslack;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};

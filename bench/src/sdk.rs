@@ -1,4 +1,4 @@
-//! What a program takes on that embeds the SDK: crates, the time of a clean build, bytes.
+//! The cost of embedding the SDK in a program: crates, the time of a clean build, and size.
 //!
 //! The program is the smallest that is of use: it joins, connects and says something. It is built for release in a
 //! folder of its own with nothing built before, of the versions that this workspace locks, and stripped by the
@@ -21,7 +21,7 @@ use super::{BenchError, run_command};
 /// The features that a program may want.
 pub const FEATURES: [&str; 5] = ["dns", "mdns", "portmap", "rendezvous", "webrtc"];
 
-/// Crates at most by default, which is meeting peers and no more; and with every feature.
+/// The most crates that the SDK may depend on: by default, which only connects peers, and with every feature.
 pub const MAX_CRATES: [usize; 2] = [120, 190];
 
 /// A node that says hello.
@@ -41,7 +41,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 "#;
 
-/// What the SDK costs.
+/// The arguments of `meetpoint-bench sdk`.
 #[derive(Debug, Args)]
 pub struct SdkArgs {
     /// The SDK's folder.
@@ -55,16 +55,16 @@ pub struct SdkArgs {
     pub no_build: bool,
 }
 
-/// The SDK that was here when this was built.
+/// The SDK's folder at the time when this program was built.
 pub fn source() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../sdk")
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Built {
-    /// By the clock on the wall.
+    /// The wall time of the build.
     pub elapsed: Duration,
-    /// By the processors'.
+    /// The CPU time of the build.
     pub processors: Duration,
     /// The stripped program's size, in bytes.
     pub size: u64,
@@ -136,7 +136,7 @@ pub fn build(sdk: &Path, features: &[&str]) -> Result<Built, BenchError> {
     Ok(Built { elapsed, processors, size })
 }
 
-/// What children that have ended have used of the processors.
+/// The CPU time of the children that have ended.
 fn children() -> Result<Duration, BenchError> {
     let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(BenchError::os("the processors' clock"))?;
     let micros = usage.user_time().num_microseconds() + usage.system_time().num_microseconds();

@@ -21,7 +21,7 @@ use super::{BenchError, run_command};
 const SERVER_IP: Ipv4Addr = Ipv4Addr::new(21, 0, 0, 1);
 const CLIENT_IP: Ipv4Addr = Ipv4Addr::new(21, 0, 0, 2);
 const PEER_IP: Ipv4Addr = Ipv4Addr::new(21, 0, 0, 3);
-/// Behind the clients' end of the cable, each of them theirs.
+/// Further source addresses, all of which belong to the clients' namespace.
 const SOURCES: Sources = Sources { first: Ipv4Addr::new(22, 0, 0, 1), count: 8192 };
 const SOURCES_BLOCK: &str = "22.0.0.0/16";
 /// Routed to the server's namespace, which has no such address and forwards nothing.
@@ -31,10 +31,10 @@ const HTTP_PORT: u16 = 8080;
 const VETH_NAME: &str = "bench";
 /// The secret of coturn's credentials.
 const SECRET: &str = "a secret of the benchmark alone";
-/// Servers start in less than a second; a busy machine may take longer.
+/// Timeout for a server to start. That takes less than a second, or longer on a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What coturn's documentation advises for production, with time-limited credentials, and nothing logged.
+/// The flags that coturn's documentation advises for production, with time-limited credentials and no logging.
 pub const COTURN_FLAGS: [&str; 16] = [
     "-n",
     "--no-cli",
@@ -66,7 +66,7 @@ pub const UNBOUNDED_FLAGS: [&str; 5] = [
 
 #[derive(Debug, Clone)]
 pub struct Contestant {
-    /// What the table calls it.
+    /// The name in the table.
     pub name: String,
     pub kind: Kind,
 }
@@ -136,7 +136,7 @@ impl Contestant {
 /// A running server and a place to measure it from. Dropping it ends the server and removes the namespaces.
 #[derive(Debug)]
 pub struct MeasuredServer {
-    // Dropped first: the others are what it runs in.
+    // Dropped first, because the process runs in the other fields' namespaces.
     _process: Process,
     client: Host,
     pub target: Target,

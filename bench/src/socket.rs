@@ -107,7 +107,7 @@ impl BatchSocket {
         self.outbox.push(write);
     }
 
-    /// Sends what is queued. What the kernel has no room for stays queued.
+    /// Sends the queued datagrams. Those that the kernel has no room for stay queued.
     pub fn flush(&mut self) -> Result<(), BenchError> {
         while self.sent < self.outbox.ends.len() {
             let slices = self.outbox.slices(self.sent);
@@ -163,8 +163,8 @@ impl BatchSocket {
     }
 }
 
-/// The least that any relay must do to a packet: sends back what arrives on `local`, one batch a system call, until the
-/// process is ended. What the kernel has no room for is lost.
+/// The least that any relay must do to a packet: sends back what arrives on `local`, one batch a system call, until the process
+/// is ended. Datagrams that the kernel has no room for are lost.
 pub fn serve_echo(local: SocketAddrV4) -> Result<(), BenchError> {
     let socket = UdpSocket::bind(local).map_err(BenchError::io(format!("binding {local}")))?;
     let fd = socket.as_raw_fd();

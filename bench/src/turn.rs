@@ -1,6 +1,6 @@
 //! The requests of a TURN client, one at a time: what a workload needs before and after it measures.
 //!
-//! It speaks the mechanism that every server knows: long-term credentials by MD5 and HMAC-SHA1.
+//! The client uses the mechanism that every server knows: long-term credentials by MD5 and HMAC-SHA1.
 
 use std::net::{SocketAddrV4, UdpSocket};
 use std::os::fd::AsFd as _;
@@ -21,9 +21,9 @@ use super::socket::MAX_DATAGRAM_LEN;
 const UDP: [u8; 4] = [17, 0, 0, 0];
 /// A request is sent again after this (RFC 8489, section 6.2.1 recommends it as the first).
 const RESEND_AFTER: Duration = Duration::from_millis(500);
-/// And given up after so many times.
+/// A request is given up after this many attempts.
 const ATTEMPTS: u32 = 7;
-/// Clients of each user that is made up: servers limit what one may have.
+/// Clients for each generated user, because servers limit the allocations of one user.
 const CLIENTS_PER_USER: usize = 4;
 /// Credentials hold for this long: longer than any run.
 const CREDENTIAL_LIFE: Duration = Duration::from_secs(24 * 3600);
@@ -32,7 +32,7 @@ const UNAUTHORIZED: u16 = 401;
 /// Stale nonce (RFC 8489, section 14.8).
 const STALE_NONCE: u16 = 438;
 
-/// How clients are let in.
+/// The credentials with which clients authenticate.
 #[derive(Debug, Clone)]
 pub enum Credentials {
     /// One user for all.
@@ -55,7 +55,7 @@ impl Credentials {
     }
 }
 
-/// What a server demands: the answer to a request without credentials.
+/// The realm and nonce from the response to a request without credentials.
 #[derive(Debug, Clone)]
 pub struct Challenge {
     pub realm: String,
@@ -79,7 +79,7 @@ pub fn error_code(message: &Message<'_>) -> Option<u16> {
     Some(u16::from(*value.get(2)?) * 100 + u16::from(*value.get(3)?))
 }
 
-/// Who somebody is, ready to sign requests.
+/// A user with its key, ready to sign requests.
 #[derive(Debug, Clone)]
 pub struct Identity {
     username: String,
@@ -119,14 +119,14 @@ impl Identity {
     }
 }
 
-/// An Allocate request that still lacks its end.
+/// An Allocate request that is not signed yet.
 pub fn allocate(id: TransactionId) -> Writer {
     let mut writer = Writer::new(Class::Request, ALLOCATE, id);
     writer.attribute(attr::REQUESTED_TRANSPORT, &UDP);
     writer
 }
 
-/// A Refresh request that ends the allocation and still lacks its own end.
+/// A Refresh request that ends the allocation, not signed yet.
 pub fn release(id: TransactionId) -> Writer {
     let mut writer = Writer::new(Class::Request, REFRESH, id);
     writer.attribute(attr::LIFETIME, &[0; 4]);
@@ -138,7 +138,7 @@ pub struct Client {
     socket: UdpSocket,
     identity: Identity,
     next_number: u64,
-    /// Where peers reach it.
+    /// The relayed address.
     pub relayed: SocketAddrV4,
 }
 
@@ -184,7 +184,7 @@ impl Client {
         Ok(())
     }
 
-    /// The same socket once more, for the data.
+    /// A clone of the socket, for the data.
     pub fn socket(&self) -> Result<UdpSocket, BenchError> {
         self.socket.try_clone().map_err(BenchError::io("a socket"))
     }

@@ -11,9 +11,9 @@ use libp2p::kad::{Behaviour, Event, Mode, QueryResult};
 use libp2p::swarm::SwarmEvent;
 use libp2p::{Swarm, SwarmBuilder, noise, tcp, yamux};
 
-/// As many as have a record by default.
+/// The number of nodes, equal to the default replication factor.
 const NODES: usize = 20;
-/// Records on their way at a time.
+/// Records in flight at a time.
 const MAX_IN_FLIGHT: usize = 64;
 
 type Node = Swarm<Behaviour<MemoryStore>>;

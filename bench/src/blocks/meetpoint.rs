@@ -1,5 +1,4 @@
-//! Meetpoint's server, which nodes talk to as they do everywhere: by HTTP, with signed reports, and look-ups with a signature that stands
-//! for many.
+//! Meetpoint's directory, used as nodes use it: by HTTP, with signed reports, and one signature for many look-ups.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -20,13 +19,13 @@ use super::{BlocksArgs, Directory, HOLDERS, Stream, unix_ms};
 use crate::BenchError;
 use crate::program::program;
 
-/// What a private key in PKCS#8 begins with (RFC 8410, section 7).
+/// The prefix of a private key in PKCS#8 (RFC 8410, section 7).
 const PKCS8: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
 
 pub(super) struct Meetpoint {
     addr: SocketAddr,
     keys: Vec<SigningKey>,
-    /// For all look-ups. The SDK makes a new one every minute.
+    /// The signature for all look-ups. The SDK makes a new one every minute.
     lookups: OnceLock<String>,
     /// Only present holders are named.
     _nodes: Vec<Node>,

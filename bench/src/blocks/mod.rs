@@ -28,11 +28,11 @@ use super::workload::{Figure, figure};
 const HOLDERS: usize = 3;
 /// Locations of a batch.
 const BATCH: usize = 500;
-/// Connections, each with one batch on its way.
+/// Reporting connections, each with one batch in flight.
 const REPORTERS: usize = 32;
 /// Connections for look-ups. Far more than are under way at a time, unless the server is overloaded.
 const READERS: usize = 64;
-/// How long the processor time of a server is observed at a time, to see whether it still works, and for how long in all.
+/// The period over which a server's CPU time is sampled to see whether it is still busy, and the timeout for it to become idle.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(1);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -64,17 +64,17 @@ type Stream = BufReader<TcpStream>;
 /// A server that knows which nodes have a block. Requests are written as they are sent, so that both get the same client.
 trait Directory: Sync {
     fn addr(&self) -> SocketAddr;
-    /// A holder has these blocks.
+    /// The request which reports that a holder has these blocks.
     fn report(&self, holder: usize, blocks: Range<usize>) -> Vec<u8>;
-    /// Fails if not all of them were taken.
+    /// Reads the response to a report. Fails unless all locations were accepted.
     fn taken(&self, stream: &mut Stream, count: usize) -> io::Result<()>;
-    /// Asks who has a block.
+    /// The request that looks up a block's holders.
     fn lookup(&self, block: usize) -> Vec<u8>;
     /// Fails if the answer does not have all holders.
     fn found(&self, stream: &mut Stream) -> io::Result<()>;
 }
 
-/// Measures both and prints what was found.
+/// Runs the benchmark and prints the results.
 pub fn run(args: &BlocksArgs) -> Result<(), BenchError> {
     if !(args.rate.is_finite() && args.rate > 0.0 && args.blocks > 0) {
         return Err(BenchError::Unexpected("--rate and --blocks are more than 0".to_owned()));
@@ -179,7 +179,7 @@ fn clients<T: Send>(count: usize, client: impl Fn(usize) -> io::Result<T> + Sync
     })
 }
 
-/// Says that a holder has all blocks.
+/// Reports that a holder has all blocks.
 fn report(directory: &impl Directory, holder: usize, blocks: usize) -> io::Result<()> {
     clients(REPORTERS, |reporter| {
         let mut stream = connect(directory.addr())?;

@@ -1,4 +1,4 @@
-//! As much of an etcd client as is needed: it stores values, by gRPC over HTTP/2 without TLS, one call at a time.
+//! A minimal etcd client: it stores values, by gRPC over HTTP/2 without TLS, one call at a time.
 //!
 //! Headers of answers are not read: an answer without a message is a refusal.
 
@@ -27,7 +27,7 @@ const END_HEADERS: u8 = 4;
 /// One connection to a member.
 pub(super) struct Client {
     stream: BufReader<TcpStream>,
-    /// Of the next call.
+    /// The stream id of the next call.
     id: u32,
 }
 

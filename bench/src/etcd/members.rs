@@ -33,7 +33,7 @@ struct Member {
 }
 
 impl Members {
-    /// Starts them, and waits until one of them leads.
+    /// Starts the members, and waits until one of them leads.
     pub(super) fn start(program: &Path, folder: &Path) -> Result<Self, BenchError> {
         let member = |number: u8| {
             let addrs = [free_addr(number)?, free_addr(number)?];
@@ -48,7 +48,7 @@ impl Members {
         Ok(all)
     }
 
-    /// Where clients may ask.
+    /// The members' client addresses.
     pub(super) fn addrs(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|member| member.addrs[0]).collect()
     }
@@ -96,7 +96,7 @@ impl Members {
         }
     }
 
-    /// The time of all processors that all members have used.
+    /// The CPU time that all members have used.
     pub(super) fn cpu(&self) -> Result<Duration, BenchError> {
         self.members
             .iter()

@@ -1,5 +1,5 @@
-//! What three members of etcd do with changes like those of joins: as many a second, of the same size, each from a client with
-//! a connection of its own. Then the leading member is killed again and again.
+//! Measures three members of etcd under writes like those of joins: at the same rate, of the same size, each from a client with
+//! its own connection. Then the leader is killed repeatedly.
 //!
 //! `meetpoint-bench joins --followers 2` and `meetpoint-bench faults --only kill` print the same figures of Meetpoint.
 
@@ -22,7 +22,7 @@ use super::meter::machine;
 use super::table::list;
 use super::workload::{Figure, figure};
 
-/// What a join adds to an entry of the servers' log.
+/// The bytes that a join adds to an entry of the servers' log.
 const VALUE_BYTES: usize = 250;
 /// Timeout for all writes together after the last was due, and for a first one after a kill.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,7 +49,7 @@ pub struct EtcdArgs {
     pub data: Option<PathBuf>,
 }
 
-/// Measures etcd and prints what was found.
+/// Runs the benchmark and prints the results.
 pub fn run(args: &EtcdArgs) -> Result<(), BenchError> {
     if !(args.rate.is_finite() && args.rate > 0.0 && args.nodes > 0) {
         return Err(BenchError::Unexpected("--rate and --nodes are more than 0".to_owned()));

@@ -19,8 +19,9 @@ use super::history::{Action, Operation, Value};
 
 /// Registers: a cluster has at most 32 seeds that wait for approval.
 pub(super) const REGISTERS: usize = 8;
-/// How long a client waits for an answer, at first and at most. What takes longer counts as perhaps done. The time doubles with each answer
-/// that is missed: a server does also what nobody waits for any more, so impatient clients would keep a slow one busy for ever.
+/// How long a client waits for an answer, at first and at most. An operation that takes longer counts as possibly done. The
+/// timeout doubles with each missed answer: a server also carries out abandoned requests, so clients with a short timeout would
+/// keep a slow server busy for ever.
 const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_ANSWER_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time between two operations of a client, and between two looks.
@@ -29,7 +30,7 @@ const DELETIONS_PERMILLE: u64 = 150;
 /// The first address that stands for a value. Nobody is asked there, and the servers' network ends before it.
 const FIRST_VALUE_ADDR: Ipv4Addr = Ipv4Addr::new(21, 0, 0, 0);
 
-/// What a client does. One that also writes would not read while a write hangs.
+/// Whether a client reads or writes. A client that did both would not read while a write hangs.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Role {
     Reader,
@@ -40,11 +41,11 @@ pub(super) enum Role {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Acknowledged {
     pub(super) at: Instant,
-    /// Nothing if it was a deletion.
+    /// `None` for a deletion.
     pub(super) value: Option<Value>,
 }
 
-/// All clients, and what they have learnt.
+/// All clients, and their observations.
 #[derive(Debug)]
 pub(super) struct Clients {
     servers: Vec<SocketAddr>,
@@ -78,8 +79,8 @@ impl Clients {
         }
     }
 
-    /// One client, which stays with one server: so each is asked at each moment, also one that only believes that it leads.
-    /// Runs until the end.
+    /// Runs one client until the end. It stays with one server, so that every server is queried all the time, even one that
+    /// wrongly believes that it leads.
     pub(super) fn run(&self, server: SocketAddr, role: Role, mut rng: SeededRng) {
         let mut timeout = FIRST_ANSWER_TIMEOUT;
         while !self.has_ended.load(Ordering::Relaxed) {
@@ -108,7 +109,7 @@ impl Clients {
         self.gate.write()
     }
 
-    /// All that clients know so far.
+    /// The clients' observations so far.
     pub(super) fn learnt(&self) -> Observations {
         self.learnt.lock().clone()
     }
@@ -139,7 +140,7 @@ impl Clients {
         })
     }
 
-    /// Keeps what an operation has shown. False if that is nothing.
+    /// Runs an operation and records its result. False if there is none.
     fn note(&self, register: usize, operate: impl FnOnce() -> Option<Action>) -> bool {
         let asked = self.began.elapsed();
         let action = operate();
@@ -198,7 +199,7 @@ impl Clients {
     }
 }
 
-/// A register at a server, and how long to wait for it.
+/// A register at a server, and the timeout for requests to it.
 struct RegisterTarget {
     server: SocketAddr,
     register: usize,
@@ -209,12 +210,12 @@ enum Answer {
     Done(Json),
     /// There is no such seed.
     Absent,
-    /// It was not done, and never will be.
+    /// The operation was not carried out, and never will be.
     Refused,
     Unclear,
 }
 
-/// What a server says of all servers.
+/// The list of all servers, as one server reports it.
 pub(super) fn servers(server: SocketAddr, token: &str) -> Option<Vec<Json>> {
     let stream = connect(server, FIRST_ANSWER_TIMEOUT).ok()?;
     let (status, mut body) = ask(stream, token, "GET", "/v1/servers", "").ok()?;
@@ -243,7 +244,7 @@ fn value(address: &Json) -> Option<Value> {
     address.as_str()?.parse::<Ipv4Addr>().ok()?.to_bits().checked_sub(FIRST_VALUE_ADDR.to_bits())
 }
 
-/// The values that entries of the audit log tell of.
+/// The values that entries of the audit log name.
 pub(super) fn values(entries: &[String]) -> impl Iterator<Item = Value> {
     let host = |entry: &String| Some(entry.split_once(r#""host":""#)?.1.split_once('"')?.0.to_owned());
     entries.iter().filter_map(host).filter_map(|host| value(&Json::String(host)))

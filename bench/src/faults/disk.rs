@@ -1,7 +1,7 @@
-//! A server's own disk: ext4 in a file, mounted by a loop device. It can be full, and lose power.
+//! A server's own disk: ext4 in a file, mounted by a loop device. Faults can fill it or cut its power.
 //!
-//! It is mounted in the mount namespace of the server's process, so it goes with the process, whatever ends this program.
-//! From outside its files are reached through `/proc`.
+//! The disk is mounted in the mount namespace of the server's process, so it disappears with the process, whatever ends this
+//! program. From outside its files are reached through `/proc`.
 
 use std::fs::{self, File};
 use std::io;
@@ -19,9 +19,9 @@ use crate::{BenchError, run_command};
 
 /// A server takes no change with less than 64 MiB free.
 const SIZE_BYTES: u64 = 256 << 20;
-/// A copy of what was on the disk, beside it.
+/// The name of the saved copy of the disk, beside it.
 const SAVED_COPY: &str = "saved";
-/// Takes all space.
+/// The name of the file that takes all free space.
 const FILLER_FILE: &str = "filler";
 const SMALLEST_BYTES: i64 = 4096;
 /// Timeout for the kernel to detach a loop device, which it does in the background.
@@ -31,27 +31,27 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Arguments: the image, where to mount it, a file for the log, and the command that then takes the shell's place.
 const RUN_MOUNTED: &str =
     r#"mount -o loop "$1" "$2" && rm -f "$2/filler" && log=$3 && shift 3 && exec "$@" 2>>"$log""#;
-/// The same without the disk.
+/// Like [`RUN_MOUNTED`], without mounting a disk.
 const RUN: &str = r#"log=$3 && shift 3 && exec "$@" 2>>"$log""#;
 /// `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`: from this moment on nothing reaches the device, not even what
 /// the kernel still had to write. Perl belongs to every Debian system.
 const POWER_OFF: &str = r#"open(my $disk, "<", $ARGV[0]) or die "$!\n"; my $flags = pack("L", 2);
 ioctl($disk, 0x8004587d, $flags) or die "$!\n";"#;
 
-/// See the module.
+/// A server's data disk: an ext4 image, or a plain directory if no fault needs the image.
 #[derive(Debug)]
 pub(super) struct Disk {
     image: PathBuf,
-    /// Where it is mounted, for its server alone.
+    /// The mount point, which only the server sees.
     dir: PathBuf,
     log: PathBuf,
     is_own: bool,
 }
 
 impl Disk {
-    /// An empty one in a folder. If it is not the server's own, it is a plain directory there.
+    /// An empty disk in a folder. Unless `is_own`, it is a plain directory there.
     pub(super) fn new(folder: &Path, is_own: bool) -> Result<Self, BenchError> {
-        // As the kernel names the image.
+        // The canonical path, by which the kernel names the image.
         let folder = fs::create_dir_all(folder).and_then(|()| folder.canonicalize());
         let folder = folder.map_err(BenchError::io("a directory for a disk"))?;
         let [image, dir, log] = ["image", "disk", "log"].map(|name| folder.join(name));
@@ -64,29 +64,29 @@ impl Disk {
         Ok(Self { image, dir, log, is_own })
     }
 
-    /// Why a server can't have its own disk on this machine, if so.
+    /// Checks that a server can have its own disk on this machine.
     pub(super) fn trial(folder: &Path, host: &Host) -> Result<(), BenchError> {
         let disk = Self::new(folder, true)?;
         run_command(&mut disk.command(host, Path::new("true"))).map(drop)?;
         disk.await_detached()
     }
 
-    /// All that is on it. The server must be down.
+    /// The path of the disk's whole content. The server must be down.
     fn content(&self) -> &Path {
         if self.is_own { &self.image } else { &self.dir }
     }
 
-    /// Takes a copy of what another one has.
+    /// Replaces the content by a copy of another disk's.
     pub(super) fn copy_from(&self, other: &Self) -> Result<(), BenchError> {
         replace(other.content(), self.content())
     }
 
-    /// Remembers what is on it.
+    /// Saves a copy of the content.
     pub(super) fn save(&self) -> Result<(), BenchError> {
         replace(self.content(), &self.log.with_file_name(SAVED_COPY))
     }
 
-    /// Has again what was there when it was saved.
+    /// Restores the saved content.
     pub(super) fn set_back(&self) -> Result<(), BenchError> {
         replace(&self.log.with_file_name(SAVED_COPY), self.content())
     }
@@ -96,7 +96,7 @@ impl Disk {
         self.dir.join("data")
     }
 
-    /// What its server has logged.
+    /// The log of the disk's server.
     pub(super) fn log(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_else(|error| error.to_string())
     }

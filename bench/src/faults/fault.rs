@@ -1,4 +1,4 @@
-//! Which fault comes next.
+//! The kinds of faults, and their random order.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use meetpoint_tests::sim::rng::SeededRng;
 /// Gives one process another clock. It is in Debian's package `libfaketime`.
 pub(super) const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 
-/// What happens to a server.
+/// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Kind {
     /// SIGKILL, and a new start.
@@ -17,14 +17,14 @@ pub enum Kind {
     Restart,
     /// SIGSTOP and SIGCONT.
     Pause,
-    /// No other server reaches it. Clients do.
+    /// Other servers can't reach the server. Clients can.
     Partition,
-    /// What it sends to other servers arrives, and nothing of theirs reaches it.
+    /// The server's packets reach the other servers, but theirs do not reach it.
     OneWay,
     FullDisk,
-    /// What was not synced is lost.
+    /// Data that was not synced is lost.
     PowerCut,
-    /// The disk is put back to what it was some time before.
+    /// The disk is rolled back to an earlier state.
     SetBack,
     /// The disk gets a copy of another server's, which goes on.
     Clone,
@@ -36,7 +36,7 @@ pub enum Kind {
     Restore,
 }
 
-/// To which server.
+/// The server or servers that a fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Victim {
     Leader,
@@ -44,7 +44,7 @@ pub(super) enum Victim {
     All,
 }
 
-/// See the module.
+/// One fault: its kind and its victim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fault {
     pub(super) kind: Kind,
@@ -52,7 +52,7 @@ pub(super) struct Fault {
 }
 
 impl Kind {
-    /// What has to be on this machine for it.
+    /// The file that this kind of fault needs on this machine, if any.
     pub(super) fn needs(self) -> Option<&'static str> {
         match self {
             Self::Owners => Some("/usr/bin/setpriv"),
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_faults_come() {
+    fn every_kind_of_fault_occurs() {
         let mut source = Faults::new(1, Kind::value_variants().to_vec());
         let first: BTreeSet<Kind> = (0..12).map(|_| source.next().kind).collect();
         assert_eq!(first.len(), 12, "{first:?}");

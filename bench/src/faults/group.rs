@@ -1,4 +1,4 @@
-//! Several `meetpoint serve`, each on a machine of its own in the lab, and what can happen to them.
+//! Several `meetpoint serve`, each on its own machine in the lab, and the injection of faults into them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -39,7 +39,7 @@ pub(super) struct Group {
 pub(super) struct Server {
     pub(super) host: Host,
     pub(super) disk: Disk,
-    /// Nothing while it is down.
+    /// `None` while the server is down.
     process: Option<Process>,
 }
 
@@ -61,7 +61,7 @@ impl Server {
         kill(Pid::from_raw(self.pid()?.cast_signed()), signal).map_err(BenchError::os("signalling a server"))
     }
 
-    /// By itself.
+    /// Whether the process has ended by itself.
     pub(super) fn has_ended(&mut self) -> Result<bool, BenchError> {
         match self.process.as_mut().map(|process| process.wait(Duration::ZERO)) {
             Some(Err(ProcessError::StillRunning { .. })) => Ok(false),
@@ -77,7 +77,7 @@ impl Server {
         self.disk.await_detached()
     }
 
-    /// As its operator does.
+    /// Stops the server gracefully, as an operator does.
     pub(super) fn end(&mut self) -> Result<(), BenchError> {
         if let Some(mut process) = self.process.take() {
             process.terminate()?;
@@ -85,7 +85,7 @@ impl Server {
         self.disk.await_detached()
     }
 
-    /// Nothing from these addresses reaches it, and if it is cut off both ways, nothing of it reaches them.
+    /// Drops packets from these addresses to the server and, with `both_ways`, from the server to them.
     fn cut_off(&self, others: &[String], both_ways: bool) -> Result<(), BenchError> {
         let others = others.join(", ");
         let mut rules = format!(
@@ -105,7 +105,7 @@ impl Server {
 }
 
 impl Group {
-    /// Starts them, and waits until all have the same.
+    /// Starts the servers, and waits until all have the same registry.
     pub(super) fn start(
         lab: &mut Lab,
         program: &Path,
@@ -181,7 +181,7 @@ impl Group {
         self.secret.with_file_name(name)
     }
 
-    /// The first server makes it once it leads.
+    /// Waits for the admin token, which the first server creates once it leads.
     fn await_token(&self) -> Result<String, BenchError> {
         let Server { disk, .. } = &self.servers[0];
         let path = disk.seen_from_here(self.servers[0].pid()?, &disk.data().join("admin-token"));
@@ -212,7 +212,7 @@ impl Group {
         await_some(leader).ok_or_else(|| self.failed("no server leads"))
     }
 
-    /// Has a fault happen, and mends it after this time. `choice` says which of the other servers it is.
+    /// Injects a fault, and repairs it after `outage`. `choice` selects among the other servers.
     pub(super) fn inject(&mut self, fault: Fault, choice: u64, outage: Duration) -> Result<(), BenchError> {
         let (leader, count) = (self.leader()?, self.servers.len());
         let victims: Vec<usize> = match fault.victim {
@@ -286,7 +286,7 @@ impl Group {
         await_some(same).ok_or_else(|| self.failed("the servers have different registries"))
     }
 
-    /// Nothing while its file is being replaced.
+    /// The rows of a server's registry; `None` while its file is being replaced.
     fn rows(&self, number: usize) -> Option<Rows> {
         let server = &self.servers[number];
         let data = server.disk.data();
@@ -297,7 +297,7 @@ impl Group {
         run_beside(server.pid().ok()?, read).ok()?
     }
 
-    /// An error with the last words of all servers.
+    /// An error with the last log lines of all servers.
     pub(super) fn failed(&self, what: &str) -> BenchError {
         let mut text = what.to_owned();
         for (number, server) in self.servers.iter().enumerate() {
@@ -310,7 +310,7 @@ impl Group {
     }
 }
 
-/// Asks until there is an answer, or no hope.
+/// Polls until there is an answer, or the recovery timeout has passed.
 fn await_some<T>(ask: impl Fn() -> Option<T>) -> Option<T> {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
     loop {

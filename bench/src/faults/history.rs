@@ -1,4 +1,4 @@
-//! What clients did to registers, and whether it is linearizable. Pure.
+//! Histories of operations on registers, and a check whether they are linearizable. Pure.
 //!
 //! A history is linearizable if each operation can be given one moment between its request and its answer, such that all
 //! answers are those of a single register which does one after the other. The search is that of Wing and Gong, as a sweep
@@ -11,25 +11,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What is written. No value is written twice.
+/// A register's value. No value is written twice.
 pub type Value = u32;
 
-/// Beyond it an answer is called wrong, not old.
+/// An answer that is staler than this counts as wrong.
 const MAX_AGE: Duration = Duration::from_secs(16);
-/// To which an age is found out.
+/// The precision to which staleness is determined.
 const PRECISION: Duration = Duration::from_millis(1);
 
-/// What a client did, and learnt.
+/// An operation with its result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     Put(Value),
-    /// This value was there.
+    /// A deletion that found this value.
     Delete(Value),
-    /// Also a deletion that found nothing.
+    /// A read, or a deletion that found nothing.
     Read(Option<Value>),
-    /// Nobody knows whether it was done.
+    /// A write whose outcome is unknown.
     MaybePut(Value),
-    /// The same.
+    /// A deletion whose outcome is unknown.
     MaybeDelete,
 }
 
@@ -37,20 +37,20 @@ pub enum Action {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Operation {
     pub asked: Duration,
-    /// Without a meaning if it is not known whether the operation was done.
+    /// Meaningless if the operation's outcome is unknown.
     pub answered: Duration,
     pub action: Action,
 }
 
-/// No order explains this answer.
+/// The operation whose answer fits no linearization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NotLinearizable(pub Operation);
 
 /// Operations under way that have taken effect, and what the register holds.
 type State = (BTreeSet<usize>, Option<Value>);
 
-/// All states that are possible, each with the least number of unanswered deletions that lead to it. Which of them does
-/// not matter, and whoever has used fewer can do all that the others can.
+/// All possible states, each with the least number of unanswered deletions that lead to it. Which deletions does not matter, and
+/// a state that has used fewer can do all that the others can.
 type States = BTreeMap<State, usize>;
 
 /// Checks the operations on one register, which is empty at first.
@@ -61,7 +61,7 @@ pub fn check(operations: &[Operation]) -> Result<(), NotLinearizable> {
     explain(operations, Duration::ZERO)
 }
 
-/// The same, where an answer to a read may be as old as this.
+/// Like [`check`], but the answer to a read may be stale by up to `age`.
 fn explain(operations: &[Operation], age: Duration) -> Result<(), NotLinearizable> {
     let operations = settle(operations);
     let mut moments: Vec<(Duration, bool, usize)> = Vec::new();
@@ -72,7 +72,7 @@ fn explain(operations: &[Operation], age: Duration) -> Result<(), NotLinearizabl
             moments.push((operation.answered, true, at));
         }
     }
-    // What is asked in the moment of an answer may have come before it.
+    // A request at the same moment as an answer may have come before it.
     moments.sort_unstable();
     let (mut under_way, mut deletions) = (BTreeSet::new(), 0);
     let mut states = States::from([((BTreeSet::new(), None), 0)]);
@@ -94,7 +94,7 @@ fn explain(operations: &[Operation], age: Duration) -> Result<(), NotLinearizabl
     Ok(())
 }
 
-/// How old answers to reads were at most: zero if the history is linearizable.
+/// The greatest staleness of the answers to reads: zero if the history is linearizable.
 ///
 /// # Errors
 /// [`NotLinearizable`] if no age explains them.
@@ -188,7 +188,7 @@ fn is_better(states: &mut States, state: State, used: usize) -> bool {
     is_better
 }
 
-/// What the register holds afterwards, if the answer fits what it held.
+/// The register's value after an operation, if its answer fits the value before.
 fn take_effect(held: Option<Value>, action: Action) -> Option<Option<Value>> {
     match action {
         Action::Put(value) | Action::MaybePut(value) => Some(Some(value)),
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_answer_has_an_age() {
+    fn staleness_of_a_read_is_measured() {
         let age = |history: &[(u64, u64, Action)]| {
             age(&history.iter().copied().map(operation).collect::<Vec<_>>()).map(|age| age.as_millis())
         };
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn it_agrees_with_a_search_of_all_orders() {
+    fn checker_agrees_with_exhaustive_search() {
         let (mut rng, mut refused) = (SeededRng::new(1), 0);
         for case in 0..5000 {
             let history: Vec<Operation> = (0..6)

@@ -1,5 +1,5 @@
-//! Rounds of faults: several servers that are one are killed, stopped, cut off, or suffer from what their operators do to their disks, while
-//! clients write and read.
+//! Fault injection: servers that share one registry are killed, stopped, cut off, or hit by operators' mistakes with their disks,
+//! while clients write and read.
 //!
 //! After each round all servers must have the same registry, with every acknowledged write in it, and there must be an order
 //! that explains all answers that clients got. Servers and clients run in the lab, on machines of their own.
@@ -30,7 +30,7 @@ use self::history::{NotLinearizable, Operation, Value};
 use super::BenchError;
 use super::program::program;
 
-/// For all servers to be well again after a fault, on a busy machine.
+/// Timeout for all servers to recover from a fault, on a busy machine.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 /// The clients of each server.
 const ROLES: [Role; 3] = [Role::Reader, Role::Writer, Role::Writer];
@@ -61,7 +61,7 @@ pub struct FaultsArgs {
     pub keep: Option<PathBuf>,
 }
 
-/// What was found, if no acknowledged write was lost.
+/// The results of a run in which no acknowledged write was lost.
 #[derive(Debug, Default)]
 pub struct Summary {
     faults: BTreeMap<Fault, usize>,
@@ -98,7 +98,7 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Plays the rounds, and prints what was found.
+/// Runs the rounds, and prints the results.
 ///
 /// # Errors
 /// If a server breaks a promise.
@@ -108,7 +108,7 @@ pub fn run(args: &FaultsArgs) -> Result<(), BenchError> {
     Ok(())
 }
 
-/// Plays the rounds in a lab without other machines.
+/// Runs the rounds in a lab without other machines.
 ///
 /// # Errors
 /// If an acknowledged write is lost, if the servers don't come to the same registry, or if no order explains the answers.
@@ -144,7 +144,7 @@ pub fn play(args: &FaultsArgs, program: &Path, lab: &mut Lab) -> Result<Summary,
     played?
 }
 
-/// Has the faults happen while clients are at work.
+/// Injects the faults while clients are at work.
 fn run_rounds(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summary, BenchError> {
     let outage = Duration::try_from_secs_f64(args.outage)
         .map_err(|error| BenchError::Unexpected(format!("--outage {}: {error}", args.outage)))?;
@@ -183,7 +183,7 @@ struct Rounds<'a> {
 }
 
 impl Rounds<'_> {
-    /// One fault, and a look at all servers after it.
+    /// Injects one fault, and then checks all servers.
     fn play(&mut self, fault: Fault, choice: u64) -> Result<(), BenchError> {
         let began = Instant::now();
         self.group.inject(fault, choice, self.outage)?;

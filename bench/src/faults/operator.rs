@@ -1,4 +1,4 @@
-//! What operators do to one of several servers by mistake, and how they put it right.
+//! Operators' mistakes with one of several servers, and their repair.
 
 use std::path::Path;
 use std::process::Command;
@@ -65,7 +65,7 @@ impl Group {
         }
     }
 
-    /// Also while the server runs.
+    /// Changes the owner of the server's files, also while it runs.
     fn give_to(&mut self, owner: &str, victim: usize) -> Result<(), BenchError> {
         let server = &mut self.servers[victim];
         let data = server.disk.data();
@@ -94,7 +94,8 @@ impl Group {
         run_command(command.arg(token)).map(drop)
     }
 
-    /// The server has to refuse it: only all together can go back. Then its operator gives it an empty directory.
+    /// Restores a backup on one server, which has to refuse it: only all servers together can go back. Then its operator gives it
+    /// an empty directory.
     fn restore(&mut self, victim: usize) -> Result<(), BenchError> {
         let backup = self.beside(BACKUP);
         let server = &mut self.servers[victim];

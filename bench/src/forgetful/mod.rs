@@ -1,4 +1,4 @@
-//! Idle connections behind NATs that forget and rebind: what they cost, and whether they live on.
+//! Idle connections behind NATs that forget and rebind: their traffic, and whether they survive.
 //!
 //! Two nodes are connected and say nothing, each behind a router of its own. The routers forget a mapping after some
 //! seconds of silence; now and then one of them forgets all that it knows of UDP, and gives other ports than before. In
@@ -6,7 +6,7 @@
 //! 5382, REQ-5) unless it is restarted. After the whole time an echo over the connection of the beginning shows that it
 //! lives.
 //!
-//! Counted is what passes the node's only device but for Ethernet's headers: IP packets of UDP and TCP, the address
+//! The figures count all traffic of the node's only device without Ethernet headers: IP packets of UDP and TCP, the address
 //! resolution of its own link among them.
 
 mod router;
@@ -29,10 +29,10 @@ const SETTLE_TIME: Duration = Duration::from_secs(10);
 /// The first echo over a connection is of so many bytes, all others of less: a second one means a second connection.
 const FIRST_ECHO_BYTES: u64 = 64 * 1024;
 
-/// How to measure.
+/// The measurement's settings.
 #[derive(Debug, Clone, Args)]
 pub struct ForgetfulArgs {
-    /// Seconds that are counted.
+    /// Seconds that are measured.
     #[arg(long, default_value_t = 600)]
     pub seconds: u32,
     /// After so many seconds of silence a router forgets a mapping.
@@ -46,10 +46,10 @@ pub struct ForgetfulArgs {
     pub meetpoint: Option<PathBuf>,
 }
 
-/// What came of one pair.
+/// The result of one pair.
 #[derive(Debug, Clone)]
 pub struct Outcome {
-    /// How they were connected at the start, and at the end.
+    /// The kind of path at the start, and at the end.
     pub paths: [String; 2],
     /// IP bytes a second that each node sent, and that it was sent.
     pub rates: [[f64; 2]; 2],
@@ -100,7 +100,7 @@ fn measure_all(
     })
 }
 
-/// One pair, both behind a router of this kind that forgets this.
+/// Measures one pair, each node behind a router of this kind that forgets the given mappings.
 pub fn measure(
     program: &Path,
     args: &ForgetfulArgs,
@@ -150,7 +150,7 @@ pub fn measure(
     Ok(Outcome { paths, rates, rebinds, lost })
 }
 
-/// The kind of the last path that it has told of.
+/// The kind of the last path that the node has reported.
 fn newest_path(node: &mut Node) -> Option<String> {
     let mut newest = None;
     while let Some(path) = node.take_passed("path") {
@@ -163,7 +163,7 @@ fn counts(sites: &[(Host, Router)]) -> Result<Vec<Count>, BenchError> {
     sites.iter().map(|(host, _)| Count::of(host)).collect()
 }
 
-/// Until the time is over; gives how often a router forgot.
+/// Rebinds the routers in turn until the time is over, and returns the number of rebindings.
 fn rebind_in_turns(
     sites: &mut [(Host, Router)],
     args: &ForgetfulArgs,

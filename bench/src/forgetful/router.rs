@@ -1,4 +1,4 @@
-//! What is done to a router, and what is read of a host, inside their namespaces.
+//! Changes a router's NAT state and reads a host's counters, inside their namespaces.
 
 use std::fmt;
 use std::fs;
@@ -18,8 +18,8 @@ const ETHERNET_LEN: u64 = 14;
 /// `NFNL_SUBSYS_CTNETLINK` and `IPCTNL_MSG_CT_DELETE` of linux/netfilter/nfnetlink.h and nfnetlink_conntrack.h. A
 /// request that names no connection is about all of them.
 const DELETE: u16 = 1 << 8 | 2;
-/// Of the same files, by their place: `CTA_TUPLE_ORIG`; in that `CTA_TUPLE_IP` and `CTA_TUPLE_PROTO`; in those the two
-/// addresses, and the protocol and its two ports. `NLA_F_NESTED` marks what has attributes in it.
+/// Attribute types from the same headers, by nesting level: `CTA_TUPLE_ORIG`; in that `CTA_TUPLE_IP` and `CTA_TUPLE_PROTO`; in
+/// those the two addresses, and the protocol and its two ports. `NLA_F_NESTED` marks nested attributes.
 const ORIGINAL: u16 = 1 | NESTED;
 const IP: u16 = 1 | NESTED;
 const PROTOCOL: u16 = 2 | NESTED;
@@ -31,11 +31,11 @@ const ACKNOWLEDGED: u16 = 1 | 4;
 const HEADERS_LEN: usize = 16 + 4;
 /// `AF_INET`.
 const IPV4: u8 = 2;
-/// What a router that changes ports flips at first: equal bytes are the same in either byte order.
+/// The bits that a port-changing router flips at first: equal bytes are the same in either byte order.
 const FIRST_MASK: u16 = 0x1616;
 const MASK_STEP: u16 = 0x0101;
 
-/// What a router forgets when it gives other ports.
+/// The mappings that a router forgets when it rebinds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Forgotten {
     /// Mappings of UDP. Those of TCP live for hours (RFC 5382, REQ-5).
@@ -61,7 +61,7 @@ pub(super) struct Count {
 }
 
 impl Count {
-    /// What has passed the device called `wan`.
+    /// Reads the counters of the device called `wan`.
     pub(super) fn of(host: &Host) -> Result<Self, BenchError> {
         let text = host.run_in(|| fs::read_to_string("/proc/thread-self/net/dev"))?;
         let text = text.map_err(BenchError::io("a host's devices"))?;
@@ -104,7 +104,7 @@ impl Router {
         self.host.run_in(write)?.map_err(BenchError::io("a router's memory"))
     }
 
-    /// Forgets, and gives other ports from now on. One that draws them does so by itself.
+    /// Forgets the mappings, and uses other ports from now on. A router with random ports does so by itself.
     pub(super) fn rebind(&mut self) -> Result<(), BenchError> {
         if self.nat == NatKind::Remap {
             let (wan, mask) = (self.wan, self.mask);

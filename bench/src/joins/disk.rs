@@ -1,7 +1,7 @@
 //! How long the disk itself takes to make a write durable, while the joins go on.
 //!
-//! A join is answered after its commit is on the disk, so whoever reads how long joins took has to know how long the
-//! disk took: one stall of the host's storage is a stall of every join that waits behind it.
+//! A join is answered after its commit is on the disk, so join latencies have to be read beside the disk's: one stall of the
+//! host's storage is a stall of every join that waits behind it.
 
 use std::fs::OpenOptions;
 use std::io::{Seek as _, SeekFrom, Write as _};
@@ -19,14 +19,14 @@ const SYNC_INTERVAL: Duration = Duration::from_millis(10);
 /// A page of the registry's log.
 const PAGE: [u8; 4096] = [0x5a; 4096];
 
-/// Looks until it is asked what it saw.
+/// Measures sync latency until its results are taken.
 pub(super) struct Disk {
     ended: Arc<AtomicBool>,
     thread: JoinHandle<std::io::Result<Histogram>>,
 }
 
 impl Disk {
-    /// Of the disk that has this directory.
+    /// Starts to measure the disk that has this directory.
     pub(super) fn watch(dir: &Path) -> Self {
         let ended = Arc::new(AtomicBool::new(false));
         let (path, until) = (dir.join("disk-probe"), Arc::clone(&ended));

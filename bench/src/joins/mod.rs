@@ -1,9 +1,9 @@
 //! Thousands of nodes that join one server, stay, and come back after it was restarted. Of several servers the leading one is killed.
 //!
-//! What a node does is decided by the SDK's own agent: its hello and proofs, its checks of the welcome, its delays
-//! after a lost connection. Only the sockets are this module's, so that ten thousand nodes fit in one process. Each has
-//! an address of its own out of 127/8, and a key of its own; a join is one that the server has stored durably before it
-//! answered. UDP has no part in it: the cluster is effectively PRIVATE.
+//! The SDK's own agent drives each node: its hello and proofs, its checks of the welcome, its delays after a lost connection.
+//! Only the sockets are this module's, so that ten thousand nodes fit in one process. Each has an address of its own out of
+//! 127/8, and a key of its own; a join is one that the server has stored durably before it answered. UDP has no part in it: the
+//! cluster is effectively PRIVATE.
 
 mod disk;
 mod node;
@@ -32,7 +32,7 @@ use super::workload::{Figure, figure};
 
 /// Timeout for servers to start or stop, and for all nodes to be there. With a registry of this size that takes less than a tenth of it.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// Of the first node; the others follow. A server takes only so many strangers from one address.
+/// The address of the first node; the others follow. A server limits the unauthenticated connections from one address.
 const FIRST_SOURCE: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
 /// Time between two looks whether all are there.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -85,7 +85,7 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     let all = std::iter::once(&host.server).chain(&host.followers).map(|server| server.http).collect();
     let server = Arc::new(Server::new(all, &host.server.join_token(), args.tls)?);
     let stats = Arc::new(JoinStats::default());
-    // Dropped, they end.
+    // The nodes end when the set is dropped.
     let mut nodes = JoinSet::new();
 
     let before = host.meter.resident_bytes()?;
@@ -229,13 +229,13 @@ impl Host {
         Ok(Self { meter: Meter::new(server.process.id())?, server, followers, data })
     }
 
-    /// The time of all processors that this server and the others have used.
+    /// The CPU time that this server and the others have used.
     fn cpu_of_all(&self) -> Result<Duration, BenchError> {
         let others = self.followers.iter().map(|server| Meter::new(server.process.id())?.cpu());
         Ok(self.meter.cpu()? + others.sum::<Result<Duration, _>>()?)
     }
 
-    /// At the same address, with the same data.
+    /// Restarts the server at the same address, with the same data.
     fn restart(&mut self, args: &JoinsArgs) -> Result<(), BenchError> {
         self.server.process.terminate()?;
         self.server = serve(args, &self.data, &self.server.http.to_string())?;
@@ -282,7 +282,7 @@ fn followers(
     let followers = (0..args.followers).map(join).collect::<Result<Vec<_>, _>>()?;
     let until = Instant::now() + START_TIMEOUT;
     loop {
-        // It has made its tokens once it leads.
+        // The server has created its tokens once it leads.
         let leads = data.path().join("admin-token").exists();
         let (_, list) = if leads { first.operate_here("GET", "/v1/servers", "") } else { Default::default() };
         let is_follower = |server: &&serde_json::Value| server["role"] == "follower" && server["behind"] == 0;

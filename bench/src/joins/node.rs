@@ -25,7 +25,7 @@ use crate::BenchError;
 const BUFFER_BYTES: usize = 4 * 1024;
 
 pub(super) struct Server {
-    /// Where it and the others answer.
+    /// The HTTP addresses of this server and the others.
     http: Vec<SocketAddr>,
     token: JoinToken,
     tls: Option<TlsConnector>,
@@ -74,7 +74,7 @@ pub(super) struct Node {
     server: Arc<Server>,
     socket: Option<Socket>,
     is_member: bool,
-    /// It was a member until then.
+    /// When the node lost its connection as a member.
     away_since: Option<Instant>,
 }
 
@@ -84,7 +84,7 @@ enum Next {
 }
 
 impl Node {
-    /// The `number`-th.
+    /// The node with this number.
     pub(super) fn new(number: u32, source: Ipv4Addr, server: Arc<Server>) -> Self {
         let mut seed = [0; 32];
         seed[..4].copy_from_slice(&number.to_be_bytes());
@@ -114,7 +114,7 @@ impl Node {
         }
     }
 
-    /// Does what the agent says; false when it has ended.
+    /// Carries out the agent's outputs; false when the agent has ended.
     async fn perform(&mut self, stats: &JoinStats, first: &mut Option<Instant>) -> bool {
         while let Some(output) = self.agent.poll_output() {
             match output {

@@ -1,4 +1,4 @@
-//! What all nodes write down together.
+//! The statistics that all simulated nodes share.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +12,7 @@ use crate::histogram::Histogram;
 /// Kinds of refusals and errors that are told apart.
 const MAX_KINDS: usize = 16;
 
-/// Counts members, and remembers what was seen.
+/// Counts members, and collects latencies and refusals.
 #[derive(Debug, Default)]
 pub(super) struct JoinStats {
     present: AtomicUsize,
@@ -59,7 +59,7 @@ impl JoinStats {
         self.present.load(Ordering::Relaxed)
     }
 
-    /// What was seen since the last time.
+    /// Takes the samples collected since the last call.
     pub(super) fn take(&self) -> Samples {
         self.with(std::mem::take)
     }

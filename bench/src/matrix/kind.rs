@@ -1,4 +1,4 @@
-//! How a node of the matrix is connected, and what two such ways allow.
+//! The kinds of network access in the matrix, and the path that each pair of them allows.
 
 use std::fmt;
 use std::str::FromStr;
@@ -82,7 +82,7 @@ impl FromStr for Kind {
     }
 }
 
-/// What the two ways allow, whatever the nodes are capable of.
+/// The best path that two kinds of access allow, whatever the nodes are capable of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Prospect {
     /// A direct path, always: one side's address can be told to the other, or foretold.
@@ -95,7 +95,7 @@ pub enum Prospect {
     Relay,
 }
 
-/// Knows the two ways, and nothing of Meetpoint.
+/// The oracle: it knows the two kinds of access, and nothing of Meetpoint.
 pub fn prospect(one: Kind, other: Kind) -> Prospect {
     match (one, other) {
         (Kind::Nat(one), Kind::Nat(other)) => of_nats(one, other),

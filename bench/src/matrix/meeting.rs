@@ -1,4 +1,4 @@
-//! One pair meets.
+//! Connects one pair of nodes and times it.
 
 use std::fmt;
 use std::path::Path;
@@ -9,13 +9,13 @@ use meetpoint_lab::Host;
 use super::kind::{Kind, Prospect, prospect};
 use meetpoint_tests::binary::Node;
 
-/// For a node to join and to find out about its NAT.
+/// Timeout for a node to join and to discover its NAT.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
-/// For a first path, by whatever way.
+/// Timeout for a first path of any kind.
 const FIRST_PATH_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a pair that has a path by relay is given for a direct one, where its NATs allow one.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
-/// And where they do not: long enough that a direct path that should be impossible would show.
+/// The wait where the NATs allow no direct path: long enough that an unexpected one would show.
 const NO_UPGRADE_WAIT: Duration = Duration::from_secs(3);
 
 pub(super) struct Setup<'a> {
@@ -29,12 +29,12 @@ pub(super) struct Pair<'a> {
     pub(super) other: &'a (Kind, Host),
 }
 
-/// What came of it. Times count from the connect call, in milliseconds.
+/// The result of one meeting. Times count from the connect call, in milliseconds.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Meeting {
-    /// Behind which NAT the one is that connects.
+    /// The NAT of the node that connects.
     pub one: Kind,
-    /// Behind which the other.
+    /// The NAT of the other node.
     pub other: Kind,
     /// When the first path was there, of whatever kind.
     pub first_ms: Option<f64>,
@@ -78,7 +78,7 @@ pub(super) fn meet(setup: &Setup<'_>, pair: &Pair<'_>) -> Meeting {
     Meeting { one: pair.one.0, other: pair.other.0, first_ms, direct_ms }
 }
 
-/// Waits until a node knows what it can find out.
+/// Waits until a node has finished its discovery.
 fn warm_up(node: &mut Node, kind: Kind) {
     node.event_within("classified", WARM_UP_TIMEOUT);
     if kind.passes_udp() {

@@ -1,9 +1,8 @@
-//! Who meets whom: real nodes behind real NATs of every kind, each kind with each, and how long it takes.
+//! The NAT matrix: real nodes behind real NATs of every kind, each kind with each, and the time until they meet.
 //!
-//! In each round as many pairs as there are kinds meet at once, each machine in one pair only: what one pair does is
-//! no business of another's, but for the processors. Nodes are warm: they know their class and their NAT before one
-//! connects to the other. The lab is slowed down to a round trip that a round trip's worth of waiting shows in, and the
-//! round trip is measured before anything else is.
+//! In each round as many pairs as there are kinds meet at once, each machine in one pair only, so pairs share nothing but the
+//! processors. Nodes are warm: they know their class and their NAT before one connects to the other. The lab gets enough latency
+//! that each round trip shows in the times, and that latency is measured first.
 
 mod kind;
 mod meeting;
@@ -33,7 +32,7 @@ const STUN_PORT: u16 = 3478;
 /// By how much the measured round trip may exceed the one asked for, before anything is measured on it.
 const TOLERANCE: Duration = Duration::from_millis(10);
 
-/// How to measure who meets whom.
+/// The arguments of `meetpoint-bench matrix`.
 #[derive(Debug, Args)]
 pub struct MatrixArgs {
     /// Round trip between any two machines of the public network, in milliseconds. 0: as fast as the kernel is.
@@ -50,7 +49,7 @@ pub struct MatrixArgs {
     pub meetpoint: Option<PathBuf>,
 }
 
-/// Has everybody meet everybody, and prints what came of it as Markdown.
+/// Connects every pair, and prints the results as Markdown.
 pub fn run(args: &MatrixArgs) -> Result<(), BenchError> {
     super::run::prepare()?;
     let program = program(args.meetpoint.as_deref())?;
@@ -112,7 +111,7 @@ pub fn measure(program: &std::path::Path, args: &MatrixArgs) -> Result<Vec<Meeti
     Ok(meetings)
 }
 
-/// Nothing that is measured on a lab is worth anything if the lab is not what it was asked to be.
+/// Adds the latency, and checks that the lab has the round trip that was asked for.
 fn slow_down(lab: &Lab, side: &Side, asked: Duration) -> Result<Option<SlowSwitch>, BenchError> {
     if asked.is_zero() {
         return Ok(None);

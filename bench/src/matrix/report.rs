@@ -7,8 +7,7 @@ use std::time::Duration;
 use super::kind::{Kind, Prospect, prospect};
 use super::meeting::Meeting;
 
-/// A table with a row for each kind that connects and a column for each kind that is connected to, and what all of
-/// them make together.
+/// A table with a row for each kind that connects and a column for each kind that is connected to, and a summary.
 pub fn report(meetings: &[Meeting], round_trip: Duration) -> String {
     let kinds: BTreeSet<Kind> = meetings.iter().map(|meeting| meeting.one).collect();
     let mut text = String::from("| connects \\ to |");

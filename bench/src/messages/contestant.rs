@@ -1,4 +1,4 @@
-//! Those that are measured.
+//! The systems that are compared: Meetpoint, NATS and plain QUIC streams.
 
 use std::process::{Child, Command, Stdio};
 
@@ -17,7 +17,7 @@ use crate::program::program;
 /// In the order in which they are measured.
 pub(super) const NAMES: [&str; 3] = ["Meetpoint", "NATS", "plain QUIC streams"];
 
-/// Two programs and what is between them.
+/// A sender, a receiver, and the transport between them.
 #[allow(clippy::large_enum_variant, reason = "there is one at a time")]
 pub(super) enum Contestant {
     Members {
@@ -45,7 +45,7 @@ pub(super) enum Contestant {
     },
 }
 
-/// A server that ends with this.
+/// A server process that is killed on drop.
 pub(super) struct Running {
     id: u32,
     _server: Box<parking_lot::Mutex<Server>>,
@@ -168,7 +168,7 @@ impl Drop for Contestant {
     fn drop(&mut self) {
         match self {
             Self::Nats { server, .. } => {
-                // It may have ended by itself.
+                // The process may have ended already.
                 let _ = server.kill();
                 let _ = server.wait();
             }

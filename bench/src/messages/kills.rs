@@ -1,8 +1,8 @@
 //! Members that send to each other while one after the other is killed and started again: is anything lost that was acknowledged, or
 //! delivered twice?
 //!
-//! Each member is a process. It notes what it has received before it acknowledges it, and what the others have acknowledged. Notes
-//! are written to files, and what is written outlives the process.
+//! Each member is a process. It logs each received message before it acknowledges it, and each message that the others have
+//! acknowledged. The logs are files, which outlive the process.
 
 use std::collections::HashMap;
 use std::fs::{File, read};
@@ -24,7 +24,7 @@ use crate::program::program;
 
 /// Messages of one member that wait for their acknowledgement at the same time.
 const IN_FLIGHT: usize = 200;
-/// A member's process and a number: that names a message.
+/// A message's id: its sender's process and a number.
 type Name = [u8; 16];
 
 /// `meetpoint-bench kills`.
@@ -41,7 +41,7 @@ pub struct KillsArgs {
     every: f64,
 }
 
-/// `meetpoint-bench member`: one of them.
+/// `meetpoint-bench member`: one member process of `kills`.
 #[derive(Debug, Args)]
 pub struct MemberArgs {
     name: String,
@@ -57,7 +57,7 @@ struct Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have ended already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -153,7 +153,7 @@ pub fn member(args: &MemberArgs) -> Result<(), BenchError> {
         };
         let (received, acknowledged) = (note("received")?, note("acknowledged")?);
         let cluster = loop {
-            // The server may not have missed the killed one yet.
+            // The server may not have noticed yet that the killed process is gone.
             let builder = Node::builder(&args.server).name(&args.name).join_token(&args.token);
             match builder.start().await {
                 Ok(node) => {
@@ -195,7 +195,7 @@ pub fn member(args: &MemberArgs) -> Result<(), BenchError> {
     })
 }
 
-/// By one call, so that a killed process leaves whole notes.
+/// Writes with one call, so that a killed process leaves only whole records.
 fn write(notes: &Mutex<File>, name: &[u8]) {
     let mut file = notes.lock();
     file.write_all(name).expect("the notes can be written");

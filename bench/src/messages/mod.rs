@@ -39,7 +39,7 @@ pub struct MessagesArgs {
     nats: PathBuf,
 }
 
-/// What one contestant has shown in one round.
+/// One contestant's results in one round.
 #[derive(Debug, Clone, Copy)]
 struct Figures {
     per_s: f64,

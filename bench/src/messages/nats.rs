@@ -1,5 +1,4 @@
-//! As much of a NATS client as is needed: requests and answers, written and read in batches, so that it costs no more than the usual
-//! clients.
+//! A minimal NATS client: requests and answers, written and read in batches, so that it costs no more than the usual clients.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! One message to many members, and one that is as long as a file.
+//! Measures a topic with many subscribers, and a stream as long as a file.
 //!
 //! All members run in this process, over loopback. A topic's message goes by way of other members, so what its publisher sends is
 //! counted by its own counters.
@@ -38,7 +38,7 @@ pub struct SpreadArgs {
     stream: u64,
 }
 
-/// Measures, and prints what came of it.
+/// Runs the benchmark and prints the results.
 ///
 /// # Errors
 /// If the members do not find each other, or something does not arrive.
@@ -74,7 +74,7 @@ async fn topic(args: &SpreadArgs, members: &[Cluster]) -> Result<(), BenchError>
     let payload = Bytes::from(vec![7; args.size]);
     let sent = || publisher.message_counters().sent_bytes.iter().sum::<u64>();
     let (mut times, mut before) = (Vec::new(), 0);
-    // The first ones find out which way is short.
+    // The first messages build the broadcast tree.
     for number in 0..2 * args.messages {
         if number == args.messages {
             (times, before) = (Vec::new(), sent());
@@ -95,7 +95,7 @@ async fn topic(args: &SpreadArgs, members: &[Cluster]) -> Result<(), BenchError>
     Ok(())
 }
 
-/// The same bytes by [`Cluster::send_stream`] and on a plain QUIC stream, in turn.
+/// Sends the same bytes by [`Cluster::send_stream`] and on a plain QUIC stream, in turn.
 async fn streams(args: &SpreadArgs, members: &[Cluster]) -> Result<(), BenchError> {
     let [from, to, ..] = members else { return Ok(()) };
     let mut incoming = to.receive_streams("file").map_err(failed)?;

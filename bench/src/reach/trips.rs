@@ -1,4 +1,4 @@
-//! What `meetpoint forward` adds to the round trip between two machines.
+//! The latency that `meetpoint forward` adds to a round trip between two machines.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -13,7 +13,7 @@ use super::broken;
 use crate::BenchError;
 use crate::delay::SlowSwitch;
 
-/// Requests of which the median counts.
+/// The number of requests whose median is taken.
 const REQUESTS: usize = 51;
 const PORT: u16 = 9_000;
 

@@ -15,7 +15,7 @@ use crate::BenchError;
 const WORKERS: usize = 20;
 const WORK_PER_CALL: Duration = Duration::from_millis(10);
 const SLOWDOWN_FACTOR: u32 = 10;
-/// Of what all can do together.
+/// The offered load, as a share of all workers' capacity.
 const UTILIZATION: f64 = 0.7;
 /// The first calls teach the callers, and are not counted.
 const WARM_UP: Duration = Duration::from_secs(3);

@@ -1,4 +1,4 @@
-//! What callers notice when a member is killed, when another one joins, and when all are restarted in turn.
+//! The effect on callers when a member is killed, when another one joins, and when all are restarted in turn.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::meter::Meter;
 
 const WORKERS: usize = 10;
 const PROFILE: WorkerProfile = WorkerProfile { slots: 100, work: Duration::from_millis(2) };
-/// When it happens, after the load has begun.
+/// The time of the kill, join or restart, after the load has begun.
 const EVENT_TIME: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
@@ -48,7 +48,7 @@ pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
         let (samples, killed) = load::run(&caller, args.rate, kill).await;
         killed?;
         print(name, &samples);
-        // The next one begins with all of them.
+        // The next scenario begins with all workers.
         let supervised = tokio::time::timeout(Duration::from_secs(3), pool.supervise()).await;
         supervised.unwrap_or(Ok(()))?;
         pool.await_workers(WORKERS).await?;

@@ -10,10 +10,10 @@ use tokio::time::sleep_until;
 
 use super::proxy::Clients;
 
-/// Calls that wait for an answer. Beyond this whoever passes them on has collapsed, and further ones count as unanswered.
+/// The most calls that wait for an answer. Beyond this the balancer has collapsed, and further calls count as unanswered.
 const MAX_WAITING: usize = 5_000;
 
-/// Who passes the calls on.
+/// The balancer that passes the calls on.
 pub(super) enum Caller {
     Member { member: Cluster, is_repeatable: bool },
     Proxy(Clients),
@@ -51,7 +51,7 @@ pub(super) async fn run<T>(
     tokio::pin!(meanwhile);
     let outcome = loop {
         let due = begun + Duration::from_secs_f64(number as f64 / rate);
-        // The timer has a resolution of a millisecond. What was due meanwhile comes at once, and counts from its time.
+        // The timer has a resolution of a millisecond. Calls that became due meanwhile are sent at once, and count from their due time.
         tokio::select! {
             biased;
             outcome = &mut meanwhile => break outcome,

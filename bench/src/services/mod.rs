@@ -39,7 +39,7 @@ pub struct ServicesArgs {
     haproxy: PathBuf,
 }
 
-/// What to measure.
+/// A scenario to measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Scenario {
     /// 20 members, one of them ten times slower, at 70 % of what they can do.

@@ -1,4 +1,4 @@
-//! Many workers, each a process, with a supervisor that starts them again.
+//! A pool of worker processes, with a supervisor that restarts them.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
@@ -22,7 +22,7 @@ use crate::program::program;
 /// Timeout for all workers to be there.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How a worker works.
+/// A worker's concurrency and its time for one call.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WorkerProfile {
     pub(super) slots: usize,
@@ -38,7 +38,7 @@ struct Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have ended already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -92,7 +92,7 @@ impl WorkerPool {
         Ok(Worker { process, name, port, profile })
     }
 
-    /// Where a worker notes transactions.
+    /// The file in which a worker logs transactions.
     pub(super) fn notes(&self, name: &str) -> PathBuf {
         self.folder.path().join(format!("{name}.notes"))
     }

@@ -16,7 +16,7 @@ use crate::BenchError;
 /// Timeout for HAProxy to answer, and for any one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// It ends with this.
+/// An HAProxy process that is killed on drop.
 pub(super) struct Proxy {
     process: Child,
     pub(super) port: u16,
@@ -24,7 +24,7 @@ pub(super) struct Proxy {
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have ended already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

@@ -21,7 +21,7 @@ const PROFILE: WorkerProfile = WorkerProfile { slots: 100, work: Duration::from_
 /// Timeout for each member to say what it has.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The others have declared a member dead by then.
+/// How long a member is paused. The others have declared it dead by then.
 const PAUSE_DURATION: Duration = Duration::from_secs(10);
 
 pub(super) async fn run() -> Result<(), BenchError> {
@@ -67,7 +67,7 @@ fn key(session: usize) -> String {
     format!("user {session}")
 }
 
-/// Gives the number of those that no other member has too.
+/// Writes all sessions, and returns the number that have no backup.
 async fn write(caller: &Cluster, state: &'static str) -> Result<usize, BenchError> {
     let writes = iter(0..SESSIONS).map(|session| async move {
         let stored = caller.sessions().put(&key(session), state).await.map_err(failed)?;
@@ -77,7 +77,7 @@ async fn write(caller: &Cluster, state: &'static str) -> Result<usize, BenchErro
     written.into_iter().sum()
 }
 
-/// Gives the number of those that are not as they should be, and how long it took to read all.
+/// Reads all sessions, and returns the number with a wrong state, and how long it took.
 async fn read(caller: &Cluster, state: &'static str) -> Result<(usize, Duration), BenchError> {
     let begun = Instant::now();
     let reads = iter(0..SESSIONS).map(|session| async move {

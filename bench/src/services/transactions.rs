@@ -20,7 +20,7 @@ const CONCURRENCY: usize = 100;
 const PROFILE: WorkerProfile = WorkerProfile { slots: 100, work: Duration::from_millis(1) };
 /// Time between two faults.
 const FAULT_INTERVAL: Duration = Duration::from_millis(300);
-/// A member that is stopped goes on after this time.
+/// How long a member is paused.
 const PAUSE_DURATION: Duration = Duration::from_secs(2);
 /// How long a transaction may be in doubt at most.
 const IN_DOUBT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -44,7 +44,7 @@ pub(super) async fn run() -> Result<(), BenchError> {
         .flatten()
         .map(|id| id.to_string())
         .collect();
-    // Whoever is still stopped goes on.
+    // Resume any member that is still paused.
     for name in pool.names() {
         let _ = pool.signal(&name, Signal::SIGCONT);
     }

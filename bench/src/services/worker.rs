@@ -21,23 +21,23 @@ use tokio::time::sleep;
 use super::failed;
 use crate::BenchError;
 
-/// `meetpoint-bench worker`: one of them.
+/// `meetpoint-bench worker`: one worker process of `services`.
 #[derive(Debug, Args)]
 pub struct WorkerArgs {
     pub(super) name: String,
     pub(super) server: String,
     pub(super) token: String,
-    /// Where it answers HTTP.
+    /// The port on which the worker answers HTTP.
     pub(super) port: u16,
     /// Calls that it works on at the same time; the others wait.
     pub(super) slots: usize,
     /// Microseconds for a call, on average.
     pub(super) work_us: u64,
-    /// Where it notes transactions.
+    /// The file in which the worker logs transactions.
     pub(super) notes: PathBuf,
 }
 
-/// What a call costs. It is time and no computing, so that many members fit on a machine.
+/// The simulated work of a call. It sleeps instead of computing, so that many members fit on a machine.
 struct Work {
     slots: Semaphore,
     mean: Duration,
@@ -97,7 +97,7 @@ pub fn run(args: &WorkerArgs) -> Result<(), BenchError> {
 
 async fn join(args: &WorkerArgs) -> Result<Cluster, BenchError> {
     loop {
-        // The server may not have missed the killed one of this name yet.
+        // The server may not have noticed yet that the killed process of this name is gone.
         let builder = Node::builder(&args.server).name(&args.name).join_token(&args.token);
         match builder.start().await {
             Ok(node) => return Cluster::start(node).map_err(failed),
@@ -128,7 +128,7 @@ async fn answer(mut stream: TcpStream, work: Arc<Work>) -> std::io::Result<()> {
     Ok(())
 }
 
-/// What became of each transaction, a line each. It outlives the process.
+/// The log of each transaction's outcome, one line each. It outlives the process.
 struct OutcomeLog {
     file: Mutex<File>,
     unfinished: Vec<TransactionId>,
@@ -147,7 +147,7 @@ impl OutcomeLog {
         Ok(Self { file: Mutex::new(file), unfinished: unfinished.into_iter().collect() })
     }
 
-    /// By one call, so that a killed process leaves whole lines.
+    /// Writes with one call, so that a killed process leaves only whole lines.
     fn write(&self, what: &str, id: TransactionId) {
         let mut file = self.file.lock();
         file.write_all(format!("{what} {id}\n").as_bytes()).expect("the notes can be written");

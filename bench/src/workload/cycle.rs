@@ -19,7 +19,7 @@ use crate::turn::{Challenge, Identity, allocate, release};
 const SOCKETS: usize = 8;
 /// A request that was not answered by then counts as lost, and is sent again.
 const RESEND_AFTER: Duration = Duration::from_millis(250);
-/// How long is waited for an answer before the lost ones are looked for.
+/// How long to wait for an answer before checking for lost requests.
 const WAIT_MS: u8 = 25;
 /// SOFTWARE (RFC 8489, section 14.14), in the request without credentials. It makes it longer than its answer, so that
 /// no limit on amplification has a say in what is measured.
@@ -28,7 +28,7 @@ const SOFTWARE_LEN: usize = 120;
 /// Requests are numbered from other beginnings on each socket.
 const LANE_SHIFT: u32 = 32;
 
-/// What is asked next.
+/// The next request of a cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
     Challenge,
@@ -73,7 +73,7 @@ impl<'a> Lane<'a> {
             _ => writer.attribute(SOFTWARE, &[b'x'; SOFTWARE_LEN]),
         }
         self.asked_at = now;
-        // What cannot be sent is sent again later, like what is lost.
+        // A request that cannot be sent is retried later, like a lost one.
         let _ = self.socket.send(&writer.finish());
         Ok(())
     }
@@ -101,7 +101,7 @@ impl<'a> Lane<'a> {
         self.ask(now)
     }
 
-    /// Goes to the next step, or, after an answer that is wrong, to the one that makes good.
+    /// Goes to the next step or, after a wrong answer, to the step that recovers from it.
     fn take(&mut self, message: &Message<'_>, now: Instant, tally: &mut Tally) {
         let is_good = message.class() == Class::Success
             && self.identity.as_ref().is_some_and(|identity| identity.verifies(message));
@@ -141,7 +141,7 @@ pub(super) fn measure(target: &Target, settings: &Settings) -> Result<Vec<Figure
     trips::report(&tally, target)
 }
 
-/// Releases what is allocated at the end. What the server does not answer is left to its own lifetime.
+/// Releases the remaining allocations. Those whose release is not answered expire by themselves.
 fn finish(mut lanes: Vec<Lane<'_>>) -> Result<(), BenchError> {
     let end = Instant::now() + RESEND_AFTER;
     while !lanes.is_empty() && Instant::now() < end {

@@ -1,6 +1,6 @@
-//! A flood from thousands of sources, none of which is anybody; and what good clients notice of it.
+//! A flood from thousands of unauthenticated sources, and its effect on legitimate clients.
 //!
-//! The sources are addresses of this machine, so what the server sends back to them arrives here and is weighed.
+//! The sources are addresses of this machine, so the server's responses arrive here and are counted.
 
 use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
 use std::os::fd::AsRawFd as _;
@@ -50,14 +50,14 @@ struct TrafficCounts {
 }
 
 impl TrafficCounts {
-    /// Length of an answer by that of its request.
+    /// The amplification: the length of an answer divided by that of its request.
     fn each(&self) -> f64 {
         let [there, back] = [(self.sent_bytes, self.sent), (self.back_bytes, self.back)]
             .map(|(b, n)| b as f64 / n.max(1) as f64);
         back / there
     }
 
-    /// The same with the headers that everybody on the way has to carry.
+    /// The amplification including the IP and UDP headers.
     fn each_on_wire(&self) -> f64 {
         let mean = |bytes: u64, count: u64| bytes as f64 / count.max(1) as f64 + HEADERS_LEN as f64;
         if self.back == 0 { 0.0 } else { mean(self.back_bytes, self.back) / mean(self.sent_bytes, self.sent) }
@@ -112,7 +112,7 @@ fn beside<T>(
     })
 }
 
-/// Does something on a thread that goes before all others.
+/// Runs work on a thread with the highest priority.
 fn before_all<T>(work: impl FnOnce() -> Result<T, BenchError>) -> Result<T, BenchError> {
     set_priority(Priority::First)?;
     let done = work();
@@ -187,7 +187,7 @@ impl Flood {
             self.receive()?;
             thread::sleep(BATCH_INTERVAL);
         }
-        // What is still on its way counts as well.
+        // Answers that are still in flight count as well.
         thread::sleep(100 * BATCH_INTERVAL);
         self.receive()?;
         Ok(self.counts)
@@ -242,7 +242,7 @@ fn templates(challenge: Challenge) -> [Vec<u8>; KINDS] {
     [binding.to_vec(), allocate(id).finish().to_vec(), forged.finish().to_vec(), Vec::new()]
 }
 
-/// Makes a packet one of its own.
+/// Makes a packet unique by its kind and number.
 fn stamp(datagram: &mut Vec<u8>, kind: usize, number: u64) {
     if kind == GARBAGE {
         datagram.clear();

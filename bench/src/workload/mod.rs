@@ -1,4 +1,4 @@
-//! What is measured.
+//! The workloads: the kinds of work that a server is measured with.
 
 mod cycle;
 mod flood;
@@ -23,7 +23,7 @@ pub enum Workload {
     Binding,
     /// 120 bytes to a peer through a channel, and back: 8 clients with a peer each, 16 under way for each.
     Channel,
-    /// The same by Send and Data indications.
+    /// 120 bytes to a peer and back, as in `channel`, but by Send and Data indications.
     Send,
     /// The whole life of an allocation: challenge, success, release. 8 sockets, one cycle at a time on each.
     Cycle,
@@ -40,7 +40,7 @@ impl Workload {
     pub const ALL: [Self; 7] =
         [Self::Binding, Self::Channel, Self::Send, Self::Cycle, Self::Idle, Self::Flood, Self::Latency];
 
-    /// In a few words.
+    /// A short title.
     pub const fn title(self) -> &'static str {
         match self {
             Self::Binding => "Binding, 4 sockets x window 32",
@@ -78,9 +78,9 @@ impl Sources {
 #[derive(Debug, Clone)]
 pub struct Target {
     pub server: SocketAddrV4,
-    /// How clients are let in; nothing if it is a bare echo.
+    /// The clients' credentials; `None` for a bare echo.
     pub credentials: Option<Credentials>,
-    /// Its process, if it runs on this machine.
+    /// The server's process, if it runs on this machine.
     pub meter: Option<Meter>,
     /// The address that clients send from.
     pub local: Ipv4Addr,
@@ -88,7 +88,7 @@ pub struct Target {
     pub peer: Ipv4Addr,
     /// Further addresses that clients send from.
     pub sources: Option<Sources>,
-    /// Where packets end on the server's machine without being anybody's.
+    /// An address on the server's machine at which packets are discarded.
     pub nobody: Option<SocketAddrV4>,
 }
 
@@ -128,7 +128,7 @@ pub struct Settings {
     pub flood_per_s: u32,
     /// [`Workload::Flood`]: packets in all, if that takes longer than `span`.
     pub flood_packets: u64,
-    /// Peers change a bit of what they send back: to see that it is noticed.
+    /// Peers flip a bit of the data that they echo, to check that this is detected.
     pub tamper: bool,
 }
 

@@ -50,7 +50,7 @@ fn closed_channel(target: &Target, settings: &Settings) -> Result<Tally, BenchEr
     through_channels(target, settings, load_model, settings.span)
 }
 
-/// Through a channel, at any pace.
+/// Measures round trips through a channel, under any load model.
 pub(super) fn through_channels(
     target: &Target,
     settings: &Settings,
@@ -130,10 +130,9 @@ fn flip_a_bit(datagram: &mut [u8]) {
     }
 }
 
-/// The figures of a tally. Lost, wrong and the like are there even if they are nought: that is what makes the rest
-/// mean something.
+/// The figures of a tally. Lost and wrong answers are listed even if there are none, because the other figures depend on that.
 pub(super) fn report(tally: &Tally, target: &Target) -> Result<Vec<Figure>, BenchError> {
-    // Of nothing there is no each, and no division by nought in a table.
+    // At least one, to avoid a division by zero.
     let trips = tally.latency.total().max(1) as f64;
     let micros = |time: Duration| time.as_secs_f64() * 1e6;
     let mut figures = vec![figure("round trips/s", tally.per_s(), 0)];

@@ -1,4 +1,4 @@
-//! What a server at rest asks of a small machine.
+//! The memory of an idle server.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use meetpoint_bench::meter::Meter;
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 
-/// What a small virtual machine can spare. The pages of the program are not counted: they are not those of an optimised build.
+/// The memory that a small virtual machine can spare. The pages of the program are not counted: they are not those of an optimised build.
 const MAX_BYTES_AT_REST: u64 = 32 << 20;
 
 #[test]

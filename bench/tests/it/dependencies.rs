@@ -1,4 +1,4 @@
-//! What a program takes on that embeds the SDK, in crates.
+//! The number of crates that the SDK adds to a program.
 
 use std::path::Path;
 

@@ -26,7 +26,7 @@ const SETTINGS: Settings = Settings {
     tamper: false,
 };
 
-/// A server that relays on loopback, and what the benchmark has to know of it.
+/// Starts a server that relays on loopback, and returns it with the benchmark's target for it.
 fn start(data: &tempfile::TempDir) -> (Server, Target) {
     let flags = ["--relay-ip", RELAY, "--relay-allow-peer", "127.0.0.0/8"];
     let mut server = Server::on_loopback(&data.path().join("data"), &flags);
@@ -79,7 +79,7 @@ fn a_changed_byte_is_noticed() {
     }
 }
 
-/// All join, stay, and come back after a restart; that none did would be an error.
+/// All nodes join, stay, and come back after a restart; otherwise the run returns an error.
 #[test]
 fn joins_are_measured() {
     let data = tempfile::tempdir().unwrap();
