@@ -36,6 +36,7 @@ pub enum LoadModel {
     Open { per_s: f64 },
 }
 
+/// The durations of a run: warm-up and measurement.
 #[derive(Debug, Clone, Copy)]
 pub struct Span {
     /// Not counted: caches fill, the server's threads find their places.
@@ -43,6 +44,7 @@ pub struct Span {
     pub measured: Duration,
 }
 
+/// The counts and latencies of the measured part of a run.
 #[derive(Debug, Clone, Default)]
 pub struct Tally {
     /// The latency of each correct answer.

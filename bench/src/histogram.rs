@@ -8,6 +8,7 @@ const OCTAVE_BITS: u32 = BUCKETS_PER_OCTAVE.trailing_zeros();
 /// Enough for every 64-bit number of nanoseconds.
 const BUCKETS: usize = (65 - OCTAVE_BITS as usize) * BUCKETS_PER_OCTAVE as usize;
 
+/// A histogram of latencies with logarithmic buckets.
 #[derive(Debug, Clone)]
 pub struct Histogram {
     counts: Vec<u64>,

@@ -58,6 +58,7 @@ pub struct Lap {
     pub own_cpu: Duration,
 }
 
+/// Measures elapsed time and CPU time from its start.
 #[derive(Debug, Clone, Copy)]
 pub struct Stopwatch<'a> {
     server: Option<&'a Meter>,

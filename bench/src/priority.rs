@@ -10,6 +10,7 @@ use nix::unistd::gettid;
 
 use super::{BenchError, run_command};
 
+/// The scheduling priority of a thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Priority {
     /// Runs as soon as it can (SCHED_FIFO).

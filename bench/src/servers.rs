@@ -64,6 +64,7 @@ pub const UNBOUNDED_FLAGS: [&str; 5] = [
     "--relay-rate-total=1G",
 ];
 
+/// A server to measure.
 #[derive(Debug, Clone)]
 pub struct Contestant {
     /// The name in the table.
@@ -71,6 +72,7 @@ pub struct Contestant {
     pub kind: Kind,
 }
 
+/// The program of a server, with its arguments.
 #[derive(Debug, Clone)]
 pub enum Kind {
     /// coturn's `turnserver`.

@@ -133,6 +133,7 @@ pub fn release(id: TransactionId) -> Writer {
     writer
 }
 
+/// A TURN client with an allocation.
 #[derive(Debug)]
 pub struct Client {
     socket: UdpSocket,

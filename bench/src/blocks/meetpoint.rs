@@ -22,6 +22,7 @@ use crate::program::program;
 /// The prefix of a private key in PKCS#8 (RFC 8410, section 7).
 const PKCS8: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
 
+/// A Meetpoint server, with the nodes that report to it.
 pub(super) struct Meetpoint {
     addr: SocketAddr,
     keys: Vec<SigningKey>,

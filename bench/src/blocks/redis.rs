@@ -12,6 +12,7 @@ use meetpoint_tests::binary::STEP_TIMEOUT;
 use super::{Directory, HOLDERS, Stream, unix_ms};
 use crate::BenchError;
 
+/// The address of a running Redis server.
 pub(super) struct Redis {
     addr: SocketAddr,
 }

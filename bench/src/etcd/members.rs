@@ -19,6 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Timeout for a member to say whether it leads.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The processes of an etcd cluster, and their data.
 pub(super) struct Members {
     program: PathBuf,
     folder: PathBuf,

@@ -58,6 +58,7 @@ pub(super) struct Clients {
     learnt: Mutex<Observations>,
 }
 
+/// The operations of all clients, with their results.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Observations {
     pub(super) histories: [Vec<Operation>; REGISTERS],

@@ -36,6 +36,7 @@ pub(super) struct Group {
     token: String,
 }
 
+/// One server of the group: its machine, its disk and its process.
 pub(super) struct Server {
     pub(super) host: Host,
     pub(super) disk: Disk,

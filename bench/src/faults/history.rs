@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn histories() {
+    fn known_histories_get_the_expected_verdict() {
         let check = |what: &str, history: &[(u64, u64, Action)], unexplained: Option<usize>| {
             let history: Vec<Operation> = history.iter().copied().map(operation).collect();
             let expected = unexplained.map_or(Ok(()), |at| Err(NotLinearizable(history[at])));

@@ -154,7 +154,7 @@ fn run_rounds(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summa
     thread::scope(|scope| {
         for server in rounds.group.addresses() {
             for role in ROLES {
-                let (clients, rng) = (&clients, SeededRng::new(rng.throw()));
+                let (clients, rng) = (&clients, SeededRng::new(rng.next_u64()));
                 scope.spawn(move || clients.run(server, role, rng));
             }
         }
@@ -164,7 +164,7 @@ fn run_rounds(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summa
             (1..=args.rounds).try_for_each(|round| {
                 let fault = faults.next();
                 let what = |error| format!("seed {}, round {round}, {fault}: {error}", args.seed);
-                rounds.play(fault, rng.throw()).map_err(|error| BenchError::Unexpected(what(error)))
+                rounds.play(fault, rng.next_u64()).map_err(|error| BenchError::Unexpected(what(error)))
             })
         } else {
             Err(rounds.group.failed("no server accepts a write, before any fault"))

@@ -24,6 +24,7 @@ use crate::BenchError;
 /// Ten thousand nodes must not take the memory that the server's are measured in.
 const BUFFER_BYTES: usize = 4 * 1024;
 
+/// The addresses and the token with which nodes join the server.
 pub(super) struct Server {
     /// The HTTP addresses of this server and the others.
     http: Vec<SocketAddr>,
@@ -68,6 +69,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Bytes for T {}
 
 type Socket = WebSocketStream<Box<dyn Bytes>>;
 
+/// A simulated node: an agent and its control connection.
 pub(super) struct Node {
     agent: Agent,
     source: Ipv4Addr,

@@ -19,6 +19,7 @@ pub(super) struct JoinStats {
     seen: Mutex<Samples>,
 }
 
+/// The latencies and failures of one phase of the benchmark.
 #[derive(Debug, Default)]
 pub(super) struct Samples {
     /// From the moment a first join was due to its welcome.

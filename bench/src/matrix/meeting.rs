@@ -18,11 +18,13 @@ const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The wait where the NATs allow no direct path: long enough that an unexpected one would show.
 const NO_UPGRADE_WAIT: Duration = Duration::from_secs(3);
 
+/// The program and the join token that all nodes start with.
 pub(super) struct Setup<'a> {
     pub(super) program: &'a Path,
     pub(super) token: String,
 }
 
+/// Two hosts that are to meet, each with its kind of access.
 pub(super) struct Pair<'a> {
     pub(super) number: usize,
     pub(super) one: &'a (Kind, Host),

@@ -75,6 +75,7 @@ impl Sources {
     }
 }
 
+/// The server to measure, and the addresses to measure it from.
 #[derive(Debug, Clone)]
 pub struct Target {
     pub server: SocketAddrV4,
@@ -115,6 +116,7 @@ impl Target {
     }
 }
 
+/// The durations, rates and sizes of the workloads.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
     pub span: Span,

@@ -31,6 +31,7 @@ pub(crate) struct Followers(Mutex<Vec<Follower>>);
 /// Holds the list of followers locked during a commit.
 pub(crate) struct CommitGuard<'a>(MutexGuard<'a, Vec<Follower>>);
 
+/// The sending end of one follower's queue of commits.
 #[derive(Debug)]
 pub(crate) struct Follower {
     commits: mpsc::UnboundedSender<Commit>,

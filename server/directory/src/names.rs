@@ -11,6 +11,7 @@ use meetpoint_proto::{ClusterName, NodeId};
 use crate::values::Reader;
 use crate::versions::Versions;
 
+/// A cluster's number in the store, and its count of blocks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Cluster {
     pub(crate) number: u32,
@@ -19,6 +20,7 @@ pub(crate) struct Cluster {
     pub(crate) blocks: u64,
 }
 
+/// A node's number in the store, and its counts of blocks and batches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(crate) number: u32,
@@ -68,6 +70,7 @@ impl Node {
     }
 }
 
+/// All clusters and nodes, by number and by name or id.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     clusters: HashMap<u32, Cluster>,

@@ -8,6 +8,7 @@ use foldhash::fast::RandomState;
 /// A map with a fast hash, for the writer thread, which looks up each block several times. Its keys are hashes or come from this server.
 pub(crate) type QuickMap<K, V> = HashMap<K, V, RandomState>;
 
+/// The values that a write batch has read, with its changes to them.
 pub(crate) struct Overlay<K, V> {
     entries: QuickMap<K, Touched<V>>,
 }

@@ -64,6 +64,7 @@ pub(crate) struct Report {
     pub(crate) metadata_len: usize,
 }
 
+/// One validated update of a block.
 #[derive(Debug)]
 pub(crate) struct Change {
     pub(crate) key: BlockKey,
@@ -71,6 +72,7 @@ pub(crate) struct Change {
     pub(crate) what: ChangeKind,
 }
 
+/// The content of an update: uses, a location, or metadata.
 #[derive(Debug)]
 pub(crate) enum ChangeKind {
     Used(f64),

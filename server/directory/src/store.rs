@@ -49,6 +49,7 @@ pub(crate) enum CopyState {
     Whole,
 }
 
+/// The open database with its three keyspaces, and the state kept in memory beside it.
 pub(crate) struct Store {
     pub(crate) settings: Settings,
     pub(crate) db: Database,

@@ -17,6 +17,7 @@ use crate::store::{Space, Store};
 use crate::values::Record;
 use crate::versions::Versions;
 
+/// Collects the changes of one commit. Reads through it see those changes.
 pub(crate) struct WriteBatch<'a> {
     pub(crate) store: &'a Store,
     /// The changes of the previous commit, which may not be in the store yet.

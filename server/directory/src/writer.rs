@@ -24,6 +24,7 @@ const MAX_GROUP_METADATA_LEN: usize = 16 << 20;
 
 type Reply<T> = oneshot::Sender<Result<T, DirectoryError>>;
 
+/// A job for the writer thread, with the channel for its result.
 pub(crate) enum Job {
     Report(Report, Reply<Accepted>),
     Sweep(Sweep, Reply<Step>),

@@ -64,7 +64,7 @@ pub fn stun_codecs(bytes: &[u8]) {
     let _ = differences(bytes);
 }
 
-/// Compares the decoders like [`stun_codecs`], and returns the differences found.
+/// Compares the decoders like `stun_codecs`, and returns the differences found.
 pub fn differences(bytes: &[u8]) -> Vec<Difference> {
     let mut input = Input::new(bytes);
     let datagram = if input.byte().is_multiple_of(4) { input.rest().to_vec() } else { cook(&mut input) };

@@ -1,6 +1,7 @@
 //! Turns the fuzzer's bytes into choices. After the last byte every choice is zero, so every input is valid, and a
 //! shorter input is a simpler one.
 
+/// The fuzzer's bytes that have not been used yet.
 pub(crate) struct Input<'a> {
     bytes: &'a [u8],
 }

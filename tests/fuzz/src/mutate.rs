@@ -10,7 +10,7 @@ impl SeededRng {
         Self(seed)
     }
 
-    fn throw(&mut self) -> u64 {
+    fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -20,7 +20,7 @@ impl SeededRng {
 
     /// A number below `count`, or 0 if that is 0.
     pub fn below(&mut self, count: usize) -> usize {
-        (self.throw() % count.max(1) as u64) as usize
+        (self.next_u64() % count.max(1) as u64) as usize
     }
 }
 
@@ -32,8 +32,8 @@ pub fn mutate(rng: &mut SeededRng, seed: &[u8], other: &[u8], words: &[&[u8]], m
         let at = rng.below(bytes.len() + 1);
         let end = (at + 1 + rng.below(16)).min(bytes.len());
         match rng.below(8) {
-            0 => bytes.insert(at, rng.throw() as u8),
-            1 if at < end => bytes[at] = rng.throw() as u8,
+            0 => bytes.insert(at, rng.next_u64() as u8),
+            1 if at < end => bytes[at] = rng.next_u64() as u8,
             2 if at < end => bytes[at] ^= 1 << rng.below(8),
             3 if at < end => drop(bytes.drain(at..end)),
             4 if at < end => {
@@ -50,7 +50,7 @@ pub fn mutate(rng: &mut SeededRng, seed: &[u8], other: &[u8], words: &[&[u8]], m
                 let end = if rng.below(2) == 0 { at } else { (at + word.len()).min(bytes.len()) };
                 bytes.splice(at..end, word.iter().copied());
             }
-            _ => bytes.extend((0..rng.below(8)).map(|_| rng.throw() as u8).collect::<Vec<_>>()),
+            _ => bytes.extend((0..rng.below(8)).map(|_| rng.next_u64() as u8).collect::<Vec<_>>()),
         }
     }
     bytes.truncate(max_len);

@@ -35,7 +35,7 @@ pub fn relay_client(bytes: &[u8]) {
     is_relayed(bytes);
 }
 
-/// Runs like [`relay_client`]; true if the node got far enough to report a relayed address.
+/// Runs like `relay_client`; true if the node got far enough to report a relayed address.
 pub fn is_relayed(bytes: &[u8]) -> bool {
     let mut input = Input::new(bytes);
     let mut play = Harness::new();

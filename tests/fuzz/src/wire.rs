@@ -77,7 +77,7 @@ impl<'a> RawMessage<'a> {
         self.attributes.iter().take_while(|attribute| !is_ending(attribute.kind))
     }
 
-    /// The first of its kind.
+    /// The value of the first attribute of this type.
     pub(crate) fn get(&self, kind: u16) -> Option<&'a [u8]> {
         self.meant().find(|attribute| attribute.kind == kind).map(|attribute| attribute.value)
     }

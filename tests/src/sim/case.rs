@@ -47,11 +47,12 @@ const MAX_GUESSES: u64 = 3 * (2 * 1_200 + 200);
 static NODE_KEYS: LazyLock<[SigningKey; 2]> =
     LazyLock::new(|| [1, 2].map(|n| SigningKey::from_bytes(&[n; 32])));
 
+/// The network topology of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Setting {
-    /// Each behind a gate of its own.
+    /// Each behind a middlebox of its own.
     TwoSites(MiddleboxKind, MiddleboxKind),
-    /// Both behind one gate.
+    /// Both behind one middlebox.
     OneSite(MiddleboxKind),
     /// On one link with the server, which is private.
     PrivateLan,
@@ -68,10 +69,11 @@ pub enum Trial {
     Time,
     /// Node 0 loses its control connection.
     CutControl,
-    /// The gate of node 0 restarts.
+    /// The middlebox of node 0 restarts.
     RestartMiddlebox,
 }
 
+/// The parameters of one simulated run with two nodes.
 #[derive(Debug, Clone, Copy)]
 pub struct Case {
     pub seed: u64,
@@ -92,6 +94,7 @@ pub struct Case {
     pub two_homed: bool,
 }
 
+/// The result of a case.
 #[derive(Debug)]
 pub struct Report {
     /// A hash over every datagram, with its time and route.

@@ -115,6 +115,7 @@ struct ModelNode {
     expectation: Expectation,
 }
 
+/// One random history: the simulated world, and the model beside it.
 pub struct History {
     seed: u64,
     flaw: Flaw,
@@ -134,6 +135,7 @@ pub struct History {
     divergences: Vec<String>,
 }
 
+/// The result of a history.
 #[derive(Debug)]
 pub struct HistoryReport {
     pub story: Vec<String>,

@@ -27,6 +27,7 @@ pub(super) enum PeerEvent {
     Answered { guest: usize, host: usize, message: IntroducerMessage },
 }
 
+/// The peer introducers of a world, and their connections to guests.
 #[derive(Debug, Default)]
 pub struct Introducers {
     pub(super) is_server_dead: bool,

@@ -42,7 +42,7 @@ pub enum Ports {
     Random,
 }
 
-/// A kind of gate. A mapping of `None` is a firewall that translates nothing.
+/// A kind of middlebox. A mapping of `None` is a firewall that translates nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MiddleboxKind {
     /// How the external endpoint is chosen.
@@ -82,6 +82,7 @@ struct Binding {
     last_sent: Duration,
 }
 
+/// A model NAT or firewall with its mappings.
 #[derive(Debug)]
 pub struct Middlebox {
     kind: MiddleboxKind,

@@ -10,6 +10,7 @@ const BLOCK_START: u16 = 40_000;
 const BLOCK: Ports = Ports::Block { first: BLOCK_START, reused: true };
 const BLOCK_ONCE: Ports = Ports::Block { first: BLOCK_START, reused: false };
 
+/// A type of NAT in the matrix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Nat {
     /// A public address, and nothing in between.
@@ -94,7 +95,7 @@ impl Nat {
         MiddleboxKind { early_moves, ..MiddleboxKind::new(mapping, filtering, ports) }
     }
 
-    /// The gates on the way out, the outermost last.
+    /// The middleboxes on the way out, the outermost last.
     pub fn middleboxes(self) -> Vec<MiddleboxKind> {
         vec![self.kind(); if self == Self::DoubleNat { 2 } else { 1 }]
     }

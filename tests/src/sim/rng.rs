@@ -1,5 +1,6 @@
 //! The simulator's random number generator: SplitMix64, which is fast and good enough for delays, losses and choices.
 
+/// A seeded random number generator.
 #[derive(Debug, Clone)]
 pub struct SeededRng(u64);
 
@@ -9,7 +10,7 @@ impl SeededRng {
         Self(seed)
     }
 
-    pub fn throw(&mut self) -> u64 {
+    pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -19,7 +20,7 @@ impl SeededRng {
 
     /// A uniform number from `0..n`; 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
-        self.throw() % n.max(1)
+        self.next_u64() % n.max(1)
     }
 
     /// True `permille` times of a thousand.
@@ -36,7 +37,7 @@ impl SeededRng {
     pub fn seed(&mut self) -> [u8; 32] {
         let mut seed = [0; 32];
         for chunk in seed.chunks_exact_mut(8) {
-            chunk.copy_from_slice(&self.throw().to_le_bytes());
+            chunk.copy_from_slice(&self.next_u64().to_le_bytes());
         }
         seed
     }

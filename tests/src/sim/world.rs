@@ -87,6 +87,7 @@ pub(super) enum Arrival {
     PeerEvent(PeerEvent),
 }
 
+/// A local network, and its access to the internet.
 #[derive(Debug)]
 pub(super) struct Site {
     /// The middleboxes on the way out, in this order.
@@ -110,6 +111,7 @@ pub type Tapped = (Option<usize>, SocketAddr, Vec<u8>);
 /// The payload that stands for application data: it is not STUN, and not for the agent.
 pub(super) const DATA: &[u8] = b"\x40 data";
 
+/// The simulated internet with one server, its sites and their nodes, in virtual time.
 pub struct World {
     pub(super) start: Instant,
     pub(super) now: Duration,
@@ -302,19 +304,19 @@ impl World {
         self.sites[site].is_blocked = is_blocked;
     }
 
-    /// A site's gates remember mappings for so long from now on.
+    /// A site's middleboxes remember mappings for so long from now on.
     pub fn remember_for(&mut self, site: usize, lifetime: Duration) {
         self.sites[site].middleboxes.iter_mut().for_each(|middlebox| middlebox.remember_for(lifetime));
     }
 
-    /// Another gate of this kind takes the place of a site's only one, at the same address.
+    /// Another middlebox of this kind takes the place of a site's only one, at the same address.
     pub fn replace_middlebox(&mut self, site: usize, kind: MiddleboxKind) {
         let Some(public) = self.external(site) else { return };
         let next_port = 1024 + self.rng.below(60_000) as u16;
         self.sites[site].middleboxes = vec![Middlebox::new(kind, public, next_port)];
     }
 
-    /// A site's gates forget all mappings, and give other ports from now on.
+    /// A site's middleboxes forget all mappings, and give other ports from now on.
     pub fn rebind_middlebox(&mut self, site: usize) {
         self.sites[site].middleboxes.iter_mut().for_each(Middlebox::rebind);
     }
@@ -522,7 +524,7 @@ impl World {
         self.stun.counters().relay.dropped.no_allocation
     }
 
-    /// A site's gates restart: they forget all their mappings.
+    /// A site's middleboxes restart: they forget all their mappings.
     pub fn restart_middlebox(&mut self, site: usize) {
         self.sites[site].middleboxes.iter_mut().for_each(Middlebox::restart);
     }

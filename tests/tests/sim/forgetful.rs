@@ -108,7 +108,7 @@ fn exchange(world: &mut World, timeout: Duration, extra: &mut u64) -> bool {
     false
 }
 
-/// Ten minutes of an idle connection. The gates of both sites rebind in turns, every minute each.
+/// Ten minutes of an idle connection. The middleboxes of both sites rebind in turns, every minute each.
 fn watch(world: &mut World) -> Measurements {
     let began = world.now();
     let before: Vec<(Traffic, Counters)> =
@@ -211,7 +211,7 @@ fn counted(world: &World) -> [u64; 2] {
     })
 }
 
-/// One gate rebinds, in each second of the time from one check to the next. A node looks at its mapping shortly before
+/// One middlebox rebinds, in each second of the time from one check to the next. A node looks at its mapping shortly before
 /// the next check, so that as a rule one introduction is enough (each node counts it), or none by a relay that follows.
 #[test]
 fn rebound_node_notices_first() {

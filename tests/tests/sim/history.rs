@@ -68,7 +68,7 @@ fn run_histories(histories: u64, flaw: Flaw, enough: usize) -> (Vec<(u64, String
 }
 
 #[test]
-fn histories() {
+fn random_histories_match_the_model() {
     let histories = std::env::var(CASES_VARIABLE).map_or(DEFAULT_HISTORIES, |n| n.parse().expect("a number"));
     let start = Instant::now();
     let (found, outcomes) = run_histories(histories, Flaw::None, usize::MAX);

@@ -214,7 +214,7 @@ fn complaints(matrix: &Matrix, mut expect: impl FnMut([Nat; 2], &Cell) -> Option
 }
 
 #[test]
-fn every_pair_matches_the_oracle_without_loss() {
+fn every_pair_in_a_clear_network_matches_the_oracle() {
     let matrix = run(LinkQuality::Clear);
     print(LinkQuality::Clear, &matrix);
     let mut by_verdict: BTreeMap<Verdict, Cell> = BTreeMap::new();
@@ -244,7 +244,7 @@ fn every_pair_matches_the_oracle_without_loss() {
 }
 
 #[test]
-fn every_pair_matches_the_oracle_with_a_fifth_lost() {
+fn every_pair_with_a_fifth_lost_matches_the_oracle() {
     let matrix = run(LinkQuality::Lossy);
     print(LinkQuality::Lossy, &matrix);
     let mut all = Cell::default();
@@ -261,7 +261,7 @@ fn every_pair_matches_the_oracle_with_a_fifth_lost() {
 }
 
 #[test]
-fn every_pair_matches_the_oracle_with_jitter_and_loss() {
+fn every_pair_in_a_rough_network_matches_the_oracle() {
     let matrix = run(LinkQuality::Rough);
     print(LinkQuality::Rough, &matrix);
     let mut guessed = Cell::default();

@@ -13,7 +13,7 @@ use meetpoint_tests::sim::middlebox::Middlebox;
 use meetpoint_tests::sim::nats::Nat;
 use meetpoint_tests::sim::rng::SeededRng;
 
-/// A host behind model gates, and the world outside.
+/// A host behind model middleboxes, and the world outside.
 struct Bench {
     middleboxes: Vec<Middlebox>,
     rng: SeededRng,

@@ -11,7 +11,7 @@ use meetpoint_tests::sim::case::{Case, FILTERS, MAPPINGS, Setting, Trial};
 use meetpoint_tests::sim::middlebox::{MiddleboxKind, Ports};
 use meetpoint_tests::sim::world::{Conditions, ServerLocation, World};
 
-/// Names the one case that `replay` plays.
+/// Names the one case that `replay` runs.
 const SEED_VARIABLE: &str = "MEETPOINT_SIM_SEED";
 /// Sets the number of seeds, for a longer run.
 const CASES_VARIABLE: &str = "MEETPOINT_SIM_CASES";
@@ -24,7 +24,7 @@ fn complain(case: &Case, faults: &[String]) -> String {
     )
 }
 
-/// Plays the seeds from 0 on two threads, and prints how fast.
+/// Runs the seeds from 0 on two threads, and prints how fast.
 #[test]
 fn random_cases_have_no_faults() {
     let cases = std::env::var(CASES_VARIABLE).map_or(DEFAULT_CASES, |n| n.parse().expect("a number"));
@@ -180,7 +180,7 @@ fn a_seed_replays() {
     assert_ne!(Case::from_seed(1).run().trace, Case::from_seed(2).run().trace);
 }
 
-/// Plays the one case that `MEETPOINT_SIM_SEED` names.
+/// Runs the one case that `MEETPOINT_SIM_SEED` names.
 #[test]
 fn replay() {
     let Ok(seed) = std::env::var(SEED_VARIABLE) else { return };

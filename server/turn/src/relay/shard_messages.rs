@@ -36,6 +36,7 @@ use crate::shared::ShardId;
 #[derive(Debug, PartialEq, Eq)]
 pub struct ShardMessage(pub(crate) Message);
 
+/// The content of a [`ShardMessage`].
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Message {
     /// A client of another shard claims the port that was reserved under a token.

@@ -113,7 +113,7 @@ fn rfc_8489_long_term_credentials_with_sha_256() {
     let message = Message::parse(&bytes).expect("a good message");
     assert_eq!(message.integrity(), Some(IntegrityKind::Sha256));
     assert_eq!(message.attribute(attr::USERHASH), Some(&userhash(JAPANESE_USER, "example.org")[..]));
-    // That key is the one stored for a static user.
+    // A static user's stored key equals the key of the vector.
     let stored = LongTermKeys::derive(JAPANESE_USER, "example.org", "TheMatrIX");
     assert!(message.verify(&IntegrityKey::new(IntegrityKind::Sha256, &stored.sha256)));
     let key = long_term_key(

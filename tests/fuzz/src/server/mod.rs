@@ -47,7 +47,7 @@ pub fn server(bytes: &[u8]) {
     play(bytes, |config, _| StunServer::new(config, SEED).expect("a good configuration"));
 }
 
-/// Runs like [`server`], with the server that `make` builds from the configuration and the start time. A test builds one that
+/// Runs like `server`, with the server that `make` builds from the configuration and the start time. A test builds one that
 /// allows more than the configuration says, and checks that the run fails.
 pub fn play(bytes: &[u8], make: impl FnOnce(Config, Instant) -> StunServer) {
     let mut input = Input::new(bytes);

@@ -61,6 +61,7 @@ impl Gauge {
     }
 }
 
+/// The allocations, sockets and introductions that the server is expected to have.
 #[derive(Debug, Default)]
 pub(super) struct Model {
     pub(super) granted: BTreeMap<Client, Granted>,

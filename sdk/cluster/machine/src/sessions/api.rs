@@ -102,6 +102,7 @@ impl SessionMessage {
     }
 }
 
+/// The content of a [`SessionMessage`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum MessageKind {
     /// The sender is going to own the session, and has this version of it.

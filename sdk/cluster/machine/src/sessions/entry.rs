@@ -10,6 +10,7 @@ use super::api::{SessionRequest, Term, Version};
 /// Bytes that an entry counts besides its key and state.
 const ENTRY_COST: usize = 256;
 
+/// A session's state, its version, and this member's role in it.
 #[derive(Debug)]
 pub(super) struct Entry {
     /// The greatest term that this member has promised. Smaller terms are refused.
@@ -28,6 +29,7 @@ pub(super) struct Entry {
     pub(super) unsaved: Vec<(u64, u64)>,
 }
 
+/// This member's role in a session.
 #[derive(Debug)]
 pub(super) enum Role {
     /// Another member owns the session.
@@ -38,6 +40,7 @@ pub(super) enum Role {
     Owner(Owner),
 }
 
+/// The state that only a session's owner has.
 #[derive(Debug)]
 pub(super) struct Owner {
     /// The member that has the copy.

@@ -70,7 +70,7 @@ fn a_member_that_fails_is_left_alone_for_a_while() {
     assert!(bad.is_open(later));
 }
 
-/// That also holds while the member is working on other calls of this caller.
+/// The member gets calls again even while it is working on other calls of this caller.
 #[test]
 fn an_overloaded_member_gets_calls_again_soon() {
     let now = start();
