@@ -62,8 +62,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// The latency that this share of all requests did not exceed. One that was lost, or could not even be asked, took
-    /// at least [`LOST_AFTER`], which is what is then returned.
+    /// The latency that this share of all requests did not exceed. A lost or unsent request counts as [`LOST_AFTER`].
     pub fn quantile(&self, share: f64) -> Duration {
         self.latency.quantile(share, self.lost + self.unasked).unwrap_or(LOST_AFTER)
     }

@@ -10,10 +10,11 @@
 //! * [`priority`]: which threads run first. [`servers`]: the servers and their namespaces. [`compare`]: the rounds. [`table`]:
 //!   the output. [`program`]: which program is measured.
 //!
-//! The other commands: `joins` ([`joins`]) measures the control channel, `blocks` ([`blocks`]) the directory beside Redis, `faults` ([`faults`]) breaks servers that have one
-//! registry, `etcd` ([`etcd`]) measures what such servers are compared with, `matrix` ([`matrix`]) lets nodes behind all
-//! kinds of NAT meet, `members` ([`members`]) lets a cluster of many processes form, `messages` ([`messages`]) measures what members of a cluster send each other, `forgetful` ([`forgetful`]) leaves connected nodes idle behind NATs that forget mappings, and
-//! `sdk` ([`sdk`]) measures what a program adds that embeds the SDK.
+//! The other commands: `joins` ([`joins`]) measures the control channel, `blocks` ([`blocks`]) the directory beside Redis,
+//! `faults` ([`faults`]) breaks servers that have one registry, `etcd` ([`etcd`]) measures what such servers are compared with,
+//! `matrix` ([`matrix`]) lets nodes behind all kinds of NAT meet, `members` ([`members`]) lets a cluster of many processes form,
+//! `messages` ([`messages`]) measures what members of a cluster send each other, `forgetful` ([`forgetful`]) leaves connected
+//! nodes idle behind NATs that forget mappings, and `sdk` ([`sdk`]) measures what a program adds that embeds the SDK.
 //!
 //! `run` and `compare` use IPv4 and UDP only. A server's processor time is that of its process. Work that the kernel
 //! does on behalf of the sender is not in it, for any server.

@@ -92,7 +92,7 @@ fn sink() -> Result<u16, BenchError> {
     Ok(port)
 }
 
-/// Sends so much to a port, until the other end has it.
+/// Sends `megabytes` to a port, and waits until the other end has them.
 fn transfer(port: &str, megabytes: usize) -> Result<Duration, BenchError> {
     let failed = BenchError::io("the transfer");
     let send = || {

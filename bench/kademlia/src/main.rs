@@ -1,5 +1,5 @@
-//! How fast one node publishes that it provides blocks, in a Kademlia table of 20 nodes over loopback (rust-libp2p). Each record goes to all of
-//! them, and stays in their memory.
+//! How fast one node publishes that it provides blocks, in a Kademlia table of 20 nodes over loopback (rust-libp2p). Each record
+//! goes to all of them, and stays in their memory.
 //!
 //! `cargo run --release -- BLOCKS`
 

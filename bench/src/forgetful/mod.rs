@@ -26,7 +26,7 @@ use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server};
 
 /// How long nodes have to find out about their NATs, meet, and fall silent, before anything is counted.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
-/// The first echo over a connection is of so many bytes, all others of less: a second one means a second connection.
+/// The size of the first echo over a connection. All others are smaller, so a second one of this size means a second connection.
 const FIRST_ECHO_BYTES: u64 = 64 * 1024;
 
 /// The measurement's settings.
@@ -35,7 +35,7 @@ pub struct ForgetfulArgs {
     /// Seconds that are measured.
     #[arg(long, default_value_t = 600)]
     pub seconds: u32,
-    /// After so many seconds of silence a router forgets a mapping.
+    /// Seconds of silence after which a router forgets a mapping.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     pub memory: u32,
     /// Each router gives other ports so often.

@@ -93,7 +93,7 @@ impl Router {
         Self { host, wan, nat, forgotten, mask: FIRST_MASK }
     }
 
-    /// Mappings of UDP last so long after their last packet.
+    /// Sets the lifetime of UDP mappings after their last packet.
     pub(super) fn remember_for(&self, seconds: u32) -> Result<(), BenchError> {
         let write = || -> io::Result<()> {
             for name in ["nf_conntrack_udp_timeout", "nf_conntrack_udp_timeout_stream"] {

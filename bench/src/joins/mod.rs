@@ -198,7 +198,7 @@ fn restarted(told: Instant, up: Instant, back: Instant, cost: Duration, args: &J
     ]
 }
 
-/// Waits until so many are members.
+/// Waits until `nodes` nodes are members.
 async fn all_present(stats: &JoinStats, nodes: u32, until: Instant) -> Result<(), BenchError> {
     while stats.present() < nodes as usize {
         if Instant::now() > until {

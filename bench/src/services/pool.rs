@@ -97,7 +97,7 @@ impl WorkerPool {
         self.folder.path().join(format!("{name}.notes"))
     }
 
-    /// Waits until so many workers offer their service.
+    /// Waits until this many workers offer their service.
     pub(super) async fn await_workers(&self, workers: usize) -> Result<(), BenchError> {
         let offers = |member: &meetpoint_cluster::Member| {
             member

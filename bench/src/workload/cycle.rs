@@ -21,8 +21,8 @@ const SOCKETS: usize = 8;
 const RESEND_AFTER: Duration = Duration::from_millis(250);
 /// How long to wait for an answer before checking for lost requests.
 const WAIT_MS: u8 = 25;
-/// SOFTWARE (RFC 8489, section 14.14), in the request without credentials. It makes it longer than its answer, so that
-/// no limit on amplification has a say in what is measured.
+/// SOFTWARE (RFC 8489, section 14.14), in the request without credentials. It makes the request longer than its answer, so that
+/// no limit on amplification affects the measurement.
 const SOFTWARE: u16 = 0x8022;
 const SOFTWARE_LEN: usize = 120;
 /// Requests are numbered from other beginnings on each socket.

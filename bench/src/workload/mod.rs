@@ -55,7 +55,7 @@ impl Workload {
         }
     }
 
-    /// Whether something that only sends back what it gets can do it.
+    /// Whether a bare echo server can run this workload.
     pub const fn suits_an_echo(self) -> bool {
         matches!(self, Self::Binding | Self::Channel)
     }
@@ -69,7 +69,7 @@ pub struct Sources {
 }
 
 impl Sources {
-    /// The `index`-th, beginning anew behind the last.
+    /// The address with this index, wrapping around after the last.
     pub const fn nth(self, index: u32) -> Ipv4Addr {
         Ipv4Addr::from_bits(self.first.to_bits() + index % self.count)
     }

@@ -1,7 +1,8 @@
 //! The sending side of replication: the followers, which are other servers that keep a copy of this store.
 //!
-//! A follower first compares its store with a snapshot of this one, range by range, and gets the ranges that differ. Then it gets each commit
-//! since that snapshot, as the bytes that were written. If it falls too far behind, it begins again.
+//! A follower first compares its store with a snapshot of this one, range by range, and gets the ranges that differ. Then it gets
+//! each commit since that snapshot, as the bytes that were written. If it falls too far behind, it is dropped and has to compare
+//! again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -26,7 +26,7 @@ fn site_of(addr: SocketAddr) -> Option<usize> {
 }
 
 impl World {
-    /// Datagrams between two sites take so much longer from now on.
+    /// Adds a delay to datagrams between two sites from now on.
     pub fn slow_down(&mut self, sites: [usize; 2], by: Duration) {
         self.routes.slow.push((sites, by));
     }

@@ -106,7 +106,7 @@ impl Middlebox {
         Self { kind, public, mappings, bindings, early, next_port, lifetime: MAPPING_LIFETIME, shift: 0 }
     }
 
-    /// Remembers mappings for so long from now on.
+    /// Sets the lifetime of mappings from now on.
     pub fn remember_for(&mut self, lifetime: Duration) {
         self.lifetime = lifetime;
     }

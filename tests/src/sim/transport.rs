@@ -58,7 +58,7 @@ impl World {
         node.traffic.note_udp(0, &payload);
         let (site, from) = (node.site, SocketAddr::new(node.source_ip(to.ip()), port));
         if self.nodes.iter().any(|other| other.site == site && other.has_ip(to.ip())) {
-            // Which of two networks of a site is quicker is chance, for each datagram anew.
+            // Which of a site's two networks is quicker is random for each datagram.
             let delay = LAN_ONE_WAY + self.conditions.jitter.min(LAN_JITTER) * (self.rng.below(5) as u32);
             return self.push(delay, Arrival::AtHost { site, from, to, payload });
         }
@@ -121,7 +121,7 @@ impl World {
         let is_inside = match self.server_location {
             ServerLocation::Inside(_) => true,
             ServerLocation::Internet => false,
-            // From the moment it is told, and before it was told anything.
+            // The rule holds once the node is told of a private network, and before it is told anything.
             ServerLocation::Both(_) => node.effective != Some(EffectiveNetwork::Public),
         };
         let is_fine = match socket {

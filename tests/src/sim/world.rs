@@ -304,7 +304,7 @@ impl World {
         self.sites[site].is_blocked = is_blocked;
     }
 
-    /// A site's middleboxes remember mappings for so long from now on.
+    /// Sets the mapping lifetime of a site's middleboxes from now on.
     pub fn remember_for(&mut self, site: usize, lifetime: Duration) {
         self.sites[site].middleboxes.iter_mut().for_each(|middlebox| middlebox.remember_for(lifetime));
     }

@@ -38,7 +38,7 @@ fn world(slower_by: Duration) -> World {
     world
 }
 
-/// Data flows between the first two for so long.
+/// Sends data between the first two nodes for `seconds`.
 fn run(world: &mut World, seconds: u64) {
     let end = world.now() + Duration::from_secs(seconds);
     while world.now() < end {

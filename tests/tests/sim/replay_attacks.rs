@@ -56,8 +56,8 @@ impl Tapped {
         Self { world, recorded }
     }
 
-    /// The last Binding message of this class that the relay has passed on: to whom, from where, and the datagram. It
-    /// is ChannelData for the one whose allocation it came by, and comes from an allocation's address for the other.
+    /// The last Binding message of this class that the relay has passed on: its receiver, its source, and the datagram. It is
+    /// ChannelData for the node whose allocation it came by, and comes from a relayed address for the other.
     fn passed_on(&self, class: u8) -> (usize, SocketAddr, Vec<u8>) {
         let is_wanted = |source: SocketAddr, frame: &[u8]| {
             let data = read_channel_data(frame).map(|(_, data)| data);

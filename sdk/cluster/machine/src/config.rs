@@ -10,7 +10,7 @@ pub struct Config {
     /// The unit of time of the failure detector: a probe that nothing has answered for one period makes its target
     /// suspect.
     pub period: Duration,
-    /// A direct probe that is unanswered for so long is made by other members too.
+    /// A direct probe that is unanswered for this long is also made by other members.
     pub probe_timeout: Duration,
     /// How long a suspected member has to refute the suspicion before it is declared dead, once several members suspect it.
     pub suspicion: Duration,

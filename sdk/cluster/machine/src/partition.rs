@@ -11,7 +11,7 @@ use crate::view::View;
 
 /// The fewest members that go silent together in a partition.
 const MIN_SILENT: usize = 3;
-/// At least one of so many members goes silent in a partition.
+/// At least one in this many members goes silent in a partition.
 const SILENT_ONE_IN: usize = 5;
 
 /// The last partition that was noticed.

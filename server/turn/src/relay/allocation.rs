@@ -199,7 +199,7 @@ impl Allocation {
         self.peer_of(now, number).map(|_| number)
     }
 
-    /// Charges so many bytes to all rates, unless one of them is used up.
+    /// Charges `bytes` to all rates, unless one of them is used up.
     #[inline]
     pub(crate) fn take(
         &mut self,

@@ -347,7 +347,7 @@ impl QuotaShare {
         Ok(())
     }
 
-    /// Counts so many more permissions, or none if a quota does not allow all of them.
+    /// Counts `count` more permissions, or none if a quota does not allow all of them.
     pub(crate) fn take_permissions(&mut self, count: usize, limits: &RelayLimits) -> Result<(), Quota> {
         let sum = checked_sum(self.permissions, count, limits.permissions).ok_or(Quota::Permissions)?;
         if !self.quotas.permissions.take(sum - self.permissions, limits.permissions_total) {
@@ -367,7 +367,7 @@ impl QuotaShare {
         Ok(())
     }
 
-    /// Keeps so many permissions and channels, and gives the others back.
+    /// Keeps the given numbers of permissions and channels, and releases the others.
     pub(crate) fn keep(&mut self, permissions: usize, channels: usize) {
         let (permissions, channels) = (permissions as u16, channels as u16);
         self.quotas.permissions.give_back(self.permissions - permissions);
@@ -375,7 +375,7 @@ impl QuotaShare {
         (self.permissions, self.channels) = (permissions, channels);
     }
 
-    /// Makes sure that the rates of user, source and server allow so many bytes.
+    /// Reserves `bytes` from the rates of user, source and server.
     #[inline]
     pub(crate) fn cover(&mut self, meters: &mut Meters, now_ns: u64, bytes: u64) -> Result<(), ExceededRate> {
         let purchase = meters.user.purchase().min(meters.source.purchase());

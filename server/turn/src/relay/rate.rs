@@ -55,7 +55,7 @@ impl Meter {
         meter
     }
 
-    /// The time that the rate takes for so many bytes, up to 4 GiB.
+    /// The time that the rate takes for `bytes`, up to 4 GiB.
     #[inline]
     const fn nanos(self, bytes: u64) -> u64 {
         ((bytes as u128 * self.byte_ns as u128) >> 32) as u64

@@ -162,7 +162,7 @@ fn a_flood_leaves_nothing_behind() {
     assert!(turn.rig.counters().bytes_out < turn.rig.counters().bytes_in);
 }
 
-/// Gives so many packets, 30,000 a second, and returns how often the good client relayed in between.
+/// Sends `packets` packets, 30,000 a second, and returns how often the good client relayed in between.
 fn flood(turn: &mut TurnRig, all: &[Vec<u8>], packets: usize) -> usize {
     let framed = channel_data(CHANNEL, b"still here");
     let mut relayed = 0;

@@ -18,7 +18,7 @@ use meetpoint_cluster_machine::{Config, Input, Standing};
 const SECOND: Duration = Duration::from_secs(1);
 /// The overhead of IP, UDP and QUIC for a datagram: 28 bytes, and a short header, a tag and a frame type.
 const PACKET_OVERHEAD: u64 = 28 + 31;
-/// A path that was not used for so long has been closed.
+/// A path that was not used for this long has been closed.
 const PATH_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn main() {

@@ -9,9 +9,9 @@ use crate::record::{Member, Standing};
 use crate::view::group;
 use crate::wire::{GROUPS, Kind, Writer};
 
-/// A member compares its view with one neighbour's about once in so many periods.
+/// A member compares its view with one neighbour's about once in this many periods.
 const COMPARE_PERIODS: u32 = 10;
-/// Dead members are tried once in so many periods, and less often when the last death is longer ago than ten minutes.
+/// Dead members are tried once in this many periods, and less often when the last death is longer ago than ten minutes.
 const RETRY_PERIODS: u32 = 5;
 const RETRY_PERIODS_LATER: u32 = 60;
 const RECENT_DEATH: Duration = Duration::from_secs(600);

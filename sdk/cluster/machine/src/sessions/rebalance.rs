@@ -9,8 +9,8 @@ use super::entry::{Entry, Owner, Role};
 use super::{Sessions, Timer, placement};
 use crate::rank::hash;
 
-/// Time between a change of the members and the first moves, since members often come or change together. Sessions that are asked for do not
-/// wait.
+/// Time between a change of the members and the first moves, since members often come or change together. Sessions that are asked
+/// for do not wait.
 const REBALANCE_DELAY: Duration = Duration::from_secs(1);
 /// Sessions that are moved at once. The next ones follow after [`MOVE_INTERVAL`].
 const MAX_MOVES: usize = 500;
