@@ -1,0 +1,76 @@
+//! The block directory is replicated, and survives a change of the leader.
+
+use std::time::Duration;
+
+use meetpoint::Node;
+use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
+
+use super::Servers;
+
+/// All servers have the directory of blocks, also one that joins later.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_holders_of_a_block_outlive_the_leading_server() {
+    let mut servers = Servers::found();
+    servers.join(1);
+    let node = holder(&servers).await;
+    report(&node, "films/1").await;
+    servers.join(2);
+    for server in &servers.running[1..] {
+        let copied = server.process.expect_log("has a copy of the directory of blocks", STEP_TIMEOUT);
+        copied.unwrap_or_else(|error| panic!("{error}"));
+    }
+    // What was acknowledged less than a second before may be lost with the server.
+    report(&node, "films/2").await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    servers.running.remove(0).process.kill().expect("SIGKILL");
+    for block in ["films%2F1", "films%2F2"] {
+        let path = format!("/v1/clusters/default/blocks/{block}");
+        servers.until_all_answer(&path, |found| found["holders"][0]["name"] == "alice");
+    }
+    // Also reports go on.
+    report(&node, "films/3").await;
+    node.leave().await;
+}
+
+/// One that can't have it does not lead while another one can, and so it is not lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_has_the_directory_of_blocks_leads() {
+    let mut servers = Servers::found();
+    servers.join(1);
+    let node = holder(&servers).await;
+    report(&node, "films/1").await;
+    let copied = |server: &Server| {
+        let copied = server.process.expect_log("has a copy of the directory of blocks", STEP_TIMEOUT);
+        copied.unwrap_or_else(|error| panic!("{error}"));
+    };
+    copied(&servers.running[1]);
+    std::fs::create_dir(servers.data(2)).expect("a directory");
+    std::fs::write(servers.data(2).join("blocks"), "This is no directory.").expect("a file");
+    servers.join(2);
+    for (leading, is_killed) in [(0, false), (1, true), (0, true), (1, false)] {
+        let at = servers.running.iter().position(|server| server.http.to_string() == servers.http[leading]);
+        let mut last = servers.running.remove(at.expect("it runs"));
+        let ended = if is_killed { last.process.kill() } else { last.process.terminate() };
+        ended.expect("it ends");
+        servers.until_all_answer("/v1/clusters/default/blocks/films%2F1", |found| {
+            found["holders"][0]["name"] == "alice"
+        });
+        servers.start(leading, &[]);
+        copied(servers.running.last().expect("it runs"));
+    }
+    node.leave().await;
+}
+
+/// A node that knows all running servers.
+async fn holder(servers: &Servers) -> Node {
+    let (first, others) = servers.running.split_first().expect("a server");
+    let node = Node::builder(&first.url()).name("alice").join_token(first.join_token());
+    let node = others.iter().fold(node, |node, other| node.server(other.url()));
+    let node = node.backoff(Duration::from_millis(50), Duration::from_millis(500)).start().await;
+    node.unwrap_or_else(|error| panic!("{error}"))
+}
+
+async fn report(node: &Node, block: &str) {
+    node.directory().announce(block, None).await.expect("an id");
+    node.directory().flush().await.expect("it is acknowledged");
+}

@@ -1,0 +1,187 @@
+//! The leader or the majority is lost: changes, nodes and reads go on as far as they safely can.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use meetpoint::{Event, Node, Offer};
+use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint};
+use meetpoint_tests::registry::rows;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use tokio::time::timeout;
+
+use super::Servers;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_acknowledged_change_is_lost_with_the_leading_server() {
+    let mut servers = Servers::found();
+    servers.join(1);
+    servers.join(2);
+    let mut acknowledged = vec!["before".to_owned()];
+    let mut write = |servers: &Servers, count: usize| {
+        let deadline = Instant::now() + STEP_TIMEOUT;
+        let end = acknowledged.len() + count;
+        while acknowledged.len() < end {
+            let label = format!("change {}", acknowledged.len());
+            if servers.create(&label).is_some() {
+                acknowledged.push(label);
+            }
+            assert!(Instant::now() < deadline, "no server takes a change:{}", servers.logs());
+        }
+    };
+    write(&servers, 5);
+    servers.running.remove(0).process.kill().expect("SIGKILL");
+    write(&servers, 5);
+    servers.until(|servers| servers.iter().filter(|server| server["behind"].is_null()).count() == 1);
+    servers.start(0, &[]);
+    write(&servers, 5);
+    servers.until(|servers| servers.len() == 3 && servers.iter().all(|server| server["behind"] == 0));
+    let labels = servers.labels();
+    assert!(acknowledged.iter().all(|label| labels.contains(label)), "{acknowledged:?} {labels:?}");
+
+    let deadline = Instant::now() + STEP_TIMEOUT;
+    loop {
+        let [a, b, c] = [0, 1, 2].map(|number| servers.data(number));
+        let (a, b, c) = (rows(&a).await, rows(&b).await, rows(&c).await);
+        let [a, b, c] = [a, b, c].map(|rows| rows.expect("a registry"));
+        if a == b && b == c {
+            break;
+        }
+        // The leading server may write by itself.
+        assert!(Instant::now() < deadline, "{a:?}\n{b:?}\n{c:?}");
+    }
+
+    // Two are lost for good. The third one goes on alone, once that is said.
+    servers.running.clear();
+    let data = servers.data(2);
+    let mut refused = Command::new(meetpoint());
+    let refused =
+        refused.args(["serve", "--http", "127.0.0.1:0", "--data"]).arg(&data).output().expect("it ends");
+    assert_eq!(refused.status.code(), Some(2), "{refused:?}");
+    recover(&data, &[], Some(2));
+    recover(&data, &["--yes"], Some(0));
+    servers.start(2, &[]);
+    recover(&data, &["--yes"], Some(1));
+    std::fs::remove_dir_all(servers.data(1)).expect("the directory");
+    let last = servers.raft[2].clone();
+    servers.start(1, &["--join", &last]);
+    servers.until(|servers| servers.len() == 2 && servers.iter().all(|server| server["role"] != "learner"));
+    let labels = servers.labels();
+    assert!(acknowledged.iter().all(|label| labels.contains(label)), "{acknowledged:?} {labels:?}");
+}
+
+/// Without `--yes` it asks, and nobody is there to answer.
+fn recover(data: &Path, more: &[&str], code: Option<i32>) {
+    let mut command = Command::new(meetpoint());
+    let output = command.args(["servers", "recover", "--data"]).arg(data).args(more).output();
+    let output = output.expect("it runs");
+    assert_eq!(output.status.code(), code, "{output:?}");
+    let says = if code == Some(1) { "another server uses this directory" } else { "LATER CHANGES ARE LOST" };
+    assert!(String::from_utf8_lossy(&output.stderr).contains(says), "{output:?}");
+}
+
+/// A node may talk to any of the servers, and finds the one that leads after the other one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_outlives_the_leading_server() {
+    let mut servers = Servers::found();
+    servers.join(1);
+    servers.join(2);
+    let token = servers.running[0].join_token();
+    let (second, third) = (servers.running[1].url(), servers.running[2].url());
+    let backoff = (Duration::from_millis(50), Duration::from_millis(500));
+    let node =
+        Node::builder(&second).server(third).name("alice").join_token(token).backoff(backoff.0, backoff.1);
+    let node = node.start().await.unwrap_or_else(|error| panic!("{error}"));
+    let mut events = node.events();
+    node.set_offers(vec![Offer { name: "ssh".to_owned(), used_by: vec!["bob".to_owned()] }]).await;
+    servers.until_all_say("nodes", |nodes| nodes[0]["presence"]["offers"][0]["name"] == "ssh");
+    servers.running.remove(0).process.kill().expect("SIGKILL");
+    let back = async {
+        while !matches!(events.next().await.expect("the node goes on"), Event::Joined { again: true, .. }) {}
+    };
+    timeout(STEP_TIMEOUT, back).await.expect("it is back");
+    servers.until_all_say("nodes", |nodes| nodes[0]["presence"]["offers"][0]["used_by"][0] == "bob");
+    node.leave().await;
+}
+
+/// A server that was paused does not know that another one leads by now. What it was asked in the meantime it must not answer from
+/// the registry that it had then. Clients that others have passed on to it must not wait for it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_paused_server_gives_no_old_answer() {
+    let mut servers = Servers::found();
+    servers.join(1);
+    servers.join(2);
+    let paused = servers.running.remove(0);
+    let token = std::fs::read_to_string(servers.data(0).join("admin-token")).expect("a token");
+    let mut passed_on = TcpStream::connect(servers.running[0].http).expect("it listens");
+    passed_on.set_read_timeout(Some(STEP_TIMEOUT)).expect("a timeout");
+    let head = format!("authorization: Bearer {}\r\naccept: text/event-stream\r\n", token.trim());
+    write!(passed_on, "GET /v1/events HTTP/1.0\r\n{head}\r\n").expect("it goes");
+    let mut begin = [0; 12];
+    passed_on.read_exact(&mut begin).expect("events");
+    assert_eq!(&begin[9..], b"200");
+    let pid = Pid::from_raw(paused.process.id().try_into().expect("a process id"));
+    kill(pid, Signal::SIGSTOP).expect("it stops");
+    let (at, data) = (paused.http, servers.data(0));
+    // The system takes the request for the paused server.
+    let asked = std::thread::spawn(move || {
+        let token = std::fs::read_to_string(data.join("admin-token"))?;
+        let head = format!("authorization: Bearer {}\r\n", token.trim());
+        let mut stream = TcpStream::connect(at)?;
+        write!(stream, "GET /v1/clusters/default/join-tokens HTTP/1.0\r\n{head}\r\n")?;
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).map(|_| answer)
+    });
+    let deadline = Instant::now() + STEP_TIMEOUT;
+    while servers.create("meanwhile").is_none() {
+        assert!(Instant::now() < deadline, "no server takes over:{}", servers.logs());
+    }
+    passed_on.read_to_end(&mut Vec::new()).expect("the events end with the change of the leading server");
+    kill(pid, Signal::SIGCONT).expect("it goes on");
+    let late = asked.join().expect("no panic");
+    // It may also end its connections as it learns who leads.
+    let late = late.unwrap_or_default();
+    assert!(!late.contains("200 OK") || late.contains("meanwhile"), "{late}");
+}
+
+/// It answers from what it knows, tells how old that is, and changes nothing.
+#[test]
+fn a_server_without_the_others_can_be_read() {
+    let mut servers = Servers::found();
+    servers.join(1);
+    servers.join(2);
+    servers.running.truncate(1);
+    let left = &servers.running[0];
+    left.process.expect_log("no server leads", STEP_TIMEOUT).expect("it notices");
+    servers.until(|servers| {
+        let silent = servers.iter().filter(|server| server["behind"].is_null()).count();
+        silent == 2 && servers.iter().all(|server| server["role"] == "follower")
+    });
+    let token = std::fs::read_to_string(servers.data(0).join("admin-token")).expect("a token");
+    let ask = |method: &str, header: &str| {
+        let mut stream = TcpStream::connect(left.http).expect("it listens");
+        let head = format!("authorization: Bearer {}\r\ncontent-length: 0\r\n{header}", token.trim());
+        write!(stream, "{method} /v1/clusters/default/join-tokens HTTP/1.0\r\n{head}\r\n").expect("it goes");
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("an answer");
+        answer.to_ascii_lowercase()
+    };
+    let known = ask("GET", "");
+    assert!(known.contains("200 ok") && known.contains("before"), "{known}");
+    let age =
+        known.split_once("\r\nage: ").and_then(|(_, rest)| rest.split("\r\n").next()?.parse::<u64>().ok());
+    assert!(age.is_some_and(|seconds| seconds >= 5), "{known}");
+    for (method, header) in [("GET", "cache-control: no-cache\r\n"), ("POST", "")] {
+        let refused = ask(method, header);
+        assert!(refused.contains("503 ") && refused.contains("not_leading"), "{method}: {refused}");
+    }
+    servers.start(1, &[]);
+    let deadline = Instant::now() + STEP_TIMEOUT;
+    while servers.create("after").is_none() {
+        assert!(Instant::now() < deadline, "the two do not go on:{}", servers.logs());
+    }
+    assert!(!servers.data(0).join("raft/alone").exists(), "the copy is gone");
+}
