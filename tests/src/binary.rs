@@ -8,6 +8,8 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use meetpoint_lab::{Host, Lab, Process, ProcessError, SERVER_ADDRS};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 
 /// Timeout for everything that should happen at once, on a busy machine.
@@ -31,6 +33,11 @@ fn build() -> PathBuf {
     cargo.args(["build", "--quiet", "--package", "meetpoint-cli", "--bin", "meetpoint", "--profile"]);
     assert!(cargo.arg(profile).status().expect("cargo runs").success(), "the binary does not build");
     folder.join("meetpoint")
+}
+
+/// Sends a signal to a child process of the test.
+pub fn send_signal(pid: u32, signal: Signal) {
+    kill(Pid::from_raw(pid.cast_signed()), signal).expect("the process exists");
 }
 
 /// A running `meetpoint serve`.
@@ -59,7 +66,18 @@ impl Server {
 
     /// The same by another build of the program.
     pub fn on_loopback_by(program: &Path, data: &Path, args: &[&str]) -> Self {
-        let common = ["--http", "127.0.0.1:0", "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
+        Self::start_on_loopback(program, 0, data, args)
+    }
+
+    /// Starts a server on loopback with this HTTP port. A server that is to come back at its address takes it from
+    /// [`free_port`](crate::port::free_port).
+    pub fn on_loopback_at(port: u16, data: &Path, args: &[&str]) -> Self {
+        Self::start_on_loopback(meetpoint(), port, data, args)
+    }
+
+    fn start_on_loopback(program: &Path, port: u16, data: &Path, args: &[&str]) -> Self {
+        let http = format!("127.0.0.1:{port}");
+        let common = ["--http", &http, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
         Self::start(Command::new(program), data, &[&common, args].concat())
     }
 
@@ -135,12 +153,29 @@ pub fn request(
 
 /// The same with these header lines.
 fn request_with(
-    mut stream: TcpStream,
+    stream: TcpStream,
     headers: &str,
     method: &str,
     path: &str,
     body: &str,
 ) -> io::Result<(u16, String)> {
+    let reply = raw_request(stream, headers, method, path, body)?;
+    let parts = reply.split_once("\r\n\r\n");
+    let parts = parts.and_then(|(head, body)| Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned())));
+    parts.ok_or_else(|| io::ErrorKind::InvalidData.into())
+}
+
+/// Sends a request with these header lines, each ended by CRLF. Returns the response as it came, head included.
+///
+/// # Errors
+/// If the connection fails.
+pub fn raw_request(
+    mut stream: TcpStream,
+    headers: &str,
+    method: &str,
+    path: &str,
+    body: &str,
+) -> io::Result<String> {
     let request = format!(
         "{method} {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n{headers}\
          content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
@@ -149,9 +184,7 @@ fn request_with(
     stream.write_all(request.as_bytes())?;
     let mut reply = String::new();
     stream.read_to_string(&mut reply)?;
-    let parts = reply.split_once("\r\n\r\n");
-    let parts = parts.and_then(|(head, body)| Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned())));
-    parts.ok_or_else(|| io::ErrorKind::InvalidData.into())
+    Ok(reply)
 }
 
 pub struct Node {

@@ -13,6 +13,10 @@ pub mod capture;
 pub mod lab;
 #[cfg(test)]
 mod layers;
+#[cfg(target_os = "linux")]
+pub mod poll;
+#[cfg(target_os = "linux")]
+pub mod port;
 pub mod registry;
 pub mod sim;
 #[cfg(target_os = "linux")]

@@ -15,6 +15,7 @@ use std::path::PathBuf;
 
 use meetpoint_tests::binary::Server;
 use meetpoint_tests::lab::{is_installed, skip};
+use meetpoint_tests::port::free_port;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -39,7 +40,7 @@ fn has_browser(name: &str) -> bool {
 fn server() -> (Server, TempDir) {
     let dir = tempfile::tempdir().expect("a directory");
     let args = ["--relay-ip", "127.0.0.1", "--stun-tcp", "off", "--stun-tls", "off"];
-    (Server::on_loopback(&dir.path().join("data"), &args), dir)
+    (Server::on_loopback_at(free_port(), &dir.path().join("data"), &args), dir)
 }
 
 fn token(server: &Server, name: &str) -> String {

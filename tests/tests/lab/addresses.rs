@@ -1,10 +1,9 @@
 //! A server whose machine gets other addresses, and one that nobody has told where to listen.
 
-use std::time::{Duration, Instant};
-
 use meetpoint_lab::{Host, NatKind, SERVER_ADDRS_V6};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
+use meetpoint_tests::poll::wait_until;
 use serde_json::Value;
 
 fn run(host: &Host, command: &str) {
@@ -54,11 +53,7 @@ fn the_relay_loses_its_address() {
     run(&host, &format!("ip addr add {before}/24 dev wan"));
     given.process.expect_log("does not hold any more", STEP_TIMEOUT).expect("it goes on");
     // A result of `/readyz` is kept for a moment.
-    let until = Instant::now() + STEP_TIMEOUT;
-    while told(&given, &host).0 != 200 {
-        assert!(Instant::now() < until, "{:?}", told(&given, &host));
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_until(|| told(&given, &host).0 == 200, || format!("{:?}", told(&given, &host)));
     assert!(!told(&given, &host).2.contains(&missing));
 }
 

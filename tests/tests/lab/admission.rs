@@ -11,6 +11,7 @@ use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
 use meetpoint_proto::rules::{ADDRESS, ADMISSION, CLUSTER, DISCOVERY, SEED};
 use meetpoint_tests::binary::{Node, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
+use meetpoint_tests::poll::{POLL_INTERVAL, poll};
 
 /// Rows that have a test of their own below.
 const OWN_TESTS: &[&str] = &["seed/unvouched", "stun/unsolicited"];
@@ -377,15 +378,10 @@ fn a_seed_that_nobody_vouches_for_lifts_no_cluster() {
     let args = [&args[..], &["--register-with", &register, "--seed-token", token]].concat();
     let _far = Server::start(host.command(meetpoint()), &data.path().join("far"), &args);
     let path = "/v1/clusters/default/seeds/far";
-    let wait = std::time::Instant::now() + MINUTE;
-    let registered = loop {
-        let (status, seed) = operate("GET", path, "");
-        if status == 200 {
-            break seed;
-        }
-        assert!(std::time::Instant::now() < wait, "the seed does not register itself: {status} {seed}");
-        std::thread::sleep(std::time::Duration::from_millis(50));
-    };
+    let registered = poll(MINUTE, POLL_INTERVAL, || match operate("GET", path, "") {
+        (200, seed) => Ok(seed),
+        (status, seed) => Err(format!("the seed does not register itself: {status} {seed}")),
+    });
     assert_eq!(registered["approved"], false, "{registered}");
     let effective = || operate("GET", "/v1/clusters/default", "").1["effective"].clone();
     assert_eq!(effective(), "PRIVATE");

@@ -1,10 +1,11 @@
 //! `meetpoint explain`: why two nodes meet directly, and why two others do not.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use meetpoint_lab::{NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
+use meetpoint_tests::poll::poll;
 use serde_json::Value;
 
 /// Two kinds of NAT, and what has to be said of a pair behind them.
@@ -49,15 +50,10 @@ fn a_pair_is_explained_from_what_is_known_of_it() {
             let said = [output.stdout, output.stderr].concat();
             (output.status.code(), String::from_utf8_lossy(&said).trim().to_owned())
         };
-        let deadline = Instant::now() + 2 * STEP_TIMEOUT;
-        let text = loop {
-            let (code, text) = explain(false);
-            if code == Some(0) && parts.iter().all(|part| text.contains(part)) {
-                break text;
-            }
-            assert!(Instant::now() < deadline, "{kinds:?}: {code:?} {text}");
-            std::thread::sleep(Duration::from_millis(100));
-        };
+        let text = poll(2 * STEP_TIMEOUT, Duration::from_millis(100), || match explain(false) {
+            (Some(0), text) if parts.iter().all(|part| text.contains(part)) => Ok(text),
+            (code, text) => Err(format!("{kinds:?}: {code:?} {text}")),
+        });
         let (_, json) = explain(true);
         let pair: Value = serde_json::from_str(&json).expect("JSON");
         let introduction = &pair["introductions"][0];

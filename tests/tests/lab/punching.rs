@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use meetpoint_lab::{Host, NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::{keep_apart, lab_or_skip};
+use meetpoint_tests::poll::poll;
 
 /// Sockets that show that ports are being guessed: the symmetric side opens 512.
 const MANY: usize = 200;
@@ -34,15 +35,10 @@ fn sockets(node: &Node) -> usize {
 
 /// Waits until a node has so many sockets.
 fn await_sockets(node: &Node, what: &str, patience: Duration, fits: impl Fn(usize) -> bool) {
-    let end = Instant::now() + patience;
-    loop {
-        let now = sockets(node);
-        if fits(now) {
-            return;
-        }
-        assert!(Instant::now() < end, "{what}: {now} sockets are open");
-        std::thread::sleep(POLL_INTERVAL);
-    }
+    poll(patience, POLL_INTERVAL, || {
+        let open = sockets(node);
+        fits(open).then_some(()).ok_or_else(|| format!("{what}: {open} sockets are open"))
+    });
 }
 
 /// A symmetric node with a peer whose port-restricted NAT it has to be guessed by. All of its sockets but those

@@ -1,6 +1,6 @@
 //! Clusters that form by a name, a port and a secret, and whose seed is killed and comes back.
 
-use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -9,21 +9,11 @@ use meetpoint::{Code, Event as NodeEvent};
 use meetpoint_cluster::{Builder, Cluster, Event, NewFounder, Reason, Received, StartError, Watch};
 use meetpoint_lab::Process;
 use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint, request};
+use meetpoint_tests::port::free_port;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::process::{self, SECRET, config, program};
-
-/// A port that is free for TCP and UDP.
-fn free_port() -> u16 {
-    loop {
-        let tcp = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
-        let port = tcp.local_addr().expect("an address").port();
-        if UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            return port;
-        }
-    }
-}
 
 fn member(name: &str, seed: u16) -> Builder {
     let (first, longest) = (Duration::from_millis(50), Duration::from_millis(500));

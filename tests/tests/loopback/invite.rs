@@ -7,10 +7,9 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use meetpoint_lab::Process;
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint, send_signal};
 use nix::pty::{Winsize, openpty};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -120,7 +119,7 @@ fn an_invitation_that_nobody_can_use_any_more() {
     // Ctrl-C, and a terminal that is closed.
     let [line, _] = [(Signal::SIGINT, 130), (Signal::SIGHUP, 143)].map(|(signal, exit_code)| {
         let (mut interrupted, line) = cluster.invite(&[]);
-        kill(Pid::from_raw(interrupted.id().cast_signed()), signal).expect("a signal");
+        send_signal(interrupted.id(), signal);
         assert_eq!(interrupted.wait(STEP_TIMEOUT).expect("it ends").code(), Some(exit_code));
         let (code, why) = machine.complaint(&line);
         assert!(code == Some(3) && why.contains("run `meetpoint invite` again"), "{code:?} {why}");
@@ -159,7 +158,7 @@ fn screen(cluster: &Cluster, rows: u16, columns: u16) -> Vec<String> {
             break;
         }
     }
-    kill(Pid::from_raw(invite.id().cast_signed()), Signal::SIGINT).expect("a signal");
+    send_signal(invite.id(), Signal::SIGINT);
     invite.wait().expect("it ends");
     shown
 }

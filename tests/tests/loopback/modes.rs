@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::{Duration, Instant};
 
 use meetpoint_lab::Process;
 use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint};
+use meetpoint_tests::poll::{POLL_INTERVAL, poll};
 use serde_json::Value;
 use yaml_serde::Value as Yaml;
 
@@ -145,19 +145,17 @@ impl Site {
 
     /// Waits until one of the servers gives what is expected.
     fn until(&self, what: &str, args: &[&str], is_well: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-        let deadline = Instant::now() + STEP_TIMEOUT * 2;
-        loop {
+        poll(STEP_TIMEOUT * 2, POLL_INTERVAL, || {
             for output in (0..3).filter_map(|number| self.operate(number, args)) {
                 let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
                 let items = answer.as_array().cloned().unwrap_or_default();
                 if output.status.success() && is_well(&items) {
-                    return items;
+                    return Ok(items);
                 }
             }
-            let logs = || self.running.iter().flatten().map(|process| format!("\n{}", process.output()));
-            assert!(Instant::now() < deadline, "no {what}:{}", logs().collect::<String>());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            let logs = self.running.iter().flatten().map(|process| format!("\n{}", process.output()));
+            Err(format!("no {what}:{}", logs.collect::<String>()))
+        })
     }
 }
 

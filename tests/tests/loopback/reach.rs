@@ -3,10 +3,10 @@
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use meetpoint_lab::Process;
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::poll::{POLL_INTERVAL, poll, wait_until};
 use nix::sys::socket::{setsockopt, sockopt};
 use serde_json::{Value, json};
 
@@ -28,6 +28,8 @@ pub(crate) struct Cluster {
 
 /// Whose commands find no node on their machine.
 const STRANGER: &str = "stranger";
+/// User and group id of the unprivileged user `nobody`.
+const NOBODY: u32 = 65_534;
 
 impl Cluster {
     pub(crate) fn start() -> Self {
@@ -173,18 +175,13 @@ fn the_server_knows_what_is_offered_and_who_uses_it() {
     let port = serve(|mut stream| drop(stream.read(&mut [0])));
     let _home = cluster.up("home", &["--offer", &format!("ssh={port},web={port}")]);
     let until = |expected: Value| {
-        let deadline = Instant::now() + STEP_TIMEOUT;
-        loop {
+        poll(STEP_TIMEOUT, POLL_INTERVAL, || {
             let (_, found) = cluster.server.operate_here("GET", "/v1/clusters/default/nodes", "");
             let nodes = found["items"].as_array().cloned().unwrap_or_default();
             let home = nodes.into_iter().find(|node| node["name"] == "home");
             let offers = home.map(|home| home["presence"]["offers"].clone());
-            if offers.as_ref() == Some(&expected) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{offers:?}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            (offers.as_ref() == Some(&expected)).then_some(()).ok_or_else(|| format!("{offers:?}"))
+        });
     };
     let offers =
         |users: &[&str]| json!([{ "name": "ssh", "used_by": users }, { "name": "web", "used_by": [] }]);
@@ -215,11 +212,8 @@ fn a_forwarded_port_waits_for_its_node_and_serves_many() {
     let _home = cluster.up("home", &["--offer", &format!("back={}", serve(backwards))]);
     assert_eq!(first.join().expect("an answer"), "ylrae");
     // But it says at once that it knows none of this name, in case that is a typing error.
-    let deadline = Instant::now() + STEP_TIMEOUT;
-    while !forward.output().stderr.iter().any(|line| line.contains("no node is called away")) {
-        assert!(Instant::now() < deadline, "{}", forward.output());
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let has_warned = || forward.output().stderr.iter().any(|line| line.contains("no node is called away"));
+    wait_until(has_warned, || forward.output().to_string());
     let asked: Vec<_> =
         (0..50).map(|n| std::thread::spawn(move || (n, ask(addr, &format!("{n:03}"))))).collect();
     for thread in asked {

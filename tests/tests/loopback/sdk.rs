@@ -11,6 +11,7 @@ use meetpoint::{
 };
 use meetpoint_lab::ProcessError;
 use meetpoint_tests::binary::{Node as Process, STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::port::free_port;
 use tokio::time::timeout;
 
 /// Timeout for a new connection after a peer was killed. The node knows after 0.7 s that the path is dead; without a check that would take up
@@ -300,8 +301,8 @@ async fn many_peers_connect_to_one_node_at_once() {
 async fn the_case_of_a_clusters_name_makes_no_difference() {
     let data = tempfile::tempdir().expect("a directory");
     let server = serve(data.path());
-    let free = std::net::UdpSocket::bind("127.0.0.1:0").and_then(|socket| socket.local_addr());
-    let builder = builder(&server, "alice").udp_addr(free.expect("a port"));
+    let builder =
+        builder(&server, "alice").udp_addr(std::net::SocketAddr::from(([127, 0, 0, 1], free_port())));
     let alice = builder.cluster("Default").start().await.expect("it joins");
     assert_eq!(alice.cluster(), "default", "as it is registered");
     alice.leave().await;

@@ -1,12 +1,12 @@
 //! Nodes that have nothing but the cluster secret: no join token, no fingerprint, and a server whose certificate nobody knows.
 
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint::{Builder, Event, Fingerprint, Node, ServerUrl};
 use meetpoint_proto::JoinToken;
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
+use meetpoint_tests::port::free_port;
 use parking_lot::Mutex;
 use rcgen::CertifiedKey;
 use rustls::pki_types::PrivatePkcs8KeyDer;
@@ -111,7 +111,7 @@ async fn a_relay_in_the_middle_gets_nothing() {
 async fn a_secret_is_replaced_under_traffic() {
     let folder = tempfile::tempdir().expect("a directory");
     let data = folder.path().join("data");
-    let mut server = Server::on_loopback(&data, &[]);
+    let mut server = Server::on_loopback_at(free_port(), &data, &[]);
     let old = new_secret(&server);
     let url = server.url();
     let alice = builder(&url, "alice", &old).start().await.expect("alice");
@@ -139,9 +139,7 @@ async fn a_secret_is_replaced_under_traffic() {
     let mut events = alice.events();
     server.process.kill().expect("SIGKILL");
     std::fs::remove_dir_all(data.join("tls")).expect("the certificate's folder");
-    let http = server.http.to_string();
-    let again = ["--http", &http, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
-    let _server = Server::start(Command::new(meetpoint()), &data, &again);
+    let _server = Server::on_loopback_at(server.http.port(), &data, &[]);
     let back = async {
         while !matches!(events.next().await.expect("the node goes on"), Event::Joined { again: true, .. }) {}
     };

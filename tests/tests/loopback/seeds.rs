@@ -1,11 +1,11 @@
 //! A node that knows several servers, by the command line.
 
-use std::net::TcpListener;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::JoinToken;
 use meetpoint_tests::binary::{Node, Server, meetpoint};
+use meetpoint_tests::port::free_port;
 
 const QUICK: [&str; 4] = ["--retry-base", "100ms", "--retry-max", "500ms"];
 
@@ -30,8 +30,7 @@ fn fingerprint(server: &Server) -> String {
 
 /// A loopback port that nobody listens on, as a seed.
 fn nobody(name: &str) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    format!("{name}@{}", listener.local_addr().expect("an address"))
+    format!("{name}@127.0.0.1:{}", free_port())
 }
 
 #[test]
@@ -61,7 +60,7 @@ fn when_no_seed_answers_each_is_named_with_its_obstacle() {
 fn a_member_goes_on_at_another_server_and_comes_home() {
     let folder = tempfile::tempdir().expect("a directory");
     let file = |name: &str| folder.path().join(name).to_str().expect("UTF-8").to_owned();
-    let mut home = Server::on_loopback(&folder.path().join("home"), &[]);
+    let mut home = Server::on_loopback_at(free_port(), &folder.path().join("home"), &[]);
     let token = home.join_token();
     let home_seed = format!("home@{}", home.http);
 
@@ -89,9 +88,7 @@ fn a_member_goes_on_at_another_server_and_comes_home() {
     assert_eq!(alice.event("joined")["server"], away_seed.as_str());
     assert!(lost.elapsed() < Duration::from_secs(10), "{:?}", lost.elapsed());
 
-    let http = home.http.to_string();
-    let listen = ["--http", &http, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
-    let _home = Server::start(Command::new(meetpoint()), &folder.path().join("home"), &listen);
+    let _home = Server::on_loopback_at(home.http.port(), &folder.path().join("home"), &[]);
     assert_eq!(alice.event("joined")["server"], home_seed.as_str());
     assert_eq!(alice.process.terminate().expect("a clean end").code(), Some(0));
     assert_eq!(alice.event("left")["blocked"], 0);

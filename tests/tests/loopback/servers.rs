@@ -4,9 +4,9 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::{Duration, Instant};
 
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint, request};
+use meetpoint_tests::poll::{POLL_INTERVAL, poll, wait_until};
 use serde_json::Value;
 
 mod blocks;
@@ -95,40 +95,39 @@ impl Servers {
 
     /// The same for another list.
     fn until_all_say(&self, list: &str, is_well: impl Fn(&[Value]) -> bool) {
-        let deadline = Instant::now() + STEP_TIMEOUT;
-        loop {
-            let lists = self.running.iter().map(|server| self.operate(server, &[list]));
-            let lists: Vec<_> = lists.collect();
-            let is_so = |list: &Option<Value>| {
-                list.as_ref().and_then(Value::as_array).is_some_and(|list| is_well(list))
-            };
-            if lists.iter().all(is_so) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{lists:?}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        let matches =
+            |list: &Option<Value>| list.as_ref().and_then(Value::as_array).is_some_and(|list| is_well(list));
+        poll(STEP_TIMEOUT, POLL_INTERVAL, || {
+            let lists: Vec<_> = self.running.iter().map(|server| self.operate(server, &[list])).collect();
+            lists.iter().all(matches).then_some(()).ok_or_else(|| format!("{lists:?}"))
+        });
     }
 
     /// Waits until each server answers this path as expected.
     fn until_all_answer(&self, path: &str, is_well: impl Fn(&Value) -> bool) {
-        let token = std::fs::read_to_string(self.data(0).join("admin-token")).expect("a token");
-        let deadline = Instant::now() + STEP_TIMEOUT;
+        let token = self.admin_token();
         for server in &self.running {
-            loop {
+            poll(STEP_TIMEOUT, POLL_INTERVAL, || {
                 // While another server takes over, connections may end.
                 let answer = TcpStream::connect(server.http).and_then(|stream| {
                     stream.set_read_timeout(Some(STEP_TIMEOUT))?;
-                    request(stream, token.trim(), "GET", path, "")
+                    request(stream, &token, "GET", path, "")
                 });
                 let found = answer.as_ref().ok().and_then(|(_, body)| serde_json::from_str(body).ok());
-                if found.as_ref().is_some_and(&is_well) {
-                    break;
-                }
-                assert!(Instant::now() < deadline, "{path}: {answer:?}{}", self.logs());
-                std::thread::sleep(Duration::from_millis(50));
-            }
+                let matches = found.as_ref().is_some_and(&is_well);
+                matches.then_some(()).ok_or_else(|| format!("{path}: {answer:?}{}", self.logs()))
+            });
         }
+    }
+
+    /// Repeats [`Self::create`] until a server acknowledges it, as is needed during an election.
+    fn create_eventually(&self, label: &str) {
+        wait_until(|| self.create(label).is_some(), || format!("no server takes a change:{}", self.logs()));
+    }
+
+    fn admin_token(&self) -> String {
+        let token = std::fs::read_to_string(self.data(0).join("admin-token")).expect("a token");
+        token.trim().to_owned()
     }
 
     fn logs(&self) -> String {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use meetpoint::{Connection, Event, Node};
 use meetpoint_proto::JoinToken;
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::port::free_port;
 use tokio::task::JoinSet;
 
 /// Joins that must be acknowledged before the server is killed.
@@ -56,7 +57,7 @@ async fn every_acknowledged_join_survives_sigkill() {
     let folder = tempfile::tempdir().expect("a directory");
     let (data, keys) = (folder.path().join("data"), folder.path().join("keys"));
     std::fs::create_dir(&keys).expect("a directory");
-    let mut server = Server::on_loopback(&data, &[]);
+    let mut server = Server::on_loopback_at(free_port(), &data, &[]);
     let steady = node(&server, "steady", &keys).start().await.expect("a join");
     let mut events = steady.events();
     let stop = Arc::new(AtomicBool::new(false));
@@ -78,9 +79,7 @@ async fn every_acknowledged_join_survives_sigkill() {
     assert!(acknowledged.len() >= JOINS);
 
     // The same address again, as a supervisor would.
-    let http = server.http.to_string();
-    let again = ["--http", &http, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
-    let server = Server::start(Command::new(meetpoint()), &data, &again);
+    let server = Server::on_loopback_at(server.http.port(), &data, &[]);
     let rejoined = async {
         loop {
             match events.next().await {

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use meetpoint_lab::Process;
-use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint, send_signal};
+use meetpoint_tests::poll::{POLL_INTERVAL, poll};
+use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::process::SECRET;
@@ -61,14 +61,11 @@ impl Members {
 
     /// Runs a command until another member has what it waits for.
     fn until(&self, member: &str, args: &[&str], expected: &str) {
-        let deadline = std::time::Instant::now() + STEP_TIMEOUT;
-        loop {
+        poll(STEP_TIMEOUT, POLL_INTERVAL, || {
             let output = self.run(member, args);
-            if output.status.success() && output.stdout == expected.as_bytes() {
-                return;
-            }
-            assert!(std::time::Instant::now() < deadline, "{args:?}: {output:?}");
-        }
+            let matches = output.status.success() && output.stdout == expected.as_bytes();
+            matches.then_some(()).ok_or_else(|| format!("{args:?}: {output:?}"))
+        });
     }
 
     fn listen(&self, member: &str, args: &[&str]) -> Process {
@@ -180,8 +177,7 @@ fn a_request_may_start_something_that_goes_on() {
 fn who_reads_too_slowly_is_told_so() {
     let members = Members::start();
     let reader = members.listen("ada", &["subscribe", "meter"]);
-    let signal = |signal| kill(Pid::from_raw(reader.id() as i32), signal).expect("it runs");
-    signal(Signal::SIGSTOP);
+    send_signal(reader.id(), Signal::SIGSTOP);
     let body = "measured ".repeat(1_000);
     for _ in 0..1_500 {
         let socket = members.folder.path().join("meetpoint-ada.sock");
@@ -190,7 +186,7 @@ fn who_reads_too_slowly_is_told_so() {
         write!(member, "{head} {}\r\n\r\n{body}", body.len()).expect("it reads");
         member.read_to_end(&mut Vec::new()).expect("an answer");
     }
-    signal(Signal::SIGCONT);
+    send_signal(reader.id(), Signal::SIGCONT);
     reader.expect_log("were missed here", STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
 }
 
@@ -203,16 +199,14 @@ fn a_member_that_was_paused_gets_each_message_once() {
         members.says("ada", &["send", "bea", "job", &format!("before {number}")]);
         expect(&mut jobs, &format!("before {number}"));
     }
-    let signal = |members: &Members, signal| {
-        kill(Pid::from_raw(members.running[1].id() as i32), signal).expect("it runs");
-    };
+    let bea = members.running[1].id();
     let wait_for = |members: &mut Members, event: &str| {
         let is_it = |line: &str| line.contains(&format!(r#""event":"{event}""#)).then_some(());
         members.running[0].expect_line(event, STEP_TIMEOUT, is_it).unwrap_or_else(|error| panic!("{error}"));
     };
-    signal(&members, Signal::SIGSTOP);
+    send_signal(bea, Signal::SIGSTOP);
     wait_for(&mut members, "down");
-    signal(&members, Signal::SIGCONT);
+    send_signal(bea, Signal::SIGCONT);
     wait_for(&mut members, "up");
     for number in 0..3 {
         members.says("ada", &["send", "bea", "job", &format!("after {number}")]);

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, UdpSocket};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use meetpoint_lab::Process;
 use meetpoint_tests::binary::STEP_TIMEOUT;
+use meetpoint_tests::poll::wait_until;
 
 use crate::reach::Cluster;
 
@@ -128,11 +129,7 @@ fn a_port_of_the_other_kind_is_refused_with_a_hint() {
     for (target, hint) in [("home:web", "web is no UDP port"), ("home:ssh", "no ssh, but dns, web")] {
         let (forward, addr) = forward(&cluster, target);
         socket().send_to(b"x", addr).expect("it is sent");
-        let deadline = Instant::now() + STEP_TIMEOUT;
-        while !forward.output().to_string().contains(hint) {
-            assert!(Instant::now() < deadline, "{}", forward.output());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wait_until(|| forward.output().to_string().contains(hint), || forward.output().to_string());
     }
 }
 
@@ -146,10 +143,8 @@ fn a_port_outlives_its_machine() {
     program.set_read_timeout(Some(Duration::from_millis(200))).expect("an option");
     for _ in 0..2 {
         let mut home = cluster.up("home", &["--offer", &offer]);
-        let deadline = Instant::now() + STEP_TIMEOUT;
-        while program.send_to(b"x", addr).is_err() || program.recv(&mut [0]).is_err() {
-            assert!(Instant::now() < deadline, "no answer");
-        }
+        let is_answered = || program.send_to(b"x", addr).is_ok() && program.recv(&mut [0]).is_ok();
+        wait_until(is_answered, || "no answer".to_owned());
         home.terminate().expect("it ends");
     }
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use data_encoding::BASE64;
 use meetpoint_lab::Process;
+use meetpoint_tests::poll::poll;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
@@ -226,15 +227,10 @@ impl Page {
 
 /// Where the browser listens: it writes that to its profile.
 fn endpoint(profile: &Path) -> (u16, String) {
-    let start = Instant::now();
-    loop {
+    poll(BROWSER_TIMEOUT, POLL_INTERVAL, || {
         let text = std::fs::read_to_string(profile.join("DevToolsActivePort")).unwrap_or_default();
-        if let Some((port, path)) = text.split_once('\n')
-            && let Ok(port) = port.parse()
-        {
-            return (port, path.trim().to_owned());
-        }
-        assert!(start.elapsed() < BROWSER_TIMEOUT, "the browser does not start");
-        std::thread::sleep(POLL_INTERVAL);
-    }
+        let lines = text.split_once('\n');
+        let endpoint = lines.and_then(|(port, path)| Some((port.parse().ok()?, path.trim().to_owned())));
+        endpoint.ok_or_else(|| "the browser does not start".to_owned())
+    })
 }

@@ -131,23 +131,11 @@ fn keeps_no_secret(page: &mut Page, token: &str, origin: &str) {
 
 /// The server goes away, which is said, and comes back, which is noticed.
 fn comes_back(page: &mut Page, mut server: Server) {
-    let (addr, data) = (server.http.to_string(), server.data.clone());
+    let (port, data) = (server.http.port(), server.data.clone());
     server.process.terminate().expect("it ends");
     page.until("document.querySelector('#link').innerText.includes('does not answer')");
     check_access(page, "while the server is away");
-    let args = [
-        "--http",
-        &addr,
-        "--stun",
-        "127.0.0.1:0",
-        "--stun-alt-port",
-        "0",
-        "--stun-tcp",
-        "off",
-        "--stun-tls",
-        "off",
-    ];
-    let again = Server::start(Command::new(meetpoint()), &data, &args);
+    let again = Server::on_loopback_at(port, &data, &["--stun-tcp", "off", "--stun-tls", "off"]);
     page.until("document.querySelector('#link').innerText === 'live'");
     page.eval("location.hash = '#/relay'");
     page.until("document.querySelector('main').innerText.includes('does not relay')");

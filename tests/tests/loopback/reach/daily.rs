@@ -1,7 +1,7 @@
 //! What people notice of `meetpoint up` and `login` from day to day: a server that is lost, offers that change, commands without flags.
 
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -9,12 +9,10 @@ use std::time::{Duration, Instant};
 
 use meetpoint_lab::Process;
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::port::free_port;
 use nix::unistd::Uid;
 
-use super::{Cluster, ask, backwards, forward, run, serve};
-
-/// A user without rights.
-const NOBODY: u32 = 65_534;
+use super::{Cluster, NOBODY, ask, backwards, forward, run, serve};
 
 fn said(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
@@ -40,11 +38,8 @@ impl Cluster {
 #[test]
 fn up_tells_that_the_server_is_lost_and_back_and_that_it_has_another_key() {
     let folder = tempfile::tempdir().expect("a directory");
-    let free = TcpListener::bind("127.0.0.1:0").and_then(|port| port.local_addr()).expect("a port");
-    let start = |data: &str| {
-        let args = ["--http", &free.to_string(), "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
-        Server::start(Command::new(meetpoint()), &folder.path().join(data), &args)
-    };
+    let port = free_port();
+    let start = |data: &str| Server::on_loopback_at(port, &folder.path().join(data), &[]);
     let server = start("data");
     let cluster = Cluster { server, data: tempfile::tempdir().expect("a directory") };
     let up = cluster.up("home", &["--offer", "web=9001"]);

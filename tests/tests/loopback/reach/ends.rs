@@ -9,10 +9,9 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use meetpoint_lab::Process;
-use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint};
-use nix::sys::signal::{Signal, kill};
+use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint, send_signal};
+use nix::sys::signal::Signal;
 use nix::sys::socket::{setsockopt, sockopt};
-use nix::unistd::Pid;
 
 use super::{Cluster, STRANGER, ask, backwards, run, serve};
 
@@ -126,8 +125,7 @@ fn a_service_learns_at_once_that_ssh_has_ended() {
         let mut pipe = pipe.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
         pipe.stdout.as_mut().expect("a pipe").read_exact(&mut [0]).expect("it is connected");
         pipe.stdin.as_mut().expect("a pipe").write_all(b"goodbye").expect("it reads");
-        let id = Pid::from_raw(pipe.id().try_into().expect("an id"));
-        kill(id, Signal::SIGHUP).expect("it runs");
+        send_signal(pipe.id(), Signal::SIGHUP);
         drop((pipe.stdin.take(), pipe.stdout.take()));
         assert_eq!(ended.recv_timeout(STEP_TIMEOUT), Ok((true, "goodbye".to_owned())), "{machine}");
         pipe.wait().expect("it ends");

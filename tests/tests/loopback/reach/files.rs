@@ -7,27 +7,23 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
-use meetpoint_tests::binary::STEP_TIMEOUT;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, Uid};
+use meetpoint_tests::binary::{STEP_TIMEOUT, send_signal};
+use meetpoint_tests::poll::poll;
+use nix::sys::signal::Signal;
+use nix::unistd::Uid;
 
-use super::Cluster;
-
-/// Somebody who may not read everything.
-const NOBODY: u32 = 65_534;
+use super::{Cluster, NOBODY};
 
 fn set_mode(path: &Path, mode: u32) {
     fs::set_permissions(path, Permissions::from_mode(mode)).expect("a mode");
 }
 
-fn wait_for(file: &Path) {
-    let begun = Instant::now();
-    while !file.exists() {
-        assert!(begun.elapsed() < STEP_TIMEOUT, "nothing comes");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+/// Polls often, because the callers interrupt a transfer that is under way.
+fn wait_for_file(file: &Path) {
+    let exists = || file.exists().then_some(()).ok_or_else(|| format!("{} is missing", file.display()));
+    poll(STEP_TIMEOUT, Duration::from_millis(5), exists);
 }
 
 /// An inbox of `home` that takes files from `laptop`, and a folder to send.
@@ -82,7 +78,7 @@ fn a_file_that_becomes_shorter_does_not_keep_the_others() {
     fs::write(papers.join("z.txt"), "z.txt").expect("a file");
     let mut send = cluster.command(&["send", "--as", "laptop", &papers.display().to_string(), "home"]);
     let send = send.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it runs");
-    wait_for(&arrived.join(".app.log.part"));
+    wait_for_file(&arrived.join(".app.log.part"));
     log.set_len(0).expect("it is emptied");
     let output = send.wait_with_output().expect("it ends");
     let why = String::from_utf8_lossy(&output.stderr);
@@ -100,8 +96,8 @@ fn after_an_interruption_the_same_command_goes_on_at_once() {
     fs::File::create(&film).expect("a file").set_len(100 << 20).expect("a long one");
     let command = || cluster.command(&["send", "--as", "laptop", &film.display().to_string(), "home"]);
     let mut send = command().stderr(Stdio::null()).spawn().expect("it runs");
-    wait_for(&folder.path().join("inbox/.film.mp4.part"));
-    kill(Pid::from_raw(send.id().try_into().expect("an id")), Signal::SIGINT).expect("it runs");
+    wait_for_file(&folder.path().join("inbox/.film.mp4.part"));
+    send_signal(send.id(), Signal::SIGINT);
     assert_eq!(send.wait().expect("it ends").code(), Some(130));
     let output = command().output().expect("it runs");
     assert!(output.status.success() && arrived.exists(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -4,16 +4,13 @@ use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use meetpoint_lab::Process;
 use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint};
+use meetpoint_tests::poll::wait_until;
 use nix::unistd::Uid;
 
-use super::{Cluster, backwards, serve};
-
-/// Somebody without a service of the system.
-const NOBODY: u32 = 65_534;
+use super::{Cluster, NOBODY, backwards, serve};
 
 /// A program of this name that notes how it was called.
 fn noting(folder: &Path, name: &str) {
@@ -60,10 +57,7 @@ fn the_installed_service_runs_the_same_command() {
     assert_eq!(refused.status.code(), Some(2), "{}", String::from_utf8_lossy(&refused.stderr));
     let installing = install(&[]);
     let calls = || std::fs::read_to_string(home.path().join("calls")).unwrap_or_default();
-    let begun = Instant::now();
-    while !calls().contains("restart") && begun.elapsed() < STEP_TIMEOUT {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until(|| calls().contains("restart"), || format!("no restart among these calls: {}", calls()));
     assert_eq!(
         calls(),
         "loginctl enable-linger\nsystemctl --user daemon-reload\nsystemctl --user enable meetpoint-up\n\

@@ -3,9 +3,8 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Stdio;
-use std::time::Instant;
 
-use meetpoint_tests::binary::STEP_TIMEOUT;
+use meetpoint_tests::poll::wait_until;
 
 use super::{Cluster, ask, backwards, forward, run, serve};
 
@@ -37,10 +36,8 @@ fn commands_use_the_node_of_their_machine() {
     let (_waiting, addr) = forward(cluster.command_at("laptop", &["forward", "home:wait", "0"]), "home:wait");
     let open = TcpStream::connect(addr).expect("it listens");
     let used = r#"[{"name":"back","used_by":[]},{"name":"wait","used_by":["laptop"]}]"#;
-    let begun = Instant::now();
-    while at_laptop(&["offers", "home", "--json"], b"").trim_ascii() != used.as_bytes() {
-        assert!(begun.elapsed() < STEP_TIMEOUT, "the laptop does not use the offer");
-    }
+    let is_used = || at_laptop(&["offers", "home", "--json"], b"").trim_ascii() == used.as_bytes();
+    wait_until(is_used, || "the laptop does not use the offer".to_owned());
     drop(open);
     // A machine's own offers are asked for by a node of the command's own.
     assert_eq!(at_laptop(&["offers", "laptop", "--json"], b""), b"[]\n");

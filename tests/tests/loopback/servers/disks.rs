@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
 
 use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint};
 
@@ -41,10 +40,7 @@ fn a_server_whose_disk_was_set_back_gets_what_it_lacks() {
 
     // The leading server is lost: the other two have to have everything.
     servers.running.remove(0).process.kill().expect("SIGKILL");
-    let deadline = Instant::now() + STEP_TIMEOUT;
-    while servers.create("without the first server").is_none() {
-        assert!(Instant::now() < deadline, "no server takes a change:{}", servers.logs());
-    }
+    servers.create_eventually("without the first server");
     let labels = servers.labels();
     assert!((0..5).all(|change| labels.contains(&format!("change {change}"))), "{labels:?}");
 }

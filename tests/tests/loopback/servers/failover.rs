@@ -7,13 +7,14 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use meetpoint::{Event, Node, Offer};
-use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint};
+use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint, raw_request, send_signal};
 use meetpoint_tests::registry::rows;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use tokio::time::timeout;
 
 use super::Servers;
+
+const JOIN_TOKENS_PATH: &str = "/v1/clusters/default/join-tokens";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_acknowledged_change_is_lost_with_the_leading_server() {
@@ -22,14 +23,10 @@ async fn no_acknowledged_change_is_lost_with_the_leading_server() {
     servers.join(2);
     let mut acknowledged = vec!["before".to_owned()];
     let mut write = |servers: &Servers, count: usize| {
-        let deadline = Instant::now() + STEP_TIMEOUT;
-        let end = acknowledged.len() + count;
-        while acknowledged.len() < end {
+        for _ in 0..count {
             let label = format!("change {}", acknowledged.len());
-            if servers.create(&label).is_some() {
-                acknowledged.push(label);
-            }
-            assert!(Instant::now() < deadline, "no server takes a change:{}", servers.logs());
+            servers.create_eventually(&label);
+            acknowledged.push(label);
         }
     };
     write(&servers, 5);
@@ -115,32 +112,24 @@ async fn a_paused_server_gives_no_old_answer() {
     servers.join(1);
     servers.join(2);
     let paused = servers.running.remove(0);
-    let token = std::fs::read_to_string(servers.data(0).join("admin-token")).expect("a token");
+    let authorization = format!("authorization: Bearer {}\r\n", servers.admin_token());
     let mut passed_on = TcpStream::connect(servers.running[0].http).expect("it listens");
     passed_on.set_read_timeout(Some(STEP_TIMEOUT)).expect("a timeout");
-    let head = format!("authorization: Bearer {}\r\naccept: text/event-stream\r\n", token.trim());
+    let head = format!("{authorization}accept: text/event-stream\r\n");
     write!(passed_on, "GET /v1/events HTTP/1.0\r\n{head}\r\n").expect("it goes");
     let mut begin = [0; 12];
     passed_on.read_exact(&mut begin).expect("events");
     assert_eq!(&begin[9..], b"200");
-    let pid = Pid::from_raw(paused.process.id().try_into().expect("a process id"));
-    kill(pid, Signal::SIGSTOP).expect("it stops");
-    let (at, data) = (paused.http, servers.data(0));
+    let pid = paused.process.id();
+    send_signal(pid, Signal::SIGSTOP);
+    let at = paused.http;
     // The system takes the request for the paused server.
     let asked = std::thread::spawn(move || {
-        let token = std::fs::read_to_string(data.join("admin-token"))?;
-        let head = format!("authorization: Bearer {}\r\n", token.trim());
-        let mut stream = TcpStream::connect(at)?;
-        write!(stream, "GET /v1/clusters/default/join-tokens HTTP/1.0\r\n{head}\r\n")?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).map(|_| answer)
+        raw_request(TcpStream::connect(at)?, &authorization, "GET", JOIN_TOKENS_PATH, "")
     });
-    let deadline = Instant::now() + STEP_TIMEOUT;
-    while servers.create("meanwhile").is_none() {
-        assert!(Instant::now() < deadline, "no server takes over:{}", servers.logs());
-    }
+    servers.create_eventually("meanwhile");
     passed_on.read_to_end(&mut Vec::new()).expect("the events end with the change of the leading server");
-    kill(pid, Signal::SIGCONT).expect("it goes on");
+    send_signal(pid, Signal::SIGCONT);
     let late = asked.join().expect("no panic");
     // It may also end its connections as it learns who leads.
     let late = late.unwrap_or_default();
@@ -160,14 +149,11 @@ fn a_server_without_the_others_can_be_read() {
         let silent = servers.iter().filter(|server| server["behind"].is_null()).count();
         silent == 2 && servers.iter().all(|server| server["role"] == "follower")
     });
-    let token = std::fs::read_to_string(servers.data(0).join("admin-token")).expect("a token");
+    let authorization = format!("authorization: Bearer {}\r\n", servers.admin_token());
     let ask = |method: &str, header: &str| {
-        let mut stream = TcpStream::connect(left.http).expect("it listens");
-        let head = format!("authorization: Bearer {}\r\ncontent-length: 0\r\n{header}", token.trim());
-        write!(stream, "{method} /v1/clusters/default/join-tokens HTTP/1.0\r\n{head}\r\n").expect("it goes");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("an answer");
-        answer.to_ascii_lowercase()
+        let stream = TcpStream::connect(left.http).expect("it listens");
+        let answer = raw_request(stream, &format!("{authorization}{header}"), method, JOIN_TOKENS_PATH, "");
+        answer.expect("an answer").to_ascii_lowercase()
     };
     let known = ask("GET", "");
     assert!(known.contains("200 ok") && known.contains("before"), "{known}");
@@ -179,9 +165,6 @@ fn a_server_without_the_others_can_be_read() {
         assert!(refused.contains("503 ") && refused.contains("not_leading"), "{method}: {refused}");
     }
     servers.start(1, &[]);
-    let deadline = Instant::now() + STEP_TIMEOUT;
-    while servers.create("after").is_none() {
-        assert!(Instant::now() < deadline, "the two do not go on:{}", servers.logs());
-    }
+    servers.create_eventually("after");
     assert!(!servers.data(0).join("raft/alone").exists(), "the copy is gone");
 }

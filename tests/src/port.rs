@@ -1,0 +1,29 @@
+//! Loopback ports for tests that need a port before anything listens on it, or again after a process was killed.
+//!
+//! A port that was found by binding port 0 is not safe for that: once it is closed, the kernel may give it to any other test.
+
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::ops::Range;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+use parking_lot::Mutex;
+
+/// Ports below Linux's default ephemeral range, which begins at 32768: the kernel assigns none of them by itself.
+const PORTS: Range<u16> = 21_000..30_000;
+
+/// One abstract Unix socket for each reserved port. Its name is the lock that other test programs see, and ends with this process.
+static RESERVATIONS: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
+
+/// Returns a port that is free for TCP and UDP. No other caller gets it, in any process, while this process runs.
+pub fn free_port() -> u16 {
+    PORTS.into_iter().find(|port| reserve(*port)).expect("a free port")
+}
+
+fn reserve(port: u16) -> bool {
+    let name = SocketAddr::from_abstract_name(format!("meetpoint-tests-port-{port}")).expect("a short name");
+    let Ok(reservation) = UnixDatagram::bind_addr(&name) else { return false };
+    RESERVATIONS.lock().push(reservation);
+    let addr = (Ipv4Addr::LOCALHOST, port);
+    TcpListener::bind(addr).is_ok() && UdpSocket::bind(addr).is_ok()
+}
