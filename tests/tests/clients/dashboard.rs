@@ -9,7 +9,7 @@ mod cdp;
 mod docs;
 mod fake;
 mod live;
-mod looks;
+mod rendering;
 
 use std::path::PathBuf;
 

@@ -19,11 +19,11 @@ mod netcheck;
 mod portmap;
 #[path = "../loopback/process.rs"]
 mod process;
-mod proof;
 mod punching;
 mod reach;
 mod relay;
 mod rendezvous;
 mod roam;
+mod self_test;
 mod servers;
 mod wireguard;

@@ -2,12 +2,13 @@
 #![cfg(target_os = "linux")]
 
 mod blocks;
+mod cluster_commands;
 mod command;
+mod deployments;
 mod formation;
 mod identity;
 mod invite;
 mod leases;
-mod modes;
 mod process;
 mod protocols;
 mod proxy;
@@ -17,7 +18,6 @@ mod secret;
 mod seeds;
 mod servers;
 mod survival;
-mod talk;
 mod trace;
 mod udp;
 mod webrtc;

@@ -10,16 +10,16 @@ use meetpoint_tests::poll::{POLL_INTERVAL, poll, wait_until};
 use nix::sys::socket::{setsockopt, sockopt};
 use serde_json::{Value, json};
 
-mod back;
-mod daily;
-mod ends;
+mod closing;
 mod files;
 mod inbox;
 mod install;
 mod order;
-mod own;
+mod own_offers;
+mod rejoin;
 mod released;
-mod shared;
+mod shared_node;
+mod up_and_login;
 
 pub(crate) struct Cluster {
     server: Server,

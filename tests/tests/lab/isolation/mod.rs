@@ -14,9 +14,9 @@ use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::capture::Capture;
 use meetpoint_tests::lab::lab_or_skip;
 
-mod liar;
+mod malicious_server;
 
-use liar::{Claim, Liar, PUBLIC_SOURCE, Session};
+use malicious_server::{Claim, Liar, PUBLIC_SOURCE, Session};
 
 const SEALED: &str = "--cluster-network-type=PRIVATE";
 
@@ -76,8 +76,10 @@ fn a_lying_server_gets_nothing_out_of_a_sealed_node() {
     let [machine, open, host] = [(); 3].map(|()| home.machine(&mut lab));
     ip(&machine, &["addr", "add", &format!("{PUBLIC_SOURCE}/32"), "dev", "wan"]);
     let liar = Liar::new(&machine);
-    let lifted =
-        ServerMessage::Cluster { effective: EffectiveNetwork::Public, stun: Some(liar::stun_access()) };
+    let lifted = ServerMessage::Cluster {
+        effective: EffectiveNetwork::Public,
+        stun: Some(malicious_server::stun_access()),
+    };
 
     // Who is not sealed keeps to the private network while the cluster does, and no longer.
     let mut capture = Capture::start(&open);
@@ -90,7 +92,7 @@ fn a_lying_server_gets_nothing_out_of_a_sealed_node() {
     session.introduce();
     let case = "not sealed, in a cluster that was lifted";
     capture.await_packets_to(
-        &[liar::baits_of_stun(), liar::baits_of_introductions()].concat(),
+        &[malicious_server::baits_of_stun(), liar::baits_of_introductions()].concat(),
         STEP_TIMEOUT,
         case,
     );
