@@ -16,12 +16,12 @@ use serde_json::Value;
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Names a binary that is up to date already, as `tests/run` has it; without it the first use builds one.
-const BINARY: &str = "MEETPOINT_BINARY";
+const BINARY_VARIABLE: &str = "MEETPOINT_BINARY";
 
 /// The `meetpoint` binary of this source.
 pub fn meetpoint() -> &'static Path {
     static PATH: OnceLock<PathBuf> = OnceLock::new();
-    PATH.get_or_init(|| std::env::var_os(BINARY).map_or_else(build, PathBuf::from))
+    PATH.get_or_init(|| std::env::var_os(BINARY_VARIABLE).map_or_else(build, PathBuf::from))
 }
 
 fn build() -> PathBuf {
@@ -214,13 +214,13 @@ impl Node {
         self.event_within(kind, STEP_TIMEOUT)
     }
 
-    /// The same, with another patience.
-    pub fn event_within(&mut self, kind: &str, patience: Duration) -> Value {
-        self.next_event(kind, patience).unwrap_or_else(|error| panic!("{error}"))
+    /// The same, with another timeout.
+    pub fn event_within(&mut self, kind: &str, timeout: Duration) -> Value {
+        self.next_event(kind, timeout).unwrap_or_else(|error| panic!("{error}"))
     }
 
     /// The same, where it may not come.
-    pub fn next_event(&mut self, kind: &str, patience: Duration) -> Result<Value, ProcessError> {
+    pub fn next_event(&mut self, kind: &str, timeout: Duration) -> Result<Value, ProcessError> {
         if let Some(at) = self.passed.iter().position(|event| event["event"] == kind) {
             return Ok(self.passed.remove(at));
         }
@@ -233,7 +233,7 @@ impl Node {
             passed.push(event);
             None
         };
-        self.process.expect_line(kind, patience, pick)
+        self.process.expect_line(kind, timeout, pick)
     }
 
     /// An event of this kind that came before one that was waited for.

@@ -24,7 +24,7 @@ const BUFFER_BYTES: usize = 16 << 20;
 /// All headers that are read lie before this.
 const SNAP_BYTES: usize = 128;
 /// How often a packet that is waited for is looked for.
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// `PACKET_OUTGOING` of packet(7): the machine itself has sent it.
 const OUTGOING: u8 = 4;
@@ -78,7 +78,7 @@ impl Packet {
     /// It goes to this machine, to a private network, or to everybody on the link.
     pub fn stays_at_home(&self) -> bool {
         match self.to {
-            Destination::Ip(IpAddr::V4(ip)) => is_home_v4(ip),
+            Destination::Ip(IpAddr::V4(ip)) => is_private_v4(ip),
             Destination::Ip(IpAddr::V6(ip)) => is_home_v6(ip),
             Destination::Unknown { .. } => false,
         }
@@ -108,7 +108,7 @@ fn destination(ethertype: u16, head: &[u8]) -> Option<IpAddr> {
 }
 
 /// Written apart from the product's own table of addresses, which it judges.
-fn is_home_v4(ip: Ipv4Addr) -> bool {
+fn is_private_v4(ip: Ipv4Addr) -> bool {
     let local_multicast = matches!(ip.octets(), [224, 0, 0, _] | [239, ..]);
     ip.is_loopback() || ip.is_private() || ip.is_link_local() || ip.is_broadcast() || local_multicast
 }
@@ -180,8 +180,8 @@ impl Capture {
     }
 
     /// Waits until the machine has sent something to each of these.
-    pub fn await_packets_to(&mut self, ips: &[IpAddr], patience: Duration, case: &str) {
-        let deadline = Instant::now() + patience;
+    pub fn await_packets_to(&mut self, ips: &[IpAddr], timeout: Duration, case: &str) {
+        let deadline = Instant::now() + timeout;
         loop {
             let seen: BTreeSet<Destination> = self.sent().iter().map(|packet| packet.to).collect();
             let missing: Vec<&IpAddr> =
@@ -190,7 +190,7 @@ impl Capture {
                 return;
             }
             assert!(Instant::now() < deadline, "{case}: nothing was sent to {missing:?}, but to {seen:?}");
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }

@@ -7,7 +7,7 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions as _, SqliteConnection};
 
 /// Tables that are about the file, not about the cluster.
-const LOCAL: [&str; 3] = ["_sqlx_migrations", "probe", "replica_state"];
+const LOCAL_TABLES: [&str; 3] = ["_sqlx_migrations", "probe", "replica_state"];
 
 /// All rows that other servers of the same service have too, by table.
 ///
@@ -20,7 +20,7 @@ pub async fn rows(data: &Path) -> Result<BTreeMap<String, Vec<String>>, sqlx::Er
         .fetch_all(&mut conn)
         .await?;
     let mut all = BTreeMap::new();
-    for table in tables.into_iter().filter(|table| !LOCAL.contains(&table.as_str())) {
+    for table in tables.into_iter().filter(|table| !LOCAL_TABLES.contains(&table.as_str())) {
         let columns: Vec<String> = sqlx::query_scalar("SELECT name FROM pragma_table_info(?)")
             .bind(&table)
             .fetch_all(&mut conn)

@@ -22,10 +22,10 @@ const PAGE: &str = include_str!("page.html");
 /// Timeout for a browser, which takes seconds to start where others keep the processors busy. The page gives up after 20 s.
 pub(crate) const BROWSER_TIMEOUT: Duration = Duration::from_secs(120);
 /// Nothing the browser asks for is longer.
-const MAX_BODY: u64 = 64 * 1024;
+const MAX_BODY_BYTES: u64 = 64 * 1024;
 
 /// How the browser comes to the relay: what it takes, how that is told of in its statistics.
-const WAYS: [(&str, &str); 3] = [
+const TRANSPORTS: [(&str, &str); 3] = [
     ("turn:ADDR:3478?transport=udp", "udp"),
     ("turn:ADDR:3478?transport=tcp", "tcp"),
     ("turns:ADDR:5349?transport=tcp", "tls"),
@@ -60,7 +60,7 @@ fn answer(stream: TcpStream, servers: &dyn Fn() -> Value, outcomes: &Sender<Valu
         Some("/servers") => ("application/json", servers().to_string()),
         Some("/outcome") => {
             let mut body = Vec::new();
-            reader.by_ref().take(MAX_BODY.min(len)).read_to_end(&mut body)?;
+            reader.by_ref().take(MAX_BODY_BYTES.min(len)).read_to_end(&mut body)?;
             let _ = outcomes.send(serde_json::from_slice(&body)?);
             ("text/plain", String::new())
         }
@@ -97,7 +97,7 @@ fn a_browser_is_relayed() {
     let Some(mut rig) = Rig::start(name) else { return };
     let (host, _) = rig.public_host();
     let addr = SERVER_ADDRS[0].to_string();
-    let servers: Value = WAYS
+    let servers: Value = TRANSPORTS
         .iter()
         .map(|(url, protocol)| {
             let credential = rig.credential(protocol);
@@ -117,7 +117,7 @@ fn a_browser_is_relayed() {
     let _ = browser.terminate();
     let mut table = Table::new("Chromium", &["connection to the relay", "shows"]);
     let shows = "data channel messages both ways between two relayed candidates";
-    for ((url, protocol), at) in WAYS.iter().zip(0..) {
+    for ((url, protocol), at) in TRANSPORTS.iter().zip(0..) {
         table.row(&[&format!("`{}`", url.replace("ADDR", "HOST")), shows], &judge(&outcomes[at], protocol));
     }
     table.hold();

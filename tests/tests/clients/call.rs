@@ -43,9 +43,9 @@ const CALL_S: u64 = 12;
 /// Chromium refreshes an allocation of less than two minutes after half of its lifetime.
 const LIFETIME_S: u32 = 4;
 /// Refreshes of both sides after the credential has expired, in the short call.
-const LEAST_REFRESHES: u64 = 6;
+const MIN_REFRESHES: u64 = 6;
 /// The proxy's ports towards the server: two for the call, and some for those that come too late.
-const CLIENTS: usize = 8;
+const PROXY_SOCKETS: usize = 8;
 
 fn unix_s() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock").as_secs()
@@ -53,7 +53,7 @@ fn unix_s() -> u64 {
 
 /// The credential that the browser gets once.
 #[derive(Debug)]
-struct Given {
+struct IssuedCredential {
     expires_unix_s: u64,
     key: IntegrityKey,
 }
@@ -64,7 +64,7 @@ struct Proxy {
     back: Vec<UdpSocket>,
     /// The browser's ports, by the socket of `back` that stands for each.
     clients: Mutex<Vec<SocketAddr>>,
-    given: OnceLock<Given>,
+    given: OnceLock<IssuedCredential>,
     /// Allocations refreshed after the credential had expired.
     refreshed: AtomicU64,
 }
@@ -72,11 +72,11 @@ struct Proxy {
 impl Proxy {
     fn start(host: &Host) -> Arc<Self> {
         let open = || UdpSocket::bind((host.addr(), 0)).expect("a port");
-        let sockets = host.run_in(|| (open(), (0..CLIENTS).map(|_| open()).collect::<Vec<_>>()));
+        let sockets = host.run_in(|| (open(), (0..PROXY_SOCKETS).map(|_| open()).collect::<Vec<_>>()));
         let (front, back) = sockets.expect("the host");
         let (clients, given, refreshed) = (Mutex::default(), OnceLock::new(), AtomicU64::new(0));
         let proxy = Arc::new(Self { front, back, clients, given, refreshed });
-        for number in 0..CLIENTS {
+        for number in 0..PROXY_SOCKETS {
             let proxy = Arc::clone(&proxy);
             thread::spawn(move || proxy.to_browser(number));
         }
@@ -149,7 +149,7 @@ fn a_call_outlives_its_credential() {
         let (username, password) = credentials::mint(&secret, "caller", expires_unix_s);
         let (algorithm, kind) = (PasswordAlgorithm::Md5, IntegrityKind::Sha1);
         let key = long_term_key(algorithm, kind, &username, REALM, password.as_bytes());
-        given.given.set(Given { expires_unix_s, key }).expect("the page asks once");
+        given.given.set(IssuedCredential { expires_unix_s, key }).expect("the page asks once");
         let url = format!("turn:{relay}?transport=udp");
         json!([{ "urls": url, "username": username, "credential": password, "call_s": call_s }])
     };
@@ -170,5 +170,5 @@ fn a_call_outlives_its_credential() {
     let late = outcome["late"].as_str().unwrap_or_default();
     assert!(late.contains("401"), "a new call needs a valid credential: {outcome}");
     let refreshed = proxy.refreshed.load(Ordering::Relaxed);
-    assert!(long_s.is_some() || refreshed >= LEAST_REFRESHES, "{refreshed} refreshes");
+    assert!(long_s.is_some() || refreshed >= MIN_REFRESHES, "{refreshed} refreshes");
 }

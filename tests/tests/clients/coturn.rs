@@ -13,19 +13,19 @@ use meetpoint_tests::lab::{in_coturns_words, is_installed, skip};
 
 use crate::document::{Outcome, Table};
 use crate::rig::{Credential, Rig, SERVER_IPV6};
-use cases::{CASES, Case, Expected, Place, Run, Tool, turn};
+use cases::{CASES, Case, Expected, Origin, Run, Tool, turn};
 
 /// Where coturn's echoing peer listens.
 const PEER_PORT: &str = "13480";
 /// A run begins within 6 s, lasts less than one, and waits 10 s for what is late. All run at once.
-const RUN: Duration = Duration::from_secs(60);
+const RUN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a client that sends broken messages may go on; most of what it does happens at once.
-const MISCHIEF: Duration = Duration::from_secs(10);
+const MALFORMED_RUN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Between the end of what a tool says and its own.
-const LAST_MOMENT: Duration = Duration::from_secs(1);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Who takes part, and where.
-struct Scene {
+struct Topology {
     rig: Rig,
     client: (Host, Ipv6Addr),
     peer: (Host, Ipv6Addr),
@@ -34,13 +34,13 @@ struct Scene {
     _echo: Process,
 }
 
-impl Scene {
+impl Topology {
     fn start(name: &str) -> Option<Self> {
         let mut rig = Rig::start(name)?;
         let (client, peer) = (rig.public_host(), rig.public_host());
         let mut behind: Vec<(NatKind, Host)> = Vec::new();
         for case in CASES {
-            if let Place::Behind(kind) = case.from
+            if let Origin::Behind(kind) = case.from
                 && behind.iter().all(|(other, _)| *other != kind)
             {
                 behind.push((kind, rig.lab.node(kind).expect("a host")));
@@ -53,10 +53,10 @@ impl Scene {
     }
 
     /// Where a case runs.
-    fn host(&self, from: Place) -> &Host {
+    fn host(&self, from: Origin) -> &Host {
         match from {
-            Place::Public | Place::PublicOverIpv6 => &self.client.0,
-            Place::Behind(kind) => {
+            Origin::Public | Origin::PublicOverIpv6 => &self.client.0,
+            Origin::Behind(kind) => {
                 let found = self.behind.iter().find(|(other, _)| *other == kind);
                 &found.expect("a host for each kind that is named").1
             }
@@ -71,8 +71,8 @@ impl Scene {
             self.add_relaying(&mut command, case, credential);
         }
         let server: IpAddr = match case.from {
-            Place::PublicOverIpv6 => SERVER_IPV6.into(),
-            Place::Public | Place::Behind(_) => SERVER_ADDRS[0].into(),
+            Origin::PublicOverIpv6 => SERVER_IPV6.into(),
+            Origin::Public | Origin::Behind(_) => SERVER_ADDRS[0].into(),
         };
         command.arg(server.to_string());
         command
@@ -110,12 +110,12 @@ impl Scene {
     fn is_serving(&self) -> Result<(), String> {
         let case = turn("-y", "", Expected::Relayed);
         let mut command = self.command(&case, &self.rig.credential("afterwards"));
-        Expected::Relayed.judge(&hear(&mut command, RUN))
+        Expected::Relayed.judge(&hear(&mut command, RUN_TIMEOUT))
     }
 }
 
 /// Runs a tool to its end, or for as long as it may take.
-fn hear(command: &mut Command, within: Duration) -> Heard {
+fn hear(command: &mut Command, within: Duration) -> ToolOutput {
     let mut process = Process::spawn("coturn's tool", command).expect("it starts");
     let mut lines = Vec::new();
     let keep = |line: &str| -> Option<()> {
@@ -123,17 +123,17 @@ fn hear(command: &mut Command, within: Duration) -> Heard {
         None
     };
     let _ = process.expect_line("its end", within, keep);
-    let code = process.wait(LAST_MOMENT).ok().and_then(|status| status.code());
-    Heard { lines, code }
+    let code = process.wait(EXIT_TIMEOUT).ok().and_then(|status| status.code());
+    ToolOutput { lines, code }
 }
 
 /// What a tool said, and its exit code if it ended by itself.
-struct Heard {
+struct ToolOutput {
     lines: Vec<String>,
     code: Option<i32>,
 }
 
-impl Heard {
+impl ToolOutput {
     fn says(&self, part: &str) -> bool {
         self.lines.iter().any(|line| line.contains(part))
     }
@@ -146,7 +146,7 @@ impl Heard {
 
 impl Expected {
     /// An error says what was heard instead.
-    fn judge(self, heard: &Heard) -> Result<(), String> {
+    fn judge(self, heard: &ToolOutput) -> Result<(), String> {
         let is_so = match self {
             Self::Relayed => heard.code == Some(0) && heard.says("Total lost packets 0 "),
             Self::NothingRelayed => heard.code == Some(0) && heard.says("(100.000000%)"),
@@ -164,7 +164,7 @@ impl Expected {
 }
 
 /// What the tool must say of this kind of NAT.
-fn judge_discovery(kind: NatKind, heard: &Heard) -> Result<(), String> {
+fn judge_discovery(kind: NatKind, heard: &ToolOutput) -> Result<(), String> {
     let Measurement::Passes(behavior) = kind.promise() else { return Err("nothing passes".to_owned()) };
     let mapping = format!("NAT with {} Mapping!", in_coturns_words(behavior.mapping));
     let filtering = format!("NAT with {} Filtering!", in_coturns_words(behavior.filtering));
@@ -175,16 +175,18 @@ fn judge_discovery(kind: NatKind, heard: &Heard) -> Result<(), String> {
 fn measure(case: &Case, mut command: Command) -> Outcome {
     let judged = match case.run {
         Run::NotOffered(reason) => return Outcome::DoesNotApply(reason),
-        Run::Measured(Expected::Unharmed) => Expected::Unharmed.judge(&hear(&mut command, MISCHIEF)),
+        Run::Measured(Expected::Unharmed) => {
+            Expected::Unharmed.judge(&hear(&mut command, MALFORMED_RUN_TIMEOUT))
+        }
         Run::Measured(expected) => {
-            let mut heard = hear(&mut command, RUN);
+            let mut heard = hear(&mut command, RUN_TIMEOUT);
             // One time in 16,384 the client draws the channel number 0x7FFF, which no RFC allows.
             if matches!(expected, Expected::Relayed) && heard.says("channel bind: error 400") {
-                heard = hear(&mut command, RUN);
+                heard = hear(&mut command, RUN_TIMEOUT);
             }
             expected.judge(&heard)
         }
-        Run::Discovery(kind) => judge_discovery(kind, &hear(&mut command, RUN)),
+        Run::Discovery(kind) => judge_discovery(kind, &hear(&mut command, RUN_TIMEOUT)),
     };
     judged.map_or_else(Outcome::Fails, |()| Outcome::Passes)
 }
@@ -195,7 +197,7 @@ fn coturns_tools_agree() {
     if !is_installed("turnutils_uclient") {
         return skip(name, "needs coturn: on Debian, apt-get install coturn");
     }
-    let Some(scene) = Scene::start(name) else { return };
+    let Some(scene) = Topology::start(name) else { return };
     let outcomes = thread::scope(|scope| {
         let run = |(case, number): (&'static Case, u32)| {
             // One user a case, because what one may have at a time is limited.

@@ -22,7 +22,7 @@ use tempfile::TempDir;
 use cdp::Page;
 
 /// A desk's window, and a phone's.
-const DESK: (u32, u32) = (1280, 900);
+const DESKTOP: (u32, u32) = (1280, 900);
 const PHONE: (u32, u32) = (390, 844);
 /// Run in pages, and in nothing that is shipped.
 const AXE: &str = include_str!("../../vendor/axe-4.14.1.min.js");

@@ -6,7 +6,7 @@ use std::path::Path;
 use parking_lot::Mutex;
 
 /// Set to write what was measured instead of comparing it.
-const UPDATE: &str = "MEETPOINT_UPDATE";
+const UPDATE_VARIABLE: &str = "MEETPOINT_UPDATE";
 
 /// The tests of this program run side by side and write to one file.
 static WRITING: Mutex<()> = Mutex::new(());
@@ -77,14 +77,14 @@ impl Table {
         let section = format!("\n{}", self.text);
         let start = document.find(&heading).expect("a section of this name") + heading.len();
         let end = document[start..].find("\n## ").map_or(document.len(), |at| start + at);
-        if std::env::var_os(UPDATE).is_some() {
+        if std::env::var_os(UPDATE_VARIABLE).is_some() {
             let written = format!("{}{}{}", &document[..start], section, &document[end..]);
             return std::fs::write(&path, written).expect("docs/conformance.md is written");
         }
         assert!(
             document[start..end] == section,
             "the section \"{}\" of docs/conformance.md is not what was measured:\n{}\n{}\nif that is right:\n    \
-             {UPDATE}=1 cargo test -p meetpoint-tests --test clients",
+             {UPDATE_VARIABLE}=1 cargo test -p meetpoint-tests --test clients",
             self.title,
             self.text,
             self.failures.join("\n")

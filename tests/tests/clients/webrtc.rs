@@ -95,7 +95,7 @@ impl Conn for Framed {
     }
 }
 
-type Anything = Box<dyn std::error::Error + Send + Sync>;
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Allocates, and sends messages to the peer and back.
 async fn converse(
@@ -103,7 +103,7 @@ async fn converse(
     server: SocketAddr,
     credential: Credential,
     peer: std::net::UdpSocket,
-) -> Result<(), Anything> {
+) -> Result<(), BoxError> {
     let peer = UdpSocket::from_std(peer)?;
     let client = Client::new(ClientConfig {
         stun_serv_addr: server.to_string(),
@@ -139,7 +139,7 @@ async fn converse(
 }
 
 /// Runs it on the host this thread is on.
-fn measure(work: impl Future<Output = Result<(), Anything>>) -> Outcome {
+fn measure(work: impl Future<Output = Result<(), BoxError>>) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     match runtime.block_on(async { timeout(STEP_TIMEOUT, work).await }) {
         Ok(Ok(())) => Outcome::Passes,

@@ -48,26 +48,32 @@ enum From {
 
 /// What it is told.
 #[derive(Debug, Clone, Copy)]
-enum Told {
+enum Verdict {
     /// These classes and their evidence, one after the other.
     Classes(&'static [(&'static str, &'static str)]),
     /// No.
     Rejected(&'static str),
 }
 
-use Told::{Classes, Rejected};
+use Verdict::{Classes, Rejected};
 
 /// The flag's value is the address under which the world sees the node.
-const NAMED: &str = "--node-addr=PUBLIC";
+const DECLARED_ADDR_FLAG: &str = "--node-addr=PUBLIC";
 
-type NodeCase = (&'static [&'static str], At, From, &'static [&'static str], Told);
+type NodeCase = (&'static [&'static str], At, From, &'static [&'static str], Verdict);
 
 /// How many of [`NODES`] wait for something that does not come.
-const SLOW: usize = 3;
+const SLOW_CASES: usize = 3;
 
 /// The rows, the server, the node, its flags, and what it is told. The slow ones first.
 const NODES: &[NodeCase] = &[
-    (&["stun/not-proven", "address/named"], At::Public, From::Home, &[NAMED], Rejected("unreachable")),
+    (
+        &["stun/not-proven", "address/named"],
+        At::Public,
+        From::Home,
+        &[DECLARED_ADDR_FLAG],
+        Rejected("unreachable"),
+    ),
     (&["stun/no-answer"], At::Lifted, From::Blocked, &[], Rejected("unreachable")),
     (&["stun/relayed"], At::Relaying, From::Blocked, &[], Classes(&[("Unreachable", "observed")])),
     (
@@ -132,7 +138,7 @@ const NODES: &[NodeCase] = &[
         &["dynamic/public", "address/named"],
         At::Lifted,
         From::Home,
-        &[NAMED],
+        &[DECLARED_ADDR_FLAG],
         Classes(&[("PublicUndefined", "observed")]),
     ),
     (
@@ -159,7 +165,7 @@ const NODES: &[NodeCase] = &[
 ];
 
 /// Clusters and seeds that there can't be: the row, the flags, and the code with which `serve` exits.
-const STARTS: &[(&str, &[&str], &str)] = &[
+const REFUSED_STARTS: &[(&str, &[&str], &str)] = &[
     (
         "cluster/private-with-public-seed",
         &["--cluster-network-type", "PRIVATE", "--seed", "a@20.0.0.1:8090"],
@@ -184,7 +190,7 @@ const STARTS: &[(&str, &[&str], &str)] = &[
 ];
 
 /// The machines.
-struct Stage {
+struct Topology {
     lab: Lab,
     open: Host,
     home: Host,
@@ -194,7 +200,7 @@ struct Stage {
     servers: [(At, Server, String); 5],
 }
 
-impl Stage {
+impl Topology {
     fn new(mut lab: Lab, data: &Path) -> Self {
         let [open, home, blocked] = [NatKind::Open, NatKind::PortRestricted, NatKind::UdpBlocked]
             .map(|kind| lab.node(kind).expect("a host"));
@@ -285,7 +291,8 @@ impl Stage {
             format!("https://{addr}")
         };
         let named = format!("--node-addr={}:40000", host.public_addr());
-        let args: Vec<&str> = args.iter().map(|arg| if *arg == NAMED { &named } else { *arg }).collect();
+        let args: Vec<&str> =
+            args.iter().map(|arg| if *arg == DECLARED_ADDR_FLAG { &named } else { *arg }).collect();
         let name = format!("node-{number}");
         Node::start(host.command(meetpoint()), &url, &name, Some(&server.join_token()), &args)
     }
@@ -296,7 +303,7 @@ fn check(node: &mut Node, (rows, at, from, args, told): &NodeCase) {
     match told {
         Rejected(code) => {
             // Its minute, and as much again for a busy machine.
-            let rejected = node.event_within("rejected", 2 * MINUTE);
+            let rejected = node.event_within("rejected", 2 * PROBATION);
             assert_eq!(rejected["code"], *code, "{case}");
             assert_eq!(node.exit_code(), Some(3), "{case}");
         }
@@ -312,17 +319,17 @@ fn check(node: &mut Node, (rows, at, from, args, told): &NodeCase) {
     }
 }
 
-const MINUTE: std::time::Duration = std::time::Duration::from_secs(60);
+const PROBATION: std::time::Duration = std::time::Duration::from_secs(60);
 
 #[test]
 fn every_row_by_the_real_binary() {
     let Some(lab) = lab_or_skip("every_row_by_the_real_binary") else { return };
     let data = tempfile::tempdir().expect("a directory");
-    let stage = Stage::new(lab, data.path());
-    let (slow, quick) = NODES.split_at(SLOW);
+    let stage = Topology::new(lab, data.path());
+    let (slow, quick) = NODES.split_at(SLOW_CASES);
     let mut waiting: Vec<Node> =
         slow.iter().enumerate().map(|(number, case)| stage.start(number, case)).collect();
-    for (row, args, code) in STARTS {
+    for (row, args, code) in REFUSED_STARTS {
         let mut command = stage.lab.server().command(meetpoint());
         command.args(["serve", "--data"]).arg(data.path().join("refused"));
         let http = if args.contains(&"--http") { &[][..] } else { &["--http", "20.0.0.1:8090"] };
@@ -333,7 +340,7 @@ fn every_row_by_the_real_binary() {
         assert!(said.contains(code), "{row}: {said}");
     }
     for (number, case) in quick.iter().enumerate() {
-        check(&mut stage.start(SLOW + number, case), case);
+        check(&mut stage.start(SLOW_CASES + number, case), case);
     }
     for (node, case) in waiting.iter_mut().zip(slow) {
         check(node, case);
@@ -378,7 +385,7 @@ fn a_seed_that_nobody_vouches_for_lifts_no_cluster() {
     let args = [&args[..], &["--register-with", &register, "--seed-token", token]].concat();
     let _far = Server::start(host.command(meetpoint()), &data.path().join("far"), &args);
     let path = "/v1/clusters/default/seeds/far";
-    let registered = poll(MINUTE, POLL_INTERVAL, || match operate("GET", path, "") {
+    let registered = poll(PROBATION, POLL_INTERVAL, || match operate("GET", path, "") {
         (200, seed) => Ok(seed),
         (status, seed) => Err(format!("the seed does not register itself: {status} {seed}")),
     });
@@ -396,7 +403,7 @@ fn every_row_has_a_case() {
     let rows = rows.chain(CLUSTER.iter().map(|row| row.name)).chain(ADDRESS.iter().map(|row| row.name));
     let rows: BTreeSet<&str> = rows.chain(DISCOVERY.iter().map(|row| row.name)).collect();
     let cases = NODES.iter().flat_map(|(rows, ..)| rows.iter().copied());
-    let cases = cases.chain(STARTS.iter().map(|(row, ..)| *row)).chain(OWN_TESTS.iter().copied());
+    let cases = cases.chain(REFUSED_STARTS.iter().map(|(row, ..)| *row)).chain(OWN_TESTS.iter().copied());
     let cases: BTreeSet<&str> = cases.collect();
     assert_eq!(rows, cases);
 }

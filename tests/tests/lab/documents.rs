@@ -2,11 +2,11 @@
 //! shell and on a lab machine of its own.
 //!
 //! A line that begins with `$ ` is a command; a backslash continues it. It has to end with exit code 0. Placeholders
-//! are replaced here (see [`PLACES`]). A comment on the line above a block says how to run it:
+//! are replaced here (see [`PLACEHOLDERS`]). A comment on the line above a block says how to run it:
 //!
 //! ```text
 //! <!-- runs until: TEXT -->    its commands run side by side and go on, once one of them has printed this
-//! <!-- not run: REASON -->     it can't be run here; there are at most MOST_NOT_RUN of these
+//! <!-- not run: REASON -->     it can't be run here; there are at most MAX_BLOCKS_NOT_RUN of these
 //! <!-- file: NAME -->          it is no command, but a file in the directory of the commands
 //! ```
 //!
@@ -21,12 +21,12 @@ use meetpoint_tests::binary::meetpoint;
 use meetpoint_tests::lab::lab_or_skip;
 
 /// A block that isn't run proves nothing: running the tests, and building what the tests have built.
-const MOST_NOT_RUN: usize = 2;
+const MAX_BLOCKS_NOT_RUN: usize = 2;
 
 /// What stands in the documents, and what a shell of the test sees in its place: addresses that documents must use are
 /// no public ones to our own classifier; the token is what the first start wrote, and the fingerprint what each start
 /// says; and the binary is the one under test.
-const PLACES: [(&str, &str); 4] = [
+const PLACEHOLDERS: [(&str, &str); 4] = [
     ("203.0.113.", "20.0.0."),
     ("mpj1...", "$(cat meetpoint-data/join-token)"),
     ("--fingerprint ...", "--fingerprint $(sed -n 's/^fingerprint //p' said-* | tail -n 1)"),
@@ -167,7 +167,7 @@ fn name(command: &str) -> String {
 }
 
 fn in_place(text: &str) -> String {
-    PLACES.iter().fold(text.to_owned(), |text, (stands, is)| text.replace(stands, is))
+    PLACEHOLDERS.iter().fold(text.to_owned(), |text, (stands, is)| text.replace(stands, is))
 }
 
 fn quoted(text: &str) -> String {
@@ -251,7 +251,7 @@ fn few_blocks_are_not_run_and_each_has_a_reason() {
     let all: Vec<&Block> = all.iter().flatten().collect();
     let left: Vec<_> = all.iter().filter(|block| matches!(&block.mark, Mark::NotRun(_))).collect();
     assert!(all.len() > 10, "that can't be all: {all:#?}");
-    assert!(left.len() <= MOST_NOT_RUN, "more than {MOST_NOT_RUN} blocks are not run: {left:#?}");
+    assert!(left.len() <= MAX_BLOCKS_NOT_RUN, "more than {MAX_BLOCKS_NOT_RUN} blocks are not run: {left:#?}");
     for block in &all {
         assert!(!block.commands.is_empty(), "a block without a command at line {}", block.line);
         assert_ne!(block.mark, Mark::NotRun(String::new()), "line {}", block.line);

@@ -6,7 +6,7 @@ use meetpoint_tests::lab::lab_or_skip;
 use serde_json::Value;
 
 /// The server's address on the company's own network, which reaches into both homes.
-const INSIDE: &str = "10.200.0.1";
+const INTERNAL_IP: &str = "10.200.0.1";
 const NODES: &str = "/v1/clusters/default/nodes";
 const SEED: &str = "/v1/clusters/default/seeds/far";
 
@@ -22,8 +22,8 @@ fn home(lab: &mut Lab) -> (Gateway, Host) {
     let mut gateway = lab.gateway(NatKind::PortRestricted).expect("a gateway");
     let host = lab.host_behind(&mut gateway).expect("a host");
     let router = lab.router(&gateway);
-    run(&router, &format!("ip route add {INSIDE}/32 via {}", SERVER_ADDRS[0]));
-    run(&router, &format!("nft insert rule ip nat_lab to_world ip daddr {INSIDE} accept"));
+    run(&router, &format!("ip route add {INTERNAL_IP}/32 via {}", SERVER_ADDRS[0]));
+    run(&router, &format!("nft insert rule ip nat_lab to_world ip daddr {INTERNAL_IP} accept"));
     run(lab.server(), &format!("ip route add {}/32 via {}", host.addr(), gateway.addr()));
     (gateway, host)
 }
@@ -41,14 +41,14 @@ fn nodes_that_could_not_meet_do_when_their_cluster_is_lifted() {
     let Some(mut lab) = lab_or_skip("nodes_that_could_not_meet_do_when_their_cluster_is_lifted") else {
         return;
     };
-    run(lab.server(), &format!("ip addr add {INSIDE}/32 dev lo"));
+    run(lab.server(), &format!("ip addr add {INTERNAL_IP}/32 dev lo"));
     let [(gateway_a, host_a), (gateway_b, host_b)] = [(); 2].map(|()| home(&mut lab));
     let data = tempfile::tempdir().expect("a directory");
     let [stun, alternate] = SERVER_ADDRS.map(|ip| format!("{ip}:3478"));
-    let seed = format!("inside@{INSIDE}:8080");
+    let seed = format!("inside@{INTERNAL_IP}:8080");
     let args = ["--http", "0.0.0.0:8080", "--stun", &stun, "--stun", &alternate, "--seed", &seed];
     let server = Server::start(lab.server().command(meetpoint()), &data.path().join("data"), &args);
-    let (url, token) = (format!("https://{INSIDE}:8080"), server.join_token());
+    let (url, token) = (format!("https://{INTERNAL_IP}:8080"), server.join_token());
     let start = |host: &Host, name: &str, args: &[&str]| {
         Node::start(host.command(meetpoint()), &url, name, Some(&token), args)
     };

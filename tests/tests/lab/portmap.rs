@@ -75,9 +75,9 @@ fn until_reachable(node: &mut Node) {
 /// Time between two looks at a router's rules.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// What the nodes ask for. They renew it at half of it, which leaves a busy machine the other half.
-const LEASE: Duration = Duration::from_secs(6);
+const LEASE_DURATION: Duration = Duration::from_secs(6);
 /// A router looks for leases that have ended now and then.
-const SWEEP: Duration = Duration::from_secs(15);
+const MAX_SWEEP_DELAY: Duration = Duration::from_secs(15);
 
 /// A router that maps ports, and two nodes behind it.
 struct Home {
@@ -97,7 +97,8 @@ impl Home {
             }
             Err(error) => panic!("{error}"),
         };
-        let (url, token, lease) = (server.url(), server.join_token(), format!("{}s", LEASE.as_secs()));
+        let (url, token, lease) =
+            (server.url(), server.join_token(), format!("{}s", LEASE_DURATION.as_secs()));
         let [living, dying] = ["alice", "bob"].map(|name| {
             let host = lab.host_behind(&mut gateway).expect("a host");
             let name = format!("{name}-{kind:?}");
@@ -133,13 +134,13 @@ fn leases_are_renewed() {
     }
     let killed = Instant::now();
     // Whatever was granted before has ended by then.
-    while killed.elapsed() < LEASE + POLL_INTERVAL
+    while killed.elapsed() < LEASE_DURATION + POLL_INTERVAL
         || [&upnp, &pcp].iter().any(|home| home.is_mapped(&home.dying.0))
     {
         for home in [&upnp, &pcp] {
             assert!(home.is_mapped(&home.living.0), "{:?}: lost after {:?}", home.kind, killed.elapsed());
         }
-        assert!(killed.elapsed() < LEASE + SWEEP, "a lease without an end");
+        assert!(killed.elapsed() < LEASE_DURATION + MAX_SWEEP_DELAY, "a lease without an end");
         thread::sleep(POLL_INTERVAL);
     }
     println!("after {:?} those of the dead have ended, and the others are there", killed.elapsed());

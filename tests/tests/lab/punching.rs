@@ -9,10 +9,10 @@ use meetpoint_tests::lab::{keep_apart, lab_or_skip};
 use meetpoint_tests::poll::poll;
 
 /// Sockets that show that ports are being guessed: the symmetric side opens 512.
-const MANY: usize = 200;
+const MIN_PUNCH_SOCKETS: usize = 200;
 /// Each of two nodes keeps up to four pairs to the other. Mostly it is one; on a busy machine several guesses meet before the first one ends
 /// the others.
-const MOST_KEPT: usize = 8;
+const MAX_KEPT_SOCKETS: usize = 8;
 /// Timeout for the sockets of a punch to close: a ticket's ten seconds, and what a busy machine needs.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time between two looks at a node's sockets.
@@ -34,8 +34,8 @@ fn sockets(node: &Node) -> usize {
 }
 
 /// Waits until a node has so many sockets.
-fn await_sockets(node: &Node, what: &str, patience: Duration, fits: impl Fn(usize) -> bool) {
-    poll(patience, POLL_INTERVAL, || {
+fn await_sockets(node: &Node, what: &str, timeout: Duration, fits: impl Fn(usize) -> bool) {
+    poll(timeout, POLL_INTERVAL, || {
         let open = sockets(node);
         fits(open).then_some(()).ok_or_else(|| format!("{what}: {open} sockets are open"))
     });
@@ -63,8 +63,8 @@ fn leaves_nothing(name: &str, wins: bool) {
     let before = sockets(&alice);
     let mut bob = start(&server, &far, "bob", &["--echo"]);
     bob.event("behavior");
-    await_sockets(&alice, "guessing", STEP_TIMEOUT, |count| count > MANY);
-    let kept = if wins { MOST_KEPT } else { 0 };
+    await_sockets(&alice, "guessing", STEP_TIMEOUT, |count| count > MIN_PUNCH_SOCKETS);
+    let kept = if wins { MAX_KEPT_SOCKETS } else { 0 };
     await_sockets(&alice, "after the punch", CLOSE_TIMEOUT, |count| count <= before + kept);
     let wanted = if wins { "direct" } else { "relayed" };
     while alice.event("path")["kind"] != wanted {}
@@ -123,7 +123,7 @@ fn a_server_that_dies_in_the_middle_of_a_punch() {
     let mut alice = start(&server, &near, "alice", &["--settle", "--connect", "bob"]);
     alice.event("behavior");
 
-    await_sockets(&alice, "guessing", STEP_TIMEOUT, |count| count > MANY);
+    await_sockets(&alice, "guessing", STEP_TIMEOUT, |count| count > MIN_PUNCH_SOCKETS);
     server.process.kill().expect("SIGKILL");
     while carol.take_passed("echo").is_some() {}
     (0..ECHOES).for_each(|_| drop(carol.event("echo")));

@@ -10,9 +10,9 @@ use serde_json::Value;
 /// What `--connect` sends through a stream and expects back.
 const ECHO_BYTES: u64 = 65_536;
 /// What a pair may take without added latency, from the connect call to the first path.
-const MOST_MS: f64 = 2_000.0;
+const MAX_MEETING_MS: f64 = 2_000.0;
 /// Noticing that a path has died takes some 7 s at worst; the rest is the machine's.
-const FALL_BACK: Duration = Duration::from_secs(20);
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A server that relays, and keeps nodes that can only be relayed.
 fn serve(lab: &Lab, data: &std::path::Path, more: &[&str]) -> Server {
@@ -55,7 +55,7 @@ fn is_relayed(kinds: [NatKind; 2], more: &[&str]) {
     assert_eq!(path["kind"], "relayed", "{path}");
     let elapsed_ms = path["elapsed_ms"].as_f64().expect("milliseconds");
     println!("{kinds:?}: relayed after {elapsed_ms} ms");
-    assert!(elapsed_ms < MOST_MS, "{path}");
+    assert!(elapsed_ms < MAX_MEETING_MS, "{path}");
     assert_eq!(nodes[0].event("echo")["bytes"], ECHO_BYTES);
     leave(&mut nodes);
 }
@@ -92,10 +92,10 @@ fn a_direct_path_that_is_cut_falls_back_to_the_relay() {
     let data = tempfile::tempdir().expect("a directory");
     let server = serve(&lab, &data.path().join("data"), &[]);
     let mut nodes = pair(&server, &alice, &bob);
-    path(&mut nodes[0], "direct", FALL_BACK);
+    path(&mut nodes[0], "direct", FALLBACK_TIMEOUT);
     assert_eq!(nodes[0].event("echo")["bytes"], ECHO_BYTES);
     keep_apart(&lab, &gateways[0], &gateways[1]);
-    path(&mut nodes[0], "relayed", FALL_BACK);
+    path(&mut nodes[0], "relayed", FALLBACK_TIMEOUT);
     // The connection is the same, and goes on.
     nodes[0].event("echo");
     leave(&mut nodes);

@@ -7,7 +7,7 @@ use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
 
 /// What a swap may take until the stream goes on. Consent alone would need up to ten seconds.
-const MOST: Duration = Duration::from_secs(1);
+const MAX_INTERRUPTION: Duration = Duration::from_secs(1);
 /// How often the uplink is swapped; the machine that runs the tests may be busy once.
 const SWAPS: usize = 5;
 
@@ -71,7 +71,7 @@ fn a_stream_goes_on_by_the_other_uplink() {
         let mut took = swap(&mut lab, nats);
         println!("{nats:?}: {took:?}");
         took.sort();
-        assert!(took[SWAPS / 2] < MOST, "{nats:?}: {took:?}");
-        assert!(took[SWAPS - 1] < 3 * MOST, "{nats:?}: {took:?}");
+        assert!(took[SWAPS / 2] < MAX_INTERRUPTION, "{nats:?}: {took:?}");
+        assert!(took[SWAPS - 1] < 3 * MAX_INTERRUPTION, "{nats:?}: {took:?}");
     }
 }

@@ -15,7 +15,7 @@ use yaml_serde::Value as Yaml;
 type Environment = BTreeMap<String, String>;
 
 /// How one server is started.
-struct Plan {
+struct Launch {
     args: Vec<String>,
     env: Environment,
 }
@@ -57,14 +57,14 @@ fn hosts(env: &Environment) -> Vec<String> {
 }
 
 /// Three servers with folders and addresses of their own.
-struct Site {
+struct Deployment {
     folder: tempfile::TempDir,
     /// `127.x.y.`: each server has all ports of an address, as on a machine of its own.
     network: String,
     running: Vec<Option<Process>>,
 }
 
-impl Site {
+impl Deployment {
     /// Files that a deployment expects are in `etc`.
     fn new() -> Self {
         static NEXT: AtomicU8 = AtomicU8::new(1);
@@ -86,7 +86,7 @@ impl Site {
     }
 
     /// Starts all, and has them lose the leading one.
-    fn check(mut self, plans: Vec<Plan>) {
+    fn check(mut self, plans: Vec<Launch>) {
         let hosts = hosts(&plans[0].env);
         assert_eq!((plans.len(), hosts.len()), (3, 3));
         for (number, plan) in plans.into_iter().enumerate() {
@@ -112,7 +112,7 @@ impl Site {
         });
     }
 
-    fn start(&self, number: usize, plan: Plan, hosts: &[String]) -> Process {
+    fn start(&self, number: usize, plan: Launch, hosts: &[String]) -> Process {
         let (ip, etc) = (self.ip(number), self.etc().display().to_string());
         // By default a server listens on all addresses, which here are also those of the others.
         let listen = [("MEETPOINT_HTTP", 8080), ("MEETPOINT_STUN", 3478)];
@@ -144,12 +144,12 @@ impl Site {
     }
 
     /// Waits until one of the servers gives what is expected.
-    fn until(&self, what: &str, args: &[&str], is_well: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+    fn until(&self, what: &str, args: &[&str], is_expected: impl Fn(&[Value]) -> bool) -> Vec<Value> {
         poll(STEP_TIMEOUT * 2, POLL_INTERVAL, || {
             for output in (0..3).filter_map(|number| self.operate(number, args)) {
                 let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
                 let items = answer.as_array().cloned().unwrap_or_default();
-                if output.status.success() && is_well(&items) {
+                if output.status.success() && is_expected(&items) {
                     return Ok(items);
                 }
             }
@@ -160,7 +160,7 @@ impl Site {
 }
 
 /// Three servers by the file of the first: the others have their own address where it has its own.
-fn by_variables(name: &str, more: &Environment) -> Vec<Plan> {
+fn by_variables(name: &str, more: &Environment) -> Vec<Launch> {
     let first = variables(&file(name));
     let hosts = hosts(&first);
     let of = |host: &String| {
@@ -168,7 +168,7 @@ fn by_variables(name: &str, more: &Environment) -> Vec<Plan> {
             let is_shared = value.contains(',');
             (name.clone(), if is_shared { value.clone() } else { value.replace(&hosts[0], host) })
         });
-        Plan { args: vec!["serve".to_owned()], env: own.chain(more.clone()).collect() }
+        Launch { args: vec!["serve".to_owned()], env: own.chain(more.clone()).collect() }
     };
     hosts.iter().map(of).collect()
 }
@@ -192,25 +192,25 @@ fn compose_starts_three_servers() {
         let env = env.iter().map(|(name, value)| (text(name), text(value))).collect();
         // Without a command it is the image's.
         assert!(service.get("command").is_none());
-        Plan { args: vec!["serve".to_owned()], env }
+        Launch { args: vec!["serve".to_owned()], env }
     };
-    Site::new().check(services.iter().map(plan).collect());
+    Deployment::new().check(services.iter().map(plan).collect());
 }
 
 #[test]
 fn three_machines_with_systemd_are_one_service() {
-    Site::new().check(by_variables("server.env", &by_unit()));
+    Deployment::new().check(by_variables("server.env", &by_unit()));
 }
 
 #[test]
 fn servers_for_several_lans_are_one_service() {
-    Site::new().check(by_variables("lans.env", &by_unit()));
+    Deployment::new().check(by_variables("lans.env", &by_unit()));
 }
 
 /// With a certificate of the authority that the operator has made.
 #[test]
 fn servers_of_an_isolated_network_are_one_service() {
-    let site = Site::new();
+    let site = Deployment::new();
     let tls = site.etc().join("tls");
     let names: Vec<String> = (0..3).map(|number| site.ip(number)).collect();
     let ca = |args: &[&str]| {
@@ -251,7 +251,7 @@ fn kubernetes_starts_three_servers() {
     let pods = 0..set["replicas"].as_u64().expect("a number");
     let plan = |pod| {
         let (name, host) = (format!("{name}-{pod}"), format!("{name}-{pod}.{domain}"));
-        Plan { args: list(&container["args"]), env: of_pod(&container["env"], &name, &host) }
+        Launch { args: list(&container["args"]), env: of_pod(&container["env"], &name, &host) }
     };
-    Site::new().check(pods.map(plan).collect());
+    Deployment::new().check(pods.map(plan).collect());
 }

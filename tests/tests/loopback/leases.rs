@@ -16,12 +16,12 @@ const TTL: Duration = Duration::from_secs(5);
 const LEASES: &str = "/v1/clusters/default/leases";
 
 /// A way to a server that can be cut, and led to another one.
-struct Line {
+struct TcpProxy {
     near: SocketAddr,
     far: watch::Sender<Option<SocketAddr>>,
 }
 
-impl Line {
+impl TcpProxy {
     async fn to(server: &Server) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let near = listener.local_addr().expect("its address");
@@ -61,7 +61,7 @@ fn holder(server: &Server) -> Value {
 async fn a_node_that_is_cut_off_loses_its_lease_before_another_one_has_it() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
-    let (line, other) = (Line::to(&server).await, Line::to(&server).await);
+    let (line, other) = (TcpProxy::to(&server).await, TcpProxy::to(&server).await);
     let (alice, bob) = (line.node(&server, "alice").await, other.node(&server, "bob").await);
     let mut held = alice.lease("job", TTL).await.expect("it is free");
     held.write("by alice").await.expect("it is hers");
@@ -105,7 +105,7 @@ async fn a_lease_outlives_the_server() {
     let data = tempfile::tempdir().expect("a directory");
     let data = data.path().join("data");
     let mut server = Server::on_loopback(&data, &[]);
-    let line = Line::to(&server).await;
+    let line = TcpProxy::to(&server).await;
     let (alice, bob) = (line.node(&server, "alice").await, line.node(&server, "bob").await);
     let mut held = alice.lease("job", STEP_TIMEOUT * 2).await.expect("it is free");
     let waits = tokio::spawn(async move { bob.lease("job", TTL).await.map(|lease| (bob, lease)) });

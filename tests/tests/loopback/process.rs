@@ -10,7 +10,7 @@ use meetpoint_tests::binary::STEP_TIMEOUT;
 
 pub(crate) const SECRET: &str = "mps1aqcaibaeaqcaibaeaqcaibaeaqcaibaeaqcaibaeaqcaibaeaqcifdgi";
 /// Where the member's data is; without it this is not such a process.
-const DATA: &str = "MEMBER_DATA";
+const DATA_VARIABLE: &str = "MEMBER_DATA";
 
 /// Quick to find a crash, and slower than a busy machine.
 pub(crate) fn config() -> Config {
@@ -21,7 +21,7 @@ pub(crate) fn config() -> Config {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "other tests start it"]
 async fn member() {
-    let Some(data) = std::env::var_os(DATA) else { return };
+    let Some(data) = std::env::var_os(DATA_VARIABLE) else { return };
     let data = PathBuf::from(data).join(std::env::var("NODE_NAME").expect("a name"));
     let cluster = Builder::from_env().expect("settings").data(data).config(config()).start().await;
     let cluster = cluster.unwrap_or_else(|error| panic!("{error}"));
@@ -53,7 +53,11 @@ pub(crate) fn start(
     data: &Path,
 ) -> Process {
     command.args(["--ignored", "--exact", "--nocapture", "process::member"]);
-    command.env("NODE_NAME", name).env("CLUSTER_SEEDS", seeds).env("CLUSTER_SECRET", SECRET).env(DATA, data);
+    command
+        .env("NODE_NAME", name)
+        .env("CLUSTER_SEEDS", seeds)
+        .env("CLUSTER_SECRET", SECRET)
+        .env(DATA_VARIABLE, data);
     command.envs(settings.iter().copied());
     let mut process = Process::spawn(name, &mut command).expect("it starts");
     expect(&mut process, "member");

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use crate::identity::operate;
-use crate::survival::{echo, said};
+use crate::survival::{assert_echoes, echo};
 
 fn new_secret(server: &Server) -> String {
     operate(server, &["secrets", "create"])["value"].as_str().expect("a secret").to_owned()
@@ -120,7 +120,7 @@ async fn a_secret_is_replaced_under_traffic() {
     let answers = tokio::spawn(echo(to_alice.expect("a connection")));
     let to_bob = to_bob.expect("a connection");
     let (mut send, mut recv) = to_bob.open_bi().await.expect("a stream");
-    said(&mut send, &mut recv, b"both").await;
+    assert_echoes(&mut send, &mut recv, b"both").await;
 
     let new = new_secret(&server);
     for node in [&alice, &bob] {
@@ -131,7 +131,7 @@ async fn a_secret_is_replaced_under_traffic() {
         listed.as_array().expect("a list").iter().filter_map(|row| row["id"].as_str()).collect();
     assert_eq!(ids.len(), 2);
     operate(&server, &["secrets", "remove", ids[1]]);
-    said(&mut send, &mut recv, b"more").await;
+    assert_echoes(&mut send, &mut recv, b"more").await;
     assert!(refusal(builder(&url, "late", &old)).await.contains("the cluster secret differs"));
     builder(&url, "carol", &new).start().await.expect("the new one admits").leave().await;
 
@@ -144,7 +144,7 @@ async fn a_secret_is_replaced_under_traffic() {
         while !matches!(events.next().await.expect("the node goes on"), Event::Joined { again: true, .. }) {}
     };
     timeout(STEP_TIMEOUT, back).await.expect("alice is back");
-    said(&mut send, &mut recv, b"last").await;
+    assert_echoes(&mut send, &mut recv, b"last").await;
     drop(send);
     answers.abort();
 }

@@ -7,7 +7,7 @@ use meetpoint_proto::JoinToken;
 use meetpoint_tests::binary::{Node, Server, meetpoint};
 use meetpoint_tests::port::free_port;
 
-const QUICK: [&str; 4] = ["--retry-base", "100ms", "--retry-max", "500ms"];
+const FAST_RETRY_FLAGS: [&str; 4] = ["--retry-base", "100ms", "--retry-max", "500ms"];
 
 fn run(args: &[&str]) -> Output {
     Command::new(meetpoint()).args(["node", "--name", "alice"]).args(args).output().expect("the binary runs")
@@ -38,7 +38,7 @@ fn when_no_seed_answers_each_is_named_with_its_obstacle() {
     let (one, two) = (nobody("one"), nobody("two"));
     let limit = ["--give-up-after", "1s"];
     let started = Instant::now();
-    let args = [&["--seed", &one, "--seed", &two][..], &QUICK, &limit].concat();
+    let args = [&["--seed", &one, "--seed", &two][..], &FAST_RETRY_FLAGS, &limit].concat();
     check(&args, 4, &[&format!("{one}: cannot connect"), &format!("{two}: cannot connect")]);
     assert!(started.elapsed() >= Duration::from_secs(1));
 
@@ -46,7 +46,7 @@ fn when_no_seed_answers_each_is_named_with_its_obstacle() {
     let folder = tempfile::tempdir().expect("a directory");
     let mut server = Server::on_loopback(folder.path(), &[]);
     let live = format!("live@{}", server.http);
-    let args = [&["--seed", &one, "--seed", &live][..], &QUICK, &limit].concat();
+    let args = [&["--seed", &one, "--seed", &live][..], &FAST_RETRY_FLAGS, &limit].concat();
     let token = server.join_token();
     let mut node = Node::of_servers(Command::new(meetpoint()), "alice", Some(&token), &args);
     assert_eq!(node.event("joined")["server"], live.as_str());
@@ -79,7 +79,7 @@ fn a_member_goes_on_at_another_server_and_comes_home() {
     // It can't begin away, where it has nothing to show; whichever comes first, it joins at home.
     let fingerprint = fingerprint(&away);
     let servers = ["--seed", &home_seed, "--seed", &away_seed, "--fingerprint", &fingerprint];
-    let args = [&servers[..], &QUICK].concat();
+    let args = [&servers[..], &FAST_RETRY_FLAGS].concat();
     let mut alice = Node::of_servers(Command::new(meetpoint()), "alice", Some(&token), &args);
     assert_eq!(alice.event("joined")["server"], home_seed.as_str());
 

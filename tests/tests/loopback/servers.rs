@@ -29,7 +29,7 @@ struct Servers {
 
 impl Servers {
     /// One that was alone so far, with what it has stored.
-    fn found() -> Self {
+    fn bootstrap() -> Self {
         let folder = tempfile::tempdir().expect("a directory");
         std::fs::write(folder.path().join("secret"), "a phrase that all servers share").expect("a file");
         let alone = Server::on_loopback(&folder.path().join("0"), &[]);
@@ -89,14 +89,15 @@ impl Servers {
     }
 
     /// Waits until the list of servers is as expected, by whichever of them is asked.
-    fn until(&self, is_well: impl Fn(&[Value]) -> bool) {
-        self.until_all_say("servers", is_well);
+    fn until(&self, is_expected: impl Fn(&[Value]) -> bool) {
+        self.until_all_say("servers", is_expected);
     }
 
     /// The same for another list.
-    fn until_all_say(&self, list: &str, is_well: impl Fn(&[Value]) -> bool) {
-        let matches =
-            |list: &Option<Value>| list.as_ref().and_then(Value::as_array).is_some_and(|list| is_well(list));
+    fn until_all_say(&self, list: &str, is_expected: impl Fn(&[Value]) -> bool) {
+        let matches = |list: &Option<Value>| {
+            list.as_ref().and_then(Value::as_array).is_some_and(|list| is_expected(list))
+        };
         poll(STEP_TIMEOUT, POLL_INTERVAL, || {
             let lists: Vec<_> = self.running.iter().map(|server| self.operate(server, &[list])).collect();
             lists.iter().all(matches).then_some(()).ok_or_else(|| format!("{lists:?}"))
@@ -104,7 +105,7 @@ impl Servers {
     }
 
     /// Waits until each server answers this path as expected.
-    fn until_all_answer(&self, path: &str, is_well: impl Fn(&Value) -> bool) {
+    fn until_all_answer(&self, path: &str, is_expected: impl Fn(&Value) -> bool) {
         let token = self.admin_token();
         for server in &self.running {
             poll(STEP_TIMEOUT, POLL_INTERVAL, || {
@@ -114,7 +115,7 @@ impl Servers {
                     request(stream, &token, "GET", path, "")
                 });
                 let found = answer.as_ref().ok().and_then(|(_, body)| serde_json::from_str(body).ok());
-                let matches = found.as_ref().is_some_and(&is_well);
+                let matches = found.as_ref().is_some_and(&is_expected);
                 matches.then_some(()).ok_or_else(|| format!("{path}: {answer:?}{}", self.logs()))
             });
         }

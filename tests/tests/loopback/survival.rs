@@ -100,7 +100,11 @@ async fn every_acknowledged_join_survives_sigkill() {
 }
 
 /// A stream that stays open: a word goes there and back.
-pub(crate) async fn said(send: &mut meetpoint::SendStream, recv: &mut meetpoint::RecvStream, word: &[u8; 4]) {
+pub(crate) async fn assert_echoes(
+    send: &mut meetpoint::SendStream,
+    recv: &mut meetpoint::RecvStream,
+    word: &[u8; 4],
+) {
     send.write_all(word).await.expect("it goes");
     let mut back = [0; 4];
     recv.read_exact(&mut back).await.expect("it comes back");
@@ -137,7 +141,7 @@ async fn nodes_move_from_a_server_that_drains_and_keep_their_stream() {
     let (to_bob, to_alice) = (to_bob.expect("a connection"), to_alice.expect("a connection"));
     let echoing = tokio::spawn(echo(to_alice));
     let (mut send, mut recv) = to_bob.open_bi().await.expect("a stream");
-    said(&mut send, &mut recv, b"here").await;
+    assert_echoes(&mut send, &mut recv, b"here").await;
 
     let (mut of_alice, mut of_bob) = (alice.events(), bob.events());
     let ended = tokio::task::spawn_blocking(move || (home.process.terminate(), home));
@@ -146,12 +150,12 @@ async fn nodes_move_from_a_server_that_drains_and_keep_their_stream() {
     };
     let both = async { tokio::join!(moved(&mut of_alice), moved(&mut of_bob)) };
     tokio::time::timeout(STEP_TIMEOUT, both).await.expect("they go on at the other server");
-    said(&mut send, &mut recv, b"away").await;
+    assert_echoes(&mut send, &mut recv, b"away").await;
     let (status, home) = ended.await.expect("it ends");
     assert!(status.expect("in time").success());
     let log = home.process.output().to_string();
     assert!(log.contains("drained: no node is connected"), "{log}");
-    said(&mut send, &mut recv, b"gone").await;
+    assert_echoes(&mut send, &mut recv, b"gone").await;
     echoing.abort();
 }
 

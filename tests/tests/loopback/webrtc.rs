@@ -17,7 +17,7 @@ use webrtc_util::Error;
 /// Messages of each size that go through a data channel, there and back.
 const MESSAGES: usize = 50;
 /// A datagram that has not arrived by then is lost.
-const REPETITION: Duration = Duration::from_millis(200);
+const RESEND_INTERVAL: Duration = Duration::from_millis(200);
 /// From a byte to many times what a packet holds.
 const SIZES: [usize; 4] = [1, 1_000, 1_200, 60_000];
 
@@ -127,7 +127,7 @@ async fn repeat(from: &Connection, to: &Connection, message: Bytes) {
     tokio::pin!(arrives);
     loop {
         from.send_datagram(message.clone()).expect("it fits");
-        if timeout(REPETITION, &mut arrives).await.is_ok() {
+        if timeout(RESEND_INTERVAL, &mut arrives).await.is_ok() {
             return;
         }
     }

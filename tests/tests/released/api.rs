@@ -11,7 +11,7 @@ const REST: &str = include_str!("../../../openapi.yaml");
 const EVENTS: &str = include_str!("../../../asyncapi.yaml");
 
 /// No schema of the contracts is nested deeper.
-const DEEPEST: usize = 24;
+const MAX_SCHEMA_DEPTH: usize = 24;
 
 /// A member of a message.
 #[derive(Debug, Clone, Default)]
@@ -196,7 +196,7 @@ fn collect(
     members: &mut Members,
     depth: usize,
 ) {
-    assert!(depth < DEEPEST, "{path}: a schema that contains itself");
+    assert!(depth < MAX_SCHEMA_DEPTH, "{path}: a schema that contains itself");
     let schema = resolve(document, schema);
     members.entry(path.to_owned()).or_default().add(required, own_words(schema));
     for part in schema["allOf"].as_array().into_iter().flatten() {

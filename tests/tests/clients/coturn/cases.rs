@@ -28,13 +28,13 @@ impl Tool {
 
 /// Where the tool runs, and how it comes to the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Origin {
     Public,
     PublicOverIpv6,
     Behind(NatKind),
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Origin {
     /// Follows what a case shows. Public hosts are not mentioned.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -76,7 +76,7 @@ pub(super) struct Case {
     pub(super) tool: Tool,
     /// Those that say what is done; credential, peer and server are added.
     pub(super) options: &'static str,
-    pub(super) from: Place,
+    pub(super) from: Origin,
     pub(super) shows: &'static str,
     pub(super) run: Run,
 }
@@ -90,7 +90,7 @@ impl Case {
     }
 }
 
-const fn case(tool: Tool, options: &'static str, from: Place, shows: &'static str, run: Run) -> Case {
+const fn case(tool: Tool, options: &'static str, from: Origin, shows: &'static str, run: Run) -> Case {
     Case { tool, options, from, shows, run }
 }
 
@@ -105,7 +105,7 @@ pub(super) const fn turn(options: &'static str, shows: &'static str, expected: E
     case(Uclient, options, Public, shows, Run::Measured(expected))
 }
 
-const fn turn_from(options: &'static str, from: Place, shows: &'static str, expected: Expected) -> Case {
+const fn turn_from(options: &'static str, from: Origin, shows: &'static str, expected: Expected) -> Case {
     case(Uclient, options, from, shows, Run::Measured(expected))
 }
 
@@ -114,7 +114,7 @@ const fn without(options: &'static str, shows: &'static str, reason: &'static st
 }
 
 use Expected::{NothingRelayed, Refused, Relayed, Says, Stranger, Unharmed};
-use Place::{Behind, Public, PublicOverIpv6};
+use Origin::{Behind, Public, PublicOverIpv6};
 use Tool::{Natdiscovery, Stunclient, Uclient};
 
 pub(super) const CASES: &[Case] = &[

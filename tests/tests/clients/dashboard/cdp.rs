@@ -19,7 +19,7 @@ const BROWSER_TIMEOUT: Duration = Duration::from_secs(90);
 /// Time between two looks at a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// A screenshot of a large page.
-const MAX_MESSAGE: usize = 64 * 1024 * 1024;
+const MAX_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
 
 /// A page in a browser of its own, with an empty profile. Dropping it ends the browser.
 pub(super) struct Page {
@@ -56,8 +56,9 @@ impl Page {
         let (port, path) = endpoint(profile.path());
         let stream = TcpStream::connect(("127.0.0.1", port)).expect("the browser listens");
         stream.set_read_timeout(Some(BROWSER_TIMEOUT)).expect("a timeout");
-        let config =
-            WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE)).max_frame_size(Some(MAX_MESSAGE));
+        let config = WebSocketConfig::default()
+            .max_message_size(Some(MAX_MESSAGE_BYTES))
+            .max_frame_size(Some(MAX_MESSAGE_BYTES));
         let url = format!("ws://127.0.0.1:{port}{path}");
         let (socket, _) =
             client_with_config(url, stream, Some(config)).expect("the browser speaks WebSocket");
@@ -200,7 +201,7 @@ impl Page {
     }
 
     /// The window's size, whether it is a phone's, and the colours that its owner prefers.
-    pub(super) fn look(&mut self, (width, height): (u32, u32), theme: &str) {
+    pub(super) fn emulate(&mut self, (width, height): (u32, u32), theme: &str) {
         let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 500 });
         self.call("Emulation.setDeviceMetricsOverride", &size);
         let features = json!({ "features": [{ "name": "prefers-color-scheme", "value": theme }] });

@@ -4,11 +4,11 @@
 use serde_json::{Value, json};
 
 use super::cdp::Page;
-use super::{DESK, has_browser, server, token};
+use super::{DESKTOP, has_browser, server, token};
 
 /// Tries a call by the page's own buttons: opens its block, takes what is filled in, sends it; gives the status that
 /// came back.
-const TRY: &str = r"async (name) => {
+const TRY_CALL_SCRIPT: &str = r"async (name) => {
   const until = async (found) => { for (let at = 0; at < 1200; at += 1) { const it = found(); if (it) return it; await new Promise((done) => setTimeout(done, 50)); } return null; };
   const text = (block, part) => block.querySelector(part).innerText.replace(/\u200b/g, '').trim();
   const block = [...document.querySelectorAll('.opblock')].find((one) => `${text(one, '.opblock-summary-method')} ${text(one, '.opblock-summary-path')}` === name);
@@ -20,7 +20,7 @@ const TRY: &str = r"async (name) => {
   return live?.childNodes[0]?.textContent ?? 'nothing came back';
 }";
 /// One of each kind: read, read a page, read a stream, make, change, remove.
-const TRIED: [(&str, &str); 6] = [
+const SAMPLE_CALLS: [(&str, &str); 6] = [
     ("GET /v1/status", "200"),
     ("GET /v1/clusters/{cluster}/nodes", "200"),
     ("GET /v1/events", "200"),
@@ -31,7 +31,7 @@ const TRIED: [(&str, &str); 6] = [
 
 /// Sends every call of the contract that the page has read, the server's end last, with the examples in it; gives each
 /// with what came back and what it may be.
-const ALL: &str = r"async (token) => {
+const SEND_ALL_SCRIPT: &str = r"async (token) => {
   const spec = ui.specSelectors.specJson().toJS();
   const answers = [];
   const isLast = ([path]) => path === '/v1/drain';
@@ -57,7 +57,7 @@ fn the_documentation_tries_every_call() {
     let (server, _dir) = server();
     let origin = format!("http://{}", server.http);
     let mut page = Page::open();
-    page.look(DESK, "light");
+    page.emulate(DESKTOP, "light");
     page.go(&format!("{origin}/docs/"));
     page.until("document.querySelectorAll('.opblock').length > 40");
     page.eval("document.querySelector('.btn.authorize').click(); 0");
@@ -68,10 +68,10 @@ fn the_documentation_tries_every_call() {
     page.eval("document.querySelector('.auth-btn-wrapper .authorize').click(); 0");
     page.until("document.querySelector('.auth-container').innerText.includes('Authorized')");
     page.eval("document.querySelector('.btn-done').click(); 0");
-    for (name, status) in TRIED {
-        assert_eq!(page.eval(&format!("({TRY})({name:?})")), status, "{name}");
+    for (name, status) in SAMPLE_CALLS {
+        assert_eq!(page.eval(&format!("({TRY_CALL_SCRIPT})({name:?})")), status, "{name}");
     }
-    let answers = page.eval(&format!("({ALL})({admin:?})"));
+    let answers = page.eval(&format!("({SEND_ALL_SCRIPT})({admin:?})"));
     let answers = answers.as_array().expect("a list");
     for answer in answers {
         let is_known = answer[2].as_array().is_some_and(|known| known.contains(&answer[1]));

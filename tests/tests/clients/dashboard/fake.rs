@@ -24,9 +24,9 @@ pub(super) const HOSTILE: [&str; 4] = [
 /// How long a connection that says nothing is kept.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Between two signs of life on the stream of events, as the real server sends them.
-const PING: Duration = Duration::from_secs(15);
+const PING_INTERVAL: Duration = Duration::from_secs(15);
 /// Entries of a page, as the page asks for them.
-const LIMIT: usize = 500;
+const PAGE_SIZE: usize = 500;
 
 /// Who is not among those that are made up.
 static NOBODY: Value = Value::Null;
@@ -80,7 +80,7 @@ impl Cluster {
     fn answer(&self, path: &str, query: &str) -> (u16, Value) {
         let after = query.split('&').find_map(|part| part.strip_prefix("after=")?.parse().ok()).unwrap_or(0);
         let page = |list: &[Value]| {
-            let end = list.len().min(after + LIMIT);
+            let end = list.len().min(after + PAGE_SIZE);
             let next = (end < list.len()).then(|| end.to_string());
             json!({ "items": list[after.min(end)..end], "next": next })
         };
@@ -291,7 +291,7 @@ fn answer(mut stream: TcpStream, cluster: &Cluster, real: SocketAddr) -> io::Res
         let head = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\nconnection: close\r\n\r\n";
         stream.write_all(format!("{head}{}", cluster.events()).as_bytes())?;
         // Until the page goes away. It gives up a stream that is silent for longer.
-        stream.set_read_timeout(Some(PING))?;
+        stream.set_read_timeout(Some(PING_INTERVAL))?;
         while reader.read(&mut [0]).is_err() {
             stream.write_all(b": ping\n\n")?;
         }

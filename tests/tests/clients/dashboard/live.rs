@@ -6,10 +6,10 @@ use meetpoint_tests::binary::{Node, Server, meetpoint};
 use serde_json::json;
 
 use super::cdp::Page;
-use super::{DESK, PHONE, check_access, check_width, has_browser, server, token};
+use super::{DESKTOP, PHONE, check_access, check_width, has_browser, server, token};
 
 /// All that is loaded before anything is shown.
-const MAX_FIRST_LOAD: u64 = 200_000;
+const MAX_FIRST_LOAD_BYTES: u64 = 200_000;
 
 fn node(server: &Server, name: &str, args: &[&str]) -> Node {
     Node::start(Command::new(meetpoint()), &server.url(), name, Some(&server.join_token()), args)
@@ -41,13 +41,13 @@ fn the_dashboard_shows_real_nodes_live() {
     let mut bob = node(&server, "bob", &["--echo"]);
     bob.event("joined");
     let mut page = Page::open();
-    page.look(DESK, "light");
+    page.emulate(DESKTOP, "light");
     page.go(&format!("{origin}/"));
     page.until("document.querySelector('#token')");
-    assert!(page.received > 0 && page.received < MAX_FIRST_LOAD, "{} bytes", page.received);
+    assert!(page.received > 0 && page.received < MAX_FIRST_LOAD_BYTES, "{} bytes", page.received);
     let whole = "performance.getEntries().reduce((sum, one) => sum + (one.decodedBodySize ?? 0), 0)";
     let whole = page.eval(whole).as_f64().expect("a number");
-    assert!(whole > 80_000.0 && whole < MAX_FIRST_LOAD as f64, "{whole} bytes");
+    assert!(whole > 80_000.0 && whole < MAX_FIRST_LOAD_BYTES as f64, "{whole} bytes");
     println!("first load: {} bytes travel, {whole} in all", page.received);
     check_access(&mut page, "sign in");
 
@@ -149,7 +149,7 @@ fn an_empty_cluster_says_what_to_do_next() {
     }
     let (server, _dir) = server();
     let mut page = Page::open();
-    page.look(DESK, "dark");
+    page.emulate(DESKTOP, "dark");
     page.go(&format!("http://{}/", server.http));
     sign_in(&mut page, &token(&server, "admin-token"));
     page.until(
@@ -169,8 +169,8 @@ fn signing_in_from_another_machine_leads_to_https() {
     let port = server.http.port();
     let mut page = Page::open();
     page.call("Security.setIgnoreCertificateErrors", &json!({ "ignore": true }));
-    for size in [DESK, PHONE] {
-        page.look(size, "light");
+    for size in [DESKTOP, PHONE] {
+        page.emulate(size, "light");
         page.go(&format!("http://meetpoint.test:{port}/#/nodes"));
         page.until("document.title === 'Not encrypted · Meetpoint'");
         assert_eq!(page.eval("document.querySelectorAll('input').length"), 0);

@@ -9,15 +9,15 @@ use serde_json::json;
 
 use super::cdp::Page;
 use super::fake::{Cluster, HOSTILE, NOW_MS, TOKEN, id, serve};
-use super::{DESK, PHONE, check_access, check_width, has_browser, pictures, server};
+use super::{DESKTOP, PHONE, check_access, check_width, has_browser, pictures, server};
 
 /// Set to write the committed grids instead of comparing them.
-const UPDATE: &str = "MEETPOINT_UPDATE";
+const UPDATE_VARIABLE: &str = "MEETPOINT_UPDATE";
 /// The grid's columns and rows. A cell is as wide as a word: layout shows in it, and letters hardly do.
 const GRID: (u32, u32) = (16, 12);
 /// How far the brightness of a cell may be off on the average, of 255: a machine with other fonts stays below it, a
 /// page without its sheet, its graph or a card does not.
-const MEAN: f64 = 9.0;
+const MAX_MEAN_DIFFERENCE: f64 = 9.0;
 
 /// The page's clock stands a minute after everything happened, wherever the test runs.
 fn open(addr: std::net::SocketAddr) -> Page {
@@ -28,7 +28,7 @@ fn open(addr: std::net::SocketAddr) -> Page {
     );
     page.call("Emulation.setTimezoneOverride", &json!({ "timezoneId": "UTC" }));
     page.call("Page.addScriptToEvaluateOnNewDocument", &json!({ "source": source }));
-    page.look(DESK, "light");
+    page.emulate(DESKTOP, "light");
     page.go(&format!("http://{addr}/"));
     page.until("document.title === 'Overview · Meetpoint'");
     page
@@ -63,9 +63,9 @@ fn each_page_is_clean_in_light_and_dark_on_a_desk_and_a_phone() {
         ("events", "events"),
     ];
     let mut grids = String::new();
-    for (size, device) in [(DESK, "desk"), (PHONE, "phone")] {
+    for (size, device) in [(DESKTOP, "desk"), (PHONE, "phone")] {
         for theme in ["light", "dark"] {
-            page.look(size, theme);
+            page.emulate(size, theme);
             for (name, route) in routes {
                 let what = format!("{name}-{device}-{theme}");
                 show(&mut page, route);
@@ -114,7 +114,7 @@ fn file() -> PathBuf {
 
 /// Holds the grids against the committed ones.
 fn compare(grids: &str) {
-    if std::env::var_os(UPDATE).is_some() {
+    if std::env::var_os(UPDATE_VARIABLE).is_some() {
         return std::fs::write(file(), grids).expect("the grids are written");
     }
     let committed = std::fs::read_to_string(file()).expect("screens.txt");
@@ -132,8 +132,8 @@ fn compare(grids: &str) {
         let off: i32 = was.iter().zip(&is).map(|(was, is)| (was - is).abs()).sum();
         let mean = f64::from(off) / was.len() as f64;
         assert!(
-            mean < MEAN,
-            "{name} looks otherwise, by {mean:.1}: see {}/{name}.png; {UPDATE}=1 if that is right",
+            mean < MAX_MEAN_DIFFERENCE,
+            "{name} looks otherwise, by {mean:.1}: see {}/{name}.png; {UPDATE_VARIABLE}=1 if that is right",
             pictures().display()
         );
     }
@@ -157,9 +157,9 @@ fn offers_and_their_users_are_on_the_page_of_a_node() {
     }
     let (server, _dir) = server();
     let mut page = open(serve(Cluster::of(14), server.http));
-    for (size, device) in [(DESK, "desk"), (PHONE, "phone")] {
+    for (size, device) in [(DESKTOP, "desk"), (PHONE, "phone")] {
         for theme in ["light", "dark"] {
-            page.look(size, theme);
+            page.emulate(size, theme);
             for (node, offers) in [(6, 0), (7, 1), (8, 30)] {
                 show(&mut page, &format!("nodes/{}", id(node)));
                 let what = format!("offers-{offers}-{device}-{theme}");
@@ -196,9 +196,9 @@ fn rare_blocks_are_on_the_overview() {
     }
     let (server, _dir) = server();
     let mut page = open(serve(Cluster::of(14), server.http));
-    for (size, device) in [(DESK, "desk"), (PHONE, "phone")] {
+    for (size, device) in [(DESKTOP, "desk"), (PHONE, "phone")] {
         for theme in ["light", "dark"] {
-            page.look(size, theme);
+            page.emulate(size, theme);
             show(&mut page, "");
             let what = format!("blocks-{device}-{theme}");
             check_card(&mut page, "Blocks", &what);
@@ -249,7 +249,7 @@ fn refused_nodes_are_shown_with_reason_and_remedy() {
 }
 
 /// Shows some rows in a table, sorts them downwards, and gives the file that is saved.
-const SAVED: &str = r#"(async () => {
+const EXPORT_SCRIPT: &str = r#"(async () => {
   const { table } = await import('/dashboard/table.js');
   const list = table('Names', [{ title: 'Name', cell: (row) => row[0], value: (row) => row[0] }, { title: 'RTT', unit: 'ms', cell: (row) => row[1], value: (row) => row[1] }], '');
   list.show([['=1+1', 9], ['b, "c"', 10.00049], ['none', undefined]]);
@@ -270,7 +270,7 @@ fn tables_are_sorted_and_saved_for_spreadsheets() {
     let (server, _dir) = server();
     let mut page = open(serve(Cluster::of(1), server.http));
     let file = "Name,RTT (ms)\r\nnone,\r\n\"b, \"\"c\"\"\",10\r\n'=1+1,9\r\n";
-    assert_eq!(page.eval(SAVED), json!(["descending", file]));
+    assert_eq!(page.eval(EXPORT_SCRIPT), json!(["descending", file]));
 }
 
 /// A name is shown as it is, and is never markup, an attribute or a place to go to (attack 18).
@@ -321,7 +321,7 @@ fn hostile_names_are_only_names() {
 }
 
 /// The nodes that are drawn on the overview page, and how many shapes and names are outside of the frame or overlap.
-const CROWDED: &str = r"(() => {
+const OVERLAP_SCRIPT: &str = r"(() => {
   const frame = document.querySelector('.graph').getBoundingClientRect();
   const parts = [...document.querySelectorAll('.point > *')].map((part) => part.getBoundingClientRect());
   const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
@@ -339,13 +339,13 @@ fn the_drawing_is_readable_at_any_size() {
     let mut page = open(serve(Cluster::of(14), server.http));
     for count in [1, 2, 10, 30, 100, 1000] {
         let addr = serve(Cluster::of(count), server.http);
-        for (size, device) in [(DESK, "desk"), (PHONE, "phone")] {
-            page.look(size, "light");
+        for (size, device) in [(DESKTOP, "desk"), (PHONE, "phone")] {
+            page.emulate(size, "light");
             page.go(&format!("http://{addr}/"));
             // One in ten is offline.
             let label = format!(": {} node", count - count / 10);
             page.until(&format!("document.querySelector('.graph')?.ariaLabel?.includes('{label}')"));
-            assert_eq!(page.eval(CROWDED), json!([count, 0]), "{count} nodes on a {device}");
+            assert_eq!(page.eval(OVERLAP_SCRIPT), json!([count, 0]), "{count} nodes on a {device}");
             page.picture(&pictures().join(format!("drawing-{count}-{device}.png")));
         }
     }
@@ -357,8 +357,8 @@ fn the_drawing_is_readable_at_any_size() {
 
 /// Processor time, in seconds, that the page may take to show a thousand nodes at first, and then for each other page:
 /// some times what it takes. Wall time would tell of the machine's other work.
-const MAX_FIRST_S: f64 = 4.0;
-const MAX_NEXT_S: f64 = 1.0;
+const MAX_FIRST_PAGE_CPU_S: f64 = 4.0;
+const MAX_NEXT_PAGE_CPU_S: f64 = 1.0;
 
 #[test]
 fn a_thousand_nodes_are_no_burden() {
@@ -371,14 +371,14 @@ fn a_thousand_nodes_are_no_burden() {
     page.until("document.querySelector('.graph')?.ariaLabel?.includes('900 nodes')");
     let shown = start.elapsed();
     let first = page.busy_s();
-    assert!(first < MAX_FIRST_S, "{first} s of processor time");
+    assert!(first < MAX_FIRST_PAGE_CPU_S, "{first} s of processor time");
     let mut before = first;
     for route in ["nodes", "members", "paths", "latency", "events", ""] {
         show(&mut page, route);
         let rows = page.eval("document.querySelectorAll('tbody tr').length").as_u64().expect("a number");
         assert!(rows < 150, "{route}: {rows} rows are in the page");
         let now = page.busy_s();
-        assert!(now - before < MAX_NEXT_S, "{route}: {} s of processor time", now - before);
+        assert!(now - before < MAX_NEXT_PAGE_CPU_S, "{route}: {} s of processor time", now - before);
         before = now;
     }
     show(&mut page, "nodes");

@@ -79,7 +79,7 @@ pub(crate) struct Claim {
 }
 
 /// The server, with the peer that it introduces.
-pub(crate) struct Liar {
+pub(crate) struct MaliciousServer {
     listener: TcpListener,
     key: SigningKey,
     /// The peer, at the machine's own address.
@@ -88,7 +88,7 @@ pub(crate) struct Liar {
     public_peer: UdpSocket,
 }
 
-impl Liar {
+impl MaliciousServer {
     /// On a machine that [`PUBLIC_SOURCE`] is an address of.
     pub(crate) fn new(host: &Host) -> Self {
         let own = host.addr();
@@ -151,7 +151,7 @@ impl Liar {
 
 /// A node that was let in.
 pub(crate) struct Session<'a> {
-    liar: &'a Liar,
+    liar: &'a MaliciousServer,
     socket: WebSocket<TcpStream>,
     hello: Hello,
     tickets: u8,

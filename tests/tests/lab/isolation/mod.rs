@@ -16,7 +16,7 @@ use meetpoint_tests::lab::lab_or_skip;
 
 mod malicious_server;
 
-use malicious_server::{Claim, Liar, PUBLIC_SOURCE, Session};
+use malicious_server::{Claim, MaliciousServer, PUBLIC_SOURCE, Session};
 
 const SEALED: &str = "--cluster-network-type=PRIVATE";
 
@@ -56,7 +56,7 @@ fn ip(host: &Host, args: &[&str]) {
 }
 
 /// A node at the liar's.
-fn deceived(host: &Host, liar: &Liar, args: &[&str]) -> Node {
+fn deceived(host: &Host, liar: &MaliciousServer, args: &[&str]) -> Node {
     let args = [&["--insecure-http"], args].concat();
     Node::start(host.command(meetpoint()), &liar.url(), "alice", None, &args)
 }
@@ -75,7 +75,7 @@ fn a_lying_server_gets_nothing_out_of_a_sealed_node() {
     let mut home = Home::new(&mut lab);
     let [machine, open, host] = [(); 3].map(|()| home.machine(&mut lab));
     ip(&machine, &["addr", "add", &format!("{PUBLIC_SOURCE}/32"), "dev", "wan"]);
-    let liar = Liar::new(&machine);
+    let liar = MaliciousServer::new(&machine);
     let lifted = ServerMessage::Cluster {
         effective: EffectiveNetwork::Public,
         stun: Some(malicious_server::stun_access()),
@@ -92,7 +92,7 @@ fn a_lying_server_gets_nothing_out_of_a_sealed_node() {
     session.introduce();
     let case = "not sealed, in a cluster that was lifted";
     capture.await_packets_to(
-        &[malicious_server::baits_of_stun(), liar::baits_of_introductions()].concat(),
+        &[malicious_server::baits_of_stun(), malicious_server::baits_of_introductions()].concat(),
         STEP_TIMEOUT,
         case,
     );

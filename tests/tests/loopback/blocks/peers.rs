@@ -14,14 +14,14 @@ use tokio::time::{sleep, timeout};
 use super::{now_ms, start};
 
 /// A node that speaks only HTTP.
-struct Plain<'a> {
+struct HttpNode<'a> {
     server: &'a Server,
     key: SigningKey,
     /// Each message is later than the one before.
     clock: u64,
 }
 
-impl<'a> Plain<'a> {
+impl<'a> HttpNode<'a> {
     fn new(server: &'a Server, byte: u8) -> Self {
         Self { server, key: SigningKey::from_bytes(&[byte; 32]), clock: now_ms() }
     }
@@ -53,7 +53,7 @@ async fn a_node_that_speaks_only_http_is_a_holder_until_it_leaves() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let alice = start(&server, "alice").await;
-    let mut store = Plain::new(&server, 9);
+    let mut store = HttpNode::new(&server, 9);
     let (status, answer) = store.announce(&json!({}));
     assert_eq!((status, &answer["code"]), (404, &json!("unknown_node")), "{answer}");
     let (status, answer) = store.announce(&json!({"join": {"name": "store"}}));
@@ -133,7 +133,7 @@ async fn a_node_with_the_sdk_says_where_it_is_and_what_it_has_done() {
 async fn an_operator_registers_a_node_by_its_key() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
-    let mut store = Plain::new(&server, 9);
+    let mut store = HttpNode::new(&server, 9);
     let named = json!({"nodeId": store.id().to_string(), "data": {"join": {"name": "store"}}}).to_string();
     assert_eq!(server.ask_here("", "POST", "/peers/announce", &named).0, 401);
     let (status, answer) = server.operate_here("POST", "/peers/announce", &named);

@@ -15,12 +15,12 @@ use tokio::net::{TcpListener, TcpStream};
 const TOKEN: &str = "a-token-of-the-operator";
 
 /// Passes on connections to a server, and counts the bytes of both directions.
-struct Meter {
+struct CountingProxy {
     url: String,
     bytes: Arc<AtomicU64>,
 }
 
-impl Meter {
+impl CountingProxy {
     async fn start(server: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
@@ -64,7 +64,7 @@ fn ids(numbers: std::ops::Range<usize>) -> Vec<String> {
 async fn percentage(blocks: usize) -> f64 {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &["--join-token", TOKEN]);
-    let meter = Meter::start(server.http).await;
+    let meter = CountingProxy::start(server.http).await;
     let builder =
         || Node::builder(&meter.url).name("alice").join_token(TOKEN).key_file(data.path().join("key"));
     let alice = builder().start().await.expect("it joins");

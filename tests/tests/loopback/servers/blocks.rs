@@ -10,7 +10,7 @@ use super::Servers;
 /// All servers have the directory of blocks, also one that joins later.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_holders_of_a_block_outlive_the_leading_server() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     let node = holder(&servers).await;
     report(&node, "films/1").await;
@@ -35,7 +35,7 @@ async fn the_holders_of_a_block_outlive_the_leading_server() {
 /// One that can't have it does not lead while another one can, and so it is not lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_the_directory_of_blocks_leads() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     let node = holder(&servers).await;
     report(&node, "films/1").await;

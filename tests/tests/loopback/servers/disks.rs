@@ -17,7 +17,7 @@ fn copy(from: &Path, to: &Path) {
 /// had confirmed.
 #[test]
 fn a_server_whose_disk_was_set_back_gets_what_it_lacks() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
     let (data, before) = (servers.data(2), servers.folder.path().join("before"));
@@ -48,7 +48,7 @@ fn a_server_whose_disk_was_set_back_gets_what_it_lacks() {
 /// The first server of a list has lost its disk, and the other one takes it for the leading server still.
 #[test]
 fn a_list_leads_to_no_second_service() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.running.clear();
     std::fs::remove_dir_all(servers.data(0)).expect("the directory");
@@ -62,7 +62,7 @@ fn a_list_leads_to_no_second_service() {
 
 #[test]
 fn a_backup_of_several_servers_begins_a_new_service() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     let file = servers.folder.path().join("backup");
     let file = file.to_str().expect("a path");
@@ -85,7 +85,7 @@ fn a_backup_of_several_servers_begins_a_new_service() {
 /// Its new number does not count twice, and what the others send to its former self does not reach it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_lost_its_disk_comes_back() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
     for lost in [1, 0] {

@@ -18,7 +18,7 @@ const JOIN_TOKENS_PATH: &str = "/v1/clusters/default/join-tokens";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_acknowledged_change_is_lost_with_the_leading_server() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
     let mut acknowledged = vec!["before".to_owned()];
@@ -83,7 +83,7 @@ fn recover(data: &Path, more: &[&str], code: Option<i32>) {
 /// A node may talk to any of the servers, and finds the one that leads after the other one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_outlives_the_leading_server() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
     let token = servers.running[0].join_token();
@@ -108,7 +108,7 @@ async fn a_node_outlives_the_leading_server() {
 /// the registry that it had then. Clients that others have passed on to it must not wait for it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_paused_server_gives_no_old_answer() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
     let paused = servers.running.remove(0);
@@ -139,7 +139,7 @@ async fn a_paused_server_gives_no_old_answer() {
 /// It answers from what it knows, tells how old that is, and changes nothing.
 #[test]
 fn a_server_without_the_others_can_be_read() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
     servers.running.truncate(1);

@@ -11,7 +11,7 @@ use super::Servers;
 /// After a restart the others know it as it is then.
 #[test]
 fn a_server_may_move_and_stop_voting() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
     servers.running.remove(1).process.terminate().expect("a clean end");
@@ -29,7 +29,7 @@ fn a_server_may_move_and_stop_voting() {
 /// A network was renumbered: only `--join` has the new addresses.
 #[test]
 fn all_servers_may_move_at_once() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
     for mut server in servers.running.drain(..) {
@@ -49,7 +49,7 @@ fn all_servers_may_move_at_once() {
 
 #[test]
 fn all_servers_restart_in_turn() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
     let mut command = Command::new(meetpoint());
@@ -82,7 +82,7 @@ fn all_servers_restart_in_turn() {
 /// What it does not have yet is not waited for.
 #[test]
 fn an_edge_server_does_not_vote() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     let first = servers.raft[0].clone();
     servers.start(1, &["--join", &first, "--edge"]);
     servers.until(|servers| servers.len() == 2 && servers[0]["behind"] == 0 && servers[1]["behind"] == 0);
@@ -93,7 +93,7 @@ fn an_edge_server_does_not_vote() {
 
 #[test]
 fn a_server_with_another_secret_is_refused() {
-    let servers = Servers::found();
+    let servers = Servers::bootstrap();
     let other = servers.folder.path().join("other");
     std::fs::write(&other, "another phrase of other servers").expect("a file");
     let args = ["--raft-addr", "127.0.0.1:0", "--secret-file", other.to_str().expect("a path")];
@@ -107,7 +107,7 @@ fn a_server_with_another_secret_is_refused() {
 /// A new server that can't join waits and says why. It founds nothing.
 #[test]
 fn who_reaches_no_other_server_waits() {
-    let servers = Servers::found();
+    let servers = Servers::bootstrap();
     let secret = servers.folder.path().join("secret");
     let secret = secret.to_str().expect("a path");
     let start = |number: usize, addr: &str, join: &str| {
@@ -137,7 +137,7 @@ fn who_reaches_no_other_server_waits() {
 /// All addresses of a name are tried.
 #[test]
 fn a_name_leads_to_the_other_servers() {
-    let mut servers = Servers::found();
+    let mut servers = Servers::bootstrap();
     servers.running.clear();
     servers.raft[0] = "127.0.0.1:0".to_owned();
     servers.start(0, &[]);
