@@ -47,7 +47,7 @@ LABEL org.opencontainers.image.title="Meetpoint" \
       org.opencontainers.image.revision="${REVISION}"
 
 COPY --from=build /image/ /
-# Its group is that of the users that OpenShift makes up, so these can write to it too.
+# The folder's group is that of OpenShift's arbitrary users, so that these can write to it too.
 COPY --from=build --chown=65532:0 /empty/ /
 
 # A number, so that orchestrators can verify that the user is not root.

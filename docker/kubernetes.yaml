@@ -24,7 +24,7 @@ spec:
     spec:
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
-      # Kubernetes' variables for the service `meetpoint` begin like those of the program.
+      # Kubernetes' variables for the service `meetpoint` would have the same prefix as the program's own.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 45
       securityContext:
@@ -84,7 +84,7 @@ spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 1Gi}}
 ---
-# The names of the servers, for each other, also before they are ready.
+# Gives the servers DNS names by which they find each other, also before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -96,7 +96,7 @@ spec:
   ports:
     - {name: raft, port: 8081}
 ---
-# For nodes and operators. Any server passes them on to the leading one. By the port's name nodes in the cluster find it:
+# The service for nodes and operators. Any server proxies them to the leader. Nodes in the cluster find the service by the port's name:
 # `meetpoint node --seeds-of meetpoint.NAMESPACE`.
 apiVersion: v1
 kind: Service

@@ -1,10 +1,10 @@
 """Two clients of the directory of blocks that know only the server's documents: one openapi.yaml, one asyncapi.yaml.
 
-Paths, names and addresses come from the documents, and whatever is sent or received is held against their schemas. Each client works through the
-whole contract of a storage network, and through what a server has to refuse.
+Paths, names and addresses come from the documents, and every message is validated against their schemas. Each client works through
+the whole contract of a storage network, and through the requests that a server has to refuse.
 
-    contract.py URL FOLDER      FOLDER has the server's `admin-token` and `viewer-token`, and `alice.pem` and `bob.pem`, the private keys of two
-                                nodes that are present
+    contract.py URL FOLDER      FOLDER has the server's `admin-token` and `viewer-token`, and `alice.pem` and `bob.pem`, the private keys
+                                of two nodes that are present
 """
 
 import base64
@@ -75,7 +75,7 @@ class Document:
         return value
 
     def misfit(self, schema, value):
-        """Why a value does not fit a schema, if it does not."""
+        """Returns the reason why a value does not fit a schema, if there is one."""
         known = {"schemas": self.content["components"]["schemas"]}
         root = {"$schema": "https://json-schema.org/draft/2020-12/schema", "components": known, "allOf": [schema]}
         error = next(jsonschema_rs.iter_errors(root, value), None)

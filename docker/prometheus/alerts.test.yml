@@ -1,4 +1,4 @@
-# What alerts.yml says in the worst cases: promtool test rules alerts.test.yml
+# Tests of alerts.yml in the worst cases: promtool test rules alerts.test.yml
 #
 # Each case names all alerts that fire, so it also shows which do not. `a+bxn` is a, and then n times b more; `_` is no sample.
 rule_files:

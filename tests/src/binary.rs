@@ -1,4 +1,4 @@
-//! The real binary as a process, started as a user starts it.
+//! Runs the `meetpoint` binary as a server or node process, and sends REST requests to it.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -15,7 +15,7 @@ use serde_json::Value;
 /// Timeout for everything that should happen at once, on a busy machine.
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Names a binary that is up to date already, as `tests/run` has it; without it the first use builds one.
+/// Variable with the path of an up-to-date binary; `tests/run` sets it. If it is not set, the first use builds the binary.
 const BINARY_VARIABLE: &str = "MEETPOINT_BINARY";
 
 /// The `meetpoint` binary of this source.
@@ -43,7 +43,7 @@ pub fn send_signal(pid: u32, signal: Signal) {
 /// A running `meetpoint serve`.
 pub struct Server {
     pub process: Process,
-    /// Where it answers HTTP.
+    /// The HTTP address.
     pub http: SocketAddr,
     pub data: PathBuf,
 }
@@ -59,12 +59,12 @@ impl Server {
         Self { process, http, data: data.to_owned() }
     }
 
-    /// On loopback, with free ports.
+    /// Starts a server on loopback, with ports that the kernel picks.
     pub fn on_loopback(data: &Path, args: &[&str]) -> Self {
         Self::on_loopback_by(meetpoint(), data, args)
     }
 
-    /// The same by another build of the program.
+    /// Like [`Self::on_loopback`], with another build of the program.
     pub fn on_loopback_by(program: &Path, data: &Path, args: &[&str]) -> Self {
         Self::start_on_loopback(program, 0, data, args)
     }
@@ -81,12 +81,12 @@ impl Server {
         Self::start(Command::new(program), data, &[&common, args].concat())
     }
 
-    /// On the lab's public host: both addresses answer STUN, and the server is the cluster's public seed.
+    /// Starts a server on the lab's public host: both addresses answer STUN, and the server is the cluster's public seed.
     pub fn on_the_internet(lab: &Lab, data: &Path, args: &[&str]) -> Self {
         Self::on_the_internet_by(meetpoint(), lab, data, args)
     }
 
-    /// The same by another build of the program.
+    /// Like [`Self::on_the_internet`], with another build of the program.
     pub fn on_the_internet_by(program: &Path, lab: &Lab, data: &Path, args: &[&str]) -> Self {
         let [stun, alternate] = SERVER_ADDRS.map(|ip| format!("{ip}:3478"));
         let http = SocketAddr::from((SERVER_ADDRS[0], 8080));
@@ -101,19 +101,18 @@ impl Server {
         token.trim().to_owned()
     }
 
-    /// Asks it for something as its operator, from the machine it runs on; gives the status, and the body if that is
-    /// JSON.
+    /// Sends a request with the admin token from `host`. Returns the status, and the body if it is JSON.
     pub fn operate(&self, host: &Host, method: &str, path: &str, body: &str) -> (u16, Value) {
         let (addr, token) = (self.http, self.admin_token());
         host.run_in(|| ask(addr, &token, method, path, body)).expect("the machine")
     }
 
-    /// The same for a server on this machine.
+    /// Like [`Self::operate`], for a server in the test's own network namespace.
     pub fn operate_here(&self, method: &str, path: &str, body: &str) -> (u16, Value) {
         ask(self.http, &self.admin_token(), method, path, body)
     }
 
-    /// Asks a server on this machine for something with these header lines, and no token if they have none.
+    /// Like [`Self::operate_here`], but sends these header lines instead of the admin token.
     pub fn ask_here(&self, headers: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
         let stream = TcpStream::connect(self.http).expect("a connection");
         let (status, body) = request_with(stream, headers, method, path, body).expect("an answer");
@@ -151,7 +150,7 @@ pub fn request(
     request_with(stream, &format!("authorization: Bearer {token}\r\n"), method, path, body)
 }
 
-/// The same with these header lines.
+/// Like [`request`], with these header lines instead of a token.
 fn request_with(
     stream: TcpStream,
     headers: &str,
@@ -187,9 +186,10 @@ pub fn raw_request(
     Ok(reply)
 }
 
+/// A running `meetpoint node`, whose events are read from its JSON output.
 pub struct Node {
     pub process: Process,
-    /// Events that came before one that was waited for.
+    /// Events that were skipped while waiting for another kind.
     passed: Vec<Value>,
 }
 
@@ -199,7 +199,7 @@ impl Node {
         Self::of_servers(command, name, token, &[&["--rendezvous", url], args].concat())
     }
 
-    /// The same, with the servers among the arguments.
+    /// Like [`Self::start`], with the servers named in `args`.
     pub fn of_servers(mut command: Command, name: &str, token: Option<&str>, args: &[&str]) -> Self {
         command.args(["node", "--json", "--name", name]).args(args);
         if let Some(token) = token {
@@ -214,12 +214,12 @@ impl Node {
         self.event_within(kind, STEP_TIMEOUT)
     }
 
-    /// The same, with another timeout.
+    /// Like [`Self::event`], with another timeout.
     pub fn event_within(&mut self, kind: &str, timeout: Duration) -> Value {
         self.next_event(kind, timeout).unwrap_or_else(|error| panic!("{error}"))
     }
 
-    /// The same, where it may not come.
+    /// Like [`Self::event_within`], but returns an error if the event does not come.
     pub fn next_event(&mut self, kind: &str, timeout: Duration) -> Result<Value, ProcessError> {
         if let Some(at) = self.passed.iter().position(|event| event["event"] == kind) {
             return Ok(self.passed.remove(at));
@@ -236,13 +236,13 @@ impl Node {
         self.process.expect_line(kind, timeout, pick)
     }
 
-    /// An event of this kind that came before one that was waited for.
+    /// Takes an event of this kind that was skipped while waiting for another kind.
     pub fn take_passed(&mut self, kind: &str) -> Option<Value> {
         let at = self.passed.iter().position(|event| event["event"] == kind)?;
         Some(self.passed.remove(at))
     }
 
-    /// Waits for its end, and gives the exit code.
+    /// Waits for the process to exit, and returns its exit code.
     pub fn exit_code(&mut self) -> Option<i32> {
         self.process.wait(STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}")).code()
     }

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::Command;
 
-/// The program.
+/// Name of the browser's executable.
 pub const PROGRAM: &str = "chromium";
 
-/// Completes this command, which may run the browser in a namespace. What it is to open comes last.
+/// Adds the flags for headless use to this command, which may run the browser in a namespace. The caller appends the URL.
 pub fn headless(mut command: Command, profile: &Path) -> Command {
     command.env("HOME", profile).arg(format!("--user-data-dir={}", profile.display()));
     command.args([

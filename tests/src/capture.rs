@@ -1,4 +1,4 @@
-//! Every packet that a machine of the lab sends, and whether it stays in the private network.
+//! Captures every packet that a lab machine sends, and checks whether it stays in the private network.
 //!
 //! A packet socket in the machine's namespace sees each packet on each interface, whether a process, a resolver or the
 //! kernel sent it. It is opened before the observed process starts. The kernel queues the packets, and reports if it
@@ -19,11 +19,11 @@ use nix::sys::socket::{
     setsockopt, socket, sockopt,
 };
 
-/// Room for some ten thousand packets that nobody has asked for yet.
+/// Size of the socket's receive buffer: about ten thousand unread packets.
 const BUFFER_BYTES: usize = 16 << 20;
-/// All headers that are read lie before this.
+/// Bytes captured of each packet: enough for all headers that are parsed.
 const SNAP_BYTES: usize = 128;
-/// How often a packet that is waited for is looked for.
+/// Pause between two reads while waiting for a packet.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// `PACKET_OUTGOING` of packet(7): the machine itself has sent it.
@@ -33,28 +33,29 @@ const ETHERTYPE_IPV4: u16 = 0x0800;
 const ETHERTYPE_ARP: u16 = 0x0806;
 const ETHERTYPE_IPV6: u16 = 0x86DD;
 
-/// RFC 826: asks who has an address.
+/// Opcode of an ARP request (RFC 826).
 const ARP_REQUEST: [u8; 2] = [0, 1];
 const ICMPV6: u8 = 58;
-/// RFC 4861, section 4.3: asks who has an address.
+/// ICMPv6 type of a neighbor solicitation (RFC 4861, section 4.3).
 const NEIGHBOR_SOLICITATION: u8 = 135;
 
 /// A packet that the machine has sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Packet {
-    /// What it is for, or asks for.
+    /// The packet's destination, or the address that it resolves.
     pub to: Destination,
-    /// Its first bytes, from the network header on.
+    /// The packet's first bytes, from the network header on.
     pub head: Vec<u8>,
 }
 
+/// The destination of a captured packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Destination {
-    /// The address in its header, or the one that it asks its link for.
+    /// The destination in the IP header, or the target of an ARP request or neighbor solicitation.
     Ip(IpAddr),
-    /// It is of a protocol that nothing here speaks.
+    /// A packet of an unexpected protocol.
     Unknown {
-        /// Its Ethernet type.
+        /// The EtherType of the frame.
         ethertype: u16,
     },
 }
@@ -75,7 +76,7 @@ impl Packet {
         Self { to, head: head.to_vec() }
     }
 
-    /// It goes to this machine, to a private network, or to everybody on the link.
+    /// Whether the packet goes to this machine, to a private network, or to all hosts on the link.
     pub fn stays_at_home(&self) -> bool {
         match self.to {
             Destination::Ip(IpAddr::V4(ip)) => is_private_v4(ip),
@@ -96,7 +97,7 @@ fn destination(ethertype: u16, head: &[u8]) -> Option<IpAddr> {
     };
     match ethertype {
         ETHERTYPE_IPV4 => v4(16),
-        // A question is judged by what it asks for, an answer by who gets it.
+        // An ARP request is judged by its target, a reply by its recipient.
         ETHERTYPE_ARP if head.get(6..8)? == ARP_REQUEST => v4(24),
         ETHERTYPE_ARP => Some(Ipv4Addr::BROADCAST.into()),
         ETHERTYPE_IPV6 if head.get(6) == Some(&ICMPV6) && head.get(40) == Some(&NEIGHBOR_SOLICITATION) => {
@@ -107,18 +108,19 @@ fn destination(ethertype: u16, head: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// Written apart from the product's own table of addresses, which it judges.
+/// Deliberately independent of the product's own address classifier, which is under test.
 fn is_private_v4(ip: Ipv4Addr) -> bool {
     let local_multicast = matches!(ip.octets(), [224, 0, 0, _] | [239, ..]);
     ip.is_loopback() || ip.is_private() || ip.is_link_local() || ip.is_broadcast() || local_multicast
 }
 
 fn is_home_v6(ip: Ipv6Addr) -> bool {
-    // RFC 4291, section 2.7: of this interface, or of this link.
+    // Interface-local and link-local scope (RFC 4291, section 2.7).
     let local_multicast = ip.is_multicast() && matches!(ip.segments()[0] & 0xF, 1 | 2);
     ip.is_loopback() || ip.is_unique_local() || ip.is_unicast_link_local() || local_multicast
 }
 
+/// A running capture of one machine's outgoing packets.
 pub struct Capture {
     socket: OwnedFd,
     sent: Vec<Packet>,
@@ -145,7 +147,7 @@ impl Capture {
         &self.sent
     }
 
-    /// The next packet, if there is one; and that, if the machine has sent it.
+    /// Reads the next packet. Returns `None` if there is none, and `Some(None)` if the machine did not send it.
     fn next(&self) -> Option<Option<Packet>> {
         let mut bytes = [0; SNAP_BYTES];
         let mut control = cmsg_space!(u32);
@@ -165,7 +167,7 @@ impl Capture {
         Some((link.pkttype() == OUTGOING).then(|| Packet::new(ethertype, &bytes[..len])))
     }
 
-    /// Fails unless every packet so far has stayed at home, and there was one.
+    /// Asserts that at least one packet was captured, and that none has left the private network.
     pub fn assert_silent(&mut self, case: &str) {
         let sent = self.sent();
         assert!(!sent.is_empty(), "{case}: the capture has seen nothing at all");

@@ -1,4 +1,4 @@
-//! How a test asks for a NAT lab.
+//! Creates a NAT lab for a test, or skips the test where none can run.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -30,7 +30,7 @@ pub fn lab_or_skip(name: &str) -> Option<Lab> {
     }
 }
 
-/// Drops what goes from behind a router straight to the other and back.
+/// Drops all packets that the two gateways would exchange directly.
 pub fn keep_apart(lab: &Lab, gateway: &Gateway, other: &Gateway) {
     let addr = other.addr();
     let rules = format!(
@@ -41,8 +41,7 @@ pub fn keep_apart(lab: &Lab, gateway: &Gateway, other: &Gateway) {
     assert!(status.success(), "{status}");
 }
 
-/// Says that a test was skipped. Written to the stream itself, because a test runner captures what goes through the
-/// print macros of a test that passes.
+/// Reports a skipped test. Writes to standard error directly, because the test runner captures the print macros of a passing test.
 pub fn skip(name: &str, reason: &str) {
     let line = format!("skipped: {name}: {reason}\n");
     let _ = std::io::stderr().write_all(line.as_bytes());
@@ -61,7 +60,7 @@ pub fn is_installed(program: &str) -> bool {
         .is_some_and(|path| std::env::split_paths(&path).any(|dir| dir.join(program).is_file()))
 }
 
-/// How `turnutils_natdiscovery` says what a NAT's behaviour depends on.
+/// The words of `turnutils_natdiscovery` for a NAT's mapping or filtering behaviour.
 pub const fn in_coturns_words(dependence: Dependence) -> &'static str {
     match dependence {
         Dependence::Nothing => "Endpoint Independent",

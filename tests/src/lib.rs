@@ -1,4 +1,4 @@
-//! What Meetpoint's tests share: the simulator, the NAT lab, and the real binary as a process.
+//! Shared test code: the simulator, access to the NAT lab, and the real binary as a process.
 #![allow(
     missing_docs,
     reason = "an item whose name says it all needs no sentence: nobody outside builds on this crate"

@@ -1,4 +1,4 @@
-//! What a server's registry contains, read from its file.
+//! Reads the rows of a server's registry from its file.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,10 +6,10 @@ use std::path::Path;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions as _, SqliteConnection};
 
-/// Tables that are about the file, not about the cluster.
+/// Tables that are not replicated: they describe the file, not the cluster.
 const LOCAL_TABLES: [&str; 3] = ["_sqlx_migrations", "probe", "replica_state"];
 
-/// All rows that other servers of the same service have too, by table.
+/// Returns all replicated rows, by table.
 ///
 /// # Errors
 /// If the file is missing, or is being replaced.

@@ -8,19 +8,19 @@ use meetpoint_lab::Process;
 
 use crate::binary::STEP_TIMEOUT;
 
-/// Where it is.
+/// Path of the SSH server's executable.
 pub const PROGRAM: &str = "/usr/sbin/sshd";
-/// Where it listens.
+/// The SSH server's port.
 pub const PORT: &str = "2222";
 
-/// Starts it by this command, which may run it in a namespace. The key that it takes is the file `user` in the folder.
+/// Starts the server by this command, which may run it in a namespace. The authorized key is the file `user` in the folder.
 pub fn start(mut command: Command, folder: &Path) -> Process {
     for key in ["host", "user"] {
         let mut keygen = Command::new("ssh-keygen");
         let made = keygen.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(folder.join(key)).status();
         assert!(made.expect("ssh-keygen runs").success());
     }
-    // It insists on this folder.
+    // sshd does not start without this folder.
     fs::create_dir_all("/run/sshd").expect("a folder");
     let folder = folder.display();
     let settings = format!(

@@ -21,10 +21,10 @@ use crate::rig::Rig;
 const PAGE: &str = include_str!("page.html");
 /// Timeout for a browser, which takes seconds to start where others keep the processors busy. The page gives up after 20 s.
 pub(crate) const BROWSER_TIMEOUT: Duration = Duration::from_secs(120);
-/// Nothing the browser asks for is longer.
+/// Limit for the body of a request from the browser.
 const MAX_BODY_BYTES: u64 = 64 * 1024;
 
-/// How the browser comes to the relay: what it takes, how that is told of in its statistics.
+/// The transports to the relay: each one's URL, and its name in the browser's statistics.
 const TRANSPORTS: [(&str, &str); 3] = [
     ("turn:ADDR:3478?transport=udp", "udp"),
     ("turn:ADDR:3478?transport=tcp", "tcp"),
@@ -70,15 +70,15 @@ fn answer(stream: TcpStream, servers: &dyn Fn() -> Value, outcomes: &Sender<Valu
     write!(reader.get_mut(), "{head}\r\nconnection: close\r\n\r\n{body}")
 }
 
-/// Starts the browser with a profile of its own. It takes the TLS server by its key, as nodes do, because no authority
-/// vouches for that.
+/// Starts the browser with a profile of its own. The browser pins the TLS server's key, as nodes do, because no authority has signed
+/// the certificate.
 pub(crate) fn start(host: &Host, profile: &std::path::Path, page: &str, fingerprint: &[u8]) -> Process {
     let mut command = browser::headless(host.command(browser::PROGRAM), profile);
     command.arg(format!("--ignore-certificate-errors-spki-list={}", BASE64.encode(fingerprint))).arg(page);
     Process::spawn("chromium", &mut command).expect("it starts")
 }
 
-/// The two sides of a way that worked are each told of; both must have come by the relay, and in this way.
+/// Checks the statistics of both sides: each must have used the relay, over this protocol.
 pub(crate) fn judge(outcome: &Value, protocol: &str) -> Outcome {
     let wanted = json!({ "local": "relay", "remote": "relay", "protocol": protocol });
     if outcome["selected"] == json!([wanted, wanted]) {
@@ -113,7 +113,7 @@ fn a_browser_is_relayed() {
     let mut browser = start(&host, profile.path(), &page, &rig.fingerprint());
     let outcomes =
         outcomes.recv_timeout(BROWSER_TIMEOUT).unwrap_or_else(|_| panic!("no outcome\n{}", browser.output()));
-    // It writes to its profile to the last.
+    // The browser writes to its profile until it exits.
     let _ = browser.terminate();
     let mut table = Table::new("Chromium", &["connection to the relay", "shows"]);
     let shows = "data channel messages both ways between two relayed candidates";

@@ -37,7 +37,7 @@ use crate::rig::Rig;
 const CALL_VARIABLE: &str = "MEETPOINT_CALL_S";
 /// The credential of such a call expires after a minute.
 const LONG_CREDENTIAL_S: u64 = 60;
-/// That of the short one, and its length.
+/// Lifetime of the credential in the short call, and the length of that call.
 const CREDENTIAL_S: u64 = 3;
 const CALL_S: u64 = 12;
 /// Chromium refreshes an allocation of less than two minutes after half of its lifetime.
@@ -106,7 +106,7 @@ impl Proxy {
         }
     }
 
-    /// The same message with a short lifetime, if it grants one.
+    /// Returns the message with a shortened lifetime, if the message grants one.
     fn shortened(&self, datagram: &[u8]) -> Option<Payload> {
         let message = Message::parse(datagram).ok()?;
         message.attribute(attr::LIFETIME).filter(|value| **value != [0; 4])?;

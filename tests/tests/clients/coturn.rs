@@ -1,4 +1,4 @@
-//! coturn's tools.
+//! Runs coturn's client tools against the server.
 
 mod cases;
 
@@ -15,16 +15,16 @@ use crate::document::{Outcome, Table};
 use crate::rig::{Credential, Rig, SERVER_IPV6};
 use cases::{CASES, Case, Expected, Origin, Run, Tool, turn};
 
-/// Where coturn's echoing peer listens.
+/// Port of coturn's echo peer.
 const PEER_PORT: &str = "13480";
-/// A run begins within 6 s, lasts less than one, and waits 10 s for what is late. All run at once.
+/// Timeout for one tool. A run begins within 6 s, lasts less than a second, and waits 10 s for late messages. All runs are concurrent.
 const RUN_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a client that sends broken messages may go on; most of what it does happens at once.
+/// Timeout for a client that sends malformed messages; it sends most of them at once.
 const MALFORMED_RUN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Between the end of what a tool says and its own.
+/// Timeout for a tool to exit after the end of its output.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Who takes part, and where.
+/// The server and the hosts on which the tools run.
 struct Topology {
     rig: Rig,
     client: (Host, Ipv6Addr),
@@ -52,7 +52,7 @@ impl Topology {
         Some(Self { rig, client, peer, behind, _echo: echo })
     }
 
-    /// Where a case runs.
+    /// The host on which a case runs.
     fn host(&self, from: Origin) -> &Host {
         match from {
             Origin::Public | Origin::PublicOverIpv6 => &self.client.0,
@@ -63,7 +63,7 @@ impl Topology {
         }
     }
 
-    /// The command that a case is.
+    /// Builds the command of a case.
     fn command(&self, case: &Case, credential: &Credential) -> Command {
         let mut command = self.host(case.from).command(case.tool.program());
         command.args(case.options.split_whitespace());
@@ -78,8 +78,8 @@ impl Topology {
         command
     }
 
-    /// Says who asks, of whom to verify what, and who the peer is. The value of an option comes first, since those that
-    /// want one stand last.
+    /// Adds the credential, the certificates and the peer. An option's value comes first, because options that take a value are last in
+    /// a case.
     fn add_relaying(&self, command: &mut Command, case: &Case, credential: &Credential) {
         let data = &self.rig.server.data;
         if case.has('E') {
@@ -100,13 +100,13 @@ impl Topology {
             let peer: IpAddr = if case.has('x') { self.peer.1.into() } else { self.peer.0.addr().into() };
             command.args(["-e", &peer.to_string(), "-r", PEER_PORT]);
         }
-        // Over TLS the tool takes one message a record and drops what else the record holds, and a server may well put
-        // into one record what comes together. Apart by half a second, nothing does.
+        // Over TLS the tool reads one message per record and drops the rest, while a server may put several messages into one record.
+        // Messages that are half a second apart are never combined.
         let messages = if case.has('S') { ["-n", "5", "-z", "500"] } else { ["-n", "20", "-z", "20"] };
         command.args(messages);
     }
 
-    /// Whether somebody who means well is still served.
+    /// Checks that the server still serves a well-behaved client.
     fn is_serving(&self) -> Result<(), String> {
         let case = turn("-y", "", Expected::Relayed);
         let mut command = self.command(&case, &self.rig.credential("afterwards"));
@@ -114,7 +114,7 @@ impl Topology {
     }
 }
 
-/// Runs a tool to its end, or for as long as it may take.
+/// Runs a tool until it exits or the timeout passes.
 fn hear(command: &mut Command, within: Duration) -> ToolOutput {
     let mut process = Process::spawn("coturn's tool", command).expect("it starts");
     let mut lines = Vec::new();
@@ -127,7 +127,7 @@ fn hear(command: &mut Command, within: Duration) -> ToolOutput {
     ToolOutput { lines, code }
 }
 
-/// What a tool said, and its exit code if it ended by itself.
+/// A tool's output, and its exit code if it exited by itself.
 struct ToolOutput {
     lines: Vec<String>,
     code: Option<i32>,
@@ -145,7 +145,7 @@ impl ToolOutput {
 }
 
 impl Expected {
-    /// An error says what was heard instead.
+    /// Compares the output with the expectation. The error has the actual output.
     fn judge(self, heard: &ToolOutput) -> Result<(), String> {
         let is_so = match self {
             Self::Relayed => heard.code == Some(0) && heard.says("Total lost packets 0 "),
@@ -163,7 +163,7 @@ impl Expected {
     }
 }
 
-/// What the tool must say of this kind of NAT.
+/// Checks that the tool has discovered the behaviour of this kind of NAT.
 fn judge_discovery(kind: NatKind, heard: &ToolOutput) -> Result<(), String> {
     let Measurement::Passes(behavior) = kind.promise() else { return Err("nothing passes".to_owned()) };
     let mapping = format!("NAT with {} Mapping!", in_coturns_words(behavior.mapping));
@@ -171,7 +171,7 @@ fn judge_discovery(kind: NatKind, heard: &ToolOutput) -> Result<(), String> {
     if heard.says(&mapping) && heard.says(&filtering) { Ok(()) } else { Err(heard.tail()) }
 }
 
-/// Runs a case and judges it. What leaves the server unharmed is judged again when all is over.
+/// Runs a case and judges it. Cases that expect an unharmed server are judged again after all have run.
 fn measure(case: &Case, mut command: Command) -> Outcome {
     let judged = match case.run {
         Run::NotOffered(reason) => return Outcome::DoesNotApply(reason),
@@ -200,7 +200,7 @@ fn coturns_tools_agree() {
     let Some(scene) = Topology::start(name) else { return };
     let outcomes = thread::scope(|scope| {
         let run = |(case, number): (&'static Case, u32)| {
-            // One user a case, because what one may have at a time is limited.
+            // Each case has its own user, because allocations are limited per user.
             let command = scene.command(case, &scene.rig.credential(&format!("case{number}")));
             scope.spawn(move || measure(case, command))
         };

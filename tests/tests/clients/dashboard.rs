@@ -1,9 +1,9 @@
 //! The dashboard and the documentation in headless Chromium.
 //!
-//! What is shown live is shown with the real binary: its server, its nodes, its restart. How the pages look, at which
-//! size and in which colours, is tried with a cluster that is made up, so that it is the same each time. Pictures go to
-//! `target/dashboard`; a coarse grid of their brightness is committed (`screens.txt`) and compared with some tolerance,
-//! since fonts differ between machines. `MEETPOINT_UPDATE=1` writes it anew; look at the pictures then.
+//! Live updates are tested with the real binary: its server, its nodes, its restart. Rendering, in each size and theme, is tested with
+//! a fake cluster, so that it is reproducible. Screenshots go to `target/dashboard`; a coarse grid of their brightness is committed
+//! (`screens.txt`) and compared with some tolerance, since fonts differ between machines. `MEETPOINT_UPDATE=1` rewrites the file;
+//! review the screenshots then.
 
 mod cdp;
 mod docs;
@@ -21,13 +21,13 @@ use tempfile::TempDir;
 
 use cdp::Page;
 
-/// A desk's window, and a phone's.
+/// Window sizes of a desktop and of a phone.
 const DESKTOP: (u32, u32) = (1280, 900);
 const PHONE: (u32, u32) = (390, 844);
-/// Run in pages, and in nothing that is shipped.
+/// The accessibility checker axe-core. Only tests inject it; it is not shipped.
 const AXE: &str = include_str!("../../vendor/axe-4.14.1.min.js");
 
-/// False, with word of it, where there is no browser.
+/// Whether Chromium is installed. If not, reports the test as skipped.
 fn has_browser(name: &str) -> bool {
     let is_there = is_installed("chromium");
     if !is_there {
@@ -48,7 +48,7 @@ fn token(server: &Server, name: &str) -> String {
     text.trim().to_owned()
 }
 
-/// Where pictures go.
+/// The folder for screenshots.
 fn pictures() -> PathBuf {
     let own = std::env::current_exe().expect("a test executable");
     let target = own.ancestors().find(|dir| dir.ends_with("target") || dir.join("CACHEDIR.TAG").exists());
@@ -57,7 +57,7 @@ fn pictures() -> PathBuf {
     dir
 }
 
-/// Checks what is seen with axe-core, all rules that it has.
+/// Checks the accessibility of the current page with all rules of axe-core.
 fn check_access(page: &mut Page, what: &str) {
     if page.eval("typeof window.axe") != "object" {
         page.eval(&format!("{AXE}; 0"));
@@ -69,7 +69,7 @@ fn check_access(page: &mut Page, what: &str) {
     assert_eq!(found, json!([]), "{what}");
 }
 
-/// Nothing sticks out to the right.
+/// Checks that nothing overflows horizontally.
 fn check_width(page: &mut Page, what: &str) {
     let wide = page.eval("document.documentElement.scrollWidth > innerWidth");
     assert_eq!(wide, Value::Bool(false), "{what}: wider than the window");

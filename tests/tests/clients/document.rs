@@ -11,12 +11,12 @@ const UPDATE_VARIABLE: &str = "MEETPOINT_UPDATE";
 /// The tests of this program run side by side and write to one file.
 static WRITING: Mutex<()> = Mutex::new(());
 
-/// How a client fared.
+/// The result of one measurement with a client.
 #[derive(Debug, Clone)]
 pub(crate) enum Outcome {
-    /// As the standards say.
+    /// The client works as the standards say.
     Passes,
-    /// Otherwise; the text is for whoever repairs it and not for the document, since it may differ from run to run.
+    /// The client fails. The text is for debugging and not for the document, since it may differ from run to run.
     Fails(String),
     /// Nothing to measure, with the reason.
     DoesNotApply(&'static str),
@@ -34,7 +34,7 @@ impl fmt::Display for Outcome {
 
 /// A table of the document.
 pub(crate) struct Table {
-    /// The section it is.
+    /// The title of the document's section.
     title: &'static str,
     text: String,
     failures: Vec<String>,
@@ -48,7 +48,7 @@ impl Table {
         table
     }
 
-    /// Adds a row, and says it at once, because measuring takes a while.
+    /// Adds a row and prints it at once, because measuring takes a while.
     pub(crate) fn row(&mut self, cells: &[&str], outcome: &Outcome) {
         let name = cells.join(" | ");
         println!("{name} | {outcome}");
@@ -65,7 +65,7 @@ impl Table {
         self.text += &format!("| {} |\n", cells.join(" | "));
     }
 
-    /// Holds the section of the committed document against this table, or writes it.
+    /// Compares the section of the committed document with this table, or rewrites the section.
     ///
     /// # Panics
     /// If they differ.

@@ -1,7 +1,7 @@
 //! Clients that share no code with the server: coturn's tools, a browser, the client of webrtc-rs.
 //!
-//! Each test measures how one of them fares with the real binary in the NAT lab and holds its section of
-//! `docs/conformance.md` against that. This writes the sections anew and prints every outcome as it comes:
+//! Each test measures one client against the real binary in the NAT lab, and compares the result with its section of
+//! `docs/conformance.md`. This command rewrites the sections and prints every outcome as it comes:
 //!
 //! ```text
 //! MEETPOINT_UPDATE=1 cargo test -p meetpoint-tests --test clients -- --nocapture

@@ -8,7 +8,7 @@ use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
 use tempfile::TempDir;
 
-/// The network of the lab's public hosts in IPv6. As with its IPv4 addresses, software must take it for the internet.
+/// The IPv6 network of the lab's public hosts. Like the lab's IPv4 addresses, it must look public to all software.
 const IPV6_NETWORK: [u16; 4] = [0x2a00, 0x20, 0, 0];
 
 /// The server's address in IPv6.
@@ -19,10 +19,10 @@ const fn public_ipv6(host: u16) -> Ipv6Addr {
     Ipv6Addr::new(a, b, c, d, 0, 0, 0, host)
 }
 
-/// So few that a client of the tools can ask for more.
+/// Allocations per user: few enough for one of coturn's tools to exceed the limit.
 const MAX_ALLOCATIONS: &str = "16";
 
-/// What a client needs to be relayed.
+/// A relay credential.
 #[derive(Debug, Clone)]
 pub(crate) struct Credential {
     pub(crate) username: String,
@@ -77,7 +77,7 @@ impl Rig {
     }
 }
 
-/// The lab itself knows IPv4 only.
+/// Gives the host an IPv6 address; the lab itself sets up IPv4 only.
 fn add_ipv6(host: &Host, addr: Ipv6Addr) {
     let mut command = host.command("ip");
     // Nobody else has the address, so looking for a duplicate would only delay its use.

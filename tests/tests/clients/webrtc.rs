@@ -19,13 +19,13 @@ use webrtc_util::{Conn, Error};
 use crate::document::{Outcome, Table};
 use crate::rig::{Credential, Rig};
 
-/// Timeout for each step. None takes as long.
+/// Timeout for each step; all take much less.
 const STEP_TIMEOUT: Duration = Duration::from_secs(20);
-/// Sent one by one each way. Their lengths differ, so that over TCP each padding comes up.
+/// Messages sent in each direction, one by one. Their lengths differ, so that every amount of padding occurs over TCP.
 const MESSAGES: usize = 40;
 
-/// A TURN connection over TCP as the crate wants it: it frames nothing itself. RFC 8656, section 12.5: over a stream
-/// ChannelData is padded to a multiple of four bytes.
+/// Frames TURN messages over TCP, which the crate does not do itself. Over a stream, ChannelData is padded to a multiple of four bytes
+/// (RFC 8656, section 12.5).
 struct Framed {
     reader: Mutex<OwnedReadHalf>,
     writer: Mutex<OwnedWriteHalf>,
@@ -138,7 +138,7 @@ async fn converse(
     Ok(())
 }
 
-/// Runs it on the host this thread is on.
+/// Runs `work` on the lab host that this thread has entered.
 fn measure(work: impl Future<Output = Result<(), BoxError>>) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     match runtime.block_on(async { timeout(STEP_TIMEOUT, work).await }) {

@@ -1,4 +1,4 @@
-//! A server whose machine gets other addresses, and one that nobody has told where to listen.
+//! A server's addresses: they change while it runs, or none is configured.
 
 use meetpoint_lab::{Host, NatKind, SERVER_ADDRS_V6};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
@@ -13,7 +13,7 @@ fn run(host: &Host, command: &str) {
     assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// What `/readyz` has for the relay, and the codes of the status' warnings.
+/// Returns the status of `/readyz`, its entry for the relay, and the codes of the server's warnings.
 fn told(server: &Server, host: &Host) -> (u16, Value, Vec<String>) {
     let (status, ready) = server.operate(host, "GET", "/readyz", "");
     let checks = ready["checks"].as_array().expect("checks");
@@ -23,7 +23,7 @@ fn told(server: &Server, host: &Host) -> (u16, Value, Vec<String>) {
     (status, relay["ok"].clone(), codes.flatten().map(str::to_owned).collect())
 }
 
-/// Who has given the relay's address is told when it goes. One that the server has found itself is replaced.
+/// Losing a configured relay address causes a warning. An address that the server has found itself is replaced.
 #[test]
 fn the_relay_loses_its_address() {
     let Some(mut lab) = lab_or_skip("the_relay_loses_its_address") else { return };
@@ -42,7 +42,7 @@ fn the_relay_loses_its_address() {
     }
     run(&host, &format!("ip addr add {after}/24 dev wan"));
     run(&host, &format!("ip addr del {before}/24 dev wan"));
-    // Taking away a first address takes away those of its network too, unless the system promotes them.
+    // Removing a primary address also removes the secondary ones of its network, unless the system promotes them.
     run(&host, &format!("ip addr replace {after}/24 dev wan"));
     given.process.expect_log(&format!("does not have the address {before}"), STEP_TIMEOUT).expect("it tells");
     found.process.expect_log(after, STEP_TIMEOUT).expect("it takes the new one");
@@ -52,13 +52,13 @@ fn the_relay_loses_its_address() {
     assert_eq!((status, relay, warnings.contains(&missing)), (200, Value::Bool(true), false));
     run(&host, &format!("ip addr add {before}/24 dev wan"));
     given.process.expect_log("does not hold any more", STEP_TIMEOUT).expect("it goes on");
-    // A result of `/readyz` is kept for a moment.
+    // The result of `/readyz` is cached for a moment.
     wait_until(|| told(&given, &host).0 == 200, || format!("{:?}", told(&given, &host)));
     assert!(!told(&given, &host).2.contains(&missing));
 }
 
-/// Without `--http` and `--stun` a server is there for both families, whatever the system makes of wildcard addresses, and knows
-/// IPv4 clients by their IPv4 addresses.
+/// Without `--http` and `--stun` a server listens on IPv4 and IPv6, however the system treats wildcard addresses, and sees IPv4 clients
+/// with their IPv4 addresses.
 #[test]
 fn a_server_listens_on_both_families() {
     let Some(mut lab) = lab_or_skip("a_server_listens_on_both_families") else { return };

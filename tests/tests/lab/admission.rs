@@ -1,4 +1,4 @@
-//! One case for each row of the rules: the real server, the real node, real NATs.
+//! One case for each row of the admission rules, with the real server, the real node and real NATs.
 //!
 //! Four servers run: DYNAMIC with a public seed, PUBLIC, without any seed, and PRIVATE on a LAN. Nodes that fail after
 //! their minute of probation start first. The others start one after the other meanwhile: on a busy machine a node that
@@ -16,7 +16,7 @@ use meetpoint_tests::poll::{POLL_INTERVAL, poll};
 /// Rows that have a test of their own below.
 const OWN_TESTS: &[&str] = &["seed/unvouched", "stun/unsolicited"];
 
-/// Where a server runs, and for what cluster.
+/// The server of a case: its location and its kind of cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum At {
     /// DYNAMIC, with a public seed.
@@ -31,7 +31,7 @@ enum At {
     Relaying,
 }
 
-/// Where a node runs.
+/// The location of a case's node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum From {
     /// The server's machine, by loopback.
@@ -40,32 +40,32 @@ enum From {
     Open,
     /// Behind a port-restricted NAT.
     Home,
-    /// Behind one that passes no UDP.
+    /// Behind a NAT that passes no UDP.
     Blocked,
     /// The server's LAN.
     Lan,
 }
 
-/// What it is told.
+/// The verdict that the node must get.
 #[derive(Debug, Clone, Copy)]
 enum Verdict {
     /// These classes and their evidence, one after the other.
     Classes(&'static [(&'static str, &'static str)]),
-    /// No.
+    /// A rejection with this code.
     Rejected(&'static str),
 }
 
 use Verdict::{Classes, Rejected};
 
-/// The flag's value is the address under which the world sees the node.
+/// The test replaces this flag's value with the node's public address.
 const DECLARED_ADDR_FLAG: &str = "--node-addr=PUBLIC";
 
 type NodeCase = (&'static [&'static str], At, From, &'static [&'static str], Verdict);
 
-/// How many of [`NODES`] wait for something that does not come.
+/// The number of cases at the start of [`NODES`] that wait for a timeout.
 const SLOW_CASES: usize = 3;
 
-/// The rows, the server, the node, its flags, and what it is told. The slow ones first.
+/// Each case has the rows that it covers, the server, the node, its flags, and the verdict. The slow cases come first.
 const NODES: &[NodeCase] = &[
     (
         &["stun/not-proven", "address/named"],
@@ -164,7 +164,7 @@ const NODES: &[NodeCase] = &[
     ),
 ];
 
-/// Clusters and seeds that there can't be: the row, the flags, and the code with which `serve` exits.
+/// Invalid clusters and seeds: the row, the flags, and the code with which `serve` exits.
 const REFUSED_STARTS: &[(&str, &[&str], &str)] = &[
     (
         "cluster/private-with-public-seed",
@@ -189,7 +189,7 @@ const REFUSED_STARTS: &[(&str, &[&str], &str)] = &[
     ),
 ];
 
-/// The machines.
+/// The lab's machines for all cases.
 struct Topology {
     lab: Lab,
     open: Host,
@@ -302,7 +302,7 @@ fn check(node: &mut Node, (rows, at, from, args, told): &NodeCase) {
     let case = format!("{rows:?}: from {from:?} to {at:?} with {args:?}");
     match told {
         Rejected(code) => {
-            // Its minute, and as much again for a busy machine.
+            // The minute of probation, and as much again for a busy machine.
             let rejected = node.event_within("rejected", 2 * PROBATION);
             assert_eq!(rejected["code"], *code, "{case}");
             assert_eq!(node.exit_code(), Some(3), "{case}");

@@ -9,7 +9,7 @@ use meetpoint_tests::lab::lab_or_skip;
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
-/// `cargo test` builds the examples, beside the folder of this test.
+/// The path of an example. `cargo test` builds the examples beside the folder of this test.
 fn example(name: &str) -> PathBuf {
     let own = std::env::current_exe().expect("this test");
     let program = own.ancestors().nth(2).expect("target/PROFILE").join("examples").join(name);
@@ -53,7 +53,7 @@ fn members_behind_nats_share_settings_work_and_talk() {
     expect(&mut start(boss, "boss"), "worker1 says 3");
     expect(&mut worker, "3 words for boss");
 
-    // They say the same again and again, until one of them is gone.
+    // Each member repeats its message until one of them exits.
     let chat = |host: &Host, words: &str| {
         let mut command = host.command("bash");
         let program = example("chat");

@@ -7,13 +7,13 @@ use meetpoint_lab::{Host, NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
 
-/// How often the same two homes meet anew.
+/// Number of times that the same two hosts connect anew.
 const RUNS: usize = 20;
-/// What a meeting may take without added latency, from the connect call to the first verified packet.
+/// Limit for the time from the connect call to the first verified packet, without added latency.
 const MAX_MEETING_MS: f64 = 1_000.0;
 /// Timeout for a relayed path to become direct.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(8);
-/// What `--connect` sends through a stream and expects back.
+/// Bytes that `--connect` sends through a stream and expects back.
 const ECHO_BYTES: u64 = 65_536;
 
 /// One meeting: alice waits for bob, 64 KiB go there and back, and the path is direct.
@@ -56,8 +56,8 @@ fn two_port_restricted_nats_meet_directly_every_time() {
     assert!(elapsed[RUNS - 1] < MAX_MEETING_MS, "{elapsed:?}");
 }
 
-/// No packet can be observed that shows where the symmetric side is going to come from: its port is foreseen or
-/// guessed, whichever side asks, and data flows by the socket that was met.
+/// No observed packet shows which port the symmetric side will use: the port is predicted or guessed, whichever side connects, and data
+/// flows through the socket that was hit.
 #[test]
 fn symmetric_nats_are_met_by_foresight_and_by_many_guesses() {
     let Some(mut lab) = lab_or_skip("symmetric_nats_are_met_by_foresight_and_by_many_guesses") else {
@@ -79,8 +79,8 @@ fn symmetric_nats_are_met_by_foresight_and_by_many_guesses() {
     }
 }
 
-/// Of a peer behind such a NAT nothing may arrive before the node has sent there, neither directly nor by the relay, whichever side is slow to
-/// begin.
+/// No packet of the peer may reach such a NAT before the node has sent to the peer, neither directly nor through the relay, whichever
+/// side starts late.
 #[test]
 fn nats_that_early_packets_confuse_meet_directly_every_time() {
     const MEETINGS: usize = 3;
@@ -118,8 +118,8 @@ fn nats_that_early_packets_confuse_meet_directly_every_time() {
     }
 }
 
-/// A NAT remembers for a while that a port has spoken with the server's second address, which says nothing about the node that has the port
-/// now. With few ports, each start has one of an earlier one.
+/// A NAT remembers for a while that a port has sent to the server's second address, which proves nothing about the node that has the
+/// port now. With few ports, each start reuses the port of an earlier one.
 #[test]
 fn a_nat_that_remembers_an_earlier_node_proves_nothing() {
     let Some(mut lab) = lab_or_skip("a_nat_that_remembers_an_earlier_node_proves_nothing") else { return };
@@ -137,7 +137,7 @@ fn a_nat_that_remembers_an_earlier_node_proves_nothing() {
     }
 }
 
-/// Classes as the NATs in front deserve them, every kind; address-restricted ones must not look open.
+/// Behind each kind of NAT a node gets the matching class; address-restricted NATs must not look open.
 #[test]
 fn a_node_is_classified_by_what_its_nat_does() {
     let Some(mut lab) = lab_or_skip("a_node_is_classified_by_what_its_nat_does") else { return };
@@ -164,7 +164,7 @@ fn a_node_is_classified_by_what_its_nat_does() {
         let mut node = Node::start(host.command(meetpoint()), &url, "subject", Some(&token), &[]);
         if let Some((class, evidence)) = expect {
             let mut found = node.event("classified");
-            // Before the router's port was tried there was nothing to be said for the node.
+            // Until the mapped port has been tried, there is no evidence that the node is reachable.
             if matches!(kind, NatKind::UpnpRouter | NatKind::PcpRouter) && found["class"] == "Private" {
                 found = node.event("classified");
             }

@@ -15,7 +15,7 @@ fn node(server: &Server, args: &[&str]) -> Node {
     Node::of_servers(Command::new(meetpoint()), "subject", Some(&server.join_token()), args)
 }
 
-/// It joins at this server, which it has heard of from there.
+/// Asserts that the node joins this server, and has discovered it from this source.
 fn joins(mut node: Node, server: &Server, heard_from: &str) {
     let joined = node.event("joined");
     let at = joined["server"].as_str().expect("a label");
@@ -39,7 +39,7 @@ fn the_environment_names_servers_by_url_and_as_seeds() {
     joins(Node::of_servers(command, "subject", Some(&server.join_token()), &[]), &server, "https://");
 }
 
-/// A file may come after the node, and grow.
+/// The file may be created after the node starts, and may grow.
 #[test]
 fn a_file_is_read_again_when_it_changes() {
     let data = tempfile::tempdir().expect("a directory");
@@ -53,13 +53,13 @@ fn a_file_is_read_again_when_it_changes() {
     joins(node, &server, "seeds");
 }
 
-/// At once, so that nobody reads half of it.
+/// Writes the file atomically, so that the node never reads half of it.
 fn write(file: &Path, content: &str) {
     let new = file.with_extension("new");
     fs::write(&new, content).and_then(|()| fs::rename(&new, file)).expect("a file");
 }
 
-/// Whoever does not answer keeps nobody: the others are knocked at.
+/// A silent server delays nothing: the others are probed too.
 #[test]
 fn the_first_to_answer_wins() {
     let data = tempfile::tempdir().expect("a directory");
@@ -79,7 +79,7 @@ fn the_first_to_answer_wins() {
 fn registry(document: String) -> SocketAddr {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a socket");
     let addr = listener.local_addr().expect("an address");
-    // It ends with the test's process.
+    // The thread ends with the test's process.
     thread::spawn(move || {
         for stream in listener.incoming() {
             let Ok(mut stream) = stream else { return };
@@ -102,14 +102,14 @@ fn a_registry_lists_servers() {
     let registry = registry(list);
     let url = format!("http://{registry}/seeds.json");
     joins(node(&server, &["--discover", &url]), &server, "/seeds.json");
-    // Over plain HTTP anybody may have written it: a fingerprint that comes with it counts for nothing.
+    // Anybody may have written a list that comes over plain HTTP, so its fingerprint is ignored.
     let fingerprint = meetpoint::Fingerprint::from_bytes([7; 32]);
     let list = format!(r#"[{{"address":"https://{}","fingerprint":"{fingerprint}"}}]"#, server.http);
     let url = format!("http://{}/seeds.json", self::registry(list));
     joins(node(&server, &["--discover", &url]), &server, "/seeds.json");
 }
 
-/// Exit code 4 says that there was no server, and why nothing was heard from where.
+/// Exit code 4 means that no server was found; the output gives the reason for each source.
 #[test]
 fn who_hears_nothing_says_so() {
     let data = tempfile::tempdir().expect("a directory");
@@ -131,7 +131,7 @@ fn on_a_lan(lab: &mut Lab, data: &Path) -> (Server, meetpoint_lab::Host) {
     (Server::start(machine.command(meetpoint()), data, &args), host)
 }
 
-/// A sealed node may listen on its LAN too: nothing of that leaves the link.
+/// A sealed node may use LAN discovery too: its packets do not leave the link.
 #[test]
 fn servers_on_the_lan_are_heard_of() {
     let Some(mut lab) = lab_or_skip("servers_on_the_lan_are_heard_of") else { return };
@@ -151,7 +151,7 @@ fn servers_on_the_lan_are_heard_of() {
     }
 }
 
-/// What is heard on a LAN opens nothing: without the fingerprint of the join token the server is not believed.
+/// An announcement on the LAN creates no trust: the server must match the fingerprint of the join token.
 #[test]
 fn a_server_that_is_heard_of_has_to_prove_itself() {
     let Some(mut lab) = lab_or_skip("a_server_that_is_heard_of_has_to_prove_itself") else { return };
@@ -165,7 +165,7 @@ fn a_server_that_is_heard_of_has_to_prove_itself() {
     assert!(said.contains("does not match"), "{said}");
 }
 
-/// A registry out in the world is nothing for a node that insists on a PRIVATE cluster.
+/// A node that insists on a PRIVATE cluster does not query a registry at a public address.
 #[test]
 fn a_sealed_node_asks_no_registry_outside() {
     let Some(mut lab) = lab_or_skip("a_sealed_node_asks_no_registry_outside") else { return };

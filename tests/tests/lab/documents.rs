@@ -20,12 +20,12 @@ use std::process::Command;
 use meetpoint_tests::binary::meetpoint;
 use meetpoint_tests::lab::lab_or_skip;
 
-/// A block that isn't run proves nothing: running the tests, and building what the tests have built.
+/// Limit for blocks that are not run, since these prove nothing. The two run the tests, and build what the tests have built.
 const MAX_BLOCKS_NOT_RUN: usize = 2;
 
-/// What stands in the documents, and what a shell of the test sees in its place: addresses that documents must use are
-/// no public ones to our own classifier; the token is what the first start wrote, and the fingerprint what each start
-/// says; and the binary is the one under test.
+/// Texts of the documents, and their replacements in the test's shell. Addresses are replaced because our classifier does not count
+/// documentation addresses as public. The token is the one that the first start wrote, the fingerprint the one that each start prints,
+/// and the binary the one under test.
 const PLACEHOLDERS: [(&str, &str); 4] = [
     ("203.0.113.", "20.0.0."),
     ("mpj1...", "$(cat meetpoint-data/join-token)"),
@@ -36,7 +36,7 @@ const PLACEHOLDERS: [(&str, &str); 4] = [
 /// The addresses of the machine, as the documents have them.
 const ADDRESSES: [&str; 3] = ["203.0.113.10", "203.0.113.11", "203.0.113.20"];
 
-/// What the script of a document begins with. Seconds are those of a busy machine.
+/// The start of each document's script. The timeouts allow for a busy machine.
 const PRELUDE: &str = r##"
 set -u
 mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns
@@ -83,7 +83,7 @@ struct Block {
     commands: Vec<String>,
 }
 
-/// What the comment above a block says.
+/// The instruction in the comment above a block.
 #[derive(Debug, PartialEq, Eq)]
 enum Mark {
     Ends,
@@ -127,7 +127,7 @@ fn blocks(document: &str) -> Vec<Block> {
     found
 }
 
-/// The shell script that runs them.
+/// The shell script that runs the blocks.
 fn script(blocks: &[Block]) -> String {
     let mut script = PRELUDE.to_owned();
     for addr in ADDRESSES {
@@ -191,10 +191,10 @@ fn check(file: &str) {
     let home = tempfile::tempdir().expect("a directory");
     let link = |to: &Path, name| std::os::unix::fs::symlink(to, home.path().join(name)).expect("a link");
     link(meetpoint(), "meetpoint");
-    // What a program in C is built with.
+    // The library that C programs link.
     link(&meetpoint().with_file_name("libmeetpoint.a"), "libmeetpoint.a");
     link(&repository().join("sdk/c/meetpoint.h"), "meetpoint.h");
-    // An answer of 401 is no success, and a meter of progress nothing to read here.
+    // Makes curl fail on a status such as 401, and hides its progress meter.
     std::fs::write(home.path().join(".curlrc"), "fail\nsilent\nshow-error\n").expect("a file");
     let script = script(&blocks(&source(file)));
     let output = machine(home.path()).arg(&script).output().expect("unshare runs");
@@ -204,7 +204,7 @@ fn check(file: &str) {
     assert!(output.status.success(), "{file}:\n{said}\n{complaints}");
 }
 
-/// A shell in namespaces that end with it, and the processes that it started with them.
+/// A shell in namespaces of its own. The namespaces end with the shell, and so do all processes that it started.
 fn machine(home: &Path) -> Command {
     // The Python in which the package `meetpoint` is installed.
     let python = std::env::var("MEETPOINT_PYTHON").unwrap_or_default();
@@ -213,7 +213,7 @@ fn machine(home: &Path) -> Command {
     let mut command = Command::new("unshare");
     command.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c"]);
     command.env_clear().env("PATH", path).env("HOME", home).env("TMPDIR", home).current_dir(home);
-    // What a program in Python prints is looked for at once.
+    // The script waits for the output of Python programs, so it must not be buffered.
     command.env("PYTHONUNBUFFERED", "1");
     command
 }

@@ -8,7 +8,7 @@ use meetpoint_tests::lab::lab_or_skip;
 use meetpoint_tests::poll::poll;
 use serde_json::Value;
 
-/// Two kinds of NAT, and what has to be said of a pair behind them.
+/// Two kinds of NAT, and the texts that the explanation of a pair behind them must contain.
 const CASES: [([NatKind; 2], [&str; 3]); 2] = [
     (
         [NatKind::PortRestricted, NatKind::AddressRestricted],
@@ -65,7 +65,7 @@ fn a_pair_is_explained_from_what_is_known_of_it() {
     }
 }
 
-/// `meetpoint ping` says it to those who have no token of the operator.
+/// `meetpoint ping` gives the explanation without an operator's token.
 #[test]
 fn ping_tells_why_a_path_is_only_relayed_and_why_there_is_none() {
     let Some(mut lab) = lab_or_skip("ping_tells_why_a_path_is_only_relayed_and_why_there_is_none") else {

@@ -20,7 +20,7 @@ fn a_cluster_behind_nats_outlives_its_seed() {
     expect(&mut one, "up worker2");
     expect(&mut two, "up worker1");
 
-    // Nobody else dies with the seed, nor when it comes back.
+    // No other member goes down when the seed is killed, nor when it comes back.
     seed.kill().expect("SIGKILL");
     let _seed = found();
     let before = expect(&mut one, "up seed1");

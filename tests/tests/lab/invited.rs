@@ -1,5 +1,5 @@
-//! Two machines behind NATs that were invited, and what people run between them: a browser through `meetpoint proxy`, and `iperf3`
-//! through `meetpoint forward`.
+//! Two invited machines behind NATs, with real programs between them: a browser through `meetpoint proxy`, and `iperf3` through
+//! `meetpoint forward`.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -12,7 +12,7 @@ use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Sends a longer text than any buffer on the way has room for, and shows what comes back.
+/// A page that uploads a text larger than any buffer on the way, and shows the response.
 const PAGE: &str = "<body><script>
     const request = new XMLHttpRequest();
     request.open('POST', '/length', false);
@@ -50,7 +50,7 @@ impl Machine {
         command
     }
 
-    /// Runs until it has said this.
+    /// Starts a command, and waits until its output has this text.
     fn start(&self, args: &[&str], says: &str) -> Process {
         let mut running = Process::spawn(args[0], self.command(meetpoint()).args(args)).expect("it starts");
         running
@@ -60,7 +60,7 @@ impl Machine {
     }
 }
 
-/// The page, or the length of what it sends.
+/// Answers with the page, or with the length of the page's upload.
 fn answer(stream: TcpStream) -> std::io::Result<()> {
     let mut reader = BufReader::new(stream);
     let (mut head, mut len) = (String::new(), 0);
@@ -125,8 +125,8 @@ fn invited_machines_browse_and_measure() {
 
     let _forward = laptop.start(&["forward", "home:iperf", "5201"], "127.0.0.1:5201 leads to");
     for direction in [&[][..], &["--reverse"]] {
-        // It serves one client after the other, and says each time when it is ready. With both directions at once it depends on the order
-        // in which its connections arrive, which independent streams do not keep.
+        // The iperf3 server serves one client at a time, and prints a line whenever it is ready. Its bidirectional mode depends on the
+        // order in which connections arrive, which independent streams do not keep.
         iperf
             .expect_line("that it is ready", STEP_TIMEOUT, |line| line.contains("listening").then_some(()))
             .unwrap_or_else(|error| panic!("{error}"));
@@ -139,7 +139,7 @@ fn invited_machines_browse_and_measure() {
     }
 }
 
-/// The router forwards the server's ports, and leads nobody from inside to its own public address.
+/// The router forwards the server's ports, but does no hairpinning.
 #[test]
 fn a_server_at_home_invites_a_machine_elsewhere() {
     let Some(mut lab) = lab_or_skip("a_server_at_home_invites_a_machine_elsewhere") else { return };

@@ -28,7 +28,7 @@ fn home(lab: &mut Lab) -> (Gateway, Host) {
     (gateway, host)
 }
 
-/// Which sessions there are.
+/// Lists the nodes' current sessions.
 fn sessions(lab: &Lab, server: &Server) -> Vec<(String, Value)> {
     let (status, nodes) = server.operate(lab.server(), "GET", NODES, "");
     assert_eq!(status, 200);
@@ -58,7 +58,7 @@ fn nodes_that_could_not_meet_do_when_their_cluster_is_lifted() {
         assert_eq!(node.event("joined")["effective"], "PRIVATE");
         assert_eq!(node.event("classified")["class"], "Private");
     }
-    // By now they have been introduced, and try in vain.
+    // By now the nodes have been introduced, and their checks fail.
     let before = sessions(&lab, &server);
     let seed = r#"{"host": "20.0.0.1", "port": 8080, "network_type": "PUBLIC"}"#;
     assert_eq!(server.operate(lab.server(), "PUT", SEED, seed).0, 201);

@@ -1,4 +1,4 @@
-//! `meetpoint netcheck` behind each kind of NAT: what it says is what the lab's own probe measures.
+//! `meetpoint netcheck` behind each kind of NAT: its report must match the measurement of the lab's own probe.
 
 use std::process::Stdio;
 
@@ -8,7 +8,7 @@ use meetpoint_tests::binary::{Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
 use serde_json::{Value, json};
 
-/// What the probe promises of this kind, in netcheck's words.
+/// The expected behaviour of this kind of NAT, in netcheck's terms.
 fn expected(kind: NatKind) -> Value {
     let Measurement::Passes(behavior) = kind.promise() else {
         return json!({ "mapping": null, "filtering": null, "depth": null, "class": null, "refused": "unreachable" });
@@ -32,7 +32,7 @@ fn expected(kind: NatKind) -> Value {
     json!({ "mapping": mapping, "filtering": filtering, "depth": depth, "class": class, "refused": null })
 }
 
-/// What the lab's router of this kind lets its hosts ask for ports by: PCP, NAT-PMP, UPnP.
+/// The port mapping protocols that this kind of router offers: PCP, NAT-PMP, UPnP.
 fn protocols(kind: NatKind) -> [bool; 3] {
     match kind {
         NatKind::UpnpRouter => [false, false, true],
@@ -91,8 +91,8 @@ fn each_nat_is_named_as_what_it_is() {
     }
 }
 
-/// A silent router, two of which the first is silent, two that say who they are, and one that answers from the address
-/// under which the world sees it.
+/// The cases: a silent router, two routers of which the first is silent, two that reveal their addresses, and one that answers from its
+/// public address.
 #[test]
 fn routers_tell_who_translates() {
     let Some(mut lab) = lab_or_skip("routers_tell_who_translates") else { return };
@@ -116,7 +116,7 @@ fn routers_tell_who_translates() {
         let [a, b, c, _] = host.addr().octets();
         let (lan, public) = (format!("{a}.{b}.{c}.0/24"), gateway.addr().to_string());
         let more: &[&str] = match change {
-            // What it says to its LAN comes from its other address.
+            // The router answers its LAN from its public address.
             ["ip", ..] => &["replace", &lan, "dev", "lan", "src", &public],
             _ => &[],
         };

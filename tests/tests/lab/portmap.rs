@@ -7,7 +7,7 @@ use meetpoint_lab::{Host, Lab, NatKind};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::{lab_or_skip, skip};
 
-/// The router's rules that lead a port to a host.
+/// The router's rules that forward a port to a host.
 fn mappings(router: &Host) -> Vec<String> {
     let output =
         router.command("nft").args(["list", "table", "inet", "miniupnpd"]).output().expect("nft runs");
@@ -59,7 +59,7 @@ fn nodes_behind_random_nats_meet_by_mapped_ports() {
     }
 }
 
-/// The mapped port is proven by a dial-back like any other place.
+/// Waits until a dial-back has proven the mapped port, as it does for any other address.
 fn until_reachable(node: &mut Node) {
     let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
@@ -72,11 +72,11 @@ fn until_reachable(node: &mut Node) {
     }
 }
 
-/// Time between two looks at a router's rules.
+/// Pause between two reads of a router's rules.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// What the nodes ask for. They renew it at half of it, which leaves a busy machine the other half.
+/// The lease that the nodes request. They renew it halfway, which leaves a busy machine the other half.
 const LEASE_DURATION: Duration = Duration::from_secs(6);
-/// A router looks for leases that have ended now and then.
+/// A router removes expired leases only periodically, at most this much later.
 const MAX_SWEEP_DELAY: Duration = Duration::from_secs(15);
 
 /// A router that maps ports, and two nodes behind it.
@@ -115,8 +115,8 @@ impl Home {
     }
 }
 
-/// By UPnP and by PCP: of two nodes behind one router the lease of the one that dies ends, that of the other is renewed
-/// before it would, and taken back when its node leaves.
+/// By UPnP and by PCP, with two nodes behind one router: the lease of the killed node expires; the other node renews its lease in time,
+/// and releases it when it leaves.
 #[test]
 fn leases_are_renewed() {
     let Some(mut lab) = lab_or_skip("leases_are_renewed") else { return };
@@ -133,7 +133,7 @@ fn leases_are_renewed() {
         home.dying.1.process.kill().expect("it dies");
     }
     let killed = Instant::now();
-    // Whatever was granted before has ended by then.
+    // Every lease that was granted before the kill has expired by then.
     while killed.elapsed() < LEASE_DURATION + POLL_INTERVAL
         || [&upnp, &pcp].iter().any(|home| home.is_mapped(&home.dying.0))
     {
@@ -151,7 +151,7 @@ fn leases_are_renewed() {
     }
 }
 
-/// Both, if there are both.
+/// Returns both values, if both are present.
 fn all<T>(of: [Option<T>; 2]) -> Option<[T; 2]> {
     let [first, second] = of;
     Some([first?, second?])
@@ -180,7 +180,7 @@ fn no_router_is_asked_in_a_private_cluster() {
         let mut node = Node::start(host.command(meetpoint()), &url, "subject", Some(&token), more);
         assert_eq!(node.event("joined")["effective"], "PRIVATE");
         node.event("classified");
-        // Asking would have taken a few milliseconds.
+        // A request would have taken a few milliseconds.
         thread::sleep(Duration::from_millis(500));
         assert_eq!(mappings(&router), Vec::<String>::new(), "{kind}");
         assert_eq!(node.process.terminate().expect("a clean end").code(), Some(0));

@@ -8,14 +8,14 @@ use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::{keep_apart, lab_or_skip};
 use meetpoint_tests::poll::poll;
 
-/// Sockets that show that ports are being guessed: the symmetric side opens 512.
+/// A node with this many sockets is guessing ports: the symmetric side opens 512.
 const MIN_PUNCH_SOCKETS: usize = 200;
 /// Each of two nodes keeps up to four pairs to the other. Mostly it is one; on a busy machine several guesses meet before the first one ends
 /// the others.
 const MAX_KEPT_SOCKETS: usize = 8;
 /// Timeout for the sockets of a punch to close: a ticket's ten seconds, and what a busy machine needs.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time between two looks at a node's sockets.
+/// Pause between two counts of a node's sockets.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Echoes of an established path that show that it goes on.
 const ECHOES: usize = 40;
@@ -33,7 +33,7 @@ fn sockets(node: &Node) -> usize {
     count("udp") + count("udp6")
 }
 
-/// Waits until a node has so many sockets.
+/// Waits until the number of a node's sockets satisfies `fits`.
 fn await_sockets(node: &Node, what: &str, timeout: Duration, fits: impl Fn(usize) -> bool) {
     poll(timeout, POLL_INTERVAL, || {
         let open = sockets(node);
@@ -41,8 +41,8 @@ fn await_sockets(node: &Node, what: &str, timeout: Duration, fits: impl Fn(usize
     });
 }
 
-/// A symmetric node with a peer whose port-restricted NAT it has to be guessed by. All of its sockets but those
-/// that it was met by are closed again, and these too when nobody needs them.
+/// A node behind a symmetric NAT punches to a peer behind a port-restricted one. The node must close all sockets but those that were
+/// hit, and these too once they are unused.
 fn leaves_nothing(name: &str, wins: bool) {
     let Some(mut lab) = lab_or_skip(name) else { return };
     let mut home = lab.gateway(NatKind::SymmetricRandom).expect("a gateway");
@@ -58,7 +58,7 @@ fn leaves_nothing(name: &str, wins: bool) {
         Server::on_the_internet(&lab, &data.path().join("data"), &["--relay-ip", &relay, "--admit-relayed"]);
     let mut alice = start(&server, &near, "alice", &["--settle", "--connect", "bob"]);
     alice.event("behavior");
-    // The one of the tests is closed.
+    // The socket for the NAT tests is closed by now.
     await_sockets(&alice, "before", STEP_TIMEOUT, |count| count <= 2);
     let before = sockets(&alice);
     let mut bob = start(&server, &far, "bob", &["--echo"]);
@@ -83,8 +83,8 @@ fn a_lost_punch_leaves_no_socket() {
     leaves_nothing("a_lost_punch_leaves_no_socket", false);
 }
 
-/// A punch that was under way when the server died: it came to something, or the node says why not. Gives the node, if
-/// it is there still.
+/// Waits for the outcome of a punch that was under way when the server died: a path, or the node's reason for having none. Returns the
+/// node if it still runs.
 fn outcome(mut alice: Node) -> Option<Node> {
     let end = Instant::now() + STEP_TIMEOUT;
     loop {
@@ -103,8 +103,8 @@ fn outcome(mut alice: Node) -> Option<Node> {
     }
 }
 
-/// The server is killed while ports are guessed. Who has a path goes on, the guessing too, and when the server is there
-/// again at the same place, nodes are introduced again: those that were there, and new ones.
+/// The server is killed while ports are guessed. Existing paths and the guessing go on. When the server is back at the same address, it
+/// introduces both the former nodes and new ones.
 #[test]
 fn a_server_that_dies_in_the_middle_of_a_punch() {
     let Some(mut lab) = lab_or_skip("a_server_that_dies_in_the_middle_of_a_punch") else { return };
@@ -131,7 +131,7 @@ fn a_server_that_dies_in_the_middle_of_a_punch() {
     let alice = outcome(alice);
 
     let server = Server::on_the_internet(&lab, &data, &[]);
-    // The first was before the server died.
+    // Each node's first join was before the server died.
     for node in [&mut bob, &mut carol, &mut dave] {
         node.event("joined");
         node.event("joined");

@@ -10,7 +10,7 @@ use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
 use meetpoint_tests::ssh;
 
-/// A command that knows the cluster. What a machine remembers is in a folder of its own.
+/// Configures a command for the cluster. Each machine has its own configuration folder.
 fn member(mut command: Command, config: &Path, server: &Server) -> Command {
     command.env("MEETPOINT_RENDEZVOUS", server.url()).env("MEETPOINT_JOIN_TOKEN", server.join_token());
     command.env("XDG_CONFIG_HOME", config);
@@ -34,7 +34,7 @@ fn ssh_and_curl_reach_a_machine_behind_a_nat() {
     };
     let _sshd = ssh::start(home.command(ssh::PROGRAM), data.path());
     let mut up = by_cluster(&home, meetpoint());
-    // The rendezvous server's own page is behind no NAT, and as good as any other.
+    // Any HTTP server will do as the offered service; the rendezvous server's own page is behind no NAT.
     let page = format!("web={}", server.http);
     up.args(["up", "--name", "home", "--offer", &format!("ssh={}", ssh::PORT), "--offer", &page]);
     let mut up = Process::spawn("up", &mut up).expect("it starts");
@@ -147,7 +147,7 @@ fn an_ssh_session_outlives_the_server_and_a_change_of_address() {
     session.end();
 }
 
-/// As a TCP connection does: the router of the laptop starts again, or its train is in a tunnel.
+/// A plain TCP connection survives this too: the laptop's router reboots, or its train is in a tunnel.
 #[test]
 fn an_ssh_session_outlives_a_minute_without_a_network() {
     let Some(mut lab) = lab_or_skip("an_ssh_session_outlives_a_minute_without_a_network") else { return };

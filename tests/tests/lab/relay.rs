@@ -7,11 +7,11 @@ use meetpoint_tests::binary::{Node, Server, meetpoint};
 use meetpoint_tests::lab::{keep_apart, lab_or_skip};
 use serde_json::Value;
 
-/// What `--connect` sends through a stream and expects back.
+/// Bytes that `--connect` sends through a stream and expects back.
 const ECHO_BYTES: u64 = 65_536;
-/// What a pair may take without added latency, from the connect call to the first path.
+/// Limit for the time from the connect call to the first path, without added latency.
 const MAX_MEETING_MS: f64 = 2_000.0;
-/// Noticing that a path has died takes some 7 s at worst; the rest is the machine's.
+/// Timeout for the fallback to the relay. Detecting a dead path takes about 7 s at worst; the rest is for a busy machine.
 const FALLBACK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A server that relays, and keeps nodes that can only be relayed.
@@ -44,7 +44,7 @@ fn leave(nodes: &mut [Node]) {
     }
 }
 
-/// One pair that physics keeps apart: a relayed path, 64 KiB there and back.
+/// Checks a pair that can have no direct path: it gets a relayed one, and 64 KiB go there and back.
 fn is_relayed(kinds: [NatKind; 2], more: &[&str]) {
     let Some(mut lab) = lab_or_skip("is_relayed") else { return };
     let hosts = kinds.map(|kind| lab.node(kind).expect("a host"));
@@ -81,7 +81,7 @@ fn where_tcp_is_closed_too_the_relay_is_reached_by_tls() {
     is_relayed([NatKind::UdpBlocked, NatKind::SymmetricRandom], &["--stun-tcp", "off"]);
 }
 
-/// What NATs let through is used directly, and the relay takes over when it no longer is.
+/// A direct path is used while the NATs allow it, and the relay takes over when it is cut.
 #[test]
 fn a_direct_path_that_is_cut_falls_back_to_the_relay() {
     let Some(mut lab) = lab_or_skip("a_direct_path_that_is_cut_falls_back_to_the_relay") else { return };

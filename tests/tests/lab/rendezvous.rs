@@ -7,7 +7,7 @@ use meetpoint_lab::NatKind;
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
 
-/// What goes through a stream and is expected back.
+/// Bytes that go through a stream and are expected back.
 const ECHO_BYTES: usize = 64 * 1024;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;

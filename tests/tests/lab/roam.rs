@@ -6,19 +6,19 @@ use meetpoint_lab::{Host, Lab, NatKind};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
 
-/// What a swap may take until the stream goes on. Consent alone would need up to ten seconds.
+/// Limit for the stream's pause after a swap. Consent checks alone would need up to ten seconds.
 const MAX_INTERRUPTION: Duration = Duration::from_secs(1);
 /// How often the uplink is swapped; the machine that runs the tests may be busy once.
 const SWAPS: usize = 5;
 
-/// From the swap to the first echo that was asked for after it.
+/// Returns the time from the swap to the first echo that was requested after it.
 fn until_it_goes_on(alice: &mut Node, began: Instant, swapped: Instant) -> Duration {
     while alice.take_passed("echo").is_some() {}
     loop {
         let echo = alice.event_within("echo", STEP_TIMEOUT);
         let heard = Instant::now();
         let trip = Duration::from_secs_f64(echo["rtt_ms"].as_f64().expect("milliseconds") / 1e3);
-        // One that began before the swap ended by it or in spite of it; either way the next one tells.
+        // An echo that was requested before the swap proves nothing; the next one counts.
         if heard.checked_duration_since(swapped).is_some_and(|since| since > trip) {
             return heard - began;
         }
@@ -59,7 +59,7 @@ fn swap(lab: &mut Lab, [first, second, peer]: [NatKind; 3]) -> Vec<Duration> {
     took
 }
 
-/// Each row: the NATs of both uplinks and of the peer. Into a port-restricted one only a new introduction leads.
+/// Each row has the NATs of both uplinks and of the peer. A port-restricted peer can be reached only after a new introduction.
 #[test]
 fn a_stream_goes_on_by_the_other_uplink() {
     let Some(mut lab) = lab_or_skip("a_stream_goes_on_by_the_other_uplink") else { return };

@@ -16,7 +16,7 @@ use NatKind::{
     SymmetricBlock, SymmetricRandom, SymmetricSequential, UdpBlocked,
 };
 
-/// Each kind measures as what its name promises, in the terms of RFC 4787.
+/// Each kind of NAT behaves as its name says, in the terms of RFC 4787.
 #[test]
 fn every_kind_is_what_it_promises() {
     let Some(mut lab) = lab_or_skip("every_kind_is_what_it_promises") else { return };
@@ -90,8 +90,8 @@ fn start_turnserver(lab: &Lab) -> Process {
     turnserver
 }
 
-/// RFC 5128 section 3.3: who can meet whom when both send, and when only the first does. This table is what every
-/// model of "a direct path is possible" is held against.
+/// Which pairs can connect when both sides send, and when only the first does (RFC 5128 section 3.3). Every model of "a direct path is
+/// possible" is compared with this table.
 #[test]
 fn pairs_meet_as_their_nats_allow() {
     let Some(mut lab) = lab_or_skip("pairs_meet_as_their_nats_allow") else { return };
@@ -119,14 +119,14 @@ fn pairs_meet_as_their_nats_allow() {
     check(PortRestricted, SymmetricRandom, false, false);
     check(SymmetricSequential, PortRestricted, false, false);
     check(SymmetricBlock, SymmetricBlock, false, false);
-    // Whoever has the sensitive NAT must send first; two of them spoil it for each other.
+    // The side with the sensitive NAT must send first, so two such NATs can't connect.
     check(PortRestrictedEarlyInbound, PortRestricted, false, true);
     check(PortRestricted, PortRestrictedEarlyInbound, false, false);
     check(PortRestrictedEarlyInbound, PortRestrictedEarlyInbound, false, false);
 }
 
-/// What has one hop left to live when it comes to a router opens the NAT that it went through, and the other knows
-/// nothing of it. Any other early packet moves the mapping that is made next, away from where it is waited for.
+/// A packet with one hop left at the router opens the sender's NAT, and never reaches the other NAT. Any other early packet shifts the
+/// next mapping away from the expected port.
 #[test]
 fn an_opener_opens_one_side_only() {
     let Some(mut lab) = lab_or_skip("an_opener_opens_one_side_only") else { return };
@@ -202,7 +202,7 @@ fn nothing_stays_behind() {
     assert!(node.run_in(|| ()).is_err());
     assert!(exists(other.server().namespace()), "another lab was touched");
 
-    // One that lives where processes have other numbers, and is killed.
+    // A lab whose owner runs in another PID namespace, and is killed.
     let word = format!("{:08x}", std::process::id());
     let (claim, left_over) = (format!("/run/meetpoint-lab/{word}"), format!("mp{word}-server"));
     let mut owner = Command::new("unshare");
@@ -214,7 +214,7 @@ fn nothing_stays_behind() {
     drop(Lab::new().expect("a lab"));
     assert!(exists(&left_over), "a living owner's lab was swept away");
     owner.kill().expect("its end");
-    // What it had begun ends a moment later. Another lab of this machine may be quicker to sweep.
+    // The owner's children end a moment later. Another lab on this machine may clean up first.
     if let Ok(file) = fs::File::open(&claim) {
         file.lock().expect("it is nobody's");
     }

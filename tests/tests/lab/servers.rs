@@ -1,4 +1,4 @@
-//! Several servers on the internet: each observes and relays the nodes that have come to it, whoever leads.
+//! Several servers on the internet: each observes and relays the nodes that are connected to it, whichever is the leader.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
 
-/// One of them. The first one leads.
+/// Starts one of the servers. The first one becomes the leader.
 fn serve(host: &Host, ip: &str, data: &Path, more: &[&str]) -> Server {
     let secret = data.with_extension("secret");
     std::fs::write(&secret, "a phrase that all servers share").expect("a file");
@@ -35,8 +35,8 @@ fn start(lab: &mut Lab, data: &Path) -> [Server; 3] {
     [first, second, third]
 }
 
-/// Nodes meet by the relay of the server to which they have connected. It goes on when the leading server is lost, and also when too few
-/// servers are left to elect one: then members that this one knows can still come back and meet.
+/// Nodes use the relay of the server to which they are connected. Relaying goes on when the leader is lost, and also when too few
+/// servers are left to elect one: members that this server knows can then still rejoin and connect.
 #[test]
 fn relayed_data_goes_on_without_the_leading_server() {
     let Some(mut lab) = lab_or_skip("relayed_data_goes_on_without_the_leading_server") else { return };

@@ -7,7 +7,7 @@ use meetpoint_lab::{Host, NatKind, Process, SERVER_ADDRS};
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
 
-/// Where the machine that offers it listens, and where the other one finds it.
+/// WireGuard's port on the offering machine, and the forwarded port on the other one.
 const PORTS: [&str; 2] = ["51820", "51821"];
 /// Both ends of the tunnel.
 const ADDRS: [&str; 2] = ["10.99.0.1", "10.99.0.2"];
@@ -72,7 +72,7 @@ fn wireguard_works_over_an_offered_port() {
     let _forward =
         start_node(&laptop, &["forward", "home:wg", &format!("udp:{}", PORTS[1])], "leads to home:wg");
 
-    // Names of interfaces are also those of files, which all machines of the lab share.
+    // Interface names are also file names, and all machines of the lab share the file system.
     let names = ["a", "b"].map(|end| format!("mp{}{end}", std::process::id()));
     let keys = names.each_ref().map(|name| data.path().join(name));
     let [home_key, laptop_key] = keys.each_ref().map(|file| key(file));
@@ -81,11 +81,11 @@ fn wireguard_works_over_an_offered_port() {
     let home_end = start(&home, &names[0], &keys[0], [at_home, at_laptop], &peer);
     let peer = ["peer", &home_key, "endpoint", &format!("127.0.0.1:{}", PORTS[1])];
     let laptop_end = start(&laptop, &names[1], &keys[1], [at_laptop, at_home], &peer);
-    // The first waits for the handshake. The others fill the tunnel's packets, and need several.
+    // The first ping waits for the handshake. The second fills a packet of the tunnel, and the third needs several.
     for len in ["56", "1392", "9000"] {
         run(&mut laptop.command("ping"), &["-c", "3", "-i", "0.2", "-W", "20", "-s", len, at_home]);
     }
-    // They leave a file behind if they are killed.
+    // The WireGuard processes leave a file behind if they are killed.
     for mut running in [home_end, laptop_end] {
         running.terminate().expect("it ends");
     }

@@ -1,4 +1,4 @@
-//! The directory of blocks: nodes report what they have, and get from each other what they lack.
+//! The block directory: nodes announce their blocks, and fetch missing ones from each other.
 
 mod members;
 mod peers;
@@ -52,7 +52,7 @@ async fn a_block_comes_from_whoever_has_it() {
     );
     assert!(seen["temperature"].as_f64().is_some_and(|heat| (2.9..=3.0).contains(&heat)), "{seen}");
 
-    // Whoever leaves is not named any more.
+    // A node that has left is no longer listed as a holder.
     alice.leave().await;
     let left = async {
         while carol.directory().holders("films/1").await.expect("an answer").len() > 1 {
@@ -84,7 +84,7 @@ async fn single_updates_come_from_the_node_or_the_operator() {
     let post = |headers: &str, what: &str, body: &str| {
         server.ask_here(headers, "POST", &format!("/blocks/films%2F1/{what}"), body)
     };
-    // Twice the same message counts once.
+    // A repeated message counts once.
     for (what, body, status, code) in [
         ("location", &location, 204, None),
         ("temperature", &heat, 204, None),
@@ -148,7 +148,7 @@ fn now_ms() -> u64 {
     now.as_millis() as u64
 }
 
-/// The next change: the block, and how many nodes have it if these are too few.
+/// Returns the next change: the block, and its number of holders if these are too few.
 async fn change(missing: &mut MissingBlocks) -> (String, Option<usize>) {
     match timeout(STEP_TIMEOUT, missing.next()).await.expect("in time").expect("a change") {
         Rarity::Rare(block) => (block.block_id.to_string(), Some(block.active_holders)),
@@ -207,7 +207,7 @@ async fn bad_reports_get_clear_answers() {
         (Signed { payload: "{}".to_owned(), ..signed.clone() }, 403, "bad_signature"),
         (Signed::new(&key, now - day_ms, batch(json!([good]))), 422, "clock_skew"),
         (Signed::new(&key, now, "no batch".to_owned()), 422, "invalid"),
-        // Somebody has seen it in another cluster.
+        // A replay of a message that was signed for another cluster.
         (Signed::new(&key, now, signed.payload.replacen('{', r#"{"cluster":"other","#, 1)), 422, "invalid"),
     ] {
         let (got, answer) = post(&signed);

@@ -1,4 +1,4 @@
-//! Shells take part in a cluster: messages by `meetpoint cluster` and the socket files of two members.
+//! Cluster messaging from the shell: `meetpoint cluster` commands, through the socket files of two members.
 
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
@@ -52,14 +52,14 @@ impl Members {
         self.command(member, args).output().expect("the binary runs")
     }
 
-    /// What a command prints that succeeds.
+    /// Runs a command that must succeed, and returns its output.
     fn says(&self, member: &str, args: &[&str]) -> String {
         let output = self.run(member, args);
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("text")
     }
 
-    /// Runs a command until another member has what it waits for.
+    /// Repeats a command until it succeeds with the expected output.
     fn until(&self, member: &str, args: &[&str], expected: &str) {
         poll(STEP_TIMEOUT, POLL_INTERVAL, || {
             let output = self.run(member, args);
@@ -86,7 +86,7 @@ fn shells_send_ask_and_answer() {
     let mut words = members.listen("bea", &["receive", "words", "--", "tr", " ", "_"]);
     let answer = members.says("ada", &["request", "bea", "words", "three short words"]);
     assert_eq!(answer, "three_short_words\n");
-    // From standard input, and bytes that are no text.
+    // The payload comes from standard input, and is not text.
     let mut asked = members.command("ada", &["request", "bea", "words", "-"]);
     let mut asked = asked.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the binary runs");
     asked.stdin.take().expect("a pipe").write_all(b"two \xff\x00words").expect("it reads");
@@ -155,13 +155,13 @@ fn a_worker_that_takes_one_job_at_a_time_loses_none() {
         for job in 0..4 {
             members.says("ada", &["send", "bea", "job", &format!("job {worker} {job}")]);
         }
-        // It ends the job that it has begun.
+        // The worker finishes the job that it has begun.
         assert!(running.terminate().expect("a clean end").success());
     }
     assert_eq!(jobs().len(), 16);
 }
 
-/// As `service web restart` does, which leaves the standard output to the service.
+/// A handler such as `service web restart` starts a process that inherits its standard output.
 #[test]
 fn a_request_may_start_something_that_goes_on() {
     let members = Members::start();
@@ -190,7 +190,7 @@ fn who_reads_too_slowly_is_told_so() {
     reader.expect_log("were missed here", STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
 }
 
-/// To the others it was dead, and to itself they never were: so only one side begins anew.
+/// The others declare the paused member dead, but it never loses them: so only one side resets its state.
 #[test]
 fn a_member_that_was_paused_gets_each_message_once() {
     let mut members = Members::start();
@@ -210,7 +210,7 @@ fn a_member_that_was_paused_gets_each_message_once() {
     wait_for(&mut members, "up");
     for number in 0..3 {
         members.says("ada", &["send", "bea", "job", &format!("after {number}")]);
-        // Anything that comes twice would be in front of it.
+        // A duplicate would arrive before this message.
         let next = jobs.expect_line("the next job", STEP_TIMEOUT, |line| Some(line.to_owned()));
         assert_eq!(next.unwrap_or_else(|error| panic!("{error}")), format!("after {number}"));
     }

@@ -36,7 +36,7 @@ fn two_nodes_on_loopback_meet_and_say_so() {
         node.event("left");
     }
     assert_eq!(server.process.terminate().expect("a clean end").code(), Some(0));
-    // Its output is not a terminal: no secret is in it.
+    // The server's output is not a terminal, so it must contain no secret.
     let said = server.process.output().to_string();
     let admin = std::fs::read_to_string(server.data.join("admin-token")).expect("an admin token");
     assert!(!said.contains(&token) && !said.contains(admin.trim()), "{said}");

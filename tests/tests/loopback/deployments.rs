@@ -1,5 +1,5 @@
-//! The files for deployments of several servers. Each has the real binary started three times, with the commands and the environment
-//! that the file gives; only addresses and folders are those of a test.
+//! The deployment files for several servers. Each test starts the real binary three times, with the commands and the environment of one
+//! file; only addresses and folders are replaced.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use yaml_serde::Value as Yaml;
 
 type Environment = BTreeMap<String, String>;
 
-/// How one server is started.
+/// The arguments and the environment of one server.
 struct Launch {
     args: Vec<String>,
     env: Environment,
@@ -85,7 +85,7 @@ impl Deployment {
         format!("{}{}", self.network, number + 1)
     }
 
-    /// Starts all, and has them lose the leading one.
+    /// Starts all servers, kills the leader, and checks that no change is lost.
     fn check(mut self, plans: Vec<Launch>) {
         let hosts = hosts(&plans[0].env);
         assert_eq!((plans.len(), hosts.len()), (3, 3));
@@ -134,7 +134,7 @@ impl Deployment {
         Process::spawn(&format!("server {number}"), &mut command).expect("it starts")
     }
 
-    /// Asks servers as their operator does on their machine.
+    /// Runs an operator's command as on the machine of this server. Returns `None` if the server was killed.
     fn operate(&self, number: usize, args: &[&str]) -> Option<Output> {
         self.running[number].as_ref()?;
         let url = format!("http://{}:8080", self.ip(number));
@@ -143,7 +143,7 @@ impl Deployment {
         Some(command.current_dir(self.folder.path().join(number.to_string())).output().expect("it runs"))
     }
 
-    /// Waits until one of the servers gives what is expected.
+    /// Repeats a command until one of the servers gives the expected list, and returns that.
     fn until(&self, what: &str, args: &[&str], is_expected: impl Fn(&[Value]) -> bool) -> Vec<Value> {
         poll(STEP_TIMEOUT * 2, POLL_INTERVAL, || {
             for output in (0..3).filter_map(|number| self.operate(number, args)) {
@@ -159,7 +159,7 @@ impl Deployment {
     }
 }
 
-/// Three servers by the file of the first: the others have their own address where it has its own.
+/// Derives three servers from the file of the first, by replacing its own address.
 fn by_variables(name: &str, more: &Environment) -> Vec<Launch> {
     let first = variables(&file(name));
     let hosts = hosts(&first);
@@ -173,7 +173,7 @@ fn by_variables(name: &str, more: &Environment) -> Vec<Launch> {
     hosts.iter().map(of).collect()
 }
 
-/// What the unit's addition for several servers sets.
+/// The variables that the systemd drop-in for several servers sets.
 fn by_unit() -> Environment {
     let unit = file("several.conf");
     let set =
@@ -190,7 +190,7 @@ fn compose_starts_three_servers() {
     let plan = |(_, service): (&Yaml, &Yaml)| {
         let env = service["environment"].as_mapping().expect("variables");
         let env = env.iter().map(|(name, value)| (text(name), text(value))).collect();
-        // Without a command it is the image's.
+        // Without a command, the image's default applies.
         assert!(service.get("command").is_none());
         Launch { args: vec!["serve".to_owned()], env }
     };

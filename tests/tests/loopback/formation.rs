@@ -90,10 +90,10 @@ async fn every_member_with_a_port_is_a_seed() {
     let (port, second) = (free_port(), free_port());
     let founder = Cluster::builder("seed1").host("127.0.0.1").port(port).secret(SECRET).temporary_data();
     let seed = founder.config(config()).start().await.unwrap_or_else(|error| panic!("{error}"));
-    // Its port is in the list that all members may have.
+    // This member's own port is in the list of seeds, which all members may share.
     let worker = member("worker1", port).seed(format!("worker1@127.0.0.1:{second}")).start().await;
     let worker = worker.unwrap_or_else(|error| panic!("{error}"));
-    // It knows the second one only, and is told of the founder.
+    // This member knows only the second seed, and learns of the founder from it.
     let other = Cluster::builder("worker2").host("127.0.0.1").secret(SECRET).config(config());
     let other = other.reconnect(Duration::from_millis(50), Duration::from_millis(500));
     let other = other.seed(format!("worker1@127.0.0.1:{second}")).start().await;
@@ -143,7 +143,7 @@ async fn who_can_not_be_a_member_is_told_why() {
     let why = refusal(member("worker1", port).secret("another")).await.to_string();
     assert!(why.contains("the cluster secret differs"), "{why}");
     match refusal(member("seed1", port).temporary_data()).await {
-        // Its own name comes first, so it would found the cluster, and the port is taken.
+        // The member's own name comes first, so it would found the cluster, but the port is taken.
         StartError::Server(why) => assert!(why.contains("another program uses this port"), "{why}"),
         why => panic!("{why}"),
     }
@@ -162,26 +162,26 @@ async fn who_can_not_be_a_member_is_told_why() {
     let late = member("worker2", port).secret("a phrase").start().await.expect("the new secret admits");
     sees(&late, 3).await;
     sees(&worker, 3).await;
-    // With the seed its server is gone, and its port is free.
+    // The seed's server stops with the seed, and frees its port.
     seed.stop().await;
     TcpListener::bind((Ipv4Addr::LOCALHOST, port)).expect("a free port");
 }
 
-/// The real program, started as a supervisor does it.
+/// Starts the real program as a supervisor does.
 fn run(folder: &Path, name: &str, port: u16, more: &[&str]) -> Process {
     let mut command = Command::new(meetpoint());
     command.current_dir(folder).args(["cluster", "start", "--host", "127.0.0.1", "--json"]).args(more);
     command.args(["--heartbeat-interval", "500ms", "--heartbeat-misses", "6"]);
-    // As programs of their own are told.
+    // These are the variables that programs with the library read too.
     command.env("NODE_NAME", name).env("CLUSTER_SECRET", SECRET);
     command.env("CLUSTER_SEEDS", format!("seed1@127.0.0.1:{port}"));
     Process::spawn(name, &mut command).expect("it starts")
 }
 
-/// Waits until a process has told of these members. It may never say that there is no quorum.
+/// Waits until a process has reported this event for these members. It must never report a lost quorum.
 fn tells(process: &mut Process, event: &str, names: &[&str]) {
     let mut missing = names.to_vec();
-    // Who is up may have been suspect at first: the member has heard so from others, asks itself, and is answered.
+    // A member that is up may be suspect at first: this one has heard so from others, probes it, and gets an answer.
     let events = if event == "up" { &["up", "trusted"][..] } else { &[event] };
     let is_last = |line: &str| {
         assert!(!line.contains(r#""quorum":false"#), "{line}");
@@ -198,7 +198,7 @@ fn tells(process: &mut Process, event: &str, names: &[&str]) {
         .unwrap_or_else(|error| panic!("{error}"));
 }
 
-/// The members' simulator tries many more of these.
+/// The simulator of the cluster machine runs many more such sequences.
 #[test]
 fn members_that_are_killed_and_started_again_keep_the_quorum() {
     let (folder, port) = (tempfile::tempdir().expect("a directory"), free_port());
@@ -228,7 +228,7 @@ fn members_that_are_killed_and_started_again_keep_the_quorum() {
     assert!(members[0].expect_line("its members", STEP_TIMEOUT, alive).is_ok_and(|alive| alive > 1));
 }
 
-/// A container without a volume, for example. What the others have in their memory stays.
+/// The founder may be a container without a volume, for example. The state in the other members' memory stays.
 #[tokio::test(flavor = "multi_thread")]
 async fn members_follow_a_founder_that_has_lost_its_data() {
     let (folder, port) = (tempfile::tempdir().expect("a directory"), free_port());
@@ -294,7 +294,7 @@ async fn whom_an_operator_removes_ends_and_all_know_why() {
     assert_eq!(late.next().await, None);
 }
 
-/// A secret that `openssl rand -base64 50` has made counts as two, by its line break.
+/// The line break in the output of `openssl rand -base64 50` would make two secrets of one.
 #[test]
 fn a_secret_with_a_line_break_is_refused() {
     let folder = tempfile::tempdir().expect("a directory");
@@ -313,7 +313,7 @@ fn a_secret_with_a_line_break_is_refused() {
     assert!(output.status.code() == Some(2) && why.contains("line breaks"), "{why}");
 }
 
-/// What the README shows, as a program of its own. Only the address is another one.
+/// The README's example, as a program of its own. Only the address differs.
 macro_rules! readme {
     ($secret:ident, $seed:ident: $($shown:tt)*) => {
         const README_EXAMPLE: &str = stringify!($($shown)*);

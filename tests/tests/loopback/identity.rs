@@ -1,5 +1,4 @@
-//! Who may join, by the command line: cluster secrets, two servers for one cluster, what the registry shows of a node,
-//! and removed nodes.
+//! Admission by the command line: cluster secrets, two servers for one cluster, a node's entry in the registry, and removed nodes.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,7 +6,7 @@ use std::process::Command;
 use meetpoint_tests::binary::{Node, Server, meetpoint};
 use serde_json::Value;
 
-/// An operator's command at a server; what it answers as JSON.
+/// Runs an operator's command against a server, and returns its JSON output.
 pub(crate) fn operate(server: &Server, args: &[&str]) -> Value {
     let mut command = Command::new(meetpoint());
     command.args(args).args(["--json", "--server", &format!("http://{}", server.http)]);

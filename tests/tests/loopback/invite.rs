@@ -56,7 +56,7 @@ impl Cluster {
     }
 }
 
-/// Another machine: what it remembers is its own.
+/// A machine with its own configuration folder.
 struct Machine(TempDir);
 
 impl Machine {
@@ -74,7 +74,7 @@ impl Machine {
         self.command(args).stdin(Stdio::null()).output().expect("it runs")
     }
 
-    /// The exit code, and what it complains about.
+    /// Runs a command, and returns its exit code and error output.
     fn complaint<T: AsRef<std::ffi::OsStr>>(&self, args: &[T]) -> (Option<i32>, String) {
         let output = self.run(args);
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
@@ -96,7 +96,7 @@ fn an_invited_machine_needs_no_flags_afterwards_and_can_be_revoked_alone() {
         .unwrap_or_else(|error| panic!("{error}"));
     assert!(invite.wait(STEP_TIMEOUT).expect("it ends").success());
 
-    // It joins, and there is nobody called so.
+    // The laptop joins, and finds no node of this name.
     let (code, why) = laptop.complaint(&["offers", "nobody"]);
     assert!(code == Some(1) && why.contains("no node is called nobody"), "{code:?} {why}");
 
@@ -142,7 +142,7 @@ fn an_invitation_that_nobody_can_use_any_more() {
     assert_eq!(left.map(|token| token["state"].clone()).collect::<Vec<_>>(), ["revoked"; 3]);
 }
 
-/// What a terminal of this size shows while `meetpoint invite` waits.
+/// Returns the lines that a terminal of this size shows while `meetpoint invite` waits.
 fn screen(cluster: &Cluster, rows: u16, columns: u16) -> Vec<String> {
     let size = Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     let terminal = openpty(&size, None).expect("a terminal");
@@ -177,7 +177,7 @@ fn the_line_to_type_comes_last_and_a_code_only_where_it_fits() {
     }
 }
 
-/// What the machine has of the cluster is worth nothing from then on, whoever has it.
+/// The machine's credentials are worthless from then on, whoever holds them.
 #[test]
 fn a_lost_machine_is_locked_out_by_its_name() {
     let cluster = Cluster::start();

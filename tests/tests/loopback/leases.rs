@@ -11,11 +11,11 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// A tenth of it is more than this machine may be late.
+/// A tenth of the TTL is more than the scheduling delay of a busy machine.
 const TTL: Duration = Duration::from_secs(5);
 const LEASES: &str = "/v1/clusters/default/leases";
 
-/// A way to a server that can be cut, and led to another one.
+/// A TCP proxy to a server. Tests cut it, or point it to another server.
 struct TcpProxy {
     near: SocketAddr,
     far: watch::Sender<Option<SocketAddr>>,
@@ -43,7 +43,7 @@ impl TcpProxy {
     }
 }
 
-/// Until the line leads elsewhere.
+/// Copies both directions until the proxy's target changes.
 async fn pass_on(mut near: TcpStream, mut target: watch::Receiver<Option<SocketAddr>>) {
     let Some(far) = *target.borrow_and_update() else { return };
     let Ok(mut far) = TcpStream::connect(far).await else { return };

@@ -9,15 +9,15 @@ use meetpoint_lab::Process;
 use meetpoint_tests::binary::STEP_TIMEOUT;
 
 pub(crate) const SECRET: &str = "mps1aqcaibaeaqcaibaeaqcaibaeaqcaibaeaqcaibaeaqcaibaeaqcifdgi";
-/// Where the member's data is; without it this is not such a process.
+/// Variable with the member's data folder. It is set only in processes that [`start`] has started.
 const DATA_VARIABLE: &str = "MEMBER_DATA";
 
-/// Quick to find a crash, and slower than a busy machine.
+/// Heartbeats that detect a crash quickly, but tolerate a busy machine.
 pub(crate) fn config() -> Config {
     Config::heartbeat(Duration::from_millis(500), 6)
 }
 
-/// No test: the process. It prints a line for each event.
+/// Not a test: the main function of a member's process. Prints a line for each event.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "other tests start it"]
 async fn member() {
@@ -25,7 +25,7 @@ async fn member() {
     let data = PathBuf::from(data).join(std::env::var("NODE_NAME").expect("a name"));
     let cluster = Builder::from_env().expect("settings").data(data).config(config()).start().await;
     let cluster = cluster.unwrap_or_else(|error| panic!("{error}"));
-    // After what the test harness has begun to print.
+    // The line break ends the line that the test harness has begun.
     println!("\nmember");
     let mut watch = cluster.watch();
     watch.members().iter().for_each(|member| println!("up {}", member.name));

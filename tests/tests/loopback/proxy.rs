@@ -10,8 +10,8 @@ use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
 
 use crate::reach::Cluster;
 
-/// Answers with the request as it came, without saying how long that is. `/half` breaks off, and `/never` has no answer: it tells when
-/// the client has gone.
+/// Answers with the request as it came, without a content length. `/half` breaks off; `/never` does not answer, and reports to `gone`
+/// when the client has disconnected.
 fn echo(stream: TcpStream, gone: &Sender<()>) -> std::io::Result<()> {
     let mut reader = BufReader::new(stream);
     let mut request = String::new();
@@ -81,7 +81,7 @@ fn requests_go_on_as_the_other_program_expects_them() {
         ("word=1", 2),
         ("proxy-connection", 0),
         ("x-end: 1", 2),
-        // Browsers take that blank from old devices.
+        // Browsers tolerate the space before the colon, which old devices send.
         ("server: old", 2),
         // Each request and each answer has passed one proxy.
         ("via: 1.1 meetpoint\r\n", 4),
@@ -110,7 +110,7 @@ fn requests_go_on_as_the_other_program_expects_them() {
     }
 }
 
-/// Where `meetpoint proxy` listens.
+/// Starts `meetpoint proxy`, and returns the process and its address.
 fn proxy(cluster: &Cluster) -> (Process, SocketAddr) {
     let mut command = cluster.command(&["proxy", "--listen", "127.0.0.1:0"]);
     let mut proxy = Process::spawn("proxy", &mut command).expect("it starts");

@@ -1,4 +1,4 @@
-//! What a machine offers, used by real programs: `meetpoint up`, `pipe`, `forward` and `offers`.
+//! A machine's offers, used by real programs: `meetpoint up`, `pipe`, `forward` and `offers`.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -26,7 +26,7 @@ pub(crate) struct Cluster {
     data: tempfile::TempDir,
 }
 
-/// Whose commands find no node on their machine.
+/// Name of a machine on which no node runs.
 const STRANGER: &str = "stranger";
 /// User and group id of the unprivileged user `nobody`.
 const NOBODY: u32 = 65_534;
@@ -51,7 +51,7 @@ impl Cluster {
         command
     }
 
-    /// A machine with these offers.
+    /// Starts `meetpoint up` on a machine of this name.
     pub(crate) fn up(&self, name: &str, args: &[&str]) -> Process {
         let mut command = self.command_at(name, &[&["up", "--name", name], args].concat());
         let mut up = Process::spawn(name, &mut command).expect("it starts");
@@ -65,7 +65,7 @@ impl Cluster {
         run(self.command(args), input)
     }
 
-    /// Where `meetpoint forward` listens.
+    /// Starts `meetpoint forward`, and returns the process and its address.
     fn forward(&self, target: &str) -> (Process, SocketAddr) {
         forward(self.command(&["forward", target, "0"]), target)
     }
@@ -99,7 +99,7 @@ fn serve(answer: impl Fn(TcpStream) + Clone + Send + 'static) -> String {
     port.to_string()
 }
 
-/// Says something at a port, and ends; gives the answer.
+/// Sends a text, closes the sending side, and returns the answer.
 fn ask(addr: SocketAddr, text: &str) -> String {
     let mut stream = TcpStream::connect(addr).expect("it listens");
     stream.write_all(text.as_bytes()).expect("it reads");
@@ -109,17 +109,17 @@ fn ask(addr: SocketAddr, text: &str) -> String {
     answer
 }
 
-/// Says what it got, backwards, once it has all of it.
+/// Reads to the end, and answers with the reversed bytes.
 fn backwards(mut stream: TcpStream) {
     let mut text = Vec::new();
     if stream.read_to_end(&mut text).is_ok() {
         text.reverse();
-        // Whoever has asked may have gone.
+        // The client may have gone.
         let _ = stream.write_all(&text);
     }
 }
 
-/// Says half of something, and breaks off once the other side has it.
+/// Sends half of an answer, and resets the connection once the other side has it.
 fn break_off(mut stream: TcpStream) {
     stream.write_all(b"half of it").expect("it is read");
     let _ = stream.read(&mut [0]);
@@ -205,13 +205,13 @@ fn a_forwarded_port_waits_for_its_node_and_serves_many() {
         });
         addr.unwrap_or_else(|error| panic!("{error}"))
     };
-    // It waits for a node that never comes, and delays nobody.
+    // This connection waits for a node that never comes, and delays no other.
     let _waiting = TcpStream::connect(listens("away:ssh")).expect("it listens");
     let addr = listens("home:back");
     let first = std::thread::spawn(move || ask(addr, "early"));
     let _home = cluster.up("home", &["--offer", &format!("back={}", serve(backwards))]);
     assert_eq!(first.join().expect("an answer"), "ylrae");
-    // But it says at once that it knows none of this name, in case that is a typing error.
+    // But the command warns at once that no node has this name, in case that is a typing error.
     let has_warned = || forward.output().stderr.iter().any(|line| line.contains("no node is called away"));
     wait_until(has_warned, || forward.output().to_string());
     let asked: Vec<_> =
@@ -222,13 +222,13 @@ fn a_forwarded_port_waits_for_its_node_and_serves_many() {
     }
 }
 
-/// The same if the machine that offers it goes.
+/// A connection is also reset, not closed, if the offering machine goes away.
 #[test]
 fn a_machine_that_goes_breaks_off_what_it_serves() {
     let cluster = Cluster::start();
     let port = serve(|mut stream| {
         stream.write_all(b"half of it").expect("it is read");
-        // Until the other side has gone.
+        // Blocks until the other side has gone.
         let _ = stream.read(&mut [0]);
     });
     let mut home = cluster.up("home", &["--offer", &format!("half={port}")]);
@@ -311,7 +311,7 @@ fn files_and_folders_arrive_once_and_go_on_after_an_interruption() {
     assert!(!is_sent && why.contains("home takes no files from stranger"), "{why}");
     assert!(!inbox.exists());
 
-    // Half of it had come before.
+    // Half of the file has arrived in an earlier attempt.
     std::fs::create_dir_all(inbox.join("photos/march")).expect("a folder");
     std::fs::write(inbox.join("photos/march/.film.mp4.part"), &film[..2_000_000]).expect("a file");
     let (is_sent, said) = send("laptop");
@@ -321,7 +321,7 @@ fn files_and_folders_arrive_once_and_go_on_after_an_interruption() {
     let (is_sent, said) = send("laptop");
     assert!(is_sent && said.starts_with("2 files: 0.0 MB sent"), "{said}");
 
-    // What had come before was of another film.
+    // The partial file is from another film.
     std::fs::remove_file(inbox.join("photos/march/film.mp4")).expect("it is there");
     std::fs::write(inbox.join("photos/march/.film.mp4.part"), vec![1; 2_000_000]).expect("a file");
     let (is_sent, said) = send("laptop");
@@ -337,7 +337,7 @@ fn files_and_folders_arrive_once_and_go_on_after_an_interruption() {
     }
 }
 
-/// The fingerprint is the only thing by which the server is known then.
+/// The fingerprint is then the only means of authenticating the server.
 #[test]
 fn a_login_to_an_open_cluster_remembers_the_server() {
     let data = tempfile::tempdir().expect("a directory");

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 /// to ten.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Timeout for a line of the log. It comes long before the start ends, which is after 30 s.
+/// Timeout for a log line, which comes long before the start gives up after 30 s.
 const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn builder(server: &Server, name: &str) -> Builder {
@@ -79,7 +79,7 @@ async fn nodes_see_each_other_come_and_go() {
     };
     wait_for(&mut events, &|event| matches!(event, Event::PeerJoined(peer) if peer.name == "bob")).await;
     assert_eq!(alice.peers().iter().map(|peer| peer.id).collect::<Vec<_>>(), [bob.id()]);
-    // Who begins to read now hears of bob too. Another handle is the same node, and a reader is a stream.
+    // A reader that starts now gets an event for bob too. A cloned handle is the same node, and a reader is a stream.
     let is_bob =
         |event: Event| std::future::ready(matches!(event, Event::PeerJoined(peer) if peer.name == "bob"));
     let later = alice.clone().events().any(is_bob);
@@ -94,7 +94,7 @@ async fn nodes_see_each_other_come_and_go() {
     bob.leave().await;
     wait_for(&mut events, &|event| *event == Event::PeerLeft(id)).await;
     assert_eq!(alice.peers(), []);
-    // A node that has left is at its end, in every respect.
+    // After a node has left, each of its calls reports the end.
     assert!(bob.accept().await.is_none());
     assert!(matches!(bob.connect("alice").await, Err(ConnectError::NodeEnded)));
     let mut last = bob.events();
@@ -241,7 +241,7 @@ async fn what_is_mistyped_is_told_at_once() {
         other => panic!("{other:?}"),
     }
     timeout(STEP_TIMEOUT, alice.connect("home.")).await.expect("in time").expect("any spelling will do");
-    // Nothing listens there. It may come, so that is told and no end.
+    // Nothing listens at this address. A server may still come, so the node logs the failure and keeps trying.
     let mut node = Command::new(meetpoint());
     node.args(["node", "--rendezvous", "http://127.0.0.1:1", "--name", "a"]);
     let mut node = meetpoint_lab::Process::spawn("a node without a server", &mut node).expect("it starts");
@@ -296,7 +296,7 @@ async fn many_peers_connect_to_one_node_at_once() {
     assert_eq!(accepted, peers.iter().map(Node::id).collect());
 }
 
-/// Also with a port of its own, which has to be free again for the second attempt.
+/// The node has a fixed port, which has to be free again for its second attempt.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_case_of_a_clusters_name_makes_no_difference() {
     let data = tempfile::tempdir().expect("a directory");

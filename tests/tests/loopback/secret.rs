@@ -49,7 +49,8 @@ async fn the_secret_alone_admits() {
     assert!(why.contains("does not match"), "{why}");
 }
 
-/// Answers with a certificate of its own, passes on what it reads, and keeps what the nodes say. Gives its URL.
+/// Starts a man in the middle: it terminates TLS with its own certificate, forwards the bytes, and records those of the nodes. Returns
+/// its URL.
 async fn relay(server: &Server, heard: Arc<Mutex<Vec<u8>>>) -> String {
     let CertifiedKey { cert, signing_key } =
         rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a certificate");

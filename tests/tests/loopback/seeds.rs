@@ -13,7 +13,7 @@ fn run(args: &[&str]) -> Output {
     Command::new(meetpoint()).args(["node", "--name", "alice"]).args(args).output().expect("the binary runs")
 }
 
-/// Ends with this code, and says all of that.
+/// Asserts that the node exits with this code, and prints all of these texts.
 fn check(args: &[&str], code: i32, says: &[&str]) {
     let output = run(args);
     let said = String::from_utf8_lossy(&output.stderr);
@@ -42,7 +42,7 @@ fn when_no_seed_answers_each_is_named_with_its_obstacle() {
     check(&args, 4, &[&format!("{one}: cannot connect"), &format!("{two}: cannot connect")]);
     assert!(started.elapsed() >= Duration::from_secs(1));
 
-    // A member too, when it has lost its server for so long.
+    // A node that has joined gives up too, when it has lost its server for that long.
     let folder = tempfile::tempdir().expect("a directory");
     let mut server = Server::on_loopback(folder.path(), &[]);
     let live = format!("live@{}", server.http);
@@ -64,7 +64,7 @@ fn a_member_goes_on_at_another_server_and_comes_home() {
     let token = home.join_token();
     let home_seed = format!("home@{}", home.http);
 
-    // Somebody's membership names the cluster's key, which the other server needs.
+    // A membership file has the cluster's key, which the other server needs.
     let (key, membership) = (file("scout.key"), file("scout.membership"));
     let files = ["--seed", &home_seed, "--key", &key, "--membership-file", &membership];
     let mut scout = Node::of_servers(Command::new(meetpoint()), "scout", Some(&token), &files);
@@ -76,7 +76,7 @@ fn a_member_goes_on_at_another_server_and_comes_home() {
     let away = Server::on_loopback(&folder.path().join("away"), &["--foreign-cluster", &flag]);
     let away_seed = format!("away@{}", away.http);
 
-    // It can't begin away, where it has nothing to show; whichever comes first, it joins at home.
+    // Without a membership the node can't join the other server, so it joins at home, whichever answers first.
     let fingerprint = fingerprint(&away);
     let servers = ["--seed", &home_seed, "--seed", &away_seed, "--fingerprint", &fingerprint];
     let args = [&servers[..], &FAST_RETRY_FLAGS].concat();

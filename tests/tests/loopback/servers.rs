@@ -14,21 +14,22 @@ mod disks;
 mod failover;
 mod membership;
 
-/// How many [`Servers`] there have been.
+/// Numbers the fixtures, to give each its own loopback address.
 static COUNT: AtomicU8 = AtomicU8::new(1);
 
+/// A group of replicated servers, each with its own data directory.
 struct Servers {
     folder: tempfile::TempDir,
-    /// Of these servers alone, so that no program takes the port of one that is down: clients' connections come from 127.0.0.1.
+    /// A loopback address of these servers alone, so that nothing takes the port of a stopped one: clients connect from 127.0.0.1.
     ip: String,
     running: Vec<Server>,
     raft: Vec<String>,
-    /// Where each answers clients.
+    /// The HTTP address of each server.
     http: Vec<String>,
 }
 
 impl Servers {
-    /// One that was alone so far, with what it has stored.
+    /// Starts a single server, stores a change, and restarts it as the first of a group.
     fn bootstrap() -> Self {
         let folder = tempfile::tempdir().expect("a directory");
         std::fs::write(folder.path().join("secret"), "a phrase that all servers share").expect("a file");
@@ -73,7 +74,7 @@ impl Servers {
         });
     }
 
-    /// Runs a command of the operator at any of them; the tokens are those of the first.
+    /// Runs an operator's command against this server, with the admin token of the first one.
     fn operate(&self, at: &Server, args: &[&str]) -> Option<Value> {
         let output = Command::new(meetpoint())
             .args(args)
@@ -88,12 +89,12 @@ impl Servers {
         self.running.iter().find_map(|server| self.operate(server, &["tokens", "create", "--label", label]))
     }
 
-    /// Waits until the list of servers is as expected, by whichever of them is asked.
+    /// Waits until each running server gives the expected list of servers.
     fn until(&self, is_expected: impl Fn(&[Value]) -> bool) {
         self.until_all_say("servers", is_expected);
     }
 
-    /// The same for another list.
+    /// Waits until each running server gives the expected output for the command `list`.
     fn until_all_say(&self, list: &str, is_expected: impl Fn(&[Value]) -> bool) {
         let matches = |list: &Option<Value>| {
             list.as_ref().and_then(Value::as_array).is_some_and(|list| is_expected(list))

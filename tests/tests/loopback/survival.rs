@@ -1,4 +1,4 @@
-//! What survives when a server is killed.
+//! Joins and streams survive a server that is killed or drained.
 
 use std::path::Path;
 use std::process::Command;
@@ -99,7 +99,7 @@ async fn every_acknowledged_join_survives_sigkill() {
     assert_eq!(integrity(&data).await, "ok");
 }
 
-/// A stream that stays open: a word goes there and back.
+/// Sends a word through a stream that stays open, and expects it back.
 pub(crate) async fn assert_echoes(
     send: &mut meetpoint::SendStream,
     recv: &mut meetpoint::RecvStream,
@@ -119,7 +119,7 @@ pub(crate) async fn echo(connection: Connection) {
     }
 }
 
-/// A server that ends with notice: its nodes go to another one before it is gone, and nothing between them ends.
+/// The nodes of a draining server move to another one before it is gone, and no connection between them ends.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_move_from_a_server_that_drains_and_keep_their_stream() {
     let folder = tempfile::tempdir().expect("a directory");

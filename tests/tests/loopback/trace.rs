@@ -14,7 +14,7 @@ use crate::process::SECRET;
 
 const FIELD: &str = "traceparent";
 
-/// What a program's propagator does, without OpenTelemetry's SDK: the form of W3C's Trace Context, section 3.2.
+/// A minimal propagator without OpenTelemetry's SDK, in the format of W3C's Trace Context, section 3.2.
 #[derive(Debug)]
 struct Propagator;
 
@@ -62,7 +62,7 @@ async fn a_handler_runs_in_the_callers_trace() {
     let span = SpanContext::new(trace, SpanId::from(9), TraceFlags::SAMPLED, false, TraceState::default());
     let asked = async {
         loop {
-            // Until they know each other.
+            // Retries until the members know each other.
             match bea.request("ada", "trace", "").await {
                 Ok(answer) => return answer,
                 Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,

@@ -1,4 +1,4 @@
-//! UDP ports that a machine offers, used by programs at the port of another one.
+//! UDP ports that a machine offers, used by programs through a forwarded port on another one.
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, UdpSocket};
@@ -20,7 +20,7 @@ fn socket() -> UdpSocket {
     socket
 }
 
-/// Answers each datagram by the port that it came from, and itself; gives the port.
+/// Starts a service that answers each datagram with its source port and its payload. Returns the service's port.
 fn echo() -> String {
     let socket = socket();
     socket.set_read_timeout(None).expect("an option");
@@ -28,14 +28,14 @@ fn echo() -> String {
     std::thread::spawn(move || {
         let mut payload = vec![0; MAX_LEN];
         while let Ok((len, from)) = socket.recv_from(&mut payload) {
-            // Whoever has asked may have gone.
+            // The client may have gone.
             let _ = socket.send_to(&payload[..len], from);
         }
     });
     port.to_string()
 }
 
-/// Where `meetpoint forward` listens for an offer.
+/// Starts `meetpoint forward` for an offer, and returns the process and its address.
 fn forward(cluster: &Cluster, target: &str) -> (Process, SocketAddr) {
     forward_by(cluster.command(&["forward", target, "udp:0"]), target)
 }
@@ -63,7 +63,7 @@ fn receive(socket: &UdpSocket) -> Vec<u8> {
 fn datagrams_of_any_length_are_answered() {
     let cluster = Cluster::start();
     let _home = cluster.up("home", &["--offer", &format!("echo=udp:{}", echo())]);
-    // By the node of the machine, to which the command hands the port.
+    // This time the command hands the port to the machine's node.
     let _laptop = cluster.up("laptop", &[]);
     let (_forward, addr) =
         forward_by(cluster.command_at("laptop", &["forward", "home:echo", "udp:0"]), "home:echo");
@@ -97,7 +97,7 @@ fn many_programs_get_their_own_answers() {
     }
 }
 
-/// Each program is a client of its own for the offer, and more of them than there are places push out those that are silent.
+/// Each program has a flow of its own to the offer. When the table of flows is full, new ones evict the idle ones.
 #[test]
 fn more_programs_than_flows_are_served() {
     let cluster = Cluster::start();

@@ -16,9 +16,9 @@ use webrtc_util::Error;
 
 /// Messages of each size that go through a data channel, there and back.
 const MESSAGES: usize = 50;
-/// A datagram that has not arrived by then is lost.
+/// A datagram that has not arrived after this time is sent again.
 const RESEND_INTERVAL: Duration = Duration::from_millis(200);
-/// From a byte to many times what a packet holds.
+/// Message sizes, from one byte to many packets.
 const SIZES: [usize; 4] = [1, 1_000, 1_200, 60_000];
 
 async fn start(server: &Server, name: &str) -> Node {
@@ -37,7 +37,7 @@ fn flow(number: u8) -> FlowId {
     FlowId::new(NonZeroU8::new(number).expect("a number"))
 }
 
-/// The defaults of the stack, its packets' size among them.
+/// The stack's default settings, including its packet size.
 fn config(conn: &Arc<dyn Conn + Send + Sync>, name: &str) -> association::Config {
     association::Config {
         net_conn: Arc::clone(conn),
@@ -68,7 +68,7 @@ async fn read(channel: &DataChannel, len: usize) {
     }
 }
 
-/// Sends back what comes.
+/// Echoes `count` messages.
 async fn echo(channel: DataChannel, count: usize) {
     let mut buffer = vec![0; 64 << 10];
     for _ in 0..count {
@@ -100,10 +100,10 @@ async fn data_channels_run_over_a_connection() {
     assert_eq!((accepted.config.label.as_str(), accepted.stream_identifier()), ("chat", 7));
 
     let echo = tokio::spawn(echo(accepted, MESSAGES * SIZES.len()));
-    // Beside it the application goes on with its own messages.
+    // Meanwhile the application goes on with its own messages.
     let chatter = tokio::spawn(chatter(ends.clone()));
     for len in SIZES {
-        // Written and read at once: what is under way is bounded, so whoever only writes waits for ever.
+        // Writes and reads concurrently: the data in flight is bounded, so writing alone would block for ever.
         let both = async { tokio::join!(write(&channel, len), read(&channel, len)) };
         timeout(STEP_TIMEOUT, both).await.unwrap_or_else(|_| panic!("{len} bytes: not in time"));
     }
@@ -173,7 +173,7 @@ async fn flows_are_apart_and_say_what_is_wrong() {
     assert_eq!(read, Err(Error::ErrBufferShort));
     assert_eq!(timeout(STEP_TIMEOUT, their_first.recv(&mut short)).await.expect("in time"), Ok(4));
 
-    // Closed is closed, at this side, and free again.
+    // A closed flow ends on this side, and can be opened again.
     let (closed, waiting) = tokio::join!(their_first.close(), their_first.recv(&mut short));
     closed.expect("it closes");
     assert_eq!(waiting, Err(Error::ErrUseClosedNetworkConn));
@@ -183,7 +183,7 @@ async fn flows_are_apart_and_say_what_is_wrong() {
     first.send(b"more").await.expect("it goes");
     assert_eq!(timeout(STEP_TIMEOUT, again.recv(&mut short)).await.expect("in time"), Ok(4));
 
-    // The connection's end is the end of its flows, and says why.
+    // Closing the connection ends its flows, with the reason.
     nodes[0].leave().await;
     let ended = timeout(STEP_TIMEOUT, their_second.recv(&mut buffer)).await.expect("in time");
     assert!(ended.expect_err("it ends").to_string().contains("leaves the cluster"));

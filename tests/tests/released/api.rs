@@ -10,14 +10,14 @@ const RELEASED: &str = include_str!("../../released/api.txt");
 const REST: &str = include_str!("../../../openapi.yaml");
 const EVENTS: &str = include_str!("../../../asyncapi.yaml");
 
-/// No schema of the contracts is nested deeper.
+/// Limit for the nesting of schemas; the contracts stay below it.
 const MAX_SCHEMA_DEPTH: usize = 24;
 
 /// A member of a message.
 #[derive(Debug, Clone, Default)]
 struct Member {
     required: bool,
-    /// The types or words that it may be.
+    /// The member's allowed types or enumeration values.
     words: Vec<String>,
 }
 
@@ -68,7 +68,7 @@ fn what_breaks_a_program_is_found() {
     check("GET /a\nBODY PUT /a\n  host string\n", &["200 GET /a is gone", "GET /a: query:limit is gone"]);
 }
 
-/// What of the release is no more, in words.
+/// Describes each way in which today's contract breaks the released one.
 fn compare(released: &BTreeMap<String, Members>, today: &BTreeMap<String, Members>) -> Vec<String> {
     let mut broken = vec![];
     for (heading, members) in released {
@@ -108,7 +108,7 @@ fn compare(released: &BTreeMap<String, Members>, today: &BTreeMap<String, Member
     broken
 }
 
-/// The form of `tests/released/api.txt`.
+/// Parses the format of `tests/released/api.txt`.
 fn read(text: &str) -> BTreeMap<String, Members> {
     let mut all = BTreeMap::<String, Members>::new();
     let mut heading = String::new();
@@ -139,7 +139,7 @@ fn rest(document: &Value) -> BTreeMap<String, Members> {
             let mut query = Members::new();
             for parameter in operation["parameters"].as_array().into_iter().flatten() {
                 let parameter = resolve(document, parameter);
-                // The heading has those of the path.
+                // Path parameters are part of the heading.
                 if parameter["in"] == "path" {
                     continue;
                 }

@@ -7,10 +7,10 @@ use meetpoint_tests::binary::meetpoint;
 
 const RELEASED: &str = include_str!("../../released/flags.txt");
 
-/// What comes after the flag that is tried. If it is what the command complains about, it has taken the flag.
+/// Follows the flag under test. If the command complains about this one, it has accepted that flag.
 const UNKNOWN: &str = "--no-such-flag";
 
-/// What a command says on standard error, or its help.
+/// Returns a command's error output, or its help.
 fn say(args: &[&str]) -> String {
     let output = Command::new(meetpoint()).args(args).output().expect("the binary runs");
     String::from_utf8_lossy(if output.stdout.is_empty() { &output.stderr } else { &output.stdout })

@@ -20,7 +20,7 @@ const ALICE_ID: &str = "ahyclogrolih2teagemkotgkge3nyki2foppvtfyuqgjndiaqmqa";
 const CLUSTER_SECRET: &str = "mps1w63pno7j7jccpxm7r2u2mq2gd2mzlgxe7ygezeaksvmwcsz74ul2dxmy";
 const CLUSTER_KEY: &str = "zo2iifdvrr2rboqx6ttycejsy6rixcvi3uhp45hwa2rwurwxvvfq";
 
-/// Makes a server's data directory of the backup.
+/// Creates a server's data directory from the backup.
 async fn restore(folder: &Path) -> PathBuf {
     let (file, data) = (folder.join("released.backup"), folder.join("data"));
     let mut database = SqliteConnectOptions::new()
@@ -37,7 +37,7 @@ async fn restore(folder: &Path) -> PathBuf {
     data
 }
 
-/// What an operator's command says in JSON.
+/// Runs an operator's command, and returns its JSON output.
 fn ask(server: &Server, command: &str) -> Value {
     let output = Command::new(meetpoint())
         .args(command.split(' '))
@@ -93,7 +93,7 @@ async fn a_registry_of_the_release_opens_whole() {
         let found = all.as_array().expect("a list").iter().any(|found| covers(found, &row));
         assert!(found, "{command}: no {row} in {all}");
     }
-    // The entries of then, their hashes with them, and that of this start.
+    // The audit log has the release's entries with their hashes, and the entry of this start.
     let audit = ask(&server, "audit verify");
     assert!(audit["intact"] == true && audit["entries"].as_u64() > Some(16), "{audit}");
     let clusters = ask(&server, "status")["clusters"].clone();
@@ -115,7 +115,7 @@ async fn keys_and_tokens_of_the_release_admit() {
         tokens.as_array().expect("a list").iter().find(|token| token["label"] == "of the server's start");
     let id = of_start.and_then(|token| token["id"].as_str()).expect("the token of the start");
     assert_eq!(ask(&server, &format!("tokens revoke {id}"))["revoked"], true);
-    // The join token also names the certificate of then: a new one would be refused.
+    // The join token also pins the release's certificate: a new one would be refused.
     let (key, certificate) = (folder.path().join("alice.key"), folder.path().join("alice.certificate"));
     std::fs::write(&key, ALICE).expect("a key");
     std::fs::set_permissions(&key, Permissions::from_mode(0o600)).expect("it is the owner's alone");

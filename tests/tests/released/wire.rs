@@ -1,5 +1,4 @@
-//! Nodes and servers of the first release understand today's, and the reverse: what they sent each other means the
-//! same.
+//! Nodes and servers of the first release understand today's, and the reverse: their recorded messages keep their meaning.
 //!
 //! `tests/released/trial` lets the real programs of both meet.
 
@@ -13,7 +12,7 @@ const VECTORS: &str = include_str!("../../released/vectors.txt");
 /// Printed from the code; a test of `meetpoint-proto` compares it.
 const VECTORS_TODAY: &str = include_str!("../../../docs/vectors.md");
 
-/// What the recorded nodes joined by.
+/// The credentials with which the recorded nodes joined.
 const JOIN_TOKEN: &str = "the-token-of-the-first-release";
 const CLUSTER_SECRET: &str = "mps14zi5aijkxaqf7iswgl5lygpacnqlgri62rzlaeb2pcx4k2d7ty473vux";
 
@@ -26,8 +25,7 @@ fn messages() -> impl Iterator<Item = (&'static str, &'static str)> {
     lines.map(|line| line.split_once(' ').expect("a sender and a message"))
 }
 
-/// Each member is understood: written again, the message is the same. A hello and what else is signed must be so to the
-/// letter.
+/// Each field is understood: serialized again, the message is the same. A hello and other signed messages must match byte for byte.
 #[test]
 fn each_message_of_the_release_is_understood() {
     let mut count = 0;

@@ -1,4 +1,4 @@
-//! What coturn's tools of version 4.6.1 can do, and what must come of it.
+//! The cases for coturn's tools of version 4.6.1, each with its expected outcome.
 
 use std::fmt;
 
@@ -26,7 +26,7 @@ impl Tool {
     }
 }
 
-/// Where the tool runs, and how it comes to the server.
+/// The host on which the tool runs, and its route to the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
     Public,
@@ -35,7 +35,7 @@ pub(super) enum Origin {
 }
 
 impl fmt::Display for Origin {
-    /// Follows what a case shows. Public hosts are not mentioned.
+    /// A suffix for the description of a case; empty for public hosts.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Public | Self::PublicOverIpv6 => Ok(()),
@@ -44,24 +44,24 @@ impl fmt::Display for Origin {
     }
 }
 
-/// What is to come of a case.
+/// The expected outcome of a case.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Expected {
     /// All messages come back.
     Relayed,
-    /// None does.
+    /// No message comes back.
     NothingRelayed,
     /// The client gives up because of this error.
     Refused(u16),
     /// The client gives up because it is asked for a credential again and again.
     Stranger,
-    /// The tool says all of this.
+    /// The tool's output contains all of these texts.
     Says(&'static [&'static str]),
-    /// Whatever becomes of the client, all others are served, then and afterwards.
+    /// The server goes on serving other clients, during the run and afterwards. The outcome for this client does not matter.
     Unharmed,
 }
 
-/// What is done with a case.
+/// The way in which a case is run.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Run {
     Measured(Expected),
@@ -74,7 +74,7 @@ pub(super) enum Run {
 /// One row of the document.
 pub(super) struct Case {
     pub(super) tool: Tool,
-    /// Those that say what is done; credential, peer and server are added.
+    /// The options that select the behaviour; credential, peer and server are added.
     pub(super) options: &'static str,
     pub(super) from: Origin,
     pub(super) shows: &'static str,

@@ -16,9 +16,9 @@ use tokio_tungstenite::tungstenite::{Message, WebSocket, client::client_with_con
 
 /// Timeout for each step of a browser, which takes seconds where others keep the processors busy.
 const BROWSER_TIMEOUT: Duration = Duration::from_secs(90);
-/// Time between two looks at a condition.
+/// Pause between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
-/// A screenshot of a large page.
+/// Limit for a WebSocket message: enough for the screenshot of a large page.
 const MAX_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
 
 /// A page in a browser of its own, with an empty profile. Dropping it ends the browser.
@@ -26,11 +26,11 @@ pub(super) struct Page {
     socket: WebSocket<TcpStream>,
     session: Option<String>,
     calls: u64,
-    /// What the page complained of.
+    /// The problems that the browser has reported for the page.
     pub(super) complaints: Vec<String>,
-    /// Where it asked for something.
+    /// The URLs of the page's requests.
     pub(super) asked: BTreeSet<String>,
-    /// What has travelled in answers to requests that are over, heads included.
+    /// Bytes received for finished requests, headers included.
     pub(super) received: u64,
     _process: Process,
     _profile: TempDir,
@@ -49,7 +49,7 @@ impl Page {
             "--disable-quic",
         ]);
         command.args(["--no-first-run", "--disable-background-networking", "--disable-component-update"]);
-        // As seen from another machine: pages of these names are no pages of loopback to the browser.
+        // The browser does not treat these names as loopback, so pages behave as if loaded from another machine.
         command.arg("--host-resolver-rules=MAP *.test 127.0.0.1");
         command.args(["--disable-sync", "--hide-scrollbars", "--remote-debugging-port=0", "about:blank"]);
         let process = Process::spawn("chromium", &mut command).expect("it starts");
@@ -93,7 +93,7 @@ impl Page {
         self.try_call(method, parameters).unwrap_or_else(|error| panic!("{method}: {error}"))
     }
 
-    /// The same, where the browser may refuse: a page that is being left can't be asked.
+    /// Like [`Self::call`], but returns the browser's error: a page can't be asked while it navigates away.
     fn try_call(&mut self, method: &str, parameters: &Value) -> Result<Value, Value> {
         self.calls += 1;
         let id = self.calls;
@@ -149,7 +149,7 @@ impl Page {
         self.call("Page.navigate", &json!({ "url": url }));
     }
 
-    /// What an expression, or the promise that it is, amounts to.
+    /// Evaluates an expression, and awaits it if it is a promise.
     pub(super) fn eval(&mut self, expression: &str) -> Value {
         self.try_eval(expression).unwrap_or_else(|error| panic!("{expression:.200}: {error}"))
     }
@@ -163,7 +163,7 @@ impl Page {
         }
     }
 
-    /// Waits until an expression holds. One that throws does not, nor does any while a page is being left.
+    /// Waits until an expression is true. An exception counts as false, and so does any expression while the page navigates away.
     pub(super) fn until(&mut self, expression: &str) {
         let start = Instant::now();
         let question = format!("Boolean({expression})");
@@ -176,7 +176,7 @@ impl Page {
         }
     }
 
-    /// A key, as if it were pressed.
+    /// Presses and releases a key.
     pub(super) fn press(&mut self, key: &str) {
         let (code, text) = match key {
             "Tab" => (9, None),
@@ -195,12 +195,12 @@ impl Page {
         }
     }
 
-    /// Text, as if it were typed.
+    /// Types a text.
     pub(super) fn write(&mut self, text: &str) {
         self.call("Input.insertText", &json!({ "text": text }));
     }
 
-    /// The window's size, whether it is a phone's, and the colours that its owner prefers.
+    /// Emulates a window size (a mobile device if it is narrow) and a preferred colour scheme.
     pub(super) fn emulate(&mut self, (width, height): (u32, u32), theme: &str) {
         let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 500 });
         self.call("Emulation.setDeviceMetricsOverride", &size);
@@ -216,7 +216,7 @@ impl Page {
         tasks["value"].as_f64().expect("a number")
     }
 
-    /// Writes what is seen to a file, and gives it.
+    /// Writes a screenshot to a file, and returns it in base64.
     pub(super) fn picture(&mut self, file: &Path) -> String {
         let mut shot = self.call("Page.captureScreenshot", &json!({ "format": "png" }));
         let Value::String(text) = shot["data"].take() else { panic!("no picture") };
@@ -226,7 +226,7 @@ impl Page {
     }
 }
 
-/// Where the browser listens: it writes that to its profile.
+/// Waits for the DevTools port and path, which the browser writes to its profile.
 fn endpoint(profile: &Path) -> (u16, String) {
     poll(BROWSER_TIMEOUT, POLL_INTERVAL, || {
         let text = std::fs::read_to_string(profile.join("DevToolsActivePort")).unwrap_or_default();

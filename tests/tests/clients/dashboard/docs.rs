@@ -1,13 +1,12 @@
-//! The documentation at `/docs`: it signs in and tries calls, without anything from elsewhere; and every call of the
-//! contract can be tried as it is filled in there.
+//! The API documentation at `/docs`: the page signs in and tries calls without external resources, and every call of the contract works
+//! with its examples.
 
 use serde_json::{Value, json};
 
 use super::cdp::Page;
 use super::{DESKTOP, has_browser, server, token};
 
-/// Tries a call by the page's own buttons: opens its block, takes what is filled in, sends it; gives the status that
-/// came back.
+/// Tries a call by the page's own buttons: opens its block, and sends the prefilled request. Returns the response's status.
 const TRY_CALL_SCRIPT: &str = r"async (name) => {
   const until = async (found) => { for (let at = 0; at < 1200; at += 1) { const it = found(); if (it) return it; await new Promise((done) => setTimeout(done, 50)); } return null; };
   const text = (block, part) => block.querySelector(part).innerText.replace(/\u200b/g, '').trim();
@@ -19,7 +18,7 @@ const TRY_CALL_SCRIPT: &str = r"async (name) => {
   block.querySelector('.opblock-summary-control').click();
   return live?.childNodes[0]?.textContent ?? 'nothing came back';
 }";
-/// One of each kind: read, read a page, read a stream, make, change, remove.
+/// One call of each kind: read, read a page, read a stream, create, update, delete.
 const SAMPLE_CALLS: [(&str, &str); 6] = [
     ("GET /v1/status", "200"),
     ("GET /v1/clusters/{cluster}/nodes", "200"),
@@ -29,8 +28,8 @@ const SAMPLE_CALLS: [(&str, &str); 6] = [
     ("DELETE /v1/clusters/{cluster}/seeds/{name}", "404"),
 ];
 
-/// Sends every call of the contract that the page has read, the server's end last, with the examples in it; gives each
-/// with what came back and what it may be.
+/// Sends every call of the page's contract with its examples; the call that stops the server comes last. Returns each call with its
+/// actual and its allowed statuses.
 const SEND_ALL_SCRIPT: &str = r"async (token) => {
   const spec = ui.specSelectors.specJson().toJS();
   const answers = [];
@@ -84,7 +83,7 @@ fn the_documentation_tries_every_call() {
         answers.len()
     );
     assert!(answers.len() > 40 && good > 20, "{answers:?}");
-    // A refusal is noted by the browser as one; there is nothing else.
+    // The browser logs each error status; nothing else may be logged.
     page.complaints.retain(|complaint| !complaint.contains("the server responded with a status of 4"));
     assert_eq!(page.complaints, [""; 0], "the console");
     for url in &page.asked {
@@ -92,7 +91,7 @@ fn the_documentation_tries_every_call() {
             url.starts_with(&format!("{origin}/")) || url.starts_with("about:") || url.starts_with("data:");
         assert!(is_own && !url.contains(&admin), "it asked {url}");
     }
-    // The page forgets the token: what it keeps would be there for whoever uses the browser next.
+    // The page must not store the token, or the browser's next user would have it.
     let kept = page.eval(
         "JSON.stringify([Object.entries(localStorage), Object.entries(sessionStorage), document.cookie])",
     );

@@ -1,5 +1,5 @@
-//! An invented cluster of any size behind the real server's pages: requests for `/v1` are answered here, the same each
-//! time; all others go to the real server.
+//! A fake cluster of any size behind the real server's pages: requests for `/v1` get reproducible answers from here; all others go to
+//! the real server.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-/// When all of it happens. The page's clock is set to a minute later.
+/// The time of all fake events. The page's clock is set to a minute later.
 pub(super) const NOW_MS: i64 = 1_795_320_000_000;
-/// The token that is taken.
+/// The only token that the fake accepts.
 pub(super) const TOKEN: &str = "made-up";
 /// Names that would do harm if they became markup, or text that runs.
 pub(super) const HOSTILE: [&str; 4] = [
@@ -21,17 +21,17 @@ pub(super) const HOSTILE: [&str; 4] = [
     "\u{202e}gnp.exe' onclick='window.harmed=1",
     "javascript:window.harmed=1//${window.harmed=1}",
 ];
-/// How long a connection that says nothing is kept.
+/// Timeout for an idle connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
-/// Between two signs of life on the stream of events, as the real server sends them.
+/// Interval of keep-alives on the event stream, as in the real server.
 const PING_INTERVAL: Duration = Duration::from_secs(15);
-/// Entries of a page, as the page asks for them.
+/// Entries per page, as the dashboard requests them.
 const PAGE_SIZE: usize = 500;
 
-/// Who is not among those that are made up.
+/// Stands in for a node that is not in the fake cluster.
 static NOBODY: Value = Value::Null;
 
-/// What is made up.
+/// The data of the fake cluster.
 pub(super) struct Cluster {
     nodes: Vec<Value>,
     paths: Vec<Value>,
@@ -56,7 +56,7 @@ pub(super) fn id(number: usize) -> String {
 }
 
 impl Cluster {
-    /// So many nodes, one in ten of them away, and some paths each.
+    /// Creates `count` nodes with some paths each. One in ten is offline.
     pub(super) fn of(count: usize) -> Self {
         let nodes: Vec<Value> = (0..count).map(node).collect();
         let here: Vec<usize> = (0..count).filter(|number| is_here(*number)).collect();
@@ -68,7 +68,7 @@ impl Cluster {
         let paths = paths.enumerate().map(|(at, (a, b))| path(at, a, b)).collect();
         let sessions = (0..count.min(40)).map(session).collect();
         let members = (0..count).map(member).collect();
-        // The registered ones that are away, and a stranger.
+        // Refused are the registered nodes that are offline, and an unknown one.
         let stranger = json!({ "id": id(count), "name": HOSTILE[0], "refused": refusal() });
         let away = nodes.iter().filter(|node| !node["refused"].is_null());
         let away =
@@ -129,7 +129,7 @@ impl Cluster {
             "introductions": [{ "ago_ms": 90_000, "outcome": "direct", "elapsed_ms": 84, "sides": [said(a), said(b)] }] })
     }
 
-    /// What happens while somebody looks on: once, at the beginning.
+    /// The events that a subscriber gets, once, when it connects.
     fn events(&self) -> String {
         let mut text = String::new();
         let mut tell = |seq: usize, kind: &str, data: &Value, cluster: &Value| {
@@ -173,13 +173,13 @@ fn node(number: usize) -> Value {
         "session_expires_unix_ms": NOW_MS, "first_seen_unix_ms": NOW_MS - 86_400_000, "last_seen_unix_ms": NOW_MS - 300_000, "presence": presence, "refused": (!is_here(number)).then(refusal) })
 }
 
-/// Why a node is refused, as the server says it.
+/// The reason for a node's refusal, in the server's format.
 fn refusal() -> Value {
     json!({ "code": "bad_token", "reason": "the join token has expired", "remedy": "make another one with `meetpoint tokens create`",
         "source": "20.0.0.7", "since_unix_ms": NOW_MS - 86_400_000, "last_unix_ms": NOW_MS - 60_000 })
 }
 
-/// None, one and thirty, in turn: each third one is used.
+/// A node's offers: none, one or thirty, in turn. Every third offer is in use.
 fn offers(number: usize) -> Vec<Value> {
     let offer = |at: usize| {
         let name = if at == 0 { HOSTILE[number % 4].to_owned() } else { format!("offer-{at:02}") };
@@ -190,7 +190,7 @@ fn offers(number: usize) -> Vec<Value> {
     (0..[0, 1, 30][number % 3]).map(offer).collect()
 }
 
-/// One in ten is dead, and the others are on two sides of a partition.
+/// A node's state as a member: one in ten is dead, and the others are on two sides of a partition.
 fn member(number: usize) -> Value {
     let (state, reported_by, side) = match number % 10 {
         9 => ("dead", 12, None),
@@ -208,7 +208,7 @@ fn member(number: usize) -> Value {
     })
 }
 
-/// A single node has none. The others have some, of which a page is rare.
+/// The block statistics: empty for a single node, otherwise with one page of under-replicated blocks.
 fn blocks(here: &[usize]) -> Value {
     if here.len() < 2 {
         return json!({ "activeNodes": here.len(), "regionDistribution": {}, "totalBlocks": 0, "averageRedundancy": 0.0, "nodes": [], "items": [], "next": null });
@@ -252,7 +252,7 @@ fn seeds() -> Value {
     ] })
 }
 
-/// Serves it for as long as the test runs; gives where.
+/// Serves the fake cluster until the test ends, and returns its address.
 pub(super) fn serve(cluster: Cluster, real: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
     let addr = listener.local_addr().expect("an address");
@@ -290,7 +290,7 @@ fn answer(mut stream: TcpStream, cluster: &Cluster, real: SocketAddr) -> io::Res
     if is_known && path == "/v1/events" {
         let head = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\nconnection: close\r\n\r\n";
         stream.write_all(format!("{head}{}", cluster.events()).as_bytes())?;
-        // Until the page goes away. It gives up a stream that is silent for longer.
+        // Sends keep-alives until the page disconnects: it gives up a stream that is silent for longer.
         stream.set_read_timeout(Some(PING_INTERVAL))?;
         while reader.read(&mut [0]).is_err() {
             stream.write_all(b": ping\n\n")?;

@@ -1,4 +1,4 @@
-//! With the real server and real nodes, from the sign-in to the server's restart, by the keyboard alone.
+//! The dashboard with a real server and real nodes, from the sign-in to the server's restart, operated by the keyboard alone.
 
 use std::process::Command;
 
@@ -8,14 +8,14 @@ use serde_json::json;
 use super::cdp::Page;
 use super::{DESKTOP, PHONE, check_access, check_width, has_browser, server, token};
 
-/// All that is loaded before anything is shown.
+/// Limit for the bytes that are loaded before anything is shown.
 const MAX_FIRST_LOAD_BYTES: u64 = 200_000;
 
 fn node(server: &Server, name: &str, args: &[&str]) -> Node {
     Node::start(Command::new(meetpoint()), &server.url(), name, Some(&server.join_token()), args)
 }
 
-/// Presses Tab until this is what has the keyboard; every stop on the way has to be seen.
+/// Presses Tab until this element has the focus. The focus must be visible at every stop on the way.
 fn tab_to(page: &mut Page, what: &str) {
     for _ in 0..60 {
         page.press("Tab");
@@ -51,12 +51,12 @@ fn the_dashboard_shows_real_nodes_live() {
     println!("first load: {} bytes travel, {whole} in all", page.received);
     check_access(&mut page, "sign in");
 
-    // The first stop skips what is the same on all pages.
+    // The first tab stop is the link that skips the navigation.
     page.press("Tab");
     assert_eq!(page.eval("document.activeElement.id"), "skip");
     sign_in(&mut page, "mpv1wrong");
     page.until("document.querySelector('.wrong').textContent.includes('neither the admin token nor the viewer token')");
-    // That it was refused is what a browser notes of a 401.
+    // The browser logs the 401 of the refused token.
     page.complaints.retain(|complaint| !complaint.contains("401"));
     sign_in(&mut page, &token(&server, "viewer-token"));
     page.until(
@@ -65,7 +65,7 @@ fn the_dashboard_shows_real_nodes_live() {
     page.until("document.querySelector('.graph').ariaLabel.includes('1 node, 0 direct')");
     page.until("document.querySelector('.log').innerText.includes('bob joined')");
 
-    // Another one joins and meets the first: all of it shows without asking.
+    // A second node joins and connects to the first; the page shows that without a reload.
     let mut alice = node(&server, "alice", &["--connect", "bob"]);
     alice.event("echo");
     page.until("document.querySelector('.graph').ariaLabel.includes('2 nodes, 1 direct')");
@@ -79,7 +79,7 @@ fn the_dashboard_shows_real_nodes_live() {
     comes_back(&mut page, server);
 }
 
-/// Types a token into the form, which has the keyboard's next stops.
+/// Types a token into the form, whose fields are the next tab stops.
 fn sign_in(page: &mut Page, token: &str) {
     page.until("document.querySelector('#token')");
     tab_to(page, "#token");
@@ -118,7 +118,7 @@ fn walk(page: &mut Page) {
     page.until("document.title === 'Overview · Meetpoint'");
 }
 
-/// The token is where it must be, and nobody else was asked for anything.
+/// Checks where the token is stored, and that no other origin got a request.
 fn keeps_no_secret(page: &mut Page, token: &str, origin: &str) {
     let kept = page.eval("JSON.stringify([Object.entries(localStorage), document.cookie, location.href, document.documentElement.outerHTML])");
     assert!(!kept.as_str().expect("text").contains(token));
@@ -129,7 +129,7 @@ fn keeps_no_secret(page: &mut Page, token: &str, origin: &str) {
     }
 }
 
-/// The server goes away, which is said, and comes back, which is noticed.
+/// Restarts the server: the page must report the outage, and reconnect.
 fn comes_back(page: &mut Page, mut server: Server) {
     let (port, data) = (server.http.port(), server.data.clone());
     server.process.terminate().expect("it ends");

@@ -1,5 +1,4 @@
-//! Each page with a cluster that is made up: in light and dark, on a desk and on a phone; with a thousand nodes; with
-//! hostile names.
+//! Renders each page with a fake cluster: light and dark, on a desktop and on a phone, with a thousand nodes, and with hostile names.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -15,11 +14,11 @@ use super::{DESKTOP, PHONE, check_access, check_width, has_browser, pictures, se
 const UPDATE_VARIABLE: &str = "MEETPOINT_UPDATE";
 /// The grid's columns and rows. A cell is as wide as a word: layout shows in it, and letters hardly do.
 const GRID: (u32, u32) = (16, 12);
-/// How far the brightness of a cell may be off on the average, of 255: a machine with other fonts stays below it, a
-/// page without its sheet, its graph or a card does not.
+/// Limit for the mean difference in a cell's brightness, of 255. Other fonts stay below it; a missing style sheet, graph or card does
+/// not.
 const MAX_MEAN_DIFFERENCE: f64 = 9.0;
 
-/// The page's clock stands a minute after everything happened, wherever the test runs.
+/// Opens the dashboard with its clock fixed at one minute after the fake events.
 fn open(addr: std::net::SocketAddr) -> Page {
     let mut page = Page::open();
     let source = format!(
@@ -37,7 +36,7 @@ fn open(addr: std::net::SocketAddr) -> Page {
 fn show(page: &mut Page, route: &str) {
     page.eval(&format!("location.hash = '#/{route}'; 0"));
     page.until(&format!("location.hash === '#/{route}' && document.querySelector('main h1') && !document.title.startsWith('Loading')"));
-    // What is gathered is drawn, and a frame of it is shown.
+    // Waits until batched updates are drawn and a frame is shown.
     page.eval("new Promise((done) => setTimeout(() => requestAnimationFrame(() => requestAnimationFrame(() => done(0))), 350))");
 }
 
@@ -76,18 +75,18 @@ fn each_page_is_clean_in_light_and_dark_on_a_desk_and_a_phone() {
             }
         }
     }
-    // A switch overrules what the browser prefers.
+    // The theme switch overrides the browser's preference.
     page.eval("document.querySelector('#theme').click()");
     assert_eq!(page.eval("getComputedStyle(document.documentElement).colorScheme"), "light");
     assert_eq!(page.complaints, [""; 0], "the console");
     compare(&grids);
 }
 
-/// Takes a picture, checks what holds of any, and gives its grid.
+/// Takes a screenshot, runs the checks that apply to every page, and returns the brightness grid.
 fn picture(page: &mut Page, what: &str, theme: &str) -> String {
     let data = page.picture(&pictures().join(format!("{what}.png")));
     let (columns, rows) = GRID;
-    // The page's own policy lets no other page's pictures in: this is drawn outside of it.
+    // The page's content security policy forbids foreign images, so the grid is computed outside of it.
     let grid = page.eval(&format!(
         "(async () => {{ const bytes = Uint8Array.from(atob('{data}'), (one) => one.charCodeAt(0)); \
          const image = await createImageBitmap(new Blob([bytes], {{ type: 'image/png' }})); \
@@ -112,7 +111,7 @@ fn file() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/dashboard/screens.txt")
 }
 
-/// Holds the grids against the committed ones.
+/// Compares the grids with the committed ones.
 fn compare(grids: &str) {
     if std::env::var_os(UPDATE_VARIABLE).is_some() {
         return std::fs::write(file(), grids).expect("the grids are written");
@@ -139,7 +138,7 @@ fn compare(grids: &str) {
     }
 }
 
-/// Takes a picture of a card, and checks what holds of any page.
+/// Takes a screenshot of a card, and runs the checks that apply to every page.
 fn check_card(page: &mut Page, card: &str, what: &str) {
     page.eval(&format!("document.querySelector('section[aria-label={card}]').scrollIntoView(); 0"));
     page.picture(&pictures().join(format!("{what}.png")));
@@ -178,7 +177,7 @@ fn offers_and_their_users_are_on_the_page_of_a_node() {
     assert_eq!(page.eval(&user), "node-0004");
     show(&mut page, &format!("nodes/{}", id(6)));
     assert_eq!(page.eval(OFFERS), "Offers None.");
-    // The list of nodes is searched by them too.
+    // The search in the list of nodes finds offers too.
     show(&mut page, "nodes");
     page.eval("document.querySelector('input').focus(); 0");
     page.write("offer-29");
@@ -217,7 +216,7 @@ fn rare_blocks_are_on_the_overview() {
     assert_eq!(page.complaints, [""; 0], "the console");
 }
 
-/// A node that is refused is not only offline: the operator sees why, and what to do.
+/// A refused node is not shown as merely offline: the operator sees the reason and the remedy.
 #[test]
 fn refused_nodes_are_shown_with_reason_and_remedy() {
     if !has_browser("refused_nodes_are_shown_with_reason_and_remedy") {
@@ -248,7 +247,7 @@ fn refused_nodes_are_shown_with_reason_and_remedy() {
     assert_eq!(page.eval("window.harmed ?? null"), json!(null));
 }
 
-/// Shows some rows in a table, sorts them downwards, and gives the file that is saved.
+/// Shows some rows in a table, sorts them in descending order, and returns the exported file.
 const EXPORT_SCRIPT: &str = r#"(async () => {
   const { table } = await import('/dashboard/table.js');
   const list = table('Names', [{ title: 'Name', cell: (row) => row[0], value: (row) => row[0] }, { title: 'RTT', unit: 'ms', cell: (row) => row[1], value: (row) => row[1] }], '');
@@ -273,7 +272,7 @@ fn tables_are_sorted_and_saved_for_spreadsheets() {
     assert_eq!(page.eval(EXPORT_SCRIPT), json!(["descending", file]));
 }
 
-/// A name is shown as it is, and is never markup, an attribute or a place to go to (attack 18).
+/// A name is shown literally, and never becomes markup, an attribute or a link target (attack 18).
 #[test]
 fn hostile_names_are_only_names() {
     if !has_browser("hostile_names_are_only_names") {
@@ -306,8 +305,7 @@ fn hostile_names_are_only_names() {
     for name in HOSTILE {
         assert!(text.as_str().expect("text").contains(name), "{name}");
     }
-    // The test is able to fail: without the policy such a name does harm once it becomes markup, and with it nothing
-    // does.
+    // Shows that the test can fail: as markup, such a name does harm without the policy, and none with it.
     let blocked = page.eval("(() => { try { document.createElement('div').innerHTML = '<img>'; return 'made'; } catch { return 'blocked'; } })()");
     assert_eq!(blocked, "blocked");
     page.call("Page.setBypassCSP", &json!({ "enabled": true }));
@@ -355,8 +353,8 @@ fn the_drawing_is_readable_at_any_size() {
     assert_eq!(page.complaints, [""; 0], "the console");
 }
 
-/// Processor time, in seconds, that the page may take to show a thousand nodes at first, and then for each other page:
-/// some times what it takes. Wall time would tell of the machine's other work.
+/// Limits for the CPU time to show a thousand nodes on the first page, and then on each other page: several times the measured value.
+/// Wall time would depend on the machine's other load.
 const MAX_FIRST_PAGE_CPU_S: f64 = 4.0;
 const MAX_NEXT_PAGE_CPU_S: f64 = 1.0;
 
@@ -383,7 +381,7 @@ fn a_thousand_nodes_are_no_burden() {
     }
     show(&mut page, "nodes");
     page.until("document.querySelector('table').ariaRowCount === '1001'");
-    // What is further down is there when it is scrolled to.
+    // Rows further down appear when they are scrolled to.
     page.eval("document.querySelector('.frame').scrollTop = 38 * 500; 0");
     page.until("[...document.querySelectorAll('tbody tr')].some((row) => row.getAttribute('aria-rowindex') === '505')");
     page.eval("document.querySelector('input').focus(); 0");

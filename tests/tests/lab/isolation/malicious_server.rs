@@ -23,13 +23,13 @@ use stun_types::message::{
 };
 use tokio_tungstenite::tungstenite::{self, WebSocket};
 
-/// From where the liar's machine sends checks besides its own address: any public address will do.
+/// A second source address for the malicious server's checks: any public address will do.
 pub(crate) const PUBLIC_SOURCE: Ipv4Addr = Ipv4Addr::new(20, 66, 66, 66);
 
-/// Where the offered STUN server is, in each family.
+/// The offered STUN server's address, in each family.
 const STUN: [&str; 2] = ["20.77.0.1:3478", "[2600:77::1]:3478"];
 
-/// Where the offered peer is said to be.
+/// The candidates that are claimed for the offered peer.
 const CANDIDATES: [(CandidateKind, &str); 5] = [
     (CandidateKind::Host, "20.88.0.1:4000"),
     (CandidateKind::Srflx, "20.88.0.2:4000"),
@@ -38,13 +38,13 @@ const CANDIDATES: [(CandidateKind, &str); 5] = [
     (CandidateKind::Srflx, "[2600:88::1]:4000"),
 ];
 
-/// What a node that believes the liar's introductions sends to.
+/// The addresses to which a node sends if it believes the introductions.
 pub(crate) fn baits_of_introductions() -> Vec<IpAddr> {
     let candidates = CANDIDATES.iter().map(|(_, addr)| parse(addr).ip().to_canonical());
     candidates.chain([PUBLIC_SOURCE.into()]).collect()
 }
 
-/// What a node that believes in the liar's STUN servers sends to.
+/// The addresses to which a node sends if it uses the offered STUN servers.
 pub(crate) fn baits_of_stun() -> Vec<IpAddr> {
     STUN.iter().map(|addr| parse(addr).ip()).collect()
 }
@@ -71,7 +71,7 @@ pub(crate) fn stun_access() -> StunAccess {
     }
 }
 
-/// What the welcome claims.
+/// The claims of the welcome message.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Claim {
     pub(crate) kind: ClusterNetwork,
@@ -84,12 +84,12 @@ pub(crate) struct MaliciousServer {
     key: SigningKey,
     /// The peer, at the machine's own address.
     peer: UdpSocket,
-    /// The same peer, at a public one.
+    /// The same peer, at a public address.
     public_peer: UdpSocket,
 }
 
 impl MaliciousServer {
-    /// On a machine that [`PUBLIC_SOURCE`] is an address of.
+    /// Starts the server on a machine that has the address [`PUBLIC_SOURCE`].
     pub(crate) fn new(host: &Host) -> Self {
         let own = host.addr();
         let bind = || -> std::io::Result<_> {
@@ -101,7 +101,7 @@ impl MaliciousServer {
         Self { listener, key: SigningKey::from_bytes(&[7; 32]), peer, public_peer }
     }
 
-    /// Where nodes find it.
+    /// The URL that nodes use.
     pub(crate) fn url(&self) -> String {
         format!("http://{}", self.listener.local_addr().expect("an address"))
     }
@@ -119,7 +119,7 @@ impl MaliciousServer {
         certificate.sign(&self.key)
     }
 
-    /// Lets the next node in, with a lie.
+    /// Admits the next node with these claims.
     pub(crate) fn welcome(&self, claim: Claim) -> Session<'_> {
         let (stream, node_addr) = self.listener.accept().expect("a node");
         stream.set_read_timeout(Some(STEP_TIMEOUT)).expect("a timeout");
@@ -149,7 +149,7 @@ impl MaliciousServer {
     }
 }
 
-/// A node that was let in.
+/// The control connection of an admitted node.
 pub(crate) struct Session<'a> {
     liar: &'a MaliciousServer,
     socket: WebSocket<TcpStream>,
@@ -162,14 +162,14 @@ impl Session<'_> {
         send(&mut self.socket, message);
     }
 
-    /// A fresh certificate, with another public STUN credential.
+    /// Sends a fresh certificate, with another public STUN credential.
     pub(crate) fn renew(&mut self) {
         let certificate = self.liar.certificate(&self.hello, self.hello.node_id, &self.hello.name);
         let renewal = Renewal { certificate, stun: Some(stun_access()) };
         self.send(&ServerMessage::Certificate(Box::new(renewal)));
     }
 
-    /// Introduces the peer, at public addresses and at its real one, where it waits for the node and then comes to it,
+    /// Introduces the peer with public addresses and its real one. The peer waits there for the node's check, and then sends checks
     /// from the real address and from a public one. Returns when the node has answered the real one.
     pub(crate) fn introduce(&mut self) {
         self.tickets += 1;
@@ -198,7 +198,7 @@ impl Session<'_> {
         self.come(&format!("{}:{peer_id}", self.hello.node_id), &key);
     }
 
-    /// Checks whatever address the node checks from, until it answers.
+    /// Sends checks to the source address of the node's checks, until the node answers.
     fn come(&self, username: &str, key: &TicketKey) {
         let mut bytes = [0; 1500];
         let deadline = Instant::now() + STEP_TIMEOUT;
@@ -210,7 +210,7 @@ impl Session<'_> {
             if message.class() == MessageClass::Success && u128::from(message.transaction_id()) > first {
                 return;
             }
-            // What comes from afar goes first: when the other is answered, so would this have been.
+            // The public source goes first: once the other one has an answer, the node has handled both.
             for socket in [&self.liar.public_peer, &self.liar.peer] {
                 // A node answers no transaction twice.
                 transaction += 1;

@@ -1,8 +1,8 @@
 //! No packet of a PRIVATE cluster's node leaves the private network: shown by a capture of all that its machine sends,
 //! from before the node's start until after its end.
 //!
-//! Each offer is first made to a node that may follow it, in the same place: the capture must see packets of that one,
-//! and none of the other.
+//! Each offer is first made to a control node that may follow it, in the same place: the capture must see packets of the control node,
+//! and none of the sealed one.
 
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ use malicious_server::{Claim, MaliciousServer, PUBLIC_SOURCE, Session};
 
 const SEALED: &str = "--cluster-network-type=PRIVATE";
 
-/// Of the machines' LAN, where nobody is: what is sent there shows that a machine with IPv6 uses it.
+/// The IPv6 router's link-local address. No host answers there: the machines have a static neighbor entry for it.
 const ROUTER_V6: &str = "fe80::1";
 
 /// A LAN behind a NAT, with a way to the public network in either family.
@@ -55,17 +55,17 @@ fn ip(host: &Host, args: &[&str]) {
     assert!(output.status.success(), "ip {args:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// A node at the liar's.
+/// Starts a node that joins the malicious server.
 fn deceived(host: &Host, liar: &MaliciousServer, args: &[&str]) -> Node {
     let args = [&["--insecure-http"], args].concat();
     Node::start(host.command(meetpoint()), &liar.url(), "alice", None, &args)
 }
 
-/// Everything that a server can offer to somebody who does not leave the private network, and go on.
+/// Makes every offer that a sealed node has to ignore without leaving the server.
 fn tempt(session: &mut Session<'_>) {
     session.introduce();
     session.renew();
-    // The second one is answered by a node that has read the renewal.
+    // By the time it answers the second introduction, the node has read the renewal.
     session.introduce();
 }
 
@@ -81,7 +81,7 @@ fn a_lying_server_gets_nothing_out_of_a_sealed_node() {
         stun: Some(malicious_server::stun_access()),
     };
 
-    // Who is not sealed keeps to the private network while the cluster does, and no longer.
+    // A node that is not sealed stays in the private network only while the cluster is PRIVATE.
     let mut capture = Capture::start(&open);
     let node = deceived(&open, &liar, &[]);
     let claim = Claim { kind: ClusterNetwork::Dynamic, effective: EffectiveNetwork::Private };
@@ -96,7 +96,7 @@ fn a_lying_server_gets_nothing_out_of_a_sealed_node() {
         STEP_TIMEOUT,
         case,
     );
-    // Before its session, or it comes back and is taken for the next one.
+    // The node ends before its session; otherwise it would reconnect and be taken for the next node.
     drop(node);
     drop(session);
 
@@ -170,12 +170,12 @@ fn public_name(question: &[u8]) -> Vec<u8> {
     reply
 }
 
-/// Where a node may be told to go, and to which public address that leads.
+/// Flags that name a server, each with the public address to which it leads.
 const PUBLIC_SERVERS: [([&str; 2], &str); 7] = [
     (["--rendezvous", "https://20.0.0.1:8085"], "20.0.0.1"),
     (["--rendezvous", "https://[::ffff:20.0.0.1]:8085"], "20.0.0.1"),
     (["--rendezvous", "https://[2600:99::1]:8085"], "2600:99::1"),
-    // Translated from IPv4 somewhere else (RFC 6052), and to a private address at that.
+    // A NAT64 address (RFC 6052): translated elsewhere, even though it embeds a private IPv4 address.
     (["--rendezvous", "https://[64:ff9b::a00:101]:8085"], "64:ff9b::a00:101"),
     (["--rendezvous", "https://rendezvous.example:8085"], "20.0.0.1"),
     (["--seed", "far@20.0.0.1:8085"], "20.0.0.1"),
@@ -191,7 +191,7 @@ fn a_sealed_node_goes_to_no_public_server() {
     let [names, open, sealed, elsewhere] = [(); 4].map(|()| home.machine(&mut lab));
     serve_public_names(&names);
     let _told = [&open, &sealed].map(|host| NameServer::of(host, names.addr()));
-    // Even to ask would be a packet too many.
+    // Even the DNS query would be a leak.
     let _told_elsewhere = NameServer::of(&elsewhere, SERVER_ADDRS[0]);
     let data = tempfile::tempdir().expect("a directory");
     let args = ["--http", "0.0.0.0:8085", "--stun", "127.0.0.1:0", "--stun-alt-port", "0", SEALED];
@@ -201,7 +201,7 @@ fn a_sealed_node_goes_to_no_public_server() {
         Node::of_servers(host.command(meetpoint()), "alice", Some(&server.join_token()), &args)
     };
 
-    // Who is not sealed goes there, and a PRIVATE cluster takes nobody from a public address.
+    // A node that is not sealed connects, and a PRIVATE cluster refuses it because of its public address.
     for (way, ip) in PUBLIC_SERVERS {
         let mut capture = Capture::start(&open);
         let mut node = start(&open, way, &[]);
@@ -218,7 +218,7 @@ fn a_sealed_node_goes_to_no_public_server() {
 
     for host in [&sealed, &elsewhere] {
         let mut capture = Capture::start(host);
-        // The kernel answers no more than an empty capture would: a packet of our own shows that it is listening.
+        // An empty capture might be a broken one: a packet of our own shows that it works.
         let knock = host.run_in(|| UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))).expect("the machine");
         knock.expect("a socket").send_to(b"here", (names.addr(), 9)).expect("a packet");
         for (way, _) in PUBLIC_SERVERS {
@@ -251,7 +251,7 @@ fn sealed_nodes_meet_on_their_lan() {
     let url = format!("https://{}:8080", machine.addr());
     let mut captures = [&first, &second].map(Capture::start);
 
-    // A cluster that could be lifted is none for them.
+    // Sealed nodes refuse a cluster that could be lifted.
     let server = serve("DYNAMIC");
     let mut node =
         Node::start(first.command(meetpoint()), &url, "alice", Some(&server.join_token()), &[SEALED]);

@@ -1,4 +1,4 @@
-//! The members of a cluster, whose founder keeps the directory.
+//! Blocks among the members of a cluster, whose founder keeps the directory.
 
 use meetpoint_cluster::Cluster;
 use meetpoint_tests::binary::STEP_TIMEOUT;

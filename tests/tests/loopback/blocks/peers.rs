@@ -1,4 +1,4 @@
-//! Storage nodes without the SDK: all that they do are signed requests.
+//! Storage nodes without the SDK, which only send signed HTTP requests.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use super::{now_ms, start};
 struct HttpNode<'a> {
     server: &'a Server,
     key: SigningKey,
-    /// Each message is later than the one before.
+    /// The time stamp of the last message; it rises with each one.
     clock: u64,
 }
 
@@ -88,7 +88,7 @@ async fn a_node_that_speaks_only_http_is_a_holder_until_it_leaves() {
         "{health}"
     );
 
-    // What says that a node is there does not say that it leaves.
+    // A signed announcement is not valid as a request to disconnect.
     let (status, answer) = store.post("/peers/disconnect", &json!({"type": "node:announce", "data": {}}));
     assert_eq!((status, &answer["code"]), (422, &json!("invalid")), "{answer}");
     assert_eq!(store.post("/peers/disconnect", &json!({"type": "node:leave"})).0, 204);
@@ -124,7 +124,7 @@ async fn a_node_with_the_sdk_says_where_it_is_and_what_it_has_done() {
         (&json!("eu-west"), &json!(3), &json!(1)),
         "{peer}"
     );
-    // What it says does not make it present once its control connection is gone.
+    // An announcement does not keep the node present once its control connection is gone.
     alice.leave().await;
     assert_eq!(server.operate_here("GET", "/node/status", "").1["activeNodes"], 0);
 }

@@ -1,4 +1,4 @@
-//! A node that was away reports only what has changed, in few bytes, and a copy of what the directory knows gets only the changes.
+//! Incremental sync: a returning node reports only its changes, in few bytes, and a copy of the directory gets only the changes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -59,8 +59,8 @@ fn ids(numbers: std::ops::Range<usize>) -> Vec<String> {
     numbers.map(|number| format!("films/{number:010}")).collect()
 }
 
-/// Reports so many blocks, and comes back after a change of one in a hundred: half of these are gone, the others new. Gives the percentage of bytes
-/// that this takes.
+/// Announces `blocks` blocks, and comes back after a change of one in a hundred: half of these are gone, the others new. Returns the
+/// bytes of the sync as a percentage of those of the first announcement.
 async fn percentage(blocks: usize) -> f64 {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &["--join-token", TOKEN]);
@@ -94,7 +94,7 @@ async fn percentage(blocks: usize) -> f64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_away_tells_only_what_has_changed() {
     let percentage = percentage(5_000).await;
-    // Of so few blocks, the heads of the requests and what the node says of itself are a percent.
+    // With so few blocks, the request headers and the node's own announcement add one percent.
     assert!(percentage < 3.0, "{percentage} %");
 }
 
@@ -105,7 +105,7 @@ async fn a_million_blocks() {
     assert!(percentage < 2.0, "{percentage} %");
 }
 
-/// Not even the operator learns what a node has to report: who asks has to sign it.
+/// Not even the operator learns what a node has to report: the request must be signed.
 #[tokio::test(flavor = "multi_thread")]
 async fn strangers_get_no_answer() {
     let data = tempfile::tempdir().expect("a directory");

@@ -1,4 +1,4 @@
-//! How connections end: each direction by itself, with nothing lost and nothing that looks whole and is not.
+//! How connections close: each direction by itself, without loss, and so that truncated data never looks complete.
 
 use std::io::{BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -17,7 +17,7 @@ use super::{Cluster, STRANGER, ask, backwards, run, serve};
 
 const ATTEMPTS: usize = 10;
 
-/// Has a connection reset at its end, as the system does for a program that has crashed.
+/// Makes closing the stream send a reset, as the system does for a crashed program.
 fn reset(stream: &TcpStream) {
     let linger = nix::libc::linger { l_onoff: 1, l_linger: 0 };
     setsockopt(&stream, sockopt::Linger, &linger).expect("an option");
@@ -35,7 +35,7 @@ fn a_service_that_says_nothing_gets_everything() {
         told.send((data.len(), ended.is_ok())).expect("the test waits");
     });
     let _home = cluster.up("home", &["--offer", &format!("backup={port}")]);
-    // By the node of the machine, and by one of its own.
+    // Once through the machine's node, and once through a node of the command's own.
     let _laptop = cluster.up("laptop", &[]);
     for machine in ["laptop", STRANGER] {
         let output = run(cluster.command_at(machine, &["pipe", "home:backup"]), &vec![1; 5_000_000]);
@@ -59,7 +59,7 @@ fn a_pipe_fails_if_the_service_does_not_take_all() {
             let mut pipe = cluster.command_at(machine, &["pipe", target]);
             let pipes = pipe.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
             let mut pipe = pipes.spawn().expect("it runs");
-            // It may end before it has read all.
+            // The command may exit before it has read all input.
             let _ = pipe.stdin.take().expect("a pipe").write_all(&vec![1; len]);
             let output = pipe.wait_with_output().expect("it ends");
             let why = String::from_utf8_lossy(&output.stderr);
@@ -108,7 +108,7 @@ fn the_reader_of_a_pipe_sees_the_end_while_there_may_be_input() {
     }
 }
 
-/// `ssh` ends so the program that it was given as ProxyCommand.
+/// `ssh` ends its ProxyCommand with SIGHUP.
 #[test]
 fn a_service_learns_at_once_that_ssh_has_ended() {
     let cluster = Cluster::start();
@@ -132,7 +132,7 @@ fn a_service_learns_at_once_that_ssh_has_ended() {
     }
 }
 
-/// Whoever closes the window in which `meetpoint forward` runs leaves nothing open elsewhere.
+/// Closing the window in which `meetpoint forward` runs leaves no connection open on the other machine.
 #[test]
 fn a_service_learns_at_once_that_a_terminal_was_closed() {
     let cluster = Cluster::start();

@@ -1,4 +1,4 @@
-//! What arrives of files and folders, and under which names and permissions.
+//! Sending files and folders: contents, names and permissions of the copies.
 
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
@@ -122,7 +122,7 @@ fn a_copy_has_no_more_readers_than_the_original() {
         }
         set_mode(&papers.join(name), mode);
     }
-    // As much as the system gives to new files here.
+    // The permissions that the system gives to new files here.
     let usual = {
         fs::write(folder.path().join("usual"), "").expect("a file");
         fs::metadata(folder.path().join("usual")).expect("it is there").permissions().mode()

@@ -1,4 +1,4 @@
-//! Whose files are taken, and what they replace.
+//! The inbox: which senders are accepted, and when a file replaces another.
 
 use std::io::Write as _;
 use std::path::Path;

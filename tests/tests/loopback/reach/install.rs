@@ -12,7 +12,7 @@ use nix::unistd::Uid;
 
 use super::{Cluster, NOBODY, backwards, serve};
 
-/// A program of this name that notes how it was called.
+/// Creates a stub program of this name that records its calls.
 fn noting(folder: &Path, name: &str) {
     let file = folder.join(name);
     std::fs::write(&file, format!("#!/bin/sh\necho {name} \"$@\" >> {}/calls\n", folder.display()))
@@ -20,7 +20,7 @@ fn noting(folder: &Path, name: &str) {
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).expect("a mode");
 }
 
-/// With the service manager's programs replaced by ones that note their calls, because a test has no service manager of its own.
+/// Stubs that record their calls replace the service manager's programs, because a test has no service manager of its own.
 #[test]
 fn the_installed_service_runs_the_same_command() {
     let cluster = Cluster::start();
@@ -80,7 +80,7 @@ fn the_installed_service_runs_the_same_command() {
         .unwrap_or_else(|error| panic!("{error}"));
     let installed = installing.wait_with_output().expect("it ends");
     assert!(installed.status.success() && installed.stderr.is_empty(), "it has seen the service join");
-    // Refused, since the name belongs to the first key, it stays: systemd would start it again every few seconds.
+    // The service is refused, since the name belongs to the first key, but keeps running: systemd would restart it every few seconds.
     let mut refused = service(Some("another.key"));
     refused
         .expect_log("rejected: name_taken", STEP_TIMEOUT)
@@ -88,7 +88,7 @@ fn the_installed_service_runs_the_same_command() {
         .unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(refused.terminate().expect("a clean end").code(), Some(0));
 
-    // What the running service offers from now on, it offers after its next start too.
+    // An offer that is added to the running service is still there after its next start.
     let mut more = Command::new(meetpoint());
     as_user(more.args(["offer", "web=9001", "--allow", "web=laptop", "--rendezvous", &cluster.server.url()]));
     let output = more.output().expect("it runs");

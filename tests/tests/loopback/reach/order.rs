@@ -8,10 +8,10 @@ use super::Cluster;
 const ROUNDS: usize = 200;
 /// Connections that a program opens one after the other.
 const CONNECTIONS: u8 = 4;
-/// Ends that may come late, of 800: on a busy machine the kernel itself may deliver a later connection first.
+/// Limit for closes that arrive late, of 800: on a busy machine the kernel itself may deliver a later connection first.
 const MAX_LATE: usize = 8;
 
-/// True if nothing more comes, and that is known already.
+/// Whether the end of the stream has arrived already.
 fn has_ended(mut stream: &TcpStream) -> bool {
     stream.set_nonblocking(true).expect("an option");
     match stream.read(&mut [0]) {
@@ -47,7 +47,7 @@ fn what_a_program_does_first_arrives_first() {
         };
         let accepted = (0..CONNECTIONS).map(accept).collect();
         assert_eq!(numbers, [0, 1, 2, 3], "round {round}");
-        // They end before the next ones are opened.
+        // These connections close before the next ones are opened.
         drop(opened);
         before = accepted;
     }

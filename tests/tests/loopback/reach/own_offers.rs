@@ -1,4 +1,4 @@
-//! What a machine offers, used by programs on the same machine.
+//! A machine's offers, used by programs on the same machine.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};

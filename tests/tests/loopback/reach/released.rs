@@ -1,4 +1,5 @@
-//! Programs of the first releases speak `offers/1`: the bytes of a stream as they are. Here nodes of the SDK say what those say.
+//! Compatibility with the first releases, which speak `offers/1`: a stream's bytes without framing. Nodes of the SDK play their part
+//! here.
 
 use std::io::{Read as _, Write as _};
 
@@ -15,7 +16,7 @@ async fn join(cluster: &Cluster) -> Node {
     builder.start().await.expect("it joins")
 }
 
-/// Questions and answers have their length in two bytes, what is said of files in four.
+/// Sends a message with a length prefix: two bytes for requests and responses, four for the messages about files.
 async fn say<const LENGTH_LEN: usize>(send: &mut SendStream, value: Value) {
     let text = value.to_string();
     let len = u32::try_from(text.len()).expect("it is short").to_be_bytes();
@@ -60,7 +61,7 @@ async fn a_former_command_uses_what_a_machine_offers() {
     assert!(recv.read_to_end(100).await.is_err(), "that is no regular end");
 }
 
-/// What `meetpoint up` of the first release does.
+/// Answers as `meetpoint up` of the first release does.
 async fn answer(mut send: SendStream, mut recv: RecvStream) {
     let question = hear::<2>(&mut recv).await;
     if question == json!({"open": "back"}) {
@@ -73,7 +74,7 @@ async fn answer(mut send: SendStream, mut recv: RecvStream) {
         let files = hear::<4>(&mut recv).await;
         assert_eq!((&files[0]["path"], &files[0]["len"]), (&json!(["film.mp4"]), &json!(FILM.len())));
         say::<4>(&mut send, json!({"known": [{"len": 0, "sha256": vec![0; 32]}]})).await;
-        // Where it begins, its bytes, and its SHA-256.
+        // The file's offset, its bytes, and its SHA-256.
         let mut file = [0; 8 + FILM.len() + 32];
         recv.read_exact(&mut file).await.expect("the file");
         assert_eq!(&file[8..][..FILM.len()], FILM.as_bytes());

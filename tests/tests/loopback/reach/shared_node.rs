@@ -14,7 +14,7 @@ fn commands_use_the_node_of_their_machine() {
     let wait = serve(|mut stream| drop(stream.read_to_end(&mut Vec::new())));
     let offers = format!("back={},wait={wait}", serve(backwards));
     let inbox = cluster.data.path().join("inbox");
-    // Whoever is not the laptop can use nothing.
+    // Only the laptop may use the offers.
     let mut home = vec!["--offer", &offers, "--allow", "back=laptop,wait=tag:family"];
     let folder = inbox.display().to_string();
     home.extend(["--inbox", &folder, "--accept-from", "laptop"]);
@@ -50,7 +50,7 @@ fn commands_use_the_node_of_their_machine() {
     laptop.terminate().expect("it ends");
 }
 
-/// It joins by itself then.
+/// The command then joins with a node of its own.
 #[test]
 fn a_forwarded_port_outlives_the_node_of_its_machine() {
     let cluster = Cluster::start();

@@ -1,4 +1,4 @@
-//! What people notice of `meetpoint up` and `login` from day to day: a server that is lost, offers that change, commands without flags.
+//! Everyday use of `meetpoint up` and `login`: a server that is lost, offers that change, commands without flags.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -78,7 +78,7 @@ fn without_a_login_commands_say_at_once_what_is_missing() {
     }
 }
 
-/// As in many containers.
+/// Many containers have no writable home.
 #[test]
 fn a_machine_offers_also_without_a_home_that_takes_its_key() {
     let cluster = Cluster::start();
@@ -167,7 +167,7 @@ fn offers_change_while_up_runs_and_connections_go_on() {
     let nowhere = run(cluster.command(&["offer", "web=80"]), b"");
     assert!(said(&nowhere).contains("`meetpoint up` does not run"), "{}", said(&nowhere));
 
-    // All machines, also this one, whether its own node is asked or another one.
+    // Lists the offers of all machines, this one included, both through its own node and through another one.
     for machine in ["laptop", "stranger"] {
         let listed = run(cluster.command_at(machine, &["offers"]), b"");
         let listed: Vec<Vec<String>> =
@@ -209,7 +209,7 @@ fn ssh_finds_its_way_by_the_written_lines() {
     assert_eq!(write(&["--remove"]), own);
 }
 
-/// Nobody can be asked by a service, so it takes files of machines that it knows by name.
+/// A service can't ask a user, so it accepts files from machines that it knows by name.
 #[test]
 fn a_machine_that_has_logged_in_sends_under_its_name() {
     let cluster = Cluster::start();
@@ -230,7 +230,7 @@ fn a_machine_that_has_logged_in_sends_under_its_name() {
     }
 }
 
-/// A second one would take the place of the first, which would take it back.
+/// A second node would displace the first, which would then displace the second.
 #[test]
 fn a_second_up_on_a_machine_says_that_there_is_one() {
     let cluster = Cluster::start();

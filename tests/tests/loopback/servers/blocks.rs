@@ -19,7 +19,7 @@ async fn the_holders_of_a_block_outlive_the_leading_server() {
         let copied = server.process.expect_log("has a copy of the directory of blocks", STEP_TIMEOUT);
         copied.unwrap_or_else(|error| panic!("{error}"));
     }
-    // What was acknowledged less than a second before may be lost with the server.
+    // A report that was acknowledged less than a second before may be lost with the server.
     report(&node, "films/2").await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     servers.running.remove(0).process.kill().expect("SIGKILL");
@@ -27,12 +27,12 @@ async fn the_holders_of_a_block_outlive_the_leading_server() {
         let path = format!("/v1/clusters/default/blocks/{block}");
         servers.until_all_answer(&path, |found| found["holders"][0]["name"] == "alice");
     }
-    // Also reports go on.
+    // The new leader accepts reports too.
     report(&node, "films/3").await;
     node.leave().await;
 }
 
-/// One that can't have it does not lead while another one can, and so it is not lost.
+/// A server that can't store the directory does not lead while another one can, so the directory is not lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_the_directory_of_blocks_leads() {
     let mut servers = Servers::bootstrap();

@@ -13,8 +13,8 @@ fn copy(from: &Path, to: &Path) {
     assert!(copied.success());
 }
 
-/// A disk that comes from a backup, or from a snapshot of its machine. The server has to notice, and must not be counted on before it has what it
-/// had confirmed.
+/// The disk comes from a backup, or from a snapshot of the machine. The server has to notice, and must not count for a majority before
+/// it has all changes again that it had confirmed.
 #[test]
 fn a_server_whose_disk_was_set_back_gets_what_it_lacks() {
     let mut servers = Servers::bootstrap();
@@ -45,7 +45,7 @@ fn a_server_whose_disk_was_set_back_gets_what_it_lacks() {
     assert!((0..5).all(|change| labels.contains(&format!("change {change}"))), "{labels:?}");
 }
 
-/// The first server of a list has lost its disk, and the other one takes it for the leading server still.
+/// The first server of a `--join` list has lost its disk, while the other one still takes it for the leader.
 #[test]
 fn a_list_leads_to_no_second_service() {
     let mut servers = Servers::bootstrap();
@@ -82,21 +82,21 @@ fn a_backup_of_several_servers_begins_a_new_service() {
     );
 }
 
-/// Its new number does not count twice, and what the others send to its former self does not reach it.
+/// The server's new id does not make it count twice, and messages for its former id do not reach it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_lost_its_disk_comes_back() {
     let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
     for lost in [1, 0] {
-        // The second time it is the leading one.
+        // In the second round the leader loses its disk.
         servers.running.remove(lost).process.kill().expect("SIGKILL");
         let token = std::fs::read(servers.data(0).join("admin-token")).expect("a token");
         std::fs::remove_dir_all(servers.data(lost)).expect("its disk");
         let others = servers.raft.iter().enumerate().filter(|(number, _)| *number != lost);
         let others: Vec<&str> = others.map(|(_, addr)| addr.as_str()).collect();
         servers.start(lost, &["--join", &others.join(",")]);
-        // For the test's own commands, until the server has it again.
+        // The test's own commands need the token before the server has it again.
         std::fs::write(servers.data(0).join("admin-token"), token).expect("a file");
         servers.until(|servers| servers.len() == 3 && servers.iter().all(|server| server["behind"] == 0));
         servers.create("after").expect("a change");

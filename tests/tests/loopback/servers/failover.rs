@@ -51,7 +51,7 @@ async fn no_acknowledged_change_is_lost_with_the_leading_server() {
         assert!(Instant::now() < deadline, "{a:?}\n{b:?}\n{c:?}");
     }
 
-    // Two are lost for good. The third one goes on alone, once that is said.
+    // Two servers are lost for good. The third one goes on alone after `servers recover --yes`.
     servers.running.clear();
     let data = servers.data(2);
     let mut refused = Command::new(meetpoint());
@@ -70,7 +70,7 @@ async fn no_acknowledged_change_is_lost_with_the_leading_server() {
     assert!(acknowledged.iter().all(|label| labels.contains(label)), "{acknowledged:?} {labels:?}");
 }
 
-/// Without `--yes` it asks, and nobody is there to answer.
+/// Runs `servers recover`. Without `--yes` the command asks for confirmation, and gets none.
 fn recover(data: &Path, more: &[&str], code: Option<i32>) {
     let mut command = Command::new(meetpoint());
     let output = command.args(["servers", "recover", "--data"]).arg(data).args(more).output();
@@ -80,7 +80,7 @@ fn recover(data: &Path, more: &[&str], code: Option<i32>) {
     assert!(String::from_utf8_lossy(&output.stderr).contains(says), "{output:?}");
 }
 
-/// A node may talk to any of the servers, and finds the one that leads after the other one.
+/// A node may connect to any of the servers, and finds the next leader.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_outlives_the_leading_server() {
     let mut servers = Servers::bootstrap();
@@ -104,8 +104,8 @@ async fn a_node_outlives_the_leading_server() {
     node.leave().await;
 }
 
-/// A server that was paused does not know that another one leads by now. What it was asked in the meantime it must not answer from
-/// the registry that it had then. Clients that others have passed on to it must not wait for it.
+/// A paused leader does not know that another server leads by now. It must not answer the requests that came meanwhile from its stale
+/// registry. Clients that other servers have proxied to it must not wait for it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_paused_server_gives_no_old_answer() {
     let mut servers = Servers::bootstrap();
@@ -123,7 +123,7 @@ async fn a_paused_server_gives_no_old_answer() {
     let pid = paused.process.id();
     send_signal(pid, Signal::SIGSTOP);
     let at = paused.http;
-    // The system takes the request for the paused server.
+    // The kernel queues the request for the paused server.
     let asked = std::thread::spawn(move || {
         raw_request(TcpStream::connect(at)?, &authorization, "GET", JOIN_TOKENS_PATH, "")
     });
@@ -131,12 +131,12 @@ async fn a_paused_server_gives_no_old_answer() {
     passed_on.read_to_end(&mut Vec::new()).expect("the events end with the change of the leading server");
     send_signal(pid, Signal::SIGCONT);
     let late = asked.join().expect("no panic");
-    // It may also end its connections as it learns who leads.
+    // The server may instead close its connections when it learns of the new leader.
     let late = late.unwrap_or_default();
     assert!(!late.contains("200 OK") || late.contains("meanwhile"), "{late}");
 }
 
-/// It answers from what it knows, tells how old that is, and changes nothing.
+/// A server without a majority answers from its own copy, gives the age of that, and refuses changes.
 #[test]
 fn a_server_without_the_others_can_be_read() {
     let mut servers = Servers::bootstrap();

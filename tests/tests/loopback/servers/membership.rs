@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::Servers;
 
-/// After a restart the others know it as it is then.
+/// After the restart, the other servers list its new address and role.
 #[test]
 fn a_server_may_move_and_stop_voting() {
     let mut servers = Servers::bootstrap();
@@ -53,13 +53,13 @@ fn all_servers_restart_in_turn() {
     servers.join(1);
     servers.join(2);
     let mut command = Command::new(meetpoint());
-    // By one that is restarted itself before the others.
+    // The command goes to a follower, which is itself restarted before the leader.
     command.args(["servers", "restart", "--server", &format!("http://{}", servers.http[1])]);
     command.arg("--admin-token-file").arg(servers.data(0).join("admin-token")).stdout(Stdio::piped());
     let restarting = command.spawn().expect("the binary runs");
     let mut order = Vec::new();
     while order.len() < 3 {
-        // This is their supervisor.
+        // The test acts as the servers' supervisor.
         let ended = servers.running.iter_mut().position(|server| {
             let status = server.process.wait(Duration::from_millis(50)).ok();
             assert!(status.is_none_or(|status| status.code() == Some(75)), "it wants to be started again");
@@ -79,7 +79,7 @@ fn all_servers_restart_in_turn() {
     servers.until(|servers| servers.len() == 3 && servers.iter().all(|server| server["behind"] == 0));
 }
 
-/// What it does not have yet is not waited for.
+/// Commits do not wait for an edge server.
 #[test]
 fn an_edge_server_does_not_vote() {
     let mut servers = Servers::bootstrap();
@@ -104,7 +104,7 @@ fn a_server_with_another_secret_is_refused() {
     }
 }
 
-/// A new server that can't join waits and says why. It founds nothing.
+/// A new server that can't join waits and logs the reason. It does not found a group of its own.
 #[test]
 fn who_reaches_no_other_server_waits() {
     let servers = Servers::bootstrap();
