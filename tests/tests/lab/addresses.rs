@@ -25,8 +25,8 @@ fn told(server: &Server, host: &Host) -> (u16, Value, Vec<String>) {
 
 /// Losing a configured relay address causes a warning. An address that the server has found itself is replaced.
 #[test]
-fn the_relay_loses_its_address() {
-    let Some(mut lab) = lab_or_skip("the_relay_loses_its_address") else { return };
+fn a_lost_relay_address_is_reported_or_replaced() {
+    let Some(mut lab) = lab_or_skip("a_lost_relay_address_is_reported_or_replaced") else { return };
     let host = lab.node(NatKind::Open).expect("a host");
     let data = tempfile::tempdir().expect("a directory");
     let (before, after) = (host.addr().to_string(), "20.0.0.250");

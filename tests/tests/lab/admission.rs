@@ -322,8 +322,8 @@ fn check(node: &mut Node, (rows, at, from, args, told): &NodeCase) {
 const PROBATION: std::time::Duration = std::time::Duration::from_secs(60);
 
 #[test]
-fn every_row_by_the_real_binary() {
-    let Some(lab) = lab_or_skip("every_row_by_the_real_binary") else { return };
+fn the_real_binary_follows_every_admission_rule() {
+    let Some(lab) = lab_or_skip("the_real_binary_follows_every_admission_rule") else { return };
     let data = tempfile::tempdir().expect("a directory");
     let stage = Topology::new(lab, data.path());
     let (slow, quick) = NODES.split_at(SLOW_CASES);
@@ -349,8 +349,8 @@ fn every_row_by_the_real_binary() {
 
 /// `stun/unsolicited`: a stranger meets a node that has sent nothing to it.
 #[test]
-fn a_stranger_finds_a_node_open() {
-    let Some(mut lab) = lab_or_skip("a_stranger_finds_a_node_open") else { return };
+fn an_unsolicited_connection_proves_a_node_open() {
+    let Some(mut lab) = lab_or_skip("an_unsolicited_connection_proves_a_node_open") else { return };
     let data = tempfile::tempdir().expect("a directory");
     let [open, home] = [NatKind::Open, NatKind::PortRestricted].map(|kind| lab.node(kind).expect("a host"));
     let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);

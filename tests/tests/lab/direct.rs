@@ -59,8 +59,8 @@ fn two_port_restricted_nats_meet_directly_every_time() {
 /// No observed packet shows which port the symmetric side will use: the port is predicted or guessed, whichever side connects, and data
 /// flows through the socket that was hit.
 #[test]
-fn symmetric_nats_are_met_by_foresight_and_by_many_guesses() {
-    let Some(mut lab) = lab_or_skip("symmetric_nats_are_met_by_foresight_and_by_many_guesses") else {
+fn symmetric_nats_are_traversed_by_port_prediction_and_guessing() {
+    let Some(mut lab) = lab_or_skip("symmetric_nats_are_traversed_by_port_prediction_and_guessing") else {
         return;
     };
     let data = tempfile::tempdir().expect("a directory");

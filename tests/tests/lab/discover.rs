@@ -111,7 +111,7 @@ fn a_registry_lists_servers() {
 
 /// Exit code 4 means that no server was found; the output gives the reason for each source.
 #[test]
-fn who_hears_nothing_says_so() {
+fn a_node_that_discovers_no_server_exits_with_the_reason() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(data.path(), &[]);
     let url = format!("http://{}/other.json", registry("[]".to_owned()));
@@ -133,8 +133,8 @@ fn on_a_lan(lab: &mut Lab, data: &Path) -> (Server, meetpoint_lab::Host) {
 
 /// A sealed node may use LAN discovery too: its packets do not leave the link.
 #[test]
-fn servers_on_the_lan_are_heard_of() {
-    let Some(mut lab) = lab_or_skip("servers_on_the_lan_are_heard_of") else { return };
+fn servers_on_the_lan_are_discovered() {
+    let Some(mut lab) = lab_or_skip("servers_on_the_lan_are_discovered") else { return };
     let data = tempfile::tempdir().expect("a directory");
     let (server, host) = on_a_lan(&mut lab, data.path());
     for (place, label) in [("mdns", "mDNS"), ("multicast", "multicast")] {

@@ -259,7 +259,7 @@ fn few_blocks_are_not_run_and_each_has_a_reason() {
 }
 
 #[test]
-fn a_document_is_read_as_it_is_meant() {
+fn blocks_and_their_marks_are_parsed() {
     let document = "x\n<!-- runs until: up -->\n```console\n$ a b \\\n    c\nanswer\n$ d\n```\n\
                     <!-- not run: slow -->\n```sh\n$ e\n```\n```rust\n$ f\n```\n```console\n$ meetpoint x 203.0.113.10\n```\n\
                     <!-- file: a.c -->\n```c\nint a;\n  $ 'b'\n```\n";

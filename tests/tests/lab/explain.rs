@@ -21,8 +21,8 @@ const CASES: [([NatKind; 2], [&str; 3]); 2] = [
 ];
 
 #[test]
-fn a_pair_is_explained_from_what_is_known_of_it() {
-    let Some(mut lab) = lab_or_skip("a_pair_is_explained_from_what_is_known_of_it") else { return };
+fn explain_gives_the_reason_for_a_pairs_path() {
+    let Some(mut lab) = lab_or_skip("explain_gives_the_reason_for_a_pairs_path") else { return };
     let data = tempfile::tempdir().expect("a directory");
     for (number, (kinds, parts)) in CASES.iter().enumerate() {
         let [alice, bob] = kinds.map(|kind| lab.node(kind).expect("a host"));

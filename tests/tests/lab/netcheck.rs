@@ -42,8 +42,8 @@ fn protocols(kind: NatKind) -> [bool; 3] {
 }
 
 #[test]
-fn each_nat_is_named_as_what_it_is() {
-    let Some(mut lab) = lab_or_skip("each_nat_is_named_as_what_it_is") else { return };
+fn netcheck_identifies_each_kind_of_nat() {
+    let Some(mut lab) = lab_or_skip("netcheck_identifies_each_kind_of_nat") else { return };
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_the_internet(&lab, data.path(), &[]);
     let token = server.join_token();
@@ -94,8 +94,8 @@ fn each_nat_is_named_as_what_it_is() {
 /// The cases: a silent router, two routers of which the first is silent, two that reveal their addresses, and one that answers from its
 /// public address.
 #[test]
-fn routers_tell_who_translates() {
-    let Some(mut lab) = lab_or_skip("routers_tell_who_translates") else { return };
+fn netcheck_finds_the_routers_that_translate() {
+    let Some(mut lab) = lab_or_skip("netcheck_finds_the_routers_that_translate") else { return };
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_the_internet(&lab, data.path(), &[]);
     let (url, token) = (server.url(), server.join_token());
@@ -141,7 +141,7 @@ fn routers_tell_who_translates() {
 }
 
 #[test]
-fn who_reaches_no_server_is_told_so() {
+fn netcheck_reports_an_unreachable_server() {
     let output = std::process::Command::new(meetpoint())
         .args(["netcheck", "--rendezvous", "http://127.0.0.1:1", "--json"])
         .output()

@@ -106,8 +106,8 @@ fn outcome(mut alice: Node) -> Option<Node> {
 /// The server is killed while ports are guessed. Existing paths and the guessing go on. When the server is back at the same address, it
 /// introduces both the former nodes and new ones.
 #[test]
-fn a_server_that_dies_in_the_middle_of_a_punch() {
-    let Some(mut lab) = lab_or_skip("a_server_that_dies_in_the_middle_of_a_punch") else { return };
+fn nodes_recover_from_a_server_killed_during_a_punch() {
+    let Some(mut lab) = lab_or_skip("nodes_recover_from_a_server_killed_during_a_punch") else { return };
     let kinds = [NatKind::SymmetricRandom, NatKind::PortRestricted, NatKind::PortRestricted, NatKind::Remap];
     let [near, far, left, right] = kinds.map(|kind| lab.node(kind).expect("a host"));
     let data = tempfile::tempdir().expect("a directory");

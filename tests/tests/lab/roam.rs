@@ -61,8 +61,8 @@ fn swap(lab: &mut Lab, [first, second, peer]: [NatKind; 3]) -> Vec<Duration> {
 
 /// Each row has the NATs of both uplinks and of the peer. A port-restricted peer can be reached only after a new introduction.
 #[test]
-fn a_stream_goes_on_by_the_other_uplink() {
-    let Some(mut lab) = lab_or_skip("a_stream_goes_on_by_the_other_uplink") else { return };
+fn a_stream_survives_a_change_of_uplink() {
+    let Some(mut lab) = lab_or_skip("a_stream_survives_a_change_of_uplink") else { return };
     for nats in [
         [NatKind::PortRestricted, NatKind::PortRestricted, NatKind::FullCone],
         [NatKind::PortRestricted, NatKind::Remap, NatKind::PortRestricted],

@@ -18,8 +18,8 @@ use NatKind::{
 
 /// Each kind of NAT behaves as its name says, in the terms of RFC 4787.
 #[test]
-fn every_kind_is_what_it_promises() {
-    let Some(mut lab) = lab_or_skip("every_kind_is_what_it_promises") else { return };
+fn every_nat_kind_behaves_as_specified() {
+    let Some(mut lab) = lab_or_skip("every_nat_kind_behaves_as_specified") else { return };
     let mut wrong = Vec::new();
     for kind in NatKind::ALL {
         let node = lab.node(kind).expect("a node");
@@ -35,8 +35,8 @@ fn every_kind_is_what_it_promises() {
 /// A second opinion that shares nothing with the lab: coturn's client measures against coturn's server (RFC 5780). Its
 /// vocabulary has no word for "no NAT".
 #[test]
-fn coturn_measures_the_same() {
-    let name = "coturn_measures_the_same";
+fn coturn_measures_the_same_nat_behaviour() {
+    let name = "coturn_measures_the_same_nat_behaviour";
     if !is_installed("turnserver") || !is_installed("turnutils_natdiscovery") {
         return skip(name, "needs coturn: on Debian, apt-get install coturn");
     }
@@ -128,8 +128,8 @@ fn pairs_meet_as_their_nats_allow() {
 /// A packet with one hop left at the router opens the sender's NAT, and never reaches the other NAT. Any other early packet shifts the
 /// next mapping away from the expected port.
 #[test]
-fn an_opener_opens_one_side_only() {
-    let Some(mut lab) = lab_or_skip("an_opener_opens_one_side_only") else { return };
+fn a_low_ttl_packet_opens_only_the_senders_nat() {
+    let Some(mut lab) = lab_or_skip("a_low_ttl_packet_opens_only_the_senders_nat") else { return };
     let near = lab.node(PortRestricted).expect("a node");
     let far = lab.node(PortRestrictedEarlyInbound).expect("a node");
     let arrives = |ttl: u32| {
@@ -180,8 +180,8 @@ fn tcp_passes_where_udp_is_blocked() {
 
 /// A lab leaves nothing: neither names nor processes, neither after a panic nor after its owner was killed.
 #[test]
-fn nothing_stays_behind() {
-    let Some(mut lab) = lab_or_skip("nothing_stays_behind") else { return };
+fn a_lab_leaves_no_namespace_or_process_behind() {
+    let Some(mut lab) = lab_or_skip("a_lab_leaves_no_namespace_or_process_behind") else { return };
     let node = lab.node(PortRestricted).expect("a node");
     let other = Lab::new().expect("labs can exist side by side");
     assert_ne!(lab.server().namespace(), other.server().namespace());

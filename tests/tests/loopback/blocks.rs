@@ -27,7 +27,7 @@ async fn start(server: &Server, name: &str) -> Node {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_block_comes_from_whoever_has_it() {
+async fn a_block_is_fetched_from_one_of_its_holders() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let (alice, bob, carol) =
@@ -158,7 +158,7 @@ async fn change(missing: &mut MissingBlocks) -> (String, Option<usize>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rare_block_is_told_until_enough_nodes_have_it() {
+async fn an_under_replicated_block_is_reported_until_it_has_enough_holders() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let (alice, bob) = (start(&server, "alice").await, start(&server, "bob").await);

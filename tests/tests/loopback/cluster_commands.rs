@@ -163,7 +163,7 @@ fn a_worker_that_takes_one_job_at_a_time_loses_none() {
 
 /// A handler such as `service web restart` starts a process that inherits its standard output.
 #[test]
-fn a_request_may_start_something_that_goes_on() {
+fn a_request_handler_may_leave_a_background_process() {
     let members = Members::start();
     let start = ["receive", "restart", "--", "sh", "-c", "(sleep 6; echo late) & echo it runs"];
     let _starts = members.listen("bea", &start);
@@ -174,7 +174,7 @@ fn a_request_may_start_something_that_goes_on() {
 }
 
 #[test]
-fn who_reads_too_slowly_is_told_so() {
+fn a_slow_subscriber_is_warned_of_missed_messages() {
     let members = Members::start();
     let reader = members.listen("ada", &["subscribe", "meter"]);
     send_signal(reader.id(), Signal::SIGSTOP);

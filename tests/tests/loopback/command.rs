@@ -16,7 +16,7 @@ fn stderr(output: &Output) -> String {
 }
 
 #[test]
-fn two_nodes_on_loopback_meet_and_say_so() {
+fn two_nodes_on_loopback_connect_and_print_events() {
     let data = tempfile::tempdir().expect("a directory");
     let mut server = Server::on_loopback(&data.path().join("data"), &[]);
     let (url, token) = (server.url(), server.join_token());
@@ -70,7 +70,7 @@ fn a_rejected_node_exits_3_with_code_and_hint() {
 }
 
 #[test]
-fn the_wrong_server_gets_nothing() {
+fn a_node_refuses_a_server_with_another_fingerprint() {
     let (one, two) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
     let mine = Server::on_loopback(&one.path().join("data"), &[]);
     let impostor = Server::on_loopback(&two.path().join("data"), &["--open-join"]);
@@ -82,7 +82,7 @@ fn the_wrong_server_gets_nothing() {
 }
 
 #[test]
-fn the_operator_handles_the_relay() {
+fn the_operator_manages_the_relay_by_commands() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &["--relay-ip", "127.0.0.1"]);
     let (url, file) = (format!("http://{}", server.http), server.data.join("admin-token"));

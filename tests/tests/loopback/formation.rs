@@ -118,7 +118,7 @@ async fn every_member_with_a_port_is_a_seed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_seeds_server_tells_which_member_it_is() {
+async fn a_seeds_server_reports_its_member() {
     let (folder, port) = (tempfile::tempdir().expect("a directory"), free_port());
     let founder = Cluster::builder("seed1").host("127.0.0.1").port(port).secret(SECRET);
     let seed = founder.data(folder.path()).start().await.unwrap_or_else(|error| panic!("{error}"));
@@ -132,7 +132,7 @@ async fn a_seeds_server_tells_which_member_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_can_not_be_a_member_is_told_why() {
+async fn a_failed_start_of_a_member_gives_the_reason() {
     let port = free_port();
     let founder = Cluster::builder("seed1").host("127.0.0.1").port(port).secret(SECRET).temporary_data();
     let seed = founder.config(config()).start().await.unwrap_or_else(|error| panic!("{error}"));
@@ -258,7 +258,7 @@ async fn members_follow_a_founder_that_has_lost_its_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whom_an_operator_removes_ends_and_all_know_why() {
+async fn a_removed_member_stops_and_all_members_learn_the_reason() {
     let (folder, port) = (tempfile::tempdir().expect("a directory"), free_port());
     let founder = Cluster::builder("seed1").host("127.0.0.1").port(port).secret(SECRET);
     let seed =

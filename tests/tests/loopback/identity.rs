@@ -82,7 +82,7 @@ fn members_meet_at_a_second_server() {
 }
 
 #[test]
-fn a_token_for_some_names() {
+fn a_token_admits_only_its_name_pattern_and_scope() {
     let folder = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&folder.path().join("data"), &[]);
     let made = operate(&server, &["tokens", "create", "--name-pattern", "web-*", "--max-uses", "2"]);

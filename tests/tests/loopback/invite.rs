@@ -113,7 +113,7 @@ fn an_invited_machine_needs_no_flags_afterwards_and_can_be_revoked_alone() {
 }
 
 #[test]
-fn an_invitation_that_nobody_can_use_any_more() {
+fn interrupted_or_expired_invitations_are_unusable() {
     let cluster = Cluster::start();
     let machine = Machine::new();
     // Ctrl-C, and a terminal that is closed.
@@ -164,7 +164,7 @@ fn screen(cluster: &Cluster, rows: u16, columns: u16) -> Vec<String> {
 }
 
 #[test]
-fn the_line_to_type_comes_last_and_a_code_only_where_it_fits() {
+fn invite_prints_the_command_last_and_a_qr_code_only_if_it_fits() {
     let cluster = Cluster::start();
     for (rows, columns, has_code) in [(24, 80, false), (24, 40, false), (50, 100, true), (50, 40, false)] {
         let shown = screen(&cluster, rows, columns);
@@ -223,7 +223,7 @@ fn a_lost_machine_is_locked_out_by_its_name() {
 
 /// The machine would try to reach itself.
 #[test]
-fn a_line_with_an_address_of_this_machine_only_is_not_printed() {
+fn invite_refuses_a_loopback_server_address() {
     let cluster = Cluster::start();
     let output = cluster.operator(&["invite"]).output().expect("it runs");
     let why = String::from_utf8_lossy(&output.stderr);

@@ -121,7 +121,7 @@ fn proxy(cluster: &Cluster) -> (Process, SocketAddr) {
 
 /// A web server refuses an upload before it has read it. Programs write names of hosts in many ways.
 #[test]
-fn an_early_answer_arrives_by_every_way_through_the_proxy() {
+fn an_early_answer_arrives_in_every_proxy_mode() {
     let cluster = Cluster::start();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = listener.local_addr().expect("an address").port();
@@ -157,7 +157,7 @@ fn an_early_answer_arrives_by_every_way_through_the_proxy() {
 
 /// RFC 1928, section 6.
 #[test]
-fn a_program_is_told_why_there_is_no_connection() {
+fn socks5_replies_give_the_reason_of_a_failure() {
     let cluster = Cluster::start();
     let _home = cluster.up("home", &["--offer", "gone=1"]);
     let (_proxy, by) = proxy(&cluster);

@@ -138,7 +138,7 @@ fn expect_no_end(mut stream: TcpStream) {
 }
 
 #[test]
-fn a_pipe_passes_everything_and_each_end() {
+fn a_pipe_passes_all_data_and_each_half_close() {
     let cluster = Cluster::start();
     let _home = cluster.up("home", &["--offer", &format!("back={}", serve(backwards))]);
     let text: Vec<u8> = (0..3_000_000u32).map(|at| (at ^ (at >> 9)) as u8).collect();
@@ -148,7 +148,7 @@ fn a_pipe_passes_everything_and_each_end() {
 }
 
 #[test]
-fn only_what_is_offered_can_be_used_and_only_by_whom_it_is_for() {
+fn only_offered_ports_are_usable_and_only_by_allowed_nodes() {
     let cluster = Cluster::start();
     let port = serve(backwards);
     let offers = [format!("back={port}"), format!("private={port}"), "gone=1".to_owned()].join(",");
@@ -170,7 +170,7 @@ fn only_what_is_offered_can_be_used_and_only_by_whom_it_is_for() {
 
 /// The operator sees on the server what is offered and who uses it.
 #[test]
-fn the_server_knows_what_is_offered_and_who_uses_it() {
+fn the_server_lists_offers_and_their_users() {
     let cluster = Cluster::start();
     let port = serve(|mut stream| drop(stream.read(&mut [0])));
     let _home = cluster.up("home", &["--offer", &format!("ssh={port},web={port}")]);
@@ -224,7 +224,7 @@ fn a_forwarded_port_waits_for_its_node_and_serves_many() {
 
 /// A connection is also reset, not closed, if the offering machine goes away.
 #[test]
-fn a_machine_that_goes_breaks_off_what_it_serves() {
+fn a_machine_that_goes_away_resets_its_connections() {
     let cluster = Cluster::start();
     let port = serve(|mut stream| {
         stream.write_all(b"half of it").expect("it is read");
@@ -241,7 +241,7 @@ fn a_machine_that_goes_breaks_off_what_it_serves() {
 }
 
 #[test]
-fn a_connection_that_breaks_off_is_no_end() {
+fn a_reset_is_forwarded_as_an_error() {
     let cluster = Cluster::start();
     let _home = cluster.up("home", &["--offer", &format!("half={}", serve(break_off))]);
     let (_forward, addr) = cluster.forward("home:half");

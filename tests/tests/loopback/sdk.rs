@@ -104,7 +104,7 @@ async fn nodes_see_each_other_come_and_go() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn streams_datagrams_and_the_path() {
+async fn a_connection_carries_streams_and_datagrams_and_reports_its_path() {
     let data = tempfile::tempdir().expect("a directory");
     let server = serve(data.path());
     let (alice, bob, to_bob, to_alice) = pair(&server).await;
@@ -150,7 +150,7 @@ async fn a_connection_that_is_dropped_is_closed_for_the_peer_too() {
 
 /// A program that connects again at once waits for the peer, and does not run into one that is leaving.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_connects_again_waits_for_a_peer_that_has_left() {
+async fn reconnecting_waits_for_a_peer_that_has_left() {
     let data = tempfile::tempdir().expect("a directory");
     let server = serve(data.path());
     let alice = start(&server, "alice").await;
@@ -186,7 +186,7 @@ async fn a_connection_is_made_while_the_unused_path_ends() {
 
 /// A peer that was killed says no goodbye, so the path to its former process looks as good as ever.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_connects_again_reaches_a_peer_that_was_killed_and_started_again() {
+async fn reconnecting_reaches_a_peer_that_was_killed_and_restarted() {
     let data = tempfile::tempdir().expect("a directory");
     let (server, key) = (serve(data.path()), data.path().join("key"));
     let (token, key) = (server.join_token(), key.to_str().expect("a path"));
@@ -230,7 +230,7 @@ async fn refusals_are_typed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_mistyped_is_told_at_once() {
+async fn mistyped_settings_are_reported_at_once() {
     let data = tempfile::tempdir().expect("a directory");
     let server = serve(data.path());
     let (alice, _home) = (start(&server, "alice").await, start(&server, "Home").await);

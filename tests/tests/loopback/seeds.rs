@@ -34,7 +34,7 @@ fn nobody(name: &str) -> String {
 }
 
 #[test]
-fn when_no_seed_answers_each_is_named_with_its_obstacle() {
+fn when_no_seed_answers_each_is_listed_with_its_error() {
     let (one, two) = (nobody("one"), nobody("two"));
     let limit = ["--give-up-after", "1s"];
     let started = Instant::now();
@@ -57,7 +57,7 @@ fn when_no_seed_answers_each_is_named_with_its_obstacle() {
 }
 
 #[test]
-fn a_member_goes_on_at_another_server_and_comes_home() {
+fn a_node_fails_over_to_another_server_and_returns_home() {
     let folder = tempfile::tempdir().expect("a directory");
     let file = |name: &str| folder.path().join(name).to_str().expect("UTF-8").to_owned();
     let mut home = Server::on_loopback_at(free_port(), &folder.path().join("home"), &[]);

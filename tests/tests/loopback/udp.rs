@@ -120,7 +120,7 @@ fn more_programs_than_flows_are_served() {
 }
 
 #[test]
-fn a_port_of_the_other_kind_is_refused_with_a_hint() {
+fn mixing_tcp_and_udp_ports_is_refused_with_a_hint() {
     let cluster = Cluster::start();
     let _home = cluster.up("home", &["--offer", &format!("dns=udp:{},web=1", echo())]);
     let output = cluster.run(&["pipe", "home:dns"], b"x");
@@ -135,7 +135,7 @@ fn a_port_of_the_other_kind_is_refused_with_a_hint() {
 
 /// A machine that comes back is found again, as soon as a program sends something.
 #[test]
-fn a_port_outlives_its_machine() {
+fn a_forwarded_udp_port_survives_a_restart_of_the_offering_machine() {
     let cluster = Cluster::start();
     let offer = format!("echo=udp:{}", echo());
     let (_forward, addr) = forward(&cluster, "home:echo");

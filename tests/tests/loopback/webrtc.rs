@@ -134,7 +134,7 @@ async fn repeat(from: &Connection, to: &Connection, message: Bytes) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn flows_are_apart_and_say_what_is_wrong() {
+async fn flows_are_independent_and_report_errors() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let (nodes, [here, there]) = pair(&server).await;

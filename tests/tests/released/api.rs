@@ -45,7 +45,7 @@ fn each_route_member_and_event_of_the_release_is_there() {
 }
 
 #[test]
-fn what_breaks_a_program_is_found() {
+fn breaking_changes_are_detected() {
     let released = read(
         "GET /a\n  query:limit? integer\nBODY PUT /a\n  host string\n200 GET /a\n  name string\n  state up down\n",
     );

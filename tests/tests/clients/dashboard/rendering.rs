@@ -41,8 +41,8 @@ fn show(page: &mut Page, route: &str) {
 }
 
 #[test]
-fn each_page_is_clean_in_light_and_dark_on_a_desk_and_a_phone() {
-    let name = "each_page_is_clean_in_light_and_dark_on_a_desk_and_a_phone";
+fn each_page_renders_in_light_and_dark_on_desktop_and_phone() {
+    let name = "each_page_renders_in_light_and_dark_on_desktop_and_phone";
     if !has_browser(name) {
         return;
     }
@@ -359,8 +359,8 @@ const MAX_FIRST_PAGE_CPU_S: f64 = 4.0;
 const MAX_NEXT_PAGE_CPU_S: f64 = 1.0;
 
 #[test]
-fn a_thousand_nodes_are_no_burden() {
-    if !has_browser("a_thousand_nodes_are_no_burden") {
+fn a_thousand_nodes_render_within_the_cpu_limit() {
+    if !has_browser("a_thousand_nodes_render_within_the_cpu_limit") {
         return;
     }
     let (server, _dir) = server();

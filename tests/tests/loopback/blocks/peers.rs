@@ -102,7 +102,7 @@ async fn a_node_that_speaks_only_http_is_a_holder_until_it_leaves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_with_the_sdk_says_where_it_is_and_what_it_has_done() {
+async fn an_sdk_node_announces_its_location_and_metrics() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let builder = Node::builder(&server.url()).name("alice").join_token(server.join_token());

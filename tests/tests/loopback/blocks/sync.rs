@@ -92,7 +92,7 @@ async fn percentage(blocks: usize) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_away_tells_only_what_has_changed() {
+async fn a_returning_node_reports_only_its_changes() {
     let percentage = percentage(5_000).await;
     // With so few blocks, the request headers and the node's own announcement add one percent.
     assert!(percentage < 3.0, "{percentage} %");
@@ -107,7 +107,7 @@ async fn a_million_blocks() {
 
 /// Not even the operator learns what a node has to report: the request must be signed.
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_get_no_answer() {
+async fn unsigned_sync_requests_are_refused() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let (status, answer) = server.operate_here("POST", "/v1/clusters/default/sync/request", "");
@@ -115,7 +115,7 @@ async fn strangers_get_no_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn copies_get_the_changes() {
+async fn copies_of_the_directory_get_only_the_changes() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
     let (alice, bob) = (super::start(&server, "alice").await, super::start(&server, "bob").await);

@@ -25,7 +25,7 @@ fn reset(stream: &TcpStream) {
 
 /// `tar c ... | meetpoint pipe nas:backup`, to a service like `nc -lN 9000 >backup.tar </dev/null`.
 #[test]
-fn a_service_that_says_nothing_gets_everything() {
+fn a_service_that_sends_nothing_receives_all_input() {
     let cluster = Cluster::start();
     let (told, taken) = channel();
     let port = serve(move |mut stream| {
@@ -73,7 +73,7 @@ fn a_pipe_fails_if_the_service_does_not_take_all() {
 
 /// `meetpoint pipe home:log | head -1`
 #[test]
-fn a_pipe_ends_without_a_word_when_its_reader_has_seen_enough() {
+fn a_pipe_exits_silently_when_its_reader_closes() {
     let cluster = Cluster::start();
     let port = serve(|mut stream| while stream.write_all(b"a line\n").is_ok() {});
     let _home = cluster.up("home", &["--offer", &format!("log={port}")]);
@@ -92,7 +92,7 @@ fn a_pipe_ends_without_a_word_when_its_reader_has_seen_enough() {
 
 /// `ssh -o ProxyCommand='meetpoint pipe ...'` waits for this end, and closes its own side after it.
 #[test]
-fn the_reader_of_a_pipe_sees_the_end_while_there_may_be_input() {
+fn a_pipe_closes_its_output_while_its_input_is_open() {
     let cluster = Cluster::start();
     let port = serve(|mut stream| stream.write_all(b"goodbye").expect("it is read"));
     let _home = cluster.up("home", &["--offer", &format!("ssh={port}")]);
@@ -163,7 +163,7 @@ fn a_service_learns_at_once_that_a_terminal_was_closed() {
 
 /// A web server refuses an upload, and closes while it is still sent.
 #[test]
-fn an_answer_arrives_though_not_all_was_read() {
+fn an_early_answer_arrives_though_the_upload_was_not_read() {
     let cluster = Cluster::start();
     let port = serve(|mut stream| {
         stream.read_exact(&mut [0; 1_000]).expect("the beginning");
@@ -233,7 +233,7 @@ fn downloads_that_nobody_reads_hold_up_no_others() {
 }
 
 #[test]
-fn what_was_said_before_a_crash_arrives_before_the_error() {
+fn data_sent_before_a_crash_arrives_before_the_error() {
     let cluster = Cluster::start();
     let port = serve(|mut stream| {
         stream.read_to_end(&mut Vec::new()).expect("a request");

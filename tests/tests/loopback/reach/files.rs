@@ -36,7 +36,7 @@ fn prepare(cluster: &Cluster) -> (tempfile::TempDir, meetpoint_lab::Process) {
 }
 
 #[test]
-fn a_file_that_can_not_be_read_does_not_keep_the_others() {
+fn an_unreadable_file_does_not_stop_the_others() {
     let cluster = Cluster::start();
     let (folder, _home) = prepare(&cluster);
     let papers = folder.path().join("papers");
@@ -69,7 +69,7 @@ fn a_file_that_can_not_be_read_does_not_keep_the_others() {
 
 /// A log is rotated while it is sent.
 #[test]
-fn a_file_that_becomes_shorter_does_not_keep_the_others() {
+fn a_file_truncated_while_sent_does_not_stop_the_others() {
     let cluster = Cluster::start();
     let (folder, _home) = prepare(&cluster);
     let (papers, arrived) = (folder.path().join("papers"), folder.path().join("inbox/papers"));
@@ -89,7 +89,7 @@ fn a_file_that_becomes_shorter_does_not_keep_the_others() {
 }
 
 #[test]
-fn after_an_interruption_the_same_command_goes_on_at_once() {
+fn an_interrupted_send_resumes_at_once() {
     let cluster = Cluster::start();
     let (folder, _home) = prepare(&cluster);
     let (film, arrived) = (folder.path().join("film.mp4"), folder.path().join("inbox/film.mp4"));
@@ -137,7 +137,7 @@ fn a_copy_has_no_more_readers_than_the_original() {
 }
 
 #[test]
-fn names_arrive_byte_by_byte_and_times_too() {
+fn file_names_and_modification_times_are_preserved() {
     let cluster = Cluster::start();
     let (folder, _home) = prepare(&cluster);
     let long = "ш".repeat(127) + "x";

@@ -23,7 +23,7 @@ fn outcome(sending: Child) -> (bool, String) {
 }
 
 #[test]
-fn the_user_of_a_terminal_is_asked() {
+fn the_inbox_asks_for_confirmation_on_a_terminal() {
     let cluster = Cluster::start();
     let [inbox, file, keyboard] =
         ["inbox", "film.mp4", "keyboard"].map(|name| cluster.data.path().join(name));

@@ -21,7 +21,7 @@ fn has_ended(mut stream: &TcpStream) -> bool {
 }
 
 #[test]
-fn what_a_program_does_first_arrives_first() {
+fn forwarded_connections_keep_their_order() {
     let cluster = Cluster::start();
     let service = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = service.local_addr().expect("an address").port();

@@ -32,7 +32,7 @@ async fn hear<const LENGTH_LEN: usize>(recv: &mut RecvStream) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_former_command_uses_what_a_machine_offers() {
+async fn a_released_client_uses_todays_offers() {
     let cluster = Cluster::start();
     // A web server that refuses an upload, and closes without having read it.
     let refusing = serve(|mut stream| {
@@ -84,7 +84,7 @@ async fn answer(mut send: SendStream, mut recv: RecvStream) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_former_machine_is_reached_and_gets_files() {
+async fn todays_commands_reach_a_released_machine_and_send_it_files() {
     let cluster = Cluster::start();
     let former = join(&cluster).await;
     let offers = former.protocol("offers/1").expect("a protocol");

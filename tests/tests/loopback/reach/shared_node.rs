@@ -64,7 +64,7 @@ fn a_forwarded_port_outlives_the_node_of_its_machine() {
 
 /// To the other side, half of a text must not look like the whole.
 #[test]
-fn a_command_that_is_killed_is_no_end() {
+fn a_killed_command_resets_its_connection() {
     let cluster = Cluster::start();
     let (told, ends) = std::sync::mpsc::channel();
     let port = serve(move |mut stream| {

@@ -36,7 +36,7 @@ impl Cluster {
 }
 
 #[test]
-fn up_tells_that_the_server_is_lost_and_back_and_that_it_has_another_key() {
+fn up_logs_server_loss_reconnection_and_a_changed_key() {
     let folder = tempfile::tempdir().expect("a directory");
     let port = free_port();
     let start = |data: &str| Server::on_loopback_at(port, &folder.path().join(data), &[]);
@@ -80,7 +80,7 @@ fn without_a_login_commands_say_at_once_what_is_missing() {
 
 /// Many containers have no writable home.
 #[test]
-fn a_machine_offers_also_without_a_home_that_takes_its_key() {
+fn up_works_without_a_writable_home() {
     let cluster = Cluster::start();
     let mut command = cluster.command(&["up", "--name", "home", "--offer", "ssh=22"]);
     let mut up = Process::spawn("home", command.env("XDG_CONFIG_HOME", "/proc")).expect("it starts");
@@ -111,7 +111,7 @@ fn a_token_with_a_line_break_is_read_to_its_end() {
 
 /// `sudo` leaves HOME as it was on many systems, and services have none.
 #[test]
-fn files_belong_to_whom_the_home_belongs_and_the_system_knows_the_home() {
+fn files_belong_to_the_homes_owner_and_an_unset_home_is_looked_up() {
     if !Uid::effective().is_root() {
         return println!("skipped: only root can act for other users");
     }
@@ -178,7 +178,7 @@ fn offers_change_while_up_runs_and_connections_go_on() {
 
 /// Runs what the configuration says, as OpenSSH does.
 #[test]
-fn ssh_finds_its_way_by_the_written_lines() {
+fn the_generated_ssh_configuration_connects() {
     let cluster = Cluster::start();
     let home = tempfile::tempdir().expect("a directory");
     cluster.log_in(home.path(), "laptop");
@@ -232,7 +232,7 @@ fn a_machine_that_has_logged_in_sends_under_its_name() {
 
 /// A second node would displace the first, which would then displace the second.
 #[test]
-fn a_second_up_on_a_machine_says_that_there_is_one() {
+fn a_second_up_on_a_machine_is_refused() {
     let cluster = Cluster::start();
     let _home = cluster.up("home", &[]);
     let second = run(cluster.command_at("home", &["up", "--name", "home", "--offer", "web=80"]), b"");

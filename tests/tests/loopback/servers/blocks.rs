@@ -34,7 +34,7 @@ async fn the_holders_of_a_block_outlive_the_leading_server() {
 
 /// A server that can't store the directory does not lead while another one can, so the directory is not lost.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_the_directory_of_blocks_leads() {
+async fn only_a_server_with_the_block_directory_leads() {
     let mut servers = Servers::bootstrap();
     servers.join(1);
     let node = holder(&servers).await;

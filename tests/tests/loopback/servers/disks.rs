@@ -16,7 +16,7 @@ fn copy(from: &Path, to: &Path) {
 /// The disk comes from a backup, or from a snapshot of the machine. The server has to notice, and must not count for a majority before
 /// it has all changes again that it had confirmed.
 #[test]
-fn a_server_whose_disk_was_set_back_gets_what_it_lacks() {
+fn a_server_with_a_rolled_back_disk_catches_up() {
     let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
@@ -47,7 +47,7 @@ fn a_server_whose_disk_was_set_back_gets_what_it_lacks() {
 
 /// The first server of a `--join` list has lost its disk, while the other one still takes it for the leader.
 #[test]
-fn a_list_leads_to_no_second_service() {
+fn a_wiped_first_server_founds_no_second_group() {
     let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.running.clear();

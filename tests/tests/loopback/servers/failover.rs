@@ -107,7 +107,7 @@ async fn a_node_outlives_the_leading_server() {
 /// A paused leader does not know that another server leads by now. It must not answer the requests that came meanwhile from its stale
 /// registry. Clients that other servers have proxied to it must not wait for it.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_paused_server_gives_no_old_answer() {
+async fn a_paused_leader_gives_no_stale_answer() {
     let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);
@@ -138,7 +138,7 @@ async fn a_paused_server_gives_no_old_answer() {
 
 /// A server without a majority answers from its own copy, gives the age of that, and refuses changes.
 #[test]
-fn a_server_without_the_others_can_be_read() {
+fn a_server_without_a_majority_is_read_only() {
     let mut servers = Servers::bootstrap();
     servers.join(1);
     servers.join(2);

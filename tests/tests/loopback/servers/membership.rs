@@ -106,7 +106,7 @@ fn a_server_with_another_secret_is_refused() {
 
 /// A new server that can't join waits and logs the reason. It does not found a group of its own.
 #[test]
-fn who_reaches_no_other_server_waits() {
+fn a_new_server_that_reaches_no_other_one_waits() {
     let servers = Servers::bootstrap();
     let secret = servers.folder.path().join("secret");
     let secret = secret.to_str().expect("a path");
@@ -136,7 +136,7 @@ fn who_reaches_no_other_server_waits() {
 
 /// All addresses of a name are tried.
 #[test]
-fn a_name_leads_to_the_other_servers() {
+fn a_server_joins_by_host_name() {
     let mut servers = Servers::bootstrap();
     servers.running.clear();
     servers.raft[0] = "127.0.0.1:0".to_owned();
