@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use meetpoint_io::http::{Request, exchange_blocking};
 use meetpoint_lab::Process;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use meetpoint_tests::binary::{self, send_signal};
+use meetpoint_tests::poll::poll;
+use nix::sys::signal::Signal;
 use serde_json::Value;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Row, SqliteConnection};
@@ -43,29 +44,26 @@ impl Server {
 
     /// Starts a server on loopback with additional flags.
     pub(crate) fn start_with(data: &Path, port: u16, flags: &[&str]) -> Self {
-        let mut command = meetpoint();
-        command.arg("serve").arg("--data").arg(data).args(["--http", &format!("127.0.0.1:{port}")]);
-        command.args(["--stun", "127.0.0.1:0", "--stun-alt-port", "0", "--stun-threads", "1"]);
-        command.args(["--relay-ip", "127.0.0.1"]);
+        let addr = format!("127.0.0.1:{port}");
+        let listen = ["--http", &addr, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
+        let relay = ["--stun-threads", "1", "--relay-ip", "127.0.0.1"];
         // All writers are one caller to the rate limit.
-        command.args(["--limit-rest", "4000000000/1s"]).args(flags);
-        let mut process = Process::spawn("server", &mut command).expect("it starts");
+        let args = [&listen[..], &relay, &["--limit-rest", "4000000000/1s"], flags].concat();
+        let binary::Server { mut process, http, data } = binary::Server::start(meetpoint(), data, &args);
         let mut line = |what: &'static str| {
             let of = |line: &str| line.strip_prefix(what).map(str::to_owned);
             process.expect_line(what, STEP_TIMEOUT, of).unwrap_or_else(|error| panic!("{error}"))
         };
-        let http = line("listening http ").parse().expect("an address");
         // The second port is for NAT behavior discovery.
         let stun = line("listening stun ").replace(" port ", ":");
         let stun = stun.split(' ').next().expect("a word").parse().expect("an address");
         let stun_tls = line("listening stun-tls ").parse().expect("an address");
         let fingerprint = line("fingerprint ");
-        Self { process, http, stun, stun_tls, fingerprint, data: data.to_owned() }
+        Self { process, http, stun, stun_tls, fingerprint, data }
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        let pid = Pid::from_raw(self.process.id().try_into().expect("a process id"));
-        kill(pid, signal).expect("a signal");
+        send_signal(self.process.id(), signal);
     }
 
     /// The lines of its log that contain `part`.
@@ -82,11 +80,9 @@ impl Server {
 
     /// Waits until the lines that contain `part` are as expected.
     pub(crate) fn logs_until(&self, part: &str, is_well: impl Fn(&[String]) -> bool) {
-        let deadline = Instant::now() + STEP_TIMEOUT;
-        while !is_well(&self.log(part)) {
-            assert!(Instant::now() < deadline, "{part}: {}", self.process.output());
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        poll(STEP_TIMEOUT, Duration::from_millis(5), || {
+            is_well(&self.log(part)).then_some(()).ok_or_else(|| format!("{part}: {}", self.process.output()))
+        });
     }
 
     pub(crate) fn caller(&self) -> Caller {
