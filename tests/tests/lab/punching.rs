@@ -10,8 +10,8 @@ use meetpoint_tests::poll::poll;
 
 /// A node with this many sockets is guessing ports: the symmetric side opens 512.
 const MIN_PUNCH_SOCKETS: usize = 200;
-/// Each of two nodes keeps up to four pairs to the other. Mostly it is one; on a busy machine several guesses meet before the first one ends
-/// the others.
+/// Each of two nodes keeps up to four pairs to the other. Mostly it is one; on a busy machine several guesses hit before the first one
+/// ends the others.
 const MAX_KEPT_SOCKETS: usize = 8;
 /// Timeout for the sockets of a punch to close: a ticket's ten seconds, and what a busy machine needs.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -14,8 +14,8 @@ use meetpoint_tests::binary::{Node as Process, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::port::free_port;
 use tokio::time::timeout;
 
-/// Timeout for a new connection after a peer was killed. The node knows after 0.7 s that the path is dead; without a check that would take up
-/// to ten.
+/// Timeout for a new connection after a peer was killed. The node knows after 0.7 s that the path is dead; without a check that would
+/// take up to 10 s.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Timeout for a log line, which comes long before the start gives up after 30 s.

@@ -78,7 +78,7 @@ async fn every_acknowledged_join_survives_sigkill() {
     let acknowledged: Vec<String> = lanes.join_all().await.concat();
     assert!(acknowledged.len() >= JOINS);
 
-    // The same address again, as a supervisor would.
+    // The server restarts at its former address, as under a supervisor.
     let server = Server::on_loopback_at(server.http.port(), &data, &[]);
     let rejoined = async {
         loop {

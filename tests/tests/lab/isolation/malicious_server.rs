@@ -84,7 +84,7 @@ pub(crate) struct MaliciousServer {
     key: SigningKey,
     /// The peer, at the machine's own address.
     peer: UdpSocket,
-    /// The same peer, at a public address.
+    /// The peer's second socket, at a public address.
     public_peer: UdpSocket,
 }
 

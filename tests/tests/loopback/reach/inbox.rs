@@ -63,7 +63,7 @@ fn files_replace_others_only_by_force() {
     let folder = inbox.display().to_string();
     for (force, is_replaced) in [(&[][..], false), (&["--force"], true)] {
         let _home = cluster.up("home", &[&["--inbox", &folder, "--accept-from", "laptop"], force].concat());
-        // Of the same length, and of another one.
+        // The new file has the same length, or another one.
         for text in ["a new film", "a longer new film"] {
             std::fs::write(inbox.join("film.mp4"), "an old one").expect("a file");
             std::fs::write(&file, text).expect("a file");
