@@ -1,5 +1,4 @@
-//! What a program needs that runs a server inside itself, besides [`Server`]: its configuration from flags alone, the cluster
-//! secrets that the program has, and the node that it is.
+//! The interface for a program that embeds a [`Server`]: a configuration from flags alone, the program's cluster secrets, and its own node.
 
 use std::ffi::OsString;
 use std::sync::{Arc, Weak};
@@ -15,7 +14,7 @@ use crate::server::{Server, StartError};
 use crate::service::{Actor, DEFAULT_CLUSTER, Service};
 use crate::store::nodes::NodeRow;
 
-/// Registered nodes among which one is sought that may come back.
+/// The maximum number of registered nodes that are searched for one that may come back.
 const MAX_CHECKED_NODES: u32 = 100;
 
 impl ServeArgs {
@@ -44,14 +43,14 @@ impl std::fmt::Debug for ClusterSecrets {
 }
 
 impl Server {
-    /// For telling which node the program is, as soon as it has joined.
+    /// The handle by which the program names its own node, once that has joined.
     #[must_use]
     pub fn member(&self) -> Member {
         self.app().member.clone()
     }
 
-    /// Other nodes than this one may come back: they were in the cluster `default` when its last server ended, as far as the registry
-    /// tells.
+    /// Whether nodes other than `own` may come back: according to the registry they were in the cluster `default` when its last server
+    /// ended.
     pub async fn awaits_others(&self, own: &str) -> bool {
         let now = UnixMs::now().0;
         let known = self.service().nodes(DEFAULT_CLUSTER, None, MAX_CHECKED_NODES).await;
@@ -62,7 +61,7 @@ impl Server {
         })
     }
 
-    /// For replacing the secrets of the cluster `default`.
+    /// The handle for replacing the secrets of the cluster `default`.
     #[must_use]
     pub fn cluster_secrets(&self) -> ClusterSecrets {
         ClusterSecrets(Arc::downgrade(self.service()))

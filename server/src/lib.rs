@@ -15,7 +15,7 @@
 //! * `seeds` checks the seeds at the start, and verifies them while the server runs;
 //! * `events` has the last events, and their readers;
 //! * `limits` has the limits of rates and connections;
-//! * `raft` makes several servers one, of which one leads;
+//! * `replication` runs this server as one of several, on the consensus of `meetpoint-raft`;
 //! * `service` has the use cases, `store` the SQL and the one task that writes. What a commit changes is published by one task
 //!   (`service/publisher.rs`).
 //!
@@ -47,10 +47,10 @@ mod metrics;
 mod nearest;
 mod page;
 mod problem_code;
-mod raft;
 mod random;
 mod relay;
 mod reload_handle;
+mod replication;
 mod restore;
 mod secrets;
 mod seed_facts;
@@ -82,8 +82,8 @@ pub use http::node::Member;
 pub use identity::IdentityError;
 pub use limits::{Block, ParsePolicyError, Policy, Quota};
 pub use meetpoint_relay::{StunError, machine_ips};
-pub use raft::{RaftServer, RecoverError, Survivor};
 pub use reload_handle::ReloadHandle;
+pub use replication::{RaftServer, RecoverError, Survivor};
 pub use restore::{BackupError, BackupInfo, Restored, restore, verify_backup};
 pub use secrets::SecretsError;
 pub use server::{Info, RunError, Server, StartError};

@@ -21,10 +21,10 @@ use crate::service::{self, Action, Actor, AuditError, DEFAULT_CLUSTER};
 use crate::store::backup::{self, FORMAT, Opened};
 use crate::store::{OpenError, StoreError, replica};
 
-/// How compressed files begin, and what unpacks them.
+/// The magic numbers of compressed files, and the programs that unpack them.
 const COMPRESSED: [(&[u8], &str); 4] =
     [(b"\x1F\x8B", "gunzip"), (b"\x28\xB5\x2F\xFD", "unzstd"), (b"\xFD7zXZ", "unxz"), (b"BZh", "bunzip2")];
-/// The longest of these beginnings, in bytes.
+/// The length of the longest magic number, in bytes.
 const MAGIC_LEN: u64 = 5;
 /// Size of the pieces in which a backup is copied.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -35,13 +35,13 @@ const CHUNK_BYTES: usize = 1 << 20;
 pub struct BackupInfo {
     /// The version of the server that made it.
     pub server_version: String,
-    /// When it was made, in milliseconds since 1970.
+    /// The time of the backup, in milliseconds since 1970.
     pub made_unix_ms: i64,
     /// The fingerprint of the server's certificate at that time.
     pub fingerprint: String,
-    /// The number of its newest schema migration.
+    /// The number of the backup's newest schema migration.
     pub schema: i64,
-    /// The head of its audit log, whose chain is intact.
+    /// The head of the backup's audit log, whose chain is intact.
     pub audit_head: AuditHead,
     /// The names of the enclosed files of the data directory.
     pub files: Vec<String>,
@@ -63,7 +63,7 @@ pub struct Restored {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum BackupError {
-    /// It can't be read or copied.
+    /// The file can't be read or copied.
     #[error("{}: {source}", path.display())]
     Io {
         /// The file.
@@ -71,7 +71,7 @@ pub enum BackupError {
         /// The cause.
         source: io::Error,
     },
-    /// The file is something else.
+    /// The file is not a backup.
     #[error("{}: not a backup of a Meetpoint server", path.display())]
     NotABackup {
         /// The file.
@@ -82,10 +82,10 @@ pub enum BackupError {
     Compressed {
         /// The file.
         path: PathBuf,
-        /// The program that does it.
+        /// The program that unpacks the file.
         tool: &'static str,
     },
-    /// SQLite finds it damaged.
+    /// SQLite finds the file damaged.
     #[error("{}: damaged: {fault}", path.display())]
     Damaged {
         /// The file.
@@ -93,7 +93,7 @@ pub enum BackupError {
         /// SQLite's message.
         fault: String,
     },
-    /// It was made by a later version.
+    /// The backup was made by a later version.
     #[error("{}: made by meetpoint {version}; this version is too old to read it: {what}", path.display())]
     Newer {
         /// The file.
@@ -103,7 +103,7 @@ pub enum BackupError {
         /// The part that this version does not know.
         what: String,
     },
-    /// Its audit log is not intact.
+    /// The backup's audit log is not intact.
     #[error("{}: the audit log in it: {source}", path.display())]
     Audit {
         /// The file.
@@ -120,7 +120,7 @@ pub enum BackupError {
     /// The directory can't be used.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// The registry can't be restored from it.
+    /// The registry can't be restored from the backup.
     #[error("the registry: {0}")]
     Registry(String),
 }
@@ -214,7 +214,7 @@ async fn make_registry(registry: &Path, info: &BackupInfo) -> Result<(), BackupE
     let (now, action) = (UnixMs::now(), Action::BackupRestore);
     let noted = service::audit::record(&mut conn, now, &Actor::SERVER, action, DEFAULT_CLUSTER, detail);
     noted.await.map_err(|error| failed(&error))?;
-    replica::forget_place(&mut conn).await.map_err(|error| failed(&error))?;
+    replica::forget_position(&mut conn).await.map_err(|error| failed(&error))?;
     backup::strip(conn).await.map_err(|error| failed(&error))
 }
 

@@ -22,7 +22,7 @@ const CRATES: [(&str, &[&str]); 6] = [
             "drain",
             "http",
             "server",
-            "embedded raft",
+            "embedded replication",
         ],
     ),
     (

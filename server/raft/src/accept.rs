@@ -1,4 +1,4 @@
-//! Connections that come in, of clients and of other servers.
+//! The accept loop for the connections of clients and of other servers.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -7,34 +7,31 @@ use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-/// As many clients as the leading server takes; other servers are few.
-pub(super) const MAX_CONNECTIONS: usize = 22_000;
-/// After accept failed, for example for want of descriptors.
+use crate::tasks::Tasks;
+
+/// The maximum number of open connections of one listener: as many clients as the leader takes. Other servers are few.
+pub const MAX_CONNECTIONS: usize = 22_000;
+/// The pause after a failed accept, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Accepts connections until stopped, and serves each in its own task. Open connections continue after the stop.
-pub(super) async fn each<F>(
+/// Accepts connections until it is dropped, and serves each in a task of `tasks`. Open connections continue after the drop.
+pub async fn accept_each<F>(
     listener: TcpListener,
-    stop: CancellationToken,
+    tasks: &Tasks,
     serve: impl Fn(TcpStream, SocketAddr) -> F + Send,
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
-    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else { return };
-        let accepted = tokio::select! {
-            () = stop.cancelled() => return,
-            accepted = listener.accept() => accepted,
-        };
-        match accepted {
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
+        match listener.accept().await {
             Ok((stream, from)) => {
                 let served = serve(stream, from);
-                tokio::spawn(async move {
-                    let _place = place;
+                tasks.spawn("connection", async move {
+                    let _permit = permit;
                     served.await;
                 });
             }

@@ -1,7 +1,7 @@
-//! Connections between servers: TLS on which both sides prove the secret that all servers have, and frames.
+//! Connections between servers: TLS, a mutual proof of the servers' shared secret, then length-prefixed frames.
 //!
-//! Nothing else is sent before that, so who has not got the secret can neither join nor read a change. The certificate is not
-//! checked: the proof covers the keys of the channel, so nobody can be in the middle. Then both say of which release they are.
+//! Nothing else is sent before the proof, so a peer without the secret can neither join nor read a change. The certificate is not verified:
+//! the proof is bound to the TLS session's keys, which rules out a man in the middle. After the proof both sides announce their releases.
 
 use std::io;
 use std::time::Duration;
@@ -16,90 +16,97 @@ use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-use super::log::{failed, from_bytes, to_bytes};
-use super::release::{ALPN, Release};
-use crate::http::serve::ByteStream;
+use crate::log::{failed, from_bytes, to_bytes};
+use crate::release::{ALPN, Release};
 
-/// For connecting, TLS and the proofs.
+/// The time limit for connecting, the TLS handshake and the proofs together.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// A batch of changes; one change is a transaction of at most 64 use cases.
+/// The maximum length of a frame, which may hold a batch of changes; one change is a transaction of at most 64 use cases.
 const MAX_FRAME_LEN: u32 = 256 << 20;
-/// Before the secret is proven, and for the release.
+/// The maximum length of a frame during the handshake: a proof or a release.
 const MAX_PROOF_LEN: u32 = 1_024;
 /// The proof is bound to a cluster's name. No cluster has this one in a proof to nodes.
-const NAME: &str = "meetpoint-servers";
+const PROOF_CLUSTER_NAME: &str = "meetpoint-servers";
 
-/// The secret of all servers.
+/// The TLS stream under a [`Channel`].
+pub type Transport = Box<TlsStream<TcpStream>>;
+
+/// The secret that this server proves and the release that it announces in each handshake.
 #[derive(Clone)]
-pub(super) struct Key(SecretKey);
+pub(crate) struct Credentials {
+    key: SecretKey,
+    release: Release,
+}
 
-impl Key {
-    pub(super) fn new(secret: &ClusterSecret) -> io::Result<Self> {
-        let name: ClusterName = NAME.parse().map_err(failed)?;
-        Ok(Self(secret.key(&name)))
+impl Credentials {
+    /// `schema` is the newest migration that this server knows.
+    pub(crate) fn new(secret: &ClusterSecret, schema: i64) -> io::Result<Self> {
+        let name: ClusterName = PROOF_CLUSTER_NAME.parse().map_err(failed)?;
+        Ok(Self { key: secret.key(&name), release: Release::own(schema) })
     }
 }
 
 /// A connection to a server that has proven the secret, or one half of it.
-pub(super) struct Channel<S = Box<dyn ByteStream>> {
+pub struct Channel<S = Transport> {
     stream: S,
-    /// Of the other server. Only [`Channel::connect`] and [`Channel::accept`] hear it.
+    /// The other server's release. Only [`Channel::connect`] and [`Channel::accept`] set it.
     release: Option<Release>,
 }
 
-/// What both sides prove the secret over, and whether they tell their releases.
+/// The value to which the proofs are bound, and whether both sides announce their releases.
 fn handshake<D: SideData>(tls: &ConnectionCommon<D>) -> io::Result<(ChannelBinding, bool)> {
     let exported = tls.export_keying_material([0; ChannelBinding::LEN], EXPORTER_LABEL, None);
     let tells_release = tls.alpn_protocol() == Some(ALPN);
     Ok((exported.map(ChannelBinding::from_bytes).map_err(failed)?, tells_release))
 }
 
-fn differs() -> io::Error {
+fn secret_mismatch() -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, "the secret of the servers differs")
 }
 
 impl Channel {
     /// Connects to another server.
-    pub(super) async fn connect(addr: &str, tls: &TlsConnector, key: &Key) -> io::Result<Self> {
+    pub(crate) async fn connect(addr: &str, tls: &TlsConnector, own: &Credentials) -> io::Result<Self> {
         let open = async {
             let stream = TcpStream::connect(addr).await?;
             stream.set_nodelay(true)?;
             let name = ServerName::IpAddress(stream.peer_addr()?.ip().into());
             let stream = tls.with_alpn(vec![ALPN.to_vec()]).connect(name, stream).await?;
             let (binding, tells_release) = handshake(stream.get_ref().1)?;
-            let mut channel = Channel::on(Box::new(stream) as Box<dyn ByteStream>);
-            channel.send(&binding.request(std::slice::from_ref(&key.0))).await?;
-            let answer: String = channel.receive_at_most(MAX_PROOF_LEN).await.map_err(|_| differs())?;
-            if !binding.is_answered(&answer, std::slice::from_ref(&key.0)) {
-                return Err(differs());
+            let mut channel = Channel::on(Box::new(TlsStream::from(stream)));
+            channel.send(&binding.request(std::slice::from_ref(&own.key))).await?;
+            let answer: String =
+                channel.receive_at_most(MAX_PROOF_LEN).await.map_err(|_| secret_mismatch())?;
+            if !binding.is_answered(&answer, std::slice::from_ref(&own.key)) {
+                return Err(secret_mismatch());
             }
-            channel.meet(tells_release).await
+            channel.exchange_releases(&own.release, tells_release).await
         };
         timeout(HANDSHAKE_TIMEOUT, open).await?
     }
 
-    /// Takes the connection of another server.
-    pub(super) async fn accept(stream: TcpStream, tls: &TlsAcceptor, key: &Key) -> io::Result<Self> {
+    /// Accepts the connection of another server.
+    pub(crate) async fn accept(stream: TcpStream, tls: &TlsAcceptor, own: &Credentials) -> io::Result<Self> {
         let open = async {
             stream.set_nodelay(true)?;
             let stream = tls.accept(stream).await?;
             let (binding, tells_release) = handshake(stream.get_ref().1)?;
-            let mut channel = Channel::on(Box::new(stream) as Box<dyn ByteStream>);
+            let mut channel = Channel::on(Box::new(TlsStream::from(stream)));
             let request: String = channel.receive_at_most(MAX_PROOF_LEN).await?;
-            let proof = binding.answer(&request, [&key.0]).ok_or_else(differs)?;
+            let proof = binding.answer(&request, [&own.key]).ok_or_else(secret_mismatch)?;
             channel.send(&proof.to_string()).await?;
-            channel.meet(tells_release).await
+            channel.exchange_releases(&own.release, tells_release).await
         };
         timeout(HANDSHAKE_TIMEOUT, open).await?
     }
 
-    /// Tells and hears the release.
-    async fn meet(mut self, tells_release: bool) -> io::Result<Self> {
-        let (own, mut other) = (Release::own(), Release::first());
+    /// Exchanges the releases, and fails if they have no version of the messages in common.
+    async fn exchange_releases(mut self, own: &Release, tells_release: bool) -> io::Result<Self> {
+        let mut other = Release::first();
         if tells_release {
-            self.send(&own).await?;
+            self.send(own).await?;
             other = self.receive_at_most(MAX_PROOF_LEN).await?;
         }
         own.check(&other)?;
@@ -108,40 +115,42 @@ impl Channel {
     }
 
     /// The release of the other server.
-    pub(super) fn release(&self) -> Release {
+    pub(crate) fn release(&self) -> Release {
         self.release.clone().unwrap_or_else(Release::first)
     }
 
-    /// What follows without frames.
-    pub(super) fn stream(&mut self) -> &mut (impl AsyncRead + AsyncWrite + Unpin + use<>) {
+    /// The stream, for bytes that follow without frames.
+    pub(crate) fn stream(&mut self) -> &mut (impl AsyncRead + AsyncWrite + Unpin + use<>) {
         &mut self.stream
     }
 
-    pub(super) fn into_inner(self) -> Box<dyn ByteStream> {
+    /// The stream, for a protocol without these frames.
+    pub fn into_inner(self) -> Transport {
         self.stream
     }
 
-    /// To be read and written at the same time.
-    pub(super) fn split(self) -> (Channel<impl AsyncRead + Unpin>, Channel<impl AsyncWrite + Unpin>) {
+    /// Splits the channel, so that it can be read and written at the same time.
+    pub fn split(self) -> (Channel<impl AsyncRead + Unpin>, Channel<impl AsyncWrite + Unpin>) {
         let (read, write) = tokio::io::split(self.stream);
         (Channel::on(read), Channel::on(write))
     }
 }
 
 impl<S> Channel<S> {
-    /// Frames on a stream that belongs to such a connection.
-    pub(super) fn on(stream: S) -> Self {
+    /// Uses these frames on another stream, such as a multiplexed stream inside a channel.
+    pub fn on(stream: S) -> Self {
         Self { stream, release: None }
     }
 }
 
 impl<S: AsyncWrite + Unpin> Channel<S> {
-    pub(super) async fn send<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
+    /// Sends a value as one frame, in postcard's format.
+    pub async fn send<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
         self.send_frame(&to_bytes(value)?).await
     }
 
-    /// Sends bytes as they are.
-    pub(super) async fn send_frame(&mut self, body: &[u8]) -> io::Result<()> {
+    /// Sends bytes as one frame.
+    pub async fn send_frame(&mut self, body: &[u8]) -> io::Result<()> {
         let len = u32::try_from(body.len()).ok().filter(|len| *len <= MAX_FRAME_LEN);
         let len = len.ok_or_else(|| failed(format!("a frame of {} bytes is too long", body.len())))?;
         let mut frame = Vec::with_capacity(4 + body.len());
@@ -153,22 +162,23 @@ impl<S: AsyncWrite + Unpin> Channel<S> {
 }
 
 impl<S: AsyncRead + Unpin> Channel<S> {
-    pub(super) async fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
+    /// Receives a value that [`Channel::send`] has sent.
+    pub async fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         self.receive_at_most(MAX_FRAME_LEN).await
     }
 
-    async fn receive_at_most<T: DeserializeOwned>(&mut self, most: u32) -> io::Result<T> {
-        from_bytes(&self.frame_at_most(most).await?)
+    async fn receive_at_most<T: DeserializeOwned>(&mut self, max_len: u32) -> io::Result<T> {
+        from_bytes(&self.frame_at_most(max_len).await?)
     }
 
-    /// What [`Channel::send_frame`] has sent.
-    pub(super) async fn receive_frame(&mut self) -> io::Result<Vec<u8>> {
+    /// Receives the bytes of one frame.
+    pub async fn receive_frame(&mut self) -> io::Result<Vec<u8>> {
         self.frame_at_most(MAX_FRAME_LEN).await
     }
 
-    async fn frame_at_most(&mut self, most: u32) -> io::Result<Vec<u8>> {
+    async fn frame_at_most(&mut self, max_len: u32) -> io::Result<Vec<u8>> {
         let len = self.stream.read_u32_le().await?;
-        if len > most {
+        if len > max_len {
             return Err(failed(format!("a frame of {len} bytes is too long")));
         }
         let mut body = Vec::new();

@@ -1,12 +1,12 @@
-//! What servers have confirmed to each other, so that one whose disk was set back finds out.
+//! Records the votes and entries that servers have confirmed to each other, so that a server detects a rollback of its disk.
 //!
-//! A majority relies on what each server has confirmed: votes that it has given, and changes that are on its disk. A disk that comes from a
-//! backup, or from an earlier snapshot of its machine, has forgotten some of that. So each server remembers what the others have confirmed to
-//! it, and asks them for what it had confirmed itself when it starts. Before it knows that, it takes no change and gives no vote.
+//! Raft relies on each server keeping the votes that it has given and the entries that it has stored. A disk that comes from a backup, or
+//! from an earlier snapshot of its machine, has lost some of them. So each server records the confirmations of the others, and at its start
+//! asks them for its own. Until it has the answer, it accepts no entry and gives no vote.
 //!
-//! If it lacks changes, it stays the same server: it votes as if it had them, so only for servers that do, and can't be elected itself until
-//! the leading server has sent them. So it never helps to lose what it had confirmed, and two of three go on also if one of them is such a
-//! server.
+//! A server that lacks entries keeps its identity: it votes as if it had them, so only for servers that do, and can't be elected until the
+//! leader has sent them. So it never helps to lose an entry that it had confirmed, and two of three servers continue even if one of them
+//! was rolled back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -24,36 +24,35 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
-use super::log::failed;
-use super::rpc::Response;
-use super::types::{LogId, Membership, Metrics, Raft, Types, state};
-use super::{RETRY_INTERVAL, RaftServer};
-use crate::server::RunError;
+use crate::log::failed;
+use crate::rpc::Response;
+use crate::types::{LogId, Membership, Metrics, Raft, Types, state};
+use crate::{Consensus, Ended, RETRY_INTERVAL};
 
-/// Also for a server that is not needed for a majority, because it may know of more than the others.
+/// How long to wait for each other server, even one that is not needed for a majority: it may know of more than the others.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-/// For this server to hear what it had confirmed. The leading server asks again.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Between two looks whether there is something to store, and whether anybody leads.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a request waits for this server to learn its own confirmations. The leader repeats the request.
+const READY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The interval for storing new confirmations and for checking whether any server leads.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The newest that a server has confirmed.
+/// The newest vote and the newest entry that a server has confirmed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Confirmed {
-    /// The server that it has voted for, or followed.
-    pub(super) leader: Option<LeaderIdOf<Types>>,
-    /// The change that was on its disk.
-    pub(super) last: Option<LogId>,
+pub(crate) struct Confirmed {
+    /// The leader that the server has voted for, or followed.
+    pub(crate) leader: Option<LeaderIdOf<Types>>,
+    /// The newest entry that was on the server's disk.
+    pub(crate) last: Option<LogId>,
 }
 
 impl Confirmed {
-    /// What a leading server says of its own disk, and who takes its changes says too.
-    pub(super) fn by(rpc: &AppendEntriesRequest<Types>) -> Self {
+    /// The state that an append request shows of the leader's disk. A follower that accepts the request confirms the same.
+    pub(crate) fn by(rpc: &AppendEntriesRequest<Types>) -> Self {
         let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
         Self { leader: Some(rpc.vote.leader_id), last }
     }
 
-    /// False if it was as new before.
+    /// Raises both fields to those of `to`. False if nothing changed.
     fn raise(&mut self, to: &Self) -> bool {
         let before = self.clone();
         self.leader = self.leader.max(to.leader);
@@ -62,11 +61,11 @@ impl Confirmed {
     }
 }
 
-/// What each server has confirmed. Clones share their state.
+/// The confirmations of all servers. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Memory {
+pub(crate) struct Confirmations {
     others: Arc<Mutex<Others>>,
-    /// What this server had confirmed; `None` before it knows.
+    /// This server's own confirmation before its start; `None` until it is known.
     own: Arc<watch::Sender<Option<Confirmed>>>,
 }
 
@@ -76,47 +75,47 @@ struct Others {
     has_changed: bool,
 }
 
-impl Memory {
-    /// What was stored, and the newest entry of the log.
-    pub(super) fn load(&self, confirmed: BTreeMap<u64, Confirmed>, newest: Option<LogId>) {
+impl Confirmations {
+    /// Loads the stored confirmations. The log's newest entry counts as a confirmation of the leader that wrote it.
+    pub(crate) fn load(&self, confirmed: BTreeMap<u64, Confirmed>, newest: Option<LogId>) {
         *self.others.lock() = Others { confirmed, has_changed: false };
         if let Some(last) = newest {
             self.note(last.leader_id.node_id, &Confirmed { leader: Some(last.leader_id), last: newest });
         }
     }
 
-    /// What is to be stored, if there is anything new.
-    pub(super) fn take_unstored(&self) -> Option<BTreeMap<u64, Confirmed>> {
+    /// The confirmations to store, if they have changed since the last call.
+    pub(crate) fn take_unstored(&self) -> Option<BTreeMap<u64, Confirmed>> {
         let mut others = self.others.lock();
         std::mem::take(&mut others.has_changed).then(|| others.confirmed.clone())
     }
 
-    /// What a server has confirmed to this one.
+    /// The newest confirmation of a server to this one.
     fn of(&self, server: u64) -> Confirmed {
         self.others.lock().confirmed.get(&server).cloned().unwrap_or_default()
     }
 
-    /// What [`Self::take_unstored`] gave could not be stored.
-    pub(super) fn keep_unstored(&self) {
+    /// Marks the confirmations as changed again, because storing them has failed.
+    pub(crate) fn keep_unstored(&self) {
         self.others.lock().has_changed = true;
     }
 
-    /// What this server can tell another one about that.
-    pub(super) fn tell(&self, server: u64, now: &Metrics) -> Response {
+    /// Answers a server that asks for its own confirmation, and adds the membership if that is applied.
+    pub(crate) fn tell(&self, server: u64, now: &Metrics) -> Response {
         let members = &now.membership_config;
         let is_agreed = now.last_applied >= *members.log_id();
         let members = if is_agreed { Membership::clone(members) } else { Membership::default() };
         Response::Confirmed(self.of(server), members)
     }
 
-    pub(super) fn note(&self, server: u64, confirmed: &Confirmed) {
+    pub(crate) fn note(&self, server: u64, confirmed: &Confirmed) {
         let mut others = self.others.lock();
         let is_new = others.confirmed.entry(server).or_default().raise(confirmed);
         others.has_changed |= is_new;
     }
 
-    /// What a leading server tells of its own disk. It is stored when another one leads: until then the newest entry of the log says it.
-    pub(super) fn note_leader(&self, rpc: &AppendEntriesRequest<Types>) {
+    /// Records the state of the leader's disk. It needs storing only when the leader changes: until then the log's newest entry implies it.
+    pub(crate) fn note_leader(&self, rpc: &AppendEntriesRequest<Types>) {
         let mut others = self.others.lock();
         let known = others.confirmed.entry(rpc.vote.leader_id.node_id).or_default();
         let is_new = known.leader < Some(rpc.vote.leader_id);
@@ -124,8 +123,8 @@ impl Memory {
         others.has_changed |= is_new;
     }
 
-    /// An answer to this server's changes, which would have confirmed all this.
-    pub(super) fn note_answer(&self, server: u64, asked: &Confirmed, answer: &AppendEntriesResponse<Types>) {
+    /// Records a follower's answer to an append request. `asked` is the confirmation that a full success means.
+    pub(crate) fn note_answer(&self, server: u64, asked: &Confirmed, answer: &AppendEntriesResponse<Types>) {
         let last = match answer {
             AppendEntriesResponse::Success => asked.last,
             AppendEntriesResponse::PartialSuccess(last) => *last,
@@ -135,65 +134,65 @@ impl Memory {
         self.note(server, &Confirmed { last, ..asked.clone() });
     }
 
-    /// This server had confirmed all this, and nothing newer.
+    /// Sets this server's own confirmation, after which it may vote and accept entries.
     fn begin(&self, own: Confirmed) {
         self.own.send_replace(Some(own));
     }
 
-    /// Waits until this server knows what it had confirmed.
-    pub(super) async fn ready(&self) -> io::Result<()> {
+    /// Waits until this server knows its own confirmation.
+    pub(crate) async fn ready(&self) -> io::Result<()> {
         let mut own = self.own.subscribe();
-        let known = timeout(WAIT_TIMEOUT, own.wait_for(Option::is_some)).await;
+        let known = timeout(READY_TIMEOUT, own.wait_for(Option::is_some)).await;
         known
             .map(drop)
             .map_err(|_| failed("it does not know yet what it had confirmed before it was started"))
     }
 
-    /// Whether whoever has no newer change than this has all that this server had confirmed.
-    pub(super) fn is_met_by(&self, last: Option<LogId>) -> bool {
+    /// Whether a log that ends at `last` has all entries that this server had confirmed.
+    pub(crate) fn is_met_by(&self, last: Option<LogId>) -> bool {
         self.own.borrow().as_ref().is_some_and(|own| last >= own.last)
     }
 
     /// Whether this server may ask for votes.
-    pub(super) async fn may_stand(&self, rpc: &VoteRequest<Types>) -> Result<(), NetworkError<Types>> {
+    pub(crate) async fn may_campaign(&self, rpc: &VoteRequest<Types>) -> Result<(), NetworkError<Types>> {
         self.ready().await.map_err(|error| NetworkError::new(&error))?;
         let lacks = || NetworkError::new(&failed("this server lacks changes that it had confirmed"));
         if self.is_met_by(rpc.last_log_id) { Ok(()) } else { Err(lacks()) }
     }
 
-    /// The answer to a server that lacks changes which this one had confirmed.
-    pub(super) fn refuse(&self, raft: &Raft, own: Option<LogId>) -> VoteResponse<Types> {
+    /// Refuses the vote to a candidate that lacks entries which this server had confirmed.
+    pub(crate) fn refuse(&self, raft: &Raft, own: Option<LogId>) -> VoteResponse<Types> {
         let had = self.own.borrow().as_ref().and_then(|own| own.last);
         VoteResponse::new(state(raft).vote, own.max(had), false)
     }
 }
 
-/// What this server has heard from others.
-struct Heard {
+/// The answers of other servers to the question for this server's confirmation.
+struct Answers {
     by: BTreeSet<u64>,
-    /// What this server had confirmed itself.
+    /// The newest confirmation of this server that any of them knows.
     had: Confirmed,
-    /// The newest that all have agreed upon.
+    /// The newest agreed membership.
     members: Membership,
 }
 
-impl RaftServer {
-    /// Finds out what this server had confirmed, and keeps what others confirm. Ends if this server does not belong to them any more.
-    pub(super) async fn remember(&self) -> RunError {
-        match self.remember_as_member().await {
-            Ok(()) => RunError::Removed,
+impl Consensus {
+    /// Learns this server's own confirmation, then keeps storing those of the others. Returns if this server was removed, or fails.
+    pub(crate) async fn track_confirmations(&self) -> Ended {
+        match self.track_until_removed().await {
+            Ok(()) => Ended::Removed,
             Err(error) => {
                 error!(%error, "this server can't find out what it had confirmed to the others");
-                RunError::TaskEnded("part in the consensus")
+                Ended::Failed
             }
         }
     }
 
-    async fn remember_as_member(&self) -> io::Result<()> {
-        // Answered by the consensus itself: after this its state is the one of the disk.
+    async fn track_until_removed(&self) -> io::Result<()> {
+        // openraft's core answers this, so afterwards the metrics show the state from the disk.
         self.raft.is_initialized().await.map_err(failed)?;
-        let mut heard = self.heard_nothing();
-        heard.had = self.machine.log.note(super::HAD).await?.unwrap_or_default();
+        let mut heard = self.no_answers();
+        heard.had = self.machine.log.note(crate::HAD).await?.unwrap_or_default();
         while !self.ask_all(&mut heard).await {
             sleep(RETRY_INTERVAL).await;
         }
@@ -201,9 +200,9 @@ impl RaftServer {
             return Ok(());
         }
         let mut lacks = self.recall(heard.had).await?;
-        let mut signs = self.heard.load(Ordering::Relaxed);
+        let mut appends = self.appends_received.load(Ordering::Relaxed);
         loop {
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
             if let Err(error) = self.machine.log.store_confirmed().await {
                 warn!(%error, "what other servers have confirmed can't be stored; trying again");
             }
@@ -211,9 +210,9 @@ impl RaftServer {
             if lacks.take_if(|last| now.last_applied >= Some(*last)).is_some() {
                 info!("this server has all changes again that it had confirmed");
             }
-            let before = std::mem::replace(&mut signs, self.heard.load(Ordering::Relaxed));
-            if signs == before && !self.network.followers.has_leader_lease(&now) {
-                let mut heard = self.heard_nothing();
+            let before = std::mem::replace(&mut appends, self.appends_received.load(Ordering::Relaxed));
+            if appends == before && !self.network.followers.has_leader_lease(&now) {
+                let mut heard = self.no_answers();
                 self.ask_all(&mut heard).await;
                 if self.is_removed(&heard) {
                     return Ok(());
@@ -222,19 +221,19 @@ impl RaftServer {
         }
     }
 
-    /// Takes part in the consensus from now on. Gives the newest change that this server lacks of those that it had confirmed.
+    /// Lets this server take part in the consensus. Returns the newest entry that it had confirmed, if it lacks that entry.
     async fn recall(&self, had: Confirmed) -> io::Result<Option<LogId>> {
         let log = &self.machine.log;
         let has = log.newest().await?;
         if let Some(leader) = had.leader.filter(|leader| *leader > state(&self.raft).vote.leader_id) {
-            // Gives the vote again that it has forgotten.
+            // Repeats the vote that the disk has lost.
             let again =
                 VoteRequest::new(VoteOf::<Types>::new(leader.term, leader.node_id), has.max(had.last));
             self.raft.vote(again).await.map_err(failed)?;
         }
         let lacks = had.last.filter(|last| Some(*last) > has);
         if let Some(last) = lacks {
-            log.set_note(super::HAD, &had).await?;
+            log.set_note(crate::HAD, &had).await?;
             warn!(
                 newest = has.map(|log_id| log_id.index),
                 confirmed = last.index,
@@ -242,17 +241,17 @@ impl RaftServer {
                  the changes that it lacks, and can't lead before"
             );
         }
-        self.network.memory.begin(had);
+        self.network.confirmations.begin(had);
         Ok(lacks)
     }
 
-    fn heard_nothing(&self) -> Heard {
+    fn no_answers(&self) -> Answers {
         let members = Membership::clone(&state(&self.raft).membership_config);
-        Heard { by: BTreeSet::from([self.id]), had: Confirmed::default(), members }
+        Answers { by: BTreeSet::from([self.id]), had: Confirmed::default(), members }
     }
 
-    /// Asks those that have not answered yet. True if no more answers are needed.
-    async fn ask_all(&self, heard: &mut Heard) -> bool {
+    /// Asks the servers that have not answered yet. True if no more answers are needed.
+    async fn ask_all(&self, heard: &mut Answers) -> bool {
         let now = state(&self.raft);
         let others = now.membership_config.nodes().filter(|(id, _)| !heard.by.contains(id));
         let asks = others.map(async |(id, address)| {
@@ -271,19 +270,19 @@ impl RaftServer {
         is_majority(&now, &heard.by) || self.address.is_edge
     }
 
-    fn is_removed(&self, heard: &Heard) -> bool {
+    fn is_removed(&self, heard: &Answers) -> bool {
         was_removed(self.id, &state(&self.raft).membership_config, &heard.members)
     }
 }
 
-/// Whether the others have removed a server that still counts itself among them. One that is just being taken in may know of that before the
-/// servers that it has asked.
+/// Whether the others have removed a server that still counts itself among them. A server that is just being added may know of that before
+/// the servers that it has asked.
 fn was_removed(server: u64, own: &Membership, heard: &Membership) -> bool {
     let is_newer = heard.log_id() > own.log_id();
     is_newer && own.get_node(&server).is_some() && heard.get_node(&server).is_none()
 }
 
-/// Also of nobody: a new server has confirmed nothing.
+/// Whether a majority of the voters has answered. True if there are no voters: a new server has confirmed nothing.
 fn is_majority(now: &Metrics, heard: &BTreeSet<u64>) -> bool {
     let voters: BTreeSet<u64> = now.membership_config.voter_ids().collect();
     voters.is_empty() || 2 * voters.intersection(heard).count() > voters.len()
@@ -293,14 +292,14 @@ fn is_majority(now: &Metrics, heard: &BTreeSet<u64>) -> bool {
 mod tests {
     use openraft::type_config::alias::VoteOf;
 
-    use super::super::types::Address;
     use super::*;
+    use crate::types::Address;
 
     fn log_id(term: u64, index: u64) -> LogId {
         LogId::new(LeaderIdOf::<Types> { term, node_id: 1 }, index)
     }
 
-    /// What the leading server sends to server 2, which has this change and none after it.
+    /// The confirmation that the leader asks of server 2, whose log ends with this entry.
     fn sent(last: LogId) -> Confirmed {
         let rpc = AppendEntriesRequest {
             vote: VoteOf::<Types>::new_committed(3, 1),
@@ -312,27 +311,27 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_confirmed_counts() {
-        let memory = Memory::default();
-        memory.note_answer(2, &sent(log_id(3, 9)), &AppendEntriesResponse::Success);
-        assert_eq!(memory.of(2), sent(log_id(3, 9)));
-        assert!(memory.take_unstored().is_some());
+    fn only_accepted_entries_count_as_confirmed() {
+        let confirmations = Confirmations::default();
+        confirmations.note_answer(2, &sent(log_id(3, 9)), &AppendEntriesResponse::Success);
+        assert_eq!(confirmations.of(2), sent(log_id(3, 9)));
+        assert!(confirmations.take_unstored().is_some());
         // Server 2 answers the same once more, has less, or follows another server.
-        memory.note_answer(2, &sent(log_id(3, 9)), &AppendEntriesResponse::Success);
-        memory.note_answer(2, &sent(log_id(3, 12)), &AppendEntriesResponse::Conflict);
+        confirmations.note_answer(2, &sent(log_id(3, 9)), &AppendEntriesResponse::Success);
+        confirmations.note_answer(2, &sent(log_id(3, 12)), &AppendEntriesResponse::Conflict);
         let higher = AppendEntriesResponse::HigherVote(VoteOf::<Types>::new(4, 1));
-        memory.note_answer(2, &sent(log_id(3, 12)), &higher);
-        assert_eq!((memory.of(2), memory.take_unstored()), (sent(log_id(3, 9)), None));
-        memory.note_answer(
+        confirmations.note_answer(2, &sent(log_id(3, 12)), &higher);
+        assert_eq!((confirmations.of(2), confirmations.take_unstored()), (sent(log_id(3, 9)), None));
+        confirmations.note_answer(
             2,
             &sent(log_id(3, 12)),
             &AppendEntriesResponse::PartialSuccess(Some(log_id(3, 10))),
         );
-        assert_eq!(memory.of(2).last, Some(log_id(3, 10)));
+        assert_eq!(confirmations.of(2).last, Some(log_id(3, 10)));
     }
 
     #[test]
-    fn a_server_that_is_being_taken_in_was_not_removed() {
+    fn joining_server_is_not_mistaken_for_a_removed_one() {
         let members = |servers: &[u64], index| {
             let address = |id: &u64| {
                 (*id, Address { name: id.to_string(), raft: format!("10.0.0.{id}:8081"), is_edge: false })
@@ -349,11 +348,11 @@ mod tests {
     }
 
     #[test]
-    fn votes_go_to_who_has_what_was_confirmed() {
-        let memory = Memory::default();
-        assert!(!memory.is_met_by(Some(log_id(9, 9))), "it does not know yet what it had confirmed");
-        memory.begin(sent(log_id(3, 9)));
-        assert!(!memory.is_met_by(None) && !memory.is_met_by(Some(log_id(3, 8))));
-        assert!(memory.is_met_by(Some(log_id(3, 9))) && memory.is_met_by(Some(log_id(4, 2))));
+    fn votes_go_only_to_candidates_with_all_confirmed_entries() {
+        let confirmations = Confirmations::default();
+        assert!(!confirmations.is_met_by(Some(log_id(9, 9))), "it does not know yet what it had confirmed");
+        confirmations.begin(sent(log_id(3, 9)));
+        assert!(!confirmations.is_met_by(None) && !confirmations.is_met_by(Some(log_id(3, 8))));
+        assert!(confirmations.is_met_by(Some(log_id(3, 9))) && confirmations.is_met_by(Some(log_id(4, 2))));
     }
 }

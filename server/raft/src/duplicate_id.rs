@@ -1,7 +1,7 @@
-//! A data directory that is a copy of another server's, for example because a whole machine was cloned.
+//! Detects a data directory that is a copy of another server's, for example because a whole machine was cloned.
 //!
-//! Both have the same number. If both answered for it, one would count for two. So who starts at another address than the others know asks there
-//! first. If the server with its number runs there, the copy takes a number of its own, and joins as a new server.
+//! Both servers have the same id. If both answered for it, one would count for two. So a server that starts at another address than the
+//! others know first asks at the known address. If the server with its id runs there, the copy takes a new id and joins as a new server.
 
 use std::io;
 use std::time::Duration;
@@ -10,19 +10,19 @@ use openraft::storage::RaftStateMachine as _;
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::ID;
-use super::log::to_bytes;
-use super::machine::Machine;
-use super::peer::Network;
+use crate::ID;
+use crate::log::to_bytes;
+use crate::peer::Network;
+use crate::state_machine::StateMachine;
 
-/// For the other server's answer. One that has moved waits so long if there is nothing at its former address.
+/// How long to wait for the other server. A server that has moved waits this long if nothing answers at its former address.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Gives a copy a number of its own.
-pub(super) async fn tell_apart(
+/// Returns the id that this server is to use: a new one if it is a copy. `own` is the address at which the others reach it.
+pub(crate) async fn resolve(
     (id, own): (u64, &str),
     can_join: bool,
-    machine: &mut Machine,
+    machine: &mut StateMachine,
     network: &Network,
 ) -> io::Result<u64> {
     let (_, membership) = machine.applied_state().await?;
@@ -42,7 +42,7 @@ pub(super) async fn tell_apart(
         "--data is a copy of that of another server, which runs: this one joins as a new server"
     );
     let id = getrandom::u64()?;
-    machine.registry.lock().await.forget_place().await?;
+    machine.writer.lock().await.forget_position().await?;
     machine.log.begin_anew(&[(ID, to_bytes(&id)?)]).await?;
     Ok(id)
 }

@@ -1,5 +1,5 @@
-//! Who follows this server while it leads. The consensus itself counts only answers that come within a tenth of a second, which a busy
-//! machine may need for each of them.
+//! The followers that answer this server while it leads, and the leader lease that results. openraft itself counts only answers that come
+//! within a tenth of a second, which a busy machine may need for each of them.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -9,53 +9,53 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::types::{Metrics, Raft, state};
+use crate::types::{Metrics, Raft, state};
 
 /// A majority that was silent for longer may have elected another server.
 const LEADER_LEASE: Duration = Duration::from_secs(2);
 
-/// What this server knows of the others. Clones are the same.
+/// This server's observations of the others. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Followers(Arc<Mutex<HashMap<u64, Follower>>>);
+pub(crate) struct Followers(Arc<Mutex<HashMap<u64, Follower>>>);
 
 #[derive(Debug, Clone, Default)]
 struct Follower {
-    /// When it was last asked something that it answered as a follower.
+    /// The time at which the last request was sent that the server answered as a follower.
     asked: Option<Instant>,
-    /// When its process was started, in milliseconds since 1970.
+    /// The start of the server's process, in milliseconds since 1970.
     started_ms: Option<i64>,
-    /// Why it could not be reached the last time.
+    /// The reason why the last connection to the server failed.
     failure: Option<String>,
 }
 
 impl Followers {
-    pub(super) fn note(&self, server: u64, asked: Instant) {
+    pub(crate) fn note(&self, server: u64, asked: Instant) {
         self.0.lock().entry(server).or_default().asked = Some(asked);
     }
 
-    /// When the process of a server was started, in milliseconds since 1970. It was reached.
-    pub(super) fn note_start(&self, server: u64, started_ms: i64) {
+    /// Records that a server was reached, and the start of its process in milliseconds since 1970.
+    pub(crate) fn note_start(&self, server: u64, started_ms: i64) {
         let mut all = self.0.lock();
         let follower = all.entry(server).or_default();
         (follower.started_ms, follower.failure) = (Some(started_ms), None);
     }
 
-    pub(super) fn note_failure(&self, server: u64, failure: String) {
+    pub(crate) fn note_failure(&self, server: u64, failure: String) {
         self.0.lock().entry(server).or_default().failure = Some(failure);
     }
 
-    pub(super) fn started_ms(&self, server: u64) -> Option<i64> {
+    pub(crate) fn started_ms(&self, server: u64) -> Option<i64> {
         self.0.lock().get(&server)?.started_ms
     }
 
     /// Whether a server, with or without a vote, has answered this one lately.
-    pub(super) fn answers(&self, server: u64) -> bool {
+    pub(crate) fn answers(&self, server: u64) -> bool {
         let asked = self.0.lock().get(&server).and_then(|follower| follower.asked);
         asked.is_some_and(|asked| asked.elapsed() < LEADER_LEASE)
     }
 
     /// Logs which servers do not answer this one while it leads, and why.
-    pub(super) async fn tell_silent(&self, raft: &Raft) {
+    pub(crate) async fn log_silent(&self, raft: &Raft) {
         let mut silent = BTreeSet::new();
         loop {
             sleep(LEADER_LEASE).await;
@@ -76,12 +76,12 @@ impl Followers {
     }
 
     /// The other voting servers that follow this one.
-    pub(super) fn of(&self, now: &Metrics) -> Vec<u64> {
+    pub(crate) fn of(&self, now: &Metrics) -> Vec<u64> {
         now.membership_config.voter_ids().filter(|id| *id != now.id && self.answers(*id)).collect()
     }
 
     /// Whether this server leads and a majority has answered it within [`LEADER_LEASE`].
-    pub(super) fn has_leader_lease(&self, now: &Metrics) -> bool {
+    pub(crate) fn has_leader_lease(&self, now: &Metrics) -> bool {
         let with_itself = self.of(now).len() + 1;
         now.current_leader == Some(now.id) && 2 * with_itself > now.membership_config.voter_ids().count()
     }
@@ -92,7 +92,7 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::*;
-    use crate::raft::types::{Address, Membership};
+    use crate::types::{Address, Membership};
 
     fn leading(voters: BTreeSet<u64>) -> Metrics {
         let nodes: BTreeMap<u64, Address> = voters.iter().map(|id| (*id, Address::default())).collect();
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_leads_while_a_majority_follows() {
+    fn leader_lease_needs_answers_of_a_majority() {
         let followers = Followers::default();
         assert!(followers.has_leader_lease(&leading([1].into())), "it is the only one");
         let three = leading([1, 2, 3].into());

@@ -1,4 +1,4 @@
-//! How a new server comes to the others (`--join`).
+//! Founding a service, or joining the other servers (`--join`).
 //!
 //! All servers may be given the same list. A new one joins the service that any of the others belongs to. If all of them answer that
 //! they are new as well, the first server of the list founds the service, and the others join it. In all other cases it waits, for
@@ -6,6 +6,7 @@
 //! once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,32 +18,32 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use super::channel::Channel;
-use super::log::failed;
-use super::rpc::{Request, Response};
-use super::types::{Address, Metrics, Types, state};
-use super::{RETRY_INTERVAL, RaftServer, servers};
+use crate::channel::Channel;
+use crate::log::failed;
+use crate::rpc::{Request, Response};
+use crate::types::{Address, Metrics, Types, state};
+use crate::{Consensus, RETRY_INTERVAL, membership};
 
-/// For a name server, and for an answer of something that may speak HTTP.
+/// The time limit for resolving a name, and for probing whether an address speaks HTTP.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a server says that was asked to take this one in.
-enum Asked {
+/// The answer of a server that was asked to add this one.
+enum JoinAnswer {
     Joined,
     /// The other server belongs to no service either.
     New,
 }
 
-/// What a new server does next.
-enum Next {
+/// The next step of a new server.
+enum NextStep {
     Found,
     /// This server belongs to a service now.
     Follow,
     Wait,
 }
 
-/// The servers of a list.
-struct Listed {
+/// The addresses that `--join` resolves to.
+struct ResolvedList {
     others: BTreeSet<SocketAddr>,
     /// The list begins with this server, and with it alone.
     is_first: bool,
@@ -50,36 +51,36 @@ struct Listed {
     is_whole: bool,
 }
 
-impl RaftServer {
+impl Consensus {
     /// Founds the service, or joins it. Does nothing if this server belongs to one.
-    pub(super) async fn enter(&self) {
+    pub async fn join(&self) {
         while !self.raft.is_initialized().await.unwrap_or(false) {
-            match self.seek().await {
-                Next::Found => {
+            match self.try_list().await {
+                NextStep::Found => {
                     let first = BTreeMap::from([(self.id, self.address())]);
                     match self.raft.initialize(first).await {
                         Ok(()) => return info!(addr = self.address().raft, "the first of several servers"),
                         Err(error) => warn!(%error, "founding failed; trying again"),
                     }
                 }
-                Next::Follow => return,
-                Next::Wait => {}
+                NextStep::Follow => return,
+                NextStep::Wait => {}
             }
             sleep(RETRY_INTERVAL * 4).await;
         }
     }
 
-    /// Where the other servers reach this one, also after its own address has changed.
+    /// The entry by which the other servers should know this one, also after its address has changed.
     fn address(&self) -> Address {
-        let Some(raft) = self.config.raft_advertise.clone() else { return self.address.clone() };
+        let Some(raft) = self.advertise.clone() else { return self.address.clone() };
         let has_name = self.address.name != self.address.raft;
         let name = if has_name { self.address.name.clone() } else { raft.clone() };
         Address { name, raft, ..self.address.clone() }
     }
 
-    /// Sees to it that the others know this server as it is: it may have another address than before, or vote no longer, or it may not
+    /// Keeps this server's entry in the membership up to date. The server may have another address than before, or vote no longer, or not
     /// vote yet because another server has joined at the same time.
-    pub(super) async fn correct_entry(&self) {
+    pub(crate) async fn correct_entry(&self) -> Infallible {
         let address = self.address();
         loop {
             let now = state(&self.raft);
@@ -87,9 +88,9 @@ impl RaftServer {
             let is_right = |known: &Address| *known == address && votes != address.is_edge;
             if now.membership_config.get_node(&self.id).is_some_and(|known| !is_right(known)) {
                 let corrected = if now.current_leader == Some(self.id) {
-                    servers::take_in(&self.raft, self.id, address.clone()).await.map_err(failed)
+                    membership::add_or_update(&self.raft, self.id, address.clone()).await.map_err(failed)
                 } else {
-                    self.tell_others(&now).await
+                    self.rejoin(&now).await
                 };
                 match corrected {
                     Ok(()) => info!(addr = address.raft, "the other servers know this one as it is"),
@@ -102,8 +103,8 @@ impl RaftServer {
         }
     }
 
-    /// Asks one after the other, until one has this server's new entry made.
-    async fn tell_others(&self, now: &Metrics) -> io::Result<()> {
+    /// Asks one server after the other until one has updated this server's entry.
+    async fn rejoin(&self, now: &Metrics) -> io::Result<()> {
         let mut last = failed("there are no others");
         for (_, other) in now.membership_config.nodes().filter(|(id, _)| **id != self.id) {
             match self.ask_to_join(other.clone()).await {
@@ -114,25 +115,25 @@ impl RaftServer {
         Err(last)
     }
 
-    /// Asks all servers of the list, until one has taken this one in.
-    async fn seek(&self) -> Next {
+    /// Asks the servers of the list until one has added this one.
+    async fn try_list(&self) -> NextStep {
         if self.join.is_empty() {
-            return Next::Found;
+            return NextStep::Found;
         }
-        let Listed { others, is_first, is_whole } = self.look_up().await;
+        let ResolvedList { others, is_first, is_whole } = self.resolve_list().await;
         if others.is_empty() {
             warn!("--join leads to no other server; waiting for one");
-            return Next::Wait;
+            return NextStep::Wait;
         }
         let mut are_new = is_whole;
         for addr in others {
             let other = Address { raft: addr.to_string(), ..Address::default() };
             match self.ask_to_join(other).await {
-                Ok(Asked::Joined) => {
+                Ok(JoinAnswer::Joined) => {
                     info!(by = %addr, "joined the other servers");
-                    return Next::Follow;
+                    return NextStep::Follow;
                 }
-                Ok(Asked::New) => {}
+                Ok(JoinAnswer::New) => {}
                 Err(error) => {
                     warn!(by = %addr, %error, "joining the other servers failed; trying again");
                     are_new = false;
@@ -140,24 +141,24 @@ impl RaftServer {
             }
         }
         match (are_new, is_first) {
-            // Without a vote it could not even agree with itself.
-            (true, true) if !self.address.is_edge => Next::Found,
+            // An edge server has no vote, so it can't found a service.
+            (true, true) if !self.address.is_edge => NextStep::Found,
             (true, _) => {
                 info!(
                     first = self.join.first(),
                     "the other servers are new too; waiting for the first one of --join to found the service. All servers need the same list, \
                      with their own address in it"
                 );
-                Next::Wait
+                NextStep::Wait
             }
-            (false, _) => Next::Wait,
+            (false, _) => NextStep::Wait,
         }
     }
 
-    async fn look_up(&self) -> Listed {
-        let mut listed = Listed { others: BTreeSet::new(), is_first: false, is_whole: true };
-        for (place, entry) in self.join.iter().enumerate() {
-            let is_advertised = self.config.raft_advertise.as_ref() == Some(entry);
+    async fn resolve_list(&self) -> ResolvedList {
+        let mut listed = ResolvedList { others: BTreeSet::new(), is_first: false, is_whole: true };
+        for (index, entry) in self.join.iter().enumerate() {
+            let is_advertised = self.advertise.as_ref() == Some(entry);
             let found = match timeout(ANSWER_TIMEOUT, lookup_host(entry)).await {
                 _ if is_advertised => BTreeSet::new(),
                 Ok(Ok(found)) => found.collect(),
@@ -173,14 +174,14 @@ impl RaftServer {
                 }
             };
             let is_other = |addr: &SocketAddr| addr.to_string() != self.address.raft;
-            listed.is_first |= place == 0 && !found.iter().any(is_other);
+            listed.is_first |= index == 0 && !found.iter().any(is_other);
             listed.others.extend(found.into_iter().filter(is_other));
         }
         listed
     }
 
-    async fn ask_to_join(&self, mut to: Address) -> io::Result<Asked> {
-        // The first one may name the leading server. Then it belongs to a service, also if that one has lost its disk, or is this server.
+    async fn ask_to_join(&self, mut to: Address) -> io::Result<JoinAnswer> {
+        // The first server may name the leader. Then a service exists, even if that leader has lost its disk, or is this server.
         let mut is_named = false;
         for _ in 0..2 {
             let mut channel = match self.network.connect(&to).await {
@@ -194,10 +195,10 @@ impl RaftServer {
             };
             channel.send(&Request::Join { id: self.id, address: self.address() }).await?;
             match channel.receive().await? {
-                Response::Done => return Ok(Asked::Joined),
+                Response::Done => return Ok(JoinAnswer::Joined),
                 Response::NotLeading(Some(leader)) => (to, is_named) = (leader, true),
                 Response::NotLeading(None) if !is_named && is_new(&mut channel).await? => {
-                    return Ok(Asked::New);
+                    return Ok(JoinAnswer::New);
                 }
                 Response::NotLeading(None) => return Err(failed("no server leads at the moment")),
                 Response::Failed(why) => return Err(failed(why)),
@@ -208,8 +209,7 @@ impl RaftServer {
     }
 }
 
-/// Whether a server belongs to no service. Each answer about a vote says which change is its newest; being asked whether it would vote
-/// changes nothing there.
+/// Whether a server belongs to no service. The answer to a pre-vote names the server's newest entry, and a pre-vote changes nothing there.
 async fn is_new(channel: &mut Channel) -> io::Result<bool> {
     channel.send(&Request::PreVote(VoteRequest::new(VoteOf::<Types>::new(0, 0), None))).await?;
     match channel.receive().await? {

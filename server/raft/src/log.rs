@@ -1,7 +1,7 @@
-//! The log of changes that is not in the registry yet, and this server's votes: `raft/log.db` in the data directory.
+//! The Raft log, this server's vote and other persistent state, in SQLite: `raft/log.db` in the data directory.
 //!
-//! An entry is synced to disk before it is acknowledged, with the same discipline as the registry. What a snapshot covers is
-//! removed. What belongs together is one transaction, because a server may be killed at any moment.
+//! An entry is synced to disk before it is acknowledged. Entries that a snapshot covers are removed. Writes that belong together are one
+//! transaction, because a server may be killed at any moment. The table `notes` holds all state other than entries, by name.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -21,47 +21,47 @@ use serde::de::DeserializeOwned;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, SqliteSynchronous};
 use sqlx::{ConnectOptions as _, SqliteConnection, SqlitePool};
 
-use super::ID;
-use super::memory::Memory;
-use super::types::{LogId, Types};
+use crate::ID;
+use crate::confirmations::Confirmations;
+use crate::types::{LogId, Types};
 
-/// Replication to each of the other servers reads, and the consensus writes.
-const CONNECTIONS: u32 = 8;
+/// The size of the pool: the replication to each other server reads, and the consensus writes.
+const MAX_SQLITE_CONNECTIONS: u32 = 8;
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 const VOTE: &str = "vote";
 const PURGED: &str = "purged";
 const CONFIRMED: &str = "confirmed";
 
-/// Entries that are also in memory: each is read for every other server, and again to be applied.
-const MAX_RECENT: usize = 256;
+/// The number of entries that are also kept in memory: each is read for every other server, and again to be applied.
+const MAX_CACHED_ENTRIES: usize = 256;
 
 /// The log of changes and votes. Clones are the same log.
 #[derive(Debug, Clone)]
-pub(super) struct Log {
+pub(crate) struct Log {
     pool: SqlitePool,
     /// The newest entries, without gaps.
     recent: Arc<Mutex<BTreeMap<u64, EntryOf<Types>>>>,
-    /// What the other servers have confirmed is stored with the entries, which costs no sync of its own.
-    pub(super) memory: Memory,
+    /// The confirmations of other servers. They are stored together with entries, which costs no sync of its own.
+    pub(crate) confirmations: Confirmations,
 }
 
-/// A name and its value.
-pub(super) type Note = (&'static str, Vec<u8>);
+/// A row of the table `notes`: a name and its serialised value.
+pub(crate) type Note = (&'static str, Vec<u8>);
 
-pub(super) fn failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+pub(crate) fn failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::other(error)
 }
 
-pub(super) fn to_bytes<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
+pub(crate) fn to_bytes<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
     postcard::to_allocvec(value).map_err(failed)
 }
 
-pub(super) fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+pub(crate) fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     postcard::from_bytes(bytes).map_err(failed)
 }
 
 impl Log {
-    pub(super) async fn open(path: &Path) -> io::Result<Self> {
+    pub(crate) async fn open(path: &Path) -> io::Result<Self> {
         let options = SqliteConnectOptions::new()
             .filename(path)
             .create_if_missing(true)
@@ -69,8 +69,13 @@ impl Log {
             .synchronous(SqliteSynchronous::Full)
             .busy_timeout(BUSY_TIMEOUT)
             .disable_statement_logging();
-        let pool = SqlitePoolOptions::new().max_connections(CONNECTIONS).connect_with(options).await;
-        let log = Self { pool: pool.map_err(failed)?, recent: Arc::default(), memory: Memory::default() };
+        let pool =
+            SqlitePoolOptions::new().max_connections(MAX_SQLITE_CONNECTIONS).connect_with(options).await;
+        let log = Self {
+            pool: pool.map_err(failed)?,
+            recent: Arc::default(),
+            confirmations: Confirmations::default(),
+        };
         for sql in [
             "CREATE TABLE IF NOT EXISTS entries (place INTEGER PRIMARY KEY, entry BLOB NOT NULL) STRICT",
             "CREATE TABLE IF NOT EXISTS notes (name TEXT PRIMARY KEY, value BLOB NOT NULL) STRICT, WITHOUT ROWID",
@@ -81,12 +86,12 @@ impl Log {
         if let Some(purged) = log.note::<LogId>(PURGED).await? {
             log.remove("DELETE FROM entries WHERE place <= ?", purged.index).await?;
         }
-        log.memory.load(log.note(CONFIRMED).await?.unwrap_or_default(), log.newest().await?);
+        log.confirmations.load(log.note(CONFIRMED).await?.unwrap_or_default(), log.newest().await?);
         Ok(log)
     }
 
-    /// Something that this server has to remember.
-    pub(super) async fn note<T: DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
+    /// Reads the note with this name.
+    pub(crate) async fn note<T: DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
         self.raw_note(name).await?.map(|value| from_bytes(&value)).transpose()
     }
 
@@ -95,12 +100,12 @@ impl Log {
         value.fetch_optional(&self.pool).await.map_err(failed)
     }
 
-    pub(super) async fn set_note<T: Serialize>(&self, name: &'static str, value: &T) -> io::Result<()> {
+    pub(crate) async fn set_note<T: Serialize>(&self, name: &'static str, value: &T) -> io::Result<()> {
         self.set_notes(&[(name, to_bytes(value)?)]).await
     }
 
-    /// Changes all of them, or none.
-    pub(super) async fn set_notes(&self, notes: &[Note]) -> io::Result<()> {
+    /// Writes several notes atomically.
+    pub(crate) async fn set_notes(&self, notes: &[Note]) -> io::Result<()> {
         let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
         for note in notes {
             set(&mut tx, note).await?;
@@ -108,32 +113,32 @@ impl Log {
         tx.commit().await.map_err(failed)
     }
 
-    /// Stores what other servers have confirmed since the last entry.
-    pub(super) async fn store_confirmed(&self) -> io::Result<()> {
-        match self.memory.take_unstored() {
+    /// Stores the confirmations of other servers that came after the last entry.
+    pub(crate) async fn store_confirmed(&self) -> io::Result<()> {
+        match self.confirmations.take_unstored() {
             Some(confirmed) => {
                 let stored = self.set_note(CONFIRMED, &confirmed).await;
-                stored.inspect_err(|_| self.memory.keep_unstored())
+                stored.inspect_err(|_| self.confirmations.keep_unstored())
             }
             None => Ok(()),
         }
     }
 
     /// The newest entry that this log has, or had.
-    pub(super) async fn newest(&self) -> io::Result<Option<LogId>> {
+    pub(crate) async fn newest(&self) -> io::Result<Option<LogId>> {
         Ok(self.last().await?.or(self.note(PURGED).await?))
     }
 
-    /// Begins anew after this place, with these notes. It is still the log of the same server, with its vote.
-    pub(super) async fn begin_at(&self, place: LogId, notes: Vec<Note>) -> io::Result<()> {
+    /// Restarts the log after this id, with these notes. The server's id and vote stay.
+    pub(crate) async fn begin_at(&self, place: LogId, notes: Vec<Note>) -> io::Result<()> {
         let own =
             async |name: &'static str| io::Result::Ok(self.raw_note(name).await?.map(|value| (name, value)));
         let kept = [own(ID).await?, own(VOTE).await?, Some((PURGED, to_bytes(&place)?))];
         self.begin_anew(&[notes, kept.into_iter().flatten().collect()].concat()).await
     }
 
-    /// Forgets everything but these notes.
-    pub(super) async fn begin_anew(&self, notes: &[Note]) -> io::Result<()> {
+    /// Replaces all entries and notes by these notes.
+    pub(crate) async fn begin_anew(&self, notes: &[Note]) -> io::Result<()> {
         self.recent.lock().clear();
         let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
         for sql in ["DELETE FROM entries", "DELETE FROM notes"] {
@@ -145,8 +150,8 @@ impl Log {
         tx.commit().await.map_err(failed)
     }
 
-    /// Adds entries, which are on the disk afterwards.
-    pub(super) async fn store(&self, entries: Vec<EntryOf<Types>>) -> io::Result<()> {
+    /// Adds entries and syncs them to disk.
+    pub(crate) async fn store(&self, entries: Vec<EntryOf<Types>>) -> io::Result<()> {
         let mut tx = self.pool.begin_with("BEGIN IMMEDIATE").await.map_err(failed)?;
         for entry in &entries {
             sqlx::query("INSERT OR REPLACE INTO entries (place, entry) VALUES (?, ?)")
@@ -156,13 +161,13 @@ impl Log {
                 .await
                 .map_err(failed)?;
         }
-        if let Some(confirmed) = self.memory.take_unstored() {
+        if let Some(confirmed) = self.confirmations.take_unstored() {
             set(&mut tx, &(CONFIRMED, to_bytes(&confirmed)?)).await?;
         }
         tx.commit().await.map_err(failed)?;
         let mut recent = self.recent.lock();
         recent.extend(entries.into_iter().map(|entry| (entry.log_id().index, entry)));
-        while recent.len() > MAX_RECENT {
+        while recent.len() > MAX_CACHED_ENTRIES {
             recent.pop_first();
         }
         Ok(())

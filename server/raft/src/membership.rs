@@ -1,70 +1,106 @@
-//! What an operator sees of the servers, and changes about them. The leading server knows it.
+//! The set of servers: listing, adding, removing and restarting them. Only the leader has the full view.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ReadPolicy};
+use thiserror::Error;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::log::failed;
-use super::peer::Network;
-use super::rpc::Request;
-use super::types::{Metrics, Raft, Types, state};
-use crate::clock::UnixMs;
-use crate::http::process::ProcessResponse;
-use crate::http::raft_group::{RemoveError, ServerState, Servers};
+use crate::consensus::Consensus;
+use crate::log::failed;
+use crate::rpc::{ProcessResponse, Request};
+use crate::tasks::Tasks;
+use crate::types::{Address, Metrics, Raft, Types, state};
 
-/// For other servers to confirm who leads.
+/// How long an operator's request waits for other servers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// For the answer to leave before the server ends.
+/// The delay before a restart, in which the response to its request is sent.
 const RESTART_DELAY: Duration = Duration::from_millis(200);
 
-/// What this server needs for it.
-pub(super) struct Operator {
-    pub(super) raft: Raft,
-    pub(super) network: Network,
-    pub(super) restart: Restart,
+/// One server, as the server that was asked sees it.
+#[derive(Debug)]
+pub struct ServerState {
+    /// The name that the operator uses.
+    pub name: String,
+    /// The address for other servers.
+    pub raft: String,
+    /// `leader`, `follower`, `edge` or `learner`.
+    pub role: &'static str,
+    /// The number of log entries that the server lacks; `None` if it does not answer.
+    pub behind: Option<u64>,
+    /// When the server's process was started, in milliseconds since 1970, as last reported.
+    pub started_ms: Option<i64>,
 }
 
-/// Whether this process is to end and be started again, and when it was started. Clones are the same.
+/// Why a server was not removed, or not restarted.
+#[derive(Debug, Error)]
+pub enum RemoveError {
+    /// No server has this name or address.
+    #[error("there is no such server")]
+    Unknown,
+    /// The leader can't be removed.
+    #[error("this server leads: stop it first, and another one takes over")]
+    Leads,
+    /// The consensus or the other server refused, for this reason.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// The request to restart this process, and the time of its start. Clones share their state.
 #[derive(Debug, Clone)]
-pub(super) struct Restart {
-    pub(super) started_ms: i64,
-    pub(super) wanted: CancellationToken,
+pub(crate) struct Restart {
+    pub(crate) started_ms: i64,
+    wanted: CancellationToken,
+    tasks: Tasks,
 }
 
 impl Restart {
-    pub(super) fn new() -> Self {
-        Self { started_ms: UnixMs::now().0, wanted: CancellationToken::new() }
+    pub(crate) fn new(started_ms: i64, tasks: Tasks) -> Self {
+        Self { started_ms, wanted: CancellationToken::new(), tasks }
     }
 
-    /// After the answer to whoever wants it.
-    pub(super) fn begin(&self) {
+    /// Requests the restart after [`RESTART_DELAY`].
+    pub(crate) fn begin(&self) {
         let wanted = self.wanted.clone();
-        tokio::spawn(async move {
+        self.tasks.spawn("restart timer", async move {
             sleep(RESTART_DELAY).await;
             wanted.cancel();
         });
     }
 }
 
-impl Servers for Operator {
-    fn list(&self) -> Vec<ServerState> {
+impl Consensus {
+    /// The token that is cancelled when an operator has requested a restart of this server.
+    #[must_use]
+    pub fn restart_requested(&self) -> CancellationToken {
+        self.restart.wanted.clone()
+    }
+
+    /// The name of each other server, and the newest migration that it knows; `None` if it has not answered since this process started.
+    #[must_use]
+    pub fn schemas_of_others(&self) -> Vec<(String, Option<i64>)> {
+        let now = state(&self.raft);
+        let others = now.membership_config.nodes().filter(|(id, _)| **id != now.id);
+        others.map(|(id, address)| (address.name.clone(), self.network.schema(*id))).collect()
+    }
+
+    /// Lists all servers. Only the leader knows the lag of the others.
+    #[must_use]
+    pub fn servers(&self) -> Vec<ServerState> {
         let now = state(&self.raft);
         let voters: BTreeSet<u64> = now.membership_config.voter_ids().collect();
         let last = now.last_log_index.unwrap_or(0);
         let followers = &self.network.followers;
         // Only the leading server answers clients, and each one while none leads.
         let leads = followers.has_leader_lease(&now);
-        let server = |(id, address): (&u64, &super::Address)| {
+        let server = |(id, address): (&u64, &Address)| {
             let has = now.replication.as_ref().filter(|_| followers.answers(*id));
-            let has = has.and_then(|all| all.get(id)?.map(|place| place.index));
+            let has = has.and_then(|all| all.get(id)?.map(|log_id| log_id.index));
             ServerState {
                 name: address.name.clone(),
                 raft: address.raft.clone(),
@@ -87,65 +123,68 @@ impl Servers for Operator {
         now.membership_config.nodes().map(server).collect()
     }
 
-    fn confirm(&self) -> BoxFuture<'_, bool> {
+    /// Whether a majority confirms that this server leads. If so, its registry has every acknowledged change.
+    pub async fn confirm_leadership(&self) -> bool {
         let confirmed = timeout(ANSWER_TIMEOUT, self.raft.ensure_linearizable(ReadPolicy::ReadIndex));
-        confirmed.map(|confirmed| matches!(confirmed, Ok(Ok(_)))).boxed()
+        matches!(confirmed.await, Ok(Ok(_)))
     }
 
-    fn ask_process(&self, server: u64, path: &'static str) -> BoxFuture<'_, io::Result<ProcessResponse>> {
-        let asked = async move {
-            let now = state(&self.raft);
-            let address = now.membership_config.get_node(&server).ok_or_else(|| failed("it is removed"))?;
-            let asked = self.network.ask_process(server, address, path);
-            timeout(ANSWER_TIMEOUT, asked).await?
-        };
-        asked.boxed()
+    /// Asks another server about its own process, at this HTTP path.
+    ///
+    /// # Errors
+    /// The server was removed, or does not answer in time.
+    pub async fn ask_process(&self, server: u64, path: &str) -> io::Result<ProcessResponse> {
+        let now = state(&self.raft);
+        let address = now.membership_config.get_node(&server).ok_or_else(|| failed("it is removed"))?;
+        let asked = self.network.ask_process(server, address, path);
+        timeout(ANSWER_TIMEOUT, asked).await?
     }
 
-    fn remove<'a>(&'a self, server: &'a str) -> BoxFuture<'a, Result<(), RemoveError>> {
-        remove(&self.raft, server).boxed()
+    /// Removes a server for good, by its name or its address.
+    ///
+    /// # Errors
+    /// [`RemoveError`]
+    pub async fn remove(&self, server: &str) -> Result<(), RemoveError> {
+        let now = state(&self.raft);
+        let (id, _) = find(&now, server)?;
+        if now.current_leader == Some(id) {
+            return Err(RemoveError::Leads);
+        }
+        remove_member(&self.raft, &now, id).await
     }
 
-    fn restart<'a>(&'a self, server: &'a str) -> BoxFuture<'a, Result<(), RemoveError>> {
-        let restarted = async move {
-            let now = state(&self.raft);
-            let (id, address) = find(&now, server)?;
-            if id == now.id {
-                self.restart.begin();
-                return Ok(());
-            }
-            let asked = timeout(ANSWER_TIMEOUT, self.network.request(id, &address, &Request::Restart)).await;
-            asked.map_err(io::Error::from).flatten().map_err(|error| RemoveError::Refused(error.to_string()))
-        };
-        restarted.boxed()
+    /// Asks a server, by its name or its address, to shut down so that its supervisor starts it again.
+    ///
+    /// # Errors
+    /// [`RemoveError`]
+    pub async fn restart(&self, server: &str) -> Result<(), RemoveError> {
+        let now = state(&self.raft);
+        let (id, address) = find(&now, server)?;
+        if id == now.id {
+            self.restart.begin();
+            return Ok(());
+        }
+        let asked = timeout(ANSWER_TIMEOUT, self.network.request(id, &address, &Request::Restart)).await;
+        asked.map_err(io::Error::from).flatten().map_err(|error| RemoveError::Refused(error.to_string()))
     }
 }
 
 /// The server with this name or address.
-fn find(now: &Metrics, server: &str) -> Result<(u64, super::Address), RemoveError> {
-    let is_meant = |address: &super::Address| address.name == server || address.raft == server;
+fn find(now: &Metrics, server: &str) -> Result<(u64, Address), RemoveError> {
+    let is_meant = |address: &Address| address.name == server || address.raft == server;
     let mut known = now.membership_config.nodes();
     let found = known.find(|(_, address)| is_meant(address)).ok_or(RemoveError::Unknown)?;
     Ok((*found.0, found.1.clone()))
 }
 
-async fn remove(raft: &Raft, server: &str) -> Result<(), RemoveError> {
-    let now = state(raft);
-    let (id, _) = find(&now, server)?;
-    if now.current_leader == Some(id) {
-        return Err(RemoveError::Leads);
-    }
-    take_out(raft, &now, id).await
-}
-
-/// Takes in a new server: first it gets all changes, and then it votes, unless it is an edge server. One that is known may have
-/// another address now, or may vote from now on, or no longer.
-pub(super) async fn take_in(raft: &Raft, id: u64, address: super::Address) -> Result<(), RemoveError> {
+/// Adds a server: first as a learner that receives all entries, then as a voter unless it is an edge server. For a known server, updates
+/// its address and whether it votes.
+pub(crate) async fn add_or_update(raft: &Raft, id: u64, address: Address) -> Result<(), RemoveError> {
     let now = state(raft);
     // A server that has lost its disk comes back as a new one at the same address.
-    let is_former = |(known, at): &(&u64, &super::Address)| **known != id && at.raft == address.raft;
+    let is_former = |(known, at): &(&u64, &Address)| **known != id && at.raft == address.raft;
     if let Some((former, _)) = now.membership_config.nodes().find(is_former) {
-        take_out(raft, &now, *former).await?;
+        remove_member(raft, &now, *former).await?;
     }
     let is_edge = address.is_edge;
     match now.membership_config.get_node(&id) {
@@ -165,7 +204,7 @@ pub(super) async fn take_in(raft: &Raft, id: u64, address: super::Address) -> Re
     raft.change_membership(change, true).await.map(drop).map_err(|error| refused(&error))
 }
 
-pub(super) async fn take_out(raft: &Raft, now: &Metrics, id: u64) -> Result<(), RemoveError> {
+async fn remove_member(raft: &Raft, now: &Metrics, id: u64) -> Result<(), RemoveError> {
     let gone = if now.membership_config.voter_ids().any(|voter| voter == id) {
         ChangeMembers::RemoveVoters([id].into())
     } else {
@@ -175,7 +214,7 @@ pub(super) async fn take_out(raft: &Raft, now: &Metrics, id: u64) -> Result<(), 
     changed.map(drop).map_err(|error| refused(&error))
 }
 
-/// Why there can't be other servers now, for the operator.
+/// Describes a refused change of the membership for the operator.
 fn refused(error: &RaftError<Types, ClientWriteError<Types>>) -> RemoveError {
     use ChangeMembershipError::InProgress;
     RemoveError::Refused(match error.api_error() {

@@ -1,4 +1,4 @@
-//! The way to one other server, as the consensus uses it.
+//! The client side of the connections to other servers, and openraft's network traits on top of it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
@@ -23,56 +23,62 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
-use super::channel::{Channel, Key};
-use super::followers::Followers;
-use super::log::failed;
-use super::memory::{Confirmed, Memory};
-use super::rpc::{Request, Response};
-use super::types::{Address, Membership, Raft, Types, state};
-use crate::http::process::ProcessResponse;
-use crate::store::newest_schema;
-use crate::store::older::OlderSchema;
+use crate::channel::{Channel, Credentials};
+use crate::confirmations::{Confirmations, Confirmed};
+use crate::followers::Followers;
+use crate::log::failed;
+use crate::registry::{Downgrade, Registry};
+use crate::rpc::{ProcessResponse, Request, Response};
+use crate::types::{Address, Membership, Raft, Types, state};
 
-/// For an answer, for example that a batch of changes is on the other server's disk. Some disks need most of a second now and then.
+/// The time limit for an answer, for example that a batch of entries is on disk. Some disks need most of a second now and then.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a server may take at its last known address before it is looked for elsewhere, and between two such searches.
+/// How long a server may take at its last known address before it is searched for elsewhere, and the pause between two searches.
 const SEARCH_DELAY: Duration = Duration::from_millis(300);
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
-/// For a whole registry to arrive and be taken.
+/// The time limit for sending and installing a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A connection whose last request is not answered yet. It can be used again after the answer.
 type PendingConnection = JoinHandle<Option<Channel>>;
 
-/// What connections need.
+/// Opens connections to other servers, and records their answers. Clones share their state.
 #[derive(Clone)]
-pub(super) struct Network {
+pub(crate) struct Network {
     tls: TlsConnector,
-    key: Key,
-    /// Those of peers that are gone, by server. For each vote there is a new peer.
+    pub(crate) credentials: Credentials,
+    registry: Arc<dyn Registry>,
+    /// The connections of dropped peers, by server. openraft makes a new peer for each vote.
     unfinished: Arc<Mutex<HashMap<u64, PendingConnection>>>,
-    pub(super) followers: Followers,
-    pub(super) memory: Memory,
-    /// Knows the newest addresses. The consensus keeps a peer with the address that the server had at first.
-    pub(super) raft: Arc<OnceLock<Raft>>,
+    pub(crate) followers: Followers,
+    pub(crate) confirmations: Confirmations,
+    /// The source of the newest addresses. openraft keeps a peer with the address that its server had at first.
+    pub(crate) raft: Arc<OnceLock<Raft>>,
     /// The servers of `--join`: all of them may have got other addresses at once.
     join: Arc<[String]>,
-    /// When each server was last looked for there.
+    /// The time at which each server was last searched for among those.
     searched: Arc<Mutex<HashMap<u64, Instant>>>,
     /// The newest migration that each server knew when it last answered.
     schemas: Arc<Mutex<HashMap<u64, i64>>>,
-    /// What servers of older releases know, by their newest migration.
-    older: Arc<tokio::sync::Mutex<BTreeMap<i64, Arc<OlderSchema>>>>,
+    /// The converters for servers of older releases, by their newest migration.
+    older: Arc<tokio::sync::Mutex<BTreeMap<i64, Arc<dyn Downgrade>>>>,
 }
 
 impl Network {
-    pub(super) fn new(tls: TlsConnector, key: Key, memory: Memory, join: &[String]) -> Self {
+    pub(crate) fn new(
+        tls: TlsConnector,
+        credentials: Credentials,
+        registry: Arc<dyn Registry>,
+        confirmations: Confirmations,
+        join: &[String],
+    ) -> Self {
         Self {
             tls,
-            key,
+            credentials,
+            registry,
             unfinished: Arc::default(),
             followers: Followers::default(),
-            memory,
+            confirmations,
             raft: Arc::default(),
             join: join.into(),
             searched: Arc::default(),
@@ -86,7 +92,7 @@ impl Network {
     }
 
     /// The newest migration that a server knows. `None` if it has not answered yet.
-    pub(super) fn schema(&self, server: u64) -> Option<i64> {
+    pub(crate) fn schema(&self, server: u64) -> Option<i64> {
         self.schemas.lock().get(&server).copied()
     }
 
@@ -103,44 +109,44 @@ impl Network {
         {
             return Ok(answered);
         }
-        // The first one, or the other server was restarted.
+        // This is the first request, or the other server was restarted.
         let channel = self.reach(server, address).await.map_err(|error| Unreachable::new(&error))?;
         self.exchange(channel, ask).await.map_err(|error| NetworkError::new(&error).into())
     }
 
-    /// A server of an older release gets what it has a place for.
+    /// Sends a request, converting its entries if the other server has an older schema.
     async fn exchange(&self, channel: Channel, ask: &Request) -> io::Result<(Channel, Response)> {
         if let Request::Append(rpc) = ask
             && !rpc.entries.is_empty()
             && let Some(schema) = self.older(&channel).await?
         {
-            return exchange(channel, &Request::Append(Box::new(fit(rpc, &schema)))).await;
+            return exchange(channel, &Request::Append(Box::new(fit(rpc, &*schema)))).await;
         }
         exchange(channel, ask).await
     }
 
-    /// What the other server knows of the registry, if that is less than this one does.
-    async fn older(&self, channel: &Channel) -> io::Result<Option<Arc<OlderSchema>>> {
+    /// The converter for the other server, if its schema is older than this server's.
+    async fn older(&self, channel: &Channel) -> io::Result<Option<Arc<dyn Downgrade>>> {
         let number = channel.release().schema;
-        if number >= newest_schema() {
+        if number >= self.registry.schema() {
             return Ok(None);
         }
         let mut known = self.older.lock().await;
         if let Some(schema) = known.get(&number) {
             return Ok(Some(Arc::clone(schema)));
         }
-        let schema = Arc::new(OlderSchema::new(number).await.map_err(failed)?);
+        let schema = self.registry.downgrade(number).await?;
         known.insert(number, Arc::clone(&schema));
         Ok(Some(schema))
     }
 
     /// Connects to whichever server has the address.
-    pub(super) async fn connect(&self, address: &Address) -> io::Result<Channel> {
-        Channel::connect(&address.raft, &self.tls, &self.key).await
+    pub(crate) async fn connect(&self, address: &Address) -> io::Result<Channel> {
+        Channel::connect(&address.raft, &self.tls, &self.credentials).await
     }
 
     /// Connects to a server, wherever it is.
-    pub(super) async fn reach(&self, server: u64, address: &Address) -> io::Result<Channel> {
+    pub(crate) async fn reach(&self, server: u64, address: &Address) -> io::Result<Channel> {
         let reached = self.reach_anywhere(server, address).await;
         reached.inspect_err(|error| self.followers.note_failure(server, error.to_string()))
     }
@@ -167,7 +173,7 @@ impl Network {
         }
     }
 
-    /// Asks all servers of `--join` whether they are this one.
+    /// Asks all servers of `--join` whether they have this id.
     async fn search(&self, server: u64) -> io::Result<Channel> {
         let not_found = || failed("no server of --join is this one");
         {
@@ -178,12 +184,12 @@ impl Network {
             searched.insert(server, Instant::now());
         }
         let asked: Vec<_> = self.join.iter().map(|listed| Box::pin(self.reach_at(server, listed))).collect();
-        // Of none at all `select_ok` would make a panic.
+        // `select_ok` panics on an empty list.
         if asked.is_empty() { Err(not_found()) } else { Ok(select_ok(asked).await?.0) }
     }
 
     async fn reach_at(&self, server: u64, addr: &str) -> io::Result<Channel> {
-        let channel = Channel::connect(addr, &self.tls, &self.key).await?;
+        let channel = Channel::connect(addr, &self.tls, &self.credentials).await?;
         match exchange(channel, &Request::For(server)).await? {
             (channel, Response::Here(started_ms)) => {
                 self.followers.note_start(server, started_ms);
@@ -195,7 +201,7 @@ impl Network {
     }
 
     /// Asks another server what this one has confirmed to it, and which servers there are.
-    pub(super) async fn recall(
+    pub(crate) async fn recall(
         &self,
         server: u64,
         address: &Address,
@@ -204,14 +210,14 @@ impl Network {
         match exchange(self.reach(server, address).await?, &Request::Confirmed(own)).await {
             Ok((_, Response::Confirmed(confirmed, members))) => Ok((confirmed, members)),
             Ok((_, answer)) => Err(refused(answer)),
-            // Earlier releases remember nothing. Any other failure is no answer: that server may know of something.
+            // Earlier releases record no confirmations. Any other failure counts as no answer, because that server may know of one.
             Err(error) if error.kind() == io::ErrorKind::Unsupported => Ok(Default::default()),
             Err(error) => Err(error),
         }
     }
 
-    /// Has another server do something, or say yes.
-    pub(super) async fn request(&self, server: u64, address: &Address, ask: &Request) -> io::Result<()> {
+    /// Sends a request whose only successful answer is [`Response::Done`].
+    pub(crate) async fn request(&self, server: u64, address: &Address, ask: &Request) -> io::Result<()> {
         match exchange(self.reach(server, address).await?, ask).await? {
             (_, Response::Done) => Ok(()),
             (_, answer) => Err(refused(answer)),
@@ -220,8 +226,8 @@ impl Network {
 }
 
 impl Network {
-    /// What another server says of its own process.
-    pub(super) async fn ask_process(
+    /// Asks another server about its own process.
+    pub(crate) async fn ask_process(
         &self,
         server: u64,
         address: &Address,
@@ -254,18 +260,18 @@ async fn exchange(mut channel: Channel, ask: &Request) -> io::Result<(Channel, R
 }
 
 /// The entries as a server with this schema knows them.
-fn fit(rpc: &AppendEntriesRequest<Types>, schema: &OlderSchema) -> AppendEntriesRequest<Types> {
+fn fit(rpc: &AppendEntriesRequest<Types>, schema: &dyn Downgrade) -> AppendEntriesRequest<Types> {
     let mut rpc = rpc.clone();
     for entry in &mut rpc.entries {
         if let EntryPayload::Normal(change) = &mut entry.payload {
-            change.image = Arc::new(schema.fit(&change.image));
+            change.image = Arc::new(schema.image(&change.image));
         }
     }
     rpc
 }
 
 /// The connection to one other server, as the consensus uses it.
-pub(super) struct Peer {
+pub(crate) struct Peer {
     network: Network,
     server: u64,
     address: Address,
@@ -281,12 +287,12 @@ impl Drop for Peer {
 }
 
 impl Peer {
-    /// Asks in a task of its own, because the consensus waits for some answers no longer than a tenth of a second. If the connection
-    /// ended with that, a busy server would make one after the other and never answer.
+    /// Sends a request in a task of its own, because openraft waits for some answers no longer than a tenth of a second. If the connection
+    /// ended with that wait, a busy server would get one connection after the other and never answer.
     async fn ask(&mut self, ask: Request) -> Result<Response, RPCError<Types>> {
         let before = self.pending.take().or_else(|| self.network.unfinished().remove(&self.server));
         let (network, server, address) = (self.network.clone(), self.server, self.address.clone());
-        let (told, answer) = oneshot::channel();
+        let (reply, answer) = oneshot::channel();
         self.pending = Some(tokio::spawn(async move {
             let begun = Instant::now();
             let asked = timeout(ANSWER_TIMEOUT, network.ask(server, &address, before, &ask)).await;
@@ -300,8 +306,8 @@ impl Peer {
                 Ok((channel, answer)) => (Some(channel), Ok(answer)),
                 Err(error) => (None, Err(error)),
             };
-            // Who has asked may have given up.
-            let _ = told.send(answer);
+            // The caller may have given up.
+            let _ = reply.send(answer);
             channel
         }));
         answer.await.unwrap_or_else(|ended| Err(NetworkError::new(&ended).into()))
@@ -319,11 +325,11 @@ impl Peer {
                 let copy = snapshot.snapshot.with_extension(format!("for-{:016x}", self.server));
                 // A server that was killed may have left it.
                 let _ = std::fs::remove_file(&copy);
-                let copied = schema.copy(&snapshot.snapshot, &copy).await;
+                let copied = schema.snapshot(&snapshot.snapshot, &copy).await;
                 let file = tokio::fs::File::open(&copy).await;
                 // The open file stays until it is sent.
                 let _ = std::fs::remove_file(&copy);
-                copied.map_err(failed)?;
+                copied?;
                 file?
             }
         };
@@ -334,7 +340,7 @@ impl Peer {
         tokio::io::AsyncWriteExt::flush(channel.stream()).await?;
         match channel.receive().await? {
             Response::Installed(vote) => {
-                self.network.memory.note(self.server, &Confirmed { leader: None, last });
+                self.network.confirmations.note(self.server, &Confirmed { leader: None, last });
                 Ok(vote)
             }
             answer => Err(refused(answer)),
@@ -342,7 +348,7 @@ impl Peer {
     }
 }
 
-/// An answer to another question.
+/// The error for an answer that is a failure, or does not fit the request.
 fn refused(answer: Response) -> io::Error {
     match answer {
         Response::Failed(why) => failed(why),
@@ -362,7 +368,7 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        // A server that is far away needs longer for an answer than there is between two signs of life. They must not queue up.
+        // A distant server needs longer for an answer than the interval of heartbeats. They must not queue up.
         let is_waiting = self.pending.as_ref().is_some_and(|pending| !pending.is_finished());
         if rpc.entries.is_empty() && is_waiting {
             return Err(NetworkError::new(&failed("it has not answered the last one yet")).into());
@@ -370,7 +376,7 @@ impl RaftNetworkV2<Types> for Peer {
         let asked = Confirmed::by(&rpc);
         match self.ask(Request::Append(Box::new(rpc))).await? {
             Response::Appended(answer) => {
-                self.network.memory.note_answer(self.server, &asked, &answer);
+                self.network.confirmations.note_answer(self.server, &asked, &answer);
                 Ok(answer)
             }
             answer => Err(unexpected(answer)),
@@ -382,12 +388,12 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.network.memory.may_stand(&rpc).await?;
+        self.network.confirmations.may_campaign(&rpc).await?;
         let leader = Some(rpc.vote.leader_id);
         match self.ask(Request::Vote(rpc)).await? {
             Response::Voted(answer) => {
                 if answer.vote_granted {
-                    self.network.memory.note(self.server, &Confirmed { leader, last: None });
+                    self.network.confirmations.note(self.server, &Confirmed { leader, last: None });
                 }
                 Ok(answer)
             }
@@ -400,7 +406,7 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.network.memory.may_stand(&rpc).await?;
+        self.network.confirmations.may_campaign(&rpc).await?;
         match self.ask(Request::PreVote(rpc)).await? {
             Response::Voted(answer) => Ok(answer),
             answer => Err(unexpected(answer)),
@@ -436,36 +442,25 @@ impl RaftNetworkV2<Types> for Peer {
 
 #[cfg(test)]
 mod tests {
-    use meetpoint_proto::ClusterSecret;
     use tokio::net::TcpListener;
     use tokio::sync::Notify;
     use tokio_rustls::TlsAcceptor;
 
     use super::*;
-    use crate::data_dir::DataDir;
-    use crate::identity::Identity;
+    use crate::testing;
 
-    /// Another server's port, with what it takes to accept a connection, and the way there.
-    async fn other() -> (TcpListener, TlsAcceptor, Key, Peer) {
-        let dir = tempfile::tempdir().expect("a directory");
-        let data = DataDir::open(dir.path()).expect("a data directory");
-        let identity = Arc::new(Identity::load_or_make(&data).expect("a certificate"));
-        let tls = TlsAcceptor::from(identity.server_config(&[]).expect("TLS"));
-        let key = Key::new(&ClusterSecret::from_phrase("a phrase of all servers")).expect("a key");
+    /// Another server's listener, its TLS and credentials, and a peer that connects to it.
+    async fn other() -> (TcpListener, TlsAcceptor, Credentials, Peer) {
+        let (tls, key) = (testing::acceptor(&[]), testing::credentials());
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let raft = listener.local_addr().expect("its address").to_string();
-        let mut network = Network::new(
-            crate::unverified_tls::unverified_connector().expect("TLS"),
-            key.clone(),
-            Memory::default(),
-            &[],
-        );
+        let mut network = testing::network(testing::registry("unused".as_ref()), Confirmations::default());
         let peer = network.new_client(1, &Address { raft, ..Address::default() }).await;
         (listener, tls, key, peer)
     }
 
-    /// Takes one connection, for whoever is meant.
-    async fn accept(listener: &TcpListener, tls: &TlsAcceptor, key: &Key) -> Channel {
+    /// Accepts one connection, and answers to any id.
+    async fn accept(listener: &TcpListener, tls: &TlsAcceptor, key: &Credentials) -> Channel {
         let (stream, _) = listener.accept().await.expect("a connection");
         let mut channel = Channel::accept(stream, tls, key).await.expect("the secret");
         let _: Request = channel.receive().await.expect("who is meant");
@@ -473,9 +468,9 @@ mod tests {
         channel
     }
 
-    /// Who gives up waiting leaves the connection to the next question: the other server takes only one here.
+    /// A caller that gives up leaves the connection to the next request: the other server accepts only one here.
     #[tokio::test]
-    async fn a_late_answer_costs_no_connection() {
+    async fn connection_is_reused_after_a_late_answer() {
         let (listener, tls, key, mut peer) = other().await;
         let question = || Request::Join { id: 1, address: Address::default() };
         let (asked, given_up) = (Notify::new(), Notify::new());
@@ -498,11 +493,11 @@ mod tests {
         tokio::join!(other, own);
     }
 
-    /// To a server that is far away the next one is not sent before the last one is answered.
+    /// The next heartbeat to a distant server is not sent before the last one is answered.
     #[tokio::test]
-    async fn signs_of_life_do_not_queue_up() {
+    async fn heartbeats_do_not_queue_up() {
         let (listener, tls, key, mut peer) = other().await;
-        let sign = || AppendEntriesRequest {
+        let heartbeat = || AppendEntriesRequest {
             vote: VoteOf::<Types>::new_committed(1, 1),
             prev_log_id: None,
             entries: Vec::new(),
@@ -515,10 +510,10 @@ mod tests {
             channel
         };
         let mut channel = tokio::select! {
-            _ = peer.append_entries(sign(), option()) => panic!("nobody has answered yet"),
+            _ = peer.append_entries(heartbeat(), option()) => panic!("nobody has answered yet"),
             channel = far => channel,
         };
-        let early = peer.append_entries(sign(), option()).await;
+        let early = peer.append_entries(heartbeat(), option()).await;
         assert!(early.is_err_and(|error| error.to_string().contains("not answered the last one")));
         channel.send(&Response::Appended(AppendEntriesResponse::Success)).await.expect("it goes");
         let answered = async {
@@ -531,7 +526,7 @@ mod tests {
             assert!(matches!(channel.receive().await, Ok(Request::Append(_))));
             channel.send(&Response::Appended(AppendEntriesResponse::Success)).await.expect("it goes");
         };
-        let (next, ()) = tokio::join!(peer.append_entries(sign(), option()), next);
+        let (next, ()) = tokio::join!(peer.append_entries(heartbeat(), option()), next);
         next.expect("an answer");
     }
 }

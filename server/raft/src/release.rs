@@ -1,50 +1,49 @@
-//! What two servers tell each other of their releases, so that different ones can be one service.
+//! The release information that two servers exchange, so that different releases can form one service.
 //!
-//! Who offers [`ALPN`] in the TLS handshake says this first. A server of the first release offers and expects none: that means
-//! version 1 of the messages, and the schema that the registry had then ([`Release::FIRST`]).
+//! A server that offers [`ALPN`] in the TLS handshake sends its [`Release`] first. A server of the first release offers and expects none:
+//! that means version 1 of the messages, and the schema that the registry had then ([`Release::first`]).
 
 use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::store::newest_schema;
-use crate::store::older::FIRST_SCHEMA;
-
 /// The protocol's name in TLS (RFC 7301).
-pub(super) const ALPN: &[u8] = b"meetpoint-servers";
+pub const ALPN: &[u8] = b"meetpoint-servers";
+/// The newest migration of the first release that could be one of several servers.
+pub const FIRST_SCHEMA: i64 = 10;
 
-/// What a server is. Further members may follow at the end: who does not know them ignores them.
+/// A server's version, and the messages and the schema that it knows. Further fields may be appended: older servers ignore them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Release {
-    /// As `meetpoint --version` tells it.
+pub(crate) struct Release {
+    /// The version that `meetpoint --version` prints.
     version: String,
-    /// The oldest version of the messages that it speaks.
+    /// The oldest version of the messages that the server speaks.
     oldest: u32,
-    /// The newest one. Version 2 begins with this.
+    /// The newest version that it speaks. Version 2 introduced this exchange.
     newest: u32,
-    /// The newest migration of the registry that it knows.
-    pub(super) schema: i64,
+    /// The newest migration of the registry that the server knows.
+    pub(crate) schema: i64,
 }
 
 impl Release {
-    /// This one.
-    pub(super) fn own() -> Self {
-        Self { version: env!("CARGO_PKG_VERSION").to_owned(), oldest: 1, newest: 2, schema: newest_schema() }
+    /// The release of this server.
+    pub(crate) fn own(schema: i64) -> Self {
+        Self { version: env!("CARGO_PKG_VERSION").to_owned(), oldest: 1, newest: 2, schema }
     }
 
-    /// That of servers that say nothing of it.
-    pub(super) fn first() -> Self {
+    /// The release of servers that do not announce one.
+    pub(crate) fn first() -> Self {
         Self { version: "0.1.0".to_owned(), oldest: 1, newest: 1, schema: FIRST_SCHEMA }
     }
 
-    /// Whether it knows requests of this version.
-    pub(super) fn speaks(&self, version: u32) -> bool {
+    /// Whether the server knows requests of this version.
+    pub(crate) fn speaks(&self, version: u32) -> bool {
         version <= self.newest
     }
 
     /// # Errors
     /// This server and the other one have no version of the messages in common.
-    pub(super) fn check(&self, other: &Self) -> io::Result<()> {
+    pub(crate) fn check(&self, other: &Self) -> io::Result<()> {
         if self.oldest <= other.newest && other.oldest <= self.newest {
             return Ok(());
         }
@@ -67,7 +66,7 @@ impl fmt::Display for Release {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::log::{from_bytes, to_bytes};
+    use crate::log::{from_bytes, to_bytes};
 
     fn speaking(oldest: u32, newest: u32) -> Release {
         Release { version: format!("0.{newest}.0"), oldest, newest, schema: 10 }
@@ -75,7 +74,7 @@ mod tests {
 
     #[test]
     fn releases_need_a_version_in_common() {
-        assert!(Release::own().check(&Release::first()).is_ok());
+        assert!(Release::own(FIRST_SCHEMA).check(&Release::first()).is_ok());
         assert!(speaking(1, 2).check(&speaking(2, 3)).is_ok());
         for (own, other) in [((1, 2), (3, 4)), ((3, 4), (1, 2))] {
             let refused = speaking(own.0, own.1).check(&speaking(other.0, other.1)).expect_err("too far");
@@ -83,10 +82,10 @@ mod tests {
         }
     }
 
-    /// A later release may say more of itself.
+    /// A later release may append fields.
     #[test]
-    fn what_follows_is_ignored() {
-        let own = Release::own();
+    fn appended_fields_of_a_release_are_ignored() {
+        let own = Release::own(FIRST_SCHEMA);
         let later = [to_bytes(&own).expect("bytes"), b"more".to_vec()].concat();
         assert_eq!(from_bytes::<Release>(&later).expect("a release"), own);
     }

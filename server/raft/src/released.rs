@@ -1,7 +1,7 @@
-//! What servers of the first release send and store, byte by byte: `tests/released/servers.txt`.
+//! Compares messages and log entries with the bytes of the first release: `tests/released/servers.txt`.
 //!
-//! Most of it consists of openraft's types. If this test fails after an update of openraft, servers of the two releases can't
-//! talk, and this one can't read the log of the one before: send and store types of our own, which are made from openraft's.
+//! Most of the bytes come from openraft's types. If this test fails after an update of openraft, servers of the two releases can't talk,
+//! and the new one can't read the old log: then send and store types of our own, converted from openraft's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use openraft::{EntryPayload, Membership as Members};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::log::{from_bytes, to_bytes};
-use super::rpc::{Request, Response};
-use super::types::{Address, Change, Types};
-use crate::store::image::{Image, TableImage, Value};
+use crate::image::{Image, TableImage, Value};
+use crate::log::{from_bytes, to_bytes};
+use crate::rpc::{Request, Response};
+use crate::types::{Address, Change, Types};
 
-const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/released/servers.txt");
+const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released/servers.txt");
 
 fn address(name: &str) -> Address {
     Address { name: name.to_owned(), raft: format!("{name}.example.org:8081"), is_edge: name == "c" }
@@ -64,12 +64,12 @@ fn append() -> AppendEntriesRequest<Types> {
     }
 }
 
-/// Messages and what else is stored, by name.
+/// Serialised messages and entries, as lines of the form `name = hex`.
 #[derive(Default)]
 struct Bytes(Vec<String>);
 
 impl Bytes {
-    /// What was written is also read as the same value.
+    /// Adds a value, and checks that it survives a round trip.
     fn add<T: Serialize + DeserializeOwned>(&mut self, name: &str, value: &T) {
         let bytes = to_bytes(value).expect("bytes");
         let again: T = from_bytes(&bytes).unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -86,7 +86,7 @@ impl Bytes {
     }
 }
 
-/// Votes, places in the log, changes and members are in it.
+/// The samples cover votes, log ids, changes and memberships.
 #[test]
 fn messages_and_log_are_those_of_the_first_release() {
     let mut bytes = Bytes::default();

@@ -1,27 +1,24 @@
-//! What servers ask each other. New requests and answers follow at the end of their enum, because a message has their numbers, and
-//! [`Request::since`] names the version of the messages that brought a request.
+//! The requests and responses between servers. New variants go at the end of their enum, because postcard sends a variant's index.
+//! [`Request::since`] names the version of the messages that introduced a request.
 
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use meetpoint_broker::{RelayAccess, Site};
-use meetpoint_proto::wire::StunServer;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::VoteOf;
 use serde::{Deserialize, Serialize};
 
-use super::log::{from_bytes, to_bytes};
-use super::memory::Confirmed;
-use super::types::{Address, LogId, Membership, Types};
+use crate::confirmations::Confirmed;
+use crate::types::{Address, LogId, Membership, Types};
 
-/// A request. Each gets one answer, but for [`Request::Clients`], [`Request::Stun`] and [`Request::Blocks`].
+/// A request. Each gets one response, except [`Request::Clients`], [`Request::Stun`] and [`Request::Blocks`], which take over the
+/// connection.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Request {
+pub(crate) enum Request {
     Append(Box<AppendEntriesRequest<Types>>),
     Vote(VoteRequest<Types>),
-    /// Whether it would vote so.
+    /// Asks whether the server would grant this vote.
     PreVote(VoteRequest<Types>),
     /// A registry of this many bytes follows.
     Snapshot {
@@ -30,38 +27,38 @@ pub(super) enum Request {
         membership: Membership,
         len: u64,
     },
-    /// The leading server is going to end, and wants this one to lead.
+    /// The leader transfers its leadership to the receiver.
     Lead(TransferLeaderRequest<Types>),
     /// Names the server that the next requests are for. Another server with an empty disk may have its address by now.
     For(u64),
-    /// A new server.
+    /// Asks the leader to add a server, or to update its entry.
     Join {
         id: u64,
         address: Address,
     },
-    /// What follows are the connections of this server's clients. Each begins with a [`Client`].
+    /// The multiplexed connections of the sender's clients follow.
     Clients {
-        /// The number of this server.
+        /// The sender's id.
         via: u64,
-        site: SiteText,
+        site: SiteAddresses,
     },
-    /// What follows is what the STUN server of this server observes, and what it is asked to do.
+    /// The observations of the sender's STUN server follow, and the broker's requests to it come back.
     Stun(u64),
-    /// End in order. Whatever supervises the server starts it again.
+    /// Asks the receiver to shut down, so that its supervisor starts it again.
     Restart,
-    /// What follows are the changes of the directory of blocks.
+    /// Asks for the stream of changes of the block directory.
     Blocks,
-    /// Whether it could go on with the directory of blocks.
+    /// Asks whether the receiver has a complete copy of the block directory.
     HasBlocks,
-    /// What it says of its own process at this path.
+    /// Asks for the receiver's HTTP response about its own process, at this path.
     Process(String),
-    /// What the server with this number has confirmed to it.
+    /// Asks for the newest confirmation of the server with this id.
     Confirmed(u64),
 }
 
 impl Request {
-    /// The version of the messages that brought it: servers of older releases do not know it.
-    pub(super) fn since(&self) -> u32 {
+    /// The version of the messages that introduced this request. Servers of older releases do not know it.
+    pub(crate) fn since(&self) -> u32 {
         match self {
             Self::Append(_)
             | Self::Vote(_)
@@ -80,30 +77,8 @@ impl Request {
     }
 }
 
-/// Whose connection it is.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Client {
-    pub(super) addr: SocketAddr,
-    /// The connection begins with a TLS handshake.
-    pub(super) is_tls: bool,
-}
-
-impl Client {
-    /// With the address that the client has connected to. Servers of the first release neither send nor read that.
-    pub(super) fn to_frame(&self, arrived_at: SocketAddr) -> io::Result<Vec<u8>> {
-        to_bytes(&(self, arrived_at))
-    }
-
-    pub(super) fn from_frame(frame: &[u8]) -> io::Result<(Self, Option<SocketAddr>)> {
-        match from_bytes::<(Self, SocketAddr)>(frame) {
-            Ok((client, arrived_at)) => Ok((client, Some(arrived_at))),
-            Err(_) => Ok((from_bytes(frame)?, None)),
-        }
-    }
-}
-
 #[derive(Serialize, Deserialize)]
-pub(super) enum Response {
+pub(crate) enum Response {
     Appended(AppendEntriesResponse<Types>),
     Voted(VoteResponse<Types>),
     Installed(VoteOf<Types>),
@@ -111,38 +86,38 @@ pub(super) enum Response {
     /// Another server leads.
     NotLeading(Option<Address>),
     Failed(String),
-    /// This is the server that was meant. Its process was started then, in milliseconds since 1970.
+    /// The receiver has the id that was named. The value is the start of its process, in milliseconds since 1970.
     Here(i64),
-    /// As its HTTP port would answer.
+    /// The response that the receiver's HTTP port would give.
     Process {
         status: u16,
         media_type: String,
         body: Vec<u8>,
     },
-    /// This, and the servers that all have agreed upon.
+    /// The confirmation that was asked for, and the agreed membership.
     Confirmed(Confirmed, Membership),
 }
 
-/// A [`Site`] in a message.
+/// The addresses of one server's STUN server and relay, which the leader gives to the nodes that connect through that server.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct SiteText {
-    /// Address, second address and second port of each STUN server.
-    stun: Vec<(SocketAddr, Option<IpAddr>, Option<u16>)>,
-    ips: Vec<IpAddr>,
-    tcp: Option<u16>,
-    tls: Option<u16>,
+pub struct SiteAddresses {
+    /// The primary address, the alternate address and the alternate port of each STUN server.
+    pub stun: Vec<(SocketAddr, Option<IpAddr>, Option<u16>)>,
+    /// The relay's addresses.
+    pub ips: Vec<IpAddr>,
+    /// The relay's port for TURN over TCP.
+    pub tcp: Option<u16>,
+    /// The relay's port for TURN over TLS.
+    pub tls: Option<u16>,
 }
 
-impl From<&Site> for SiteText {
-    fn from(Site { stun, relay }: &Site) -> Self {
-        let stun = stun.iter().map(|stun| (stun.primary, stun.alternate, stun.alternate_port)).collect();
-        Self { stun, ips: relay.ips.clone(), tcp: relay.tcp, tls: relay.tls }
-    }
-}
-
-impl From<SiteText> for Site {
-    fn from(SiteText { stun, ips, tcp, tls }: SiteText) -> Self {
-        let server = |(primary, alternate, alternate_port)| StunServer { primary, alternate, alternate_port };
-        Self { stun: stun.into_iter().map(server).collect(), relay: RelayAccess { ips, tcp, tls } }
-    }
+/// An HTTP response about one server's own process, which another server passes on to its client.
+#[derive(Debug)]
+pub struct ProcessResponse {
+    /// The status code.
+    pub status: u16,
+    /// The value of `Content-Type`.
+    pub media_type: String,
+    /// The whole body.
+    pub body: Vec<u8>,
 }

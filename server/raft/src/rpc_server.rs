@@ -1,65 +1,73 @@
-//! The port for other servers (`--raft-addr`).
+//! The server side of the connections between servers (`--raft-addr`).
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf, VoteOf};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use tokio_util::either::Either;
-use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use super::blocks::{self, BlocksCopy};
-use super::channel::{Channel, Key};
-use super::log::failed;
-use super::machine::Machine;
-use super::memory::Memory;
-use super::rpc::{Client, Request, Response};
-use super::servers::Restart;
-use super::stun_router::StunRouter;
-use super::types::{Address, LogId, Membership, Raft, Types, leader, state, until};
-use super::{accept, mux, servers, takeover};
-use crate::blocks::LedBlocks;
-use crate::broker_channel::Via;
-use crate::http::handoff::ConnectionHandoff;
-use crate::http::process::{Process, ProcessResponse};
-use crate::http::serve::{Arrival, Wire};
+use crate::accept::accept_each;
+use crate::channel::Channel;
+use crate::confirmations::Confirmations;
+use crate::consensus::Consensus;
+use crate::log::failed;
+use crate::rpc::{ProcessResponse, Request, Response, SiteAddresses};
+use crate::types::{Address, LogId, Membership, Types, leader, state, until};
+use crate::{membership, takeover};
 
-/// For a first snapshot, and for a new server to have caught up.
+/// The time limit for making the first snapshot, and for purging the log that it covers.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(600);
-/// For the first bytes of a client's connection, which are sent with its opening, and for this server to lead.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Serves the requests of other servers that are not part of the consensus. Each `serve_` function owns the connection until it ends.
+pub trait Handler: Send + Sync {
+    /// Serves the clients that the server `via` passes on; the other end of [`Consensus::connect_clients`].
+    fn serve_clients(&self, channel: Channel, via: u64, site: SiteAddresses)
+    -> BoxFuture<'_, io::Result<()>>;
+
+    /// Serves the STUN server of another server; the other end of [`Consensus::connect_stun`].
+    fn serve_stun(&self, channel: Channel, server: u64) -> BoxFuture<'_, io::Result<()>>;
+
+    /// Sends the changes of the block directory; the other end of [`Consensus::connect_blocks`].
+    fn serve_blocks(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>>;
+
+    /// Whether this server has a complete copy of the block directory. Leadership is preferably transferred to such a server.
+    fn has_blocks(&self) -> BoxFuture<'_, bool>;
+
+    /// Answers an HTTP request about this process; the other end of [`Consensus::ask_process`].
+    fn process<'a>(&'a self, path: &'a str) -> BoxFuture<'a, io::Result<ProcessResponse>>;
+}
+
+impl Consensus {
+    /// Answers other servers until the tasks are stopped. `tls` has to offer [`ALPN`](crate::ALPN).
+    pub fn listen(&self, listener: TcpListener, tls: TlsAcceptor, handler: Arc<dyn Handler>) {
+        let server = RpcServer { tls, consensus: self.clone(), handler };
+        let stop = self.tasks.stop();
+        self.tasks.spawn_essential("port for other servers", async move {
+            stop.run_until_cancelled(server.run(listener)).await;
+        });
+    }
+}
 
 /// Answers the requests of other servers.
 #[derive(Clone)]
-pub(super) struct RpcServer {
-    pub(super) tls: TlsAcceptor,
-    pub(super) key: Key,
-    pub(super) raft: Raft,
-    pub(super) machine: Machine,
-    pub(super) handoff: ConnectionHandoff,
-    pub(super) stun_router: StunRouter,
-    pub(super) blocks: LedBlocks,
-    pub(super) blocks_copy: BlocksCopy,
-    pub(super) restart: Restart,
-    pub(super) process: Process,
-    /// Signs of life of leading servers.
-    pub(super) heard: Arc<AtomicU64>,
-    /// Cancelled if this server has founded a second service.
-    pub(super) is_second: CancellationToken,
+struct RpcServer {
+    tls: TlsAcceptor,
+    consensus: Consensus,
+    handler: Arc<dyn Handler>,
 }
 
 impl RpcServer {
-    pub(super) async fn run(self, listener: TcpListener, stop: CancellationToken) {
-        let all = stop.clone();
-        accept::each(listener, stop, move |stream, from| {
-            let (server, stop) = (self.clone(), all.clone());
+    async fn run(self, listener: TcpListener) {
+        let tasks = self.consensus.tasks.clone();
+        accept_each(listener, &tasks, move |stream, from| {
+            let (server, stop) = (self.clone(), self.consensus.tasks.stop());
             async move {
                 match stop.run_until_cancelled(server.serve(stream)).await.unwrap_or(Ok(())) {
                     Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -77,87 +85,87 @@ impl RpcServer {
     }
 
     async fn serve(self, stream: TcpStream) -> io::Result<()> {
-        let mut channel = Channel::accept(stream, &self.tls, &self.key).await?;
+        let Consensus { raft, machine, network, appends_received, restart, .. } = &self.consensus;
+        let mut channel = Channel::accept(stream, &self.tls, &network.credentials).await?;
         let mut led_by = None;
         loop {
             let request = match (channel.receive().await, led_by) {
                 (Ok(request), _) => request,
                 (Err(error), None) => return Err(error),
                 (Err(error), Some(vote)) => {
-                    takeover::campaign_if_leader_exited(&self.raft, vote).await;
+                    takeover::campaign_if_leader_exited(raft, vote).await;
                     return Err(error);
                 }
             };
             let response = match request {
                 Request::Append(rpc) => {
                     led_by = Some(rpc.vote);
-                    self.heard.fetch_add(1, Ordering::Relaxed);
+                    appends_received.fetch_add(1, Ordering::Relaxed);
                     self.append(*rpc).await
                 }
-                Request::Vote(rpc) | Request::PreVote(rpc) if !self.memory().is_met_by(rpc.last_log_id) => {
-                    let newest = self.machine.log.newest().await;
-                    newest.map(|own| Response::Voted(self.memory().refuse(&self.raft, own)))
+                Request::Vote(rpc) | Request::PreVote(rpc)
+                    if !self.confirmations().is_met_by(rpc.last_log_id) =>
+                {
+                    let newest = machine.log.newest().await;
+                    newest.map(|own| Response::Voted(self.confirmations().refuse(raft, own)))
                 }
-                Request::Vote(rpc) => self.raft.vote(rpc).await.map(Response::Voted).map_err(failed),
-                Request::PreVote(rpc) => self.raft.pre_vote(rpc).await.map(Response::Voted).map_err(failed),
+                Request::Vote(rpc) => raft.vote(rpc).await.map(Response::Voted).map_err(failed),
+                Request::PreVote(rpc) => raft.pre_vote(rpc).await.map(Response::Voted).map_err(failed),
                 Request::Lead(rpc) => {
-                    self.raft.handle_transfer_leader(rpc).await.map(|_| Response::Done).map_err(failed)
+                    raft.handle_transfer_leader(rpc).await.map(|_| Response::Done).map_err(failed)
                 }
                 Request::Snapshot { vote, last, membership, len } => {
                     self.install(&mut channel, vote, (last, membership), len).await
                 }
-                Request::For(id) if id == state(&self.raft).id => Ok(Response::Here(self.restart.started_ms)),
+                Request::For(id) if id == state(raft).id => Ok(Response::Here(restart.started_ms)),
                 Request::For(_) => {
                     self.suspect_second_service();
                     Err(failed("another server has this address now"))
                 }
                 Request::Join { id, address } => self.join(id, address).await,
                 Request::Clients { via, site } => {
-                    let via = Via { server: via, site: Arc::new(site.into()) };
-                    let serve =
-                        |stream| drop(tokio::spawn(welcome(stream, via.clone(), self.handoff.clone())));
-                    return mux::accept(channel, serve).await;
+                    return self.handler.serve_clients(channel, via, site).await;
                 }
                 Request::Restart => {
-                    self.restart.begin();
+                    restart.begin();
                     Ok(Response::Done)
                 }
-                Request::Stun(server) => return self.stun_router.serve(channel, server).await,
-                Request::Blocks => return blocks::serve(&self.blocks, channel).await,
-                Request::HasBlocks if self.blocks_copy.is_whole().await => Ok(Response::Done),
+                Request::Stun(server) => return self.handler.serve_stun(channel, server).await,
+                Request::Blocks => return self.handler.serve_blocks(channel).await,
+                Request::HasBlocks if self.handler.has_blocks().await => Ok(Response::Done),
                 Request::HasBlocks => Err(failed("it has no whole directory of blocks")),
                 Request::Process(path) => {
-                    let told = self.process.tell(&path).await.map_err(failed);
-                    told.map(|ProcessResponse { status, media_type, body }| Response::Process {
+                    let answer = self.handler.process(&path).await;
+                    answer.map(|ProcessResponse { status, media_type, body }| Response::Process {
                         status,
                         media_type,
                         body,
                     })
                 }
-                Request::Confirmed(server) => Ok(self.memory().tell(server, &state(&self.raft))),
+                Request::Confirmed(server) => Ok(self.confirmations().tell(server, &state(raft))),
             };
             let response = response.unwrap_or_else(|error| Response::Failed(error.to_string()));
             channel.send(&response).await?;
         }
     }
 
-    fn memory(&self) -> &Memory {
-        &self.machine.log.memory
+    fn confirmations(&self) -> &Confirmations {
+        &self.consensus.machine.log.confirmations
     }
 
-    /// Others want to talk to a server with another number that had this address. If this one belongs to them, it has joined anew. If it is
-    /// alone, it has founded a second service.
+    /// Called when others ask for a server with another id at this address. If this server is one of them, it has merely joined anew. If it
+    /// is alone, it has founded a second service.
     fn suspect_second_service(&self) {
-        let now = state(&self.raft);
+        let now = state(&self.consensus.raft);
         if now.membership_config.nodes().map(|(id, _)| *id).eq([now.id]) {
-            self.is_second.cancel();
+            self.consensus.second_service.cancel();
         }
     }
 
     async fn append(&self, rpc: AppendEntriesRequest<Types>) -> io::Result<Response> {
-        self.memory().ready().await?;
-        self.memory().note_leader(&rpc);
-        self.raft.append_entries(rpc).await.map(Response::Appended).map_err(failed)
+        self.confirmations().ready().await?;
+        self.confirmations().note_leader(&rpc);
+        self.consensus.raft.append_entries(rpc).await.map(Response::Appended).map_err(failed)
     }
 
     async fn install(
@@ -167,55 +175,42 @@ impl RpcServer {
         (last_log_id, last_membership): (Option<LogId>, Membership),
         len: u64,
     ) -> io::Result<Response> {
-        let draft = self.machine.draft()?;
+        let draft = self.consensus.machine.draft()?;
         let mut file = tokio::fs::File::create(draft.path()).await?;
         let arrived = tokio::io::copy(&mut channel.stream().take(len), &mut file).await?;
         file.sync_all().await?;
         if arrived != len {
             return Err(failed("the snapshot is incomplete"));
         }
-        self.memory().ready().await?;
+        self.confirmations().ready().await?;
         let meta = SnapshotMetaOf::<Types> { last_log_id, last_membership };
         let snapshot = SnapshotOf::<Types, _> { meta, snapshot: draft.path().to_path_buf() };
-        let installed = self.raft.install_full_snapshot(vote, snapshot).await.map_err(failed)?;
+        let installed = self.consensus.raft.install_full_snapshot(vote, snapshot).await.map_err(failed)?;
         Ok(Response::Installed(installed.vote))
     }
 
-    /// Takes in a new server, or one that has changed.
+    /// Adds a new server, or updates the entry of a known one.
     async fn join(&self, id: u64, address: Address) -> io::Result<Response> {
-        let now = state(&self.raft);
+        let now = state(&self.consensus.raft);
         if now.current_leader != Some(now.id) {
             return Ok(Response::NotLeading(leader(&now)));
         }
-        self.cover().await?;
+        self.ensure_snapshot().await?;
         info!(name = address.name, addr = address.raft, "a server joins");
-        servers::take_in(&self.raft, id, address).await.map_err(failed)?;
+        membership::add_or_update(&self.consensus.raft, id, address).await.map_err(failed)?;
         Ok(Response::Done)
     }
 
-    /// Changes that were made before there were several servers are in no log. So the first snapshot takes the place of the log's
-    /// beginning: who is new gets the snapshot then.
-    async fn cover(&self) -> io::Result<()> {
-        if state(&self.raft).purged.is_some() {
+    /// Replaces the beginning of the log by a snapshot, unless that was done before. Changes from before there were several servers are in
+    /// no log, so a new server has to start from a snapshot.
+    async fn ensure_snapshot(&self) -> io::Result<()> {
+        if state(&self.consensus.raft).purged.is_some() {
             return Ok(());
         }
-        self.raft.trigger().snapshot().await.map_err(failed)?;
-        let taken = until(&self.raft, Some(JOIN_TIMEOUT), |now| now.snapshot.is_some()).await?;
-        let upto = taken.snapshot.map_or(0, |place| place.index);
-        self.raft.trigger().purge_log(upto).await.map_err(failed)?;
-        until(&self.raft, Some(JOIN_TIMEOUT), |now| now.purged.is_some()).await.map(drop)
-    }
-}
-
-/// Passes a client's connection on to the HTTP listener. It waits while this server begins to lead.
-async fn welcome(mut stream: mux::Stream, via: Via, handoff: ConnectionHandoff) {
-    let head = timeout(HEAD_TIMEOUT, Channel::on(&mut stream).receive_frame()).await;
-    if let Ok(Ok((Client { addr, is_tls }, at))) = head.map(|head| Client::from_frame(&head?)) {
-        let wire: Wire = Either::Right(Box::new(stream));
-        let arrival = Arrival { wire, is_tls: Some(is_tls), source: addr, at, via: Some(via) };
-        if let Ok(listener) = timeout(HEAD_TIMEOUT, handoff.listener()).await {
-            // A listener that ends serves nobody any more.
-            let _ = listener.send(arrival).await;
-        }
+        self.consensus.raft.trigger().snapshot().await.map_err(failed)?;
+        let taken = until(&self.consensus.raft, Some(JOIN_TIMEOUT), |now| now.snapshot.is_some()).await?;
+        let upto = taken.snapshot.map_or(0, |log_id| log_id.index);
+        self.consensus.raft.trigger().purge_log(upto).await.map_err(failed)?;
+        until(&self.consensus.raft, Some(JOIN_TIMEOUT), |now| now.purged.is_some()).await.map(drop)
     }
 }

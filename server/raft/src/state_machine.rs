@@ -1,7 +1,7 @@
-//! What becomes of changes that a majority of the servers has: they are applied to the registry.
+//! The Raft state machine: applies committed entries to the registry, and makes and installs snapshots.
 //!
-//! The leading server has the effects of its own change in an open transaction already, so it only has to commit that ([`Handover`]). All
-//! others, and a server that leads no longer, apply the change's image.
+//! The leader has the effects of its own change in an open transaction already, so it only has to commit that ([`Handover`]). All other
+//! servers, and a server that leads no longer, apply the change's image.
 //!
 //! A snapshot is a copy of the registry's file. A server that is new, or was away for long, gets it instead of the changes that it covers.
 
@@ -18,24 +18,23 @@ use openraft::{EntryPayload, OptionalSend};
 use parking_lot::Mutex as SyncMutex;
 use serde::{Deserialize, Serialize};
 use tokio::fs::File;
-use tokio::sync::{Mutex, Notify, oneshot};
+use tokio::sync::{Mutex, oneshot};
 use tracing::warn;
 
-use super::log::{Log, Note, failed, from_bytes, to_bytes};
-use super::memory::Confirmed;
-use super::registry::Registry;
-use super::types::{Change, LogId, Members, Membership, Types};
-use super::{HAD, RAFT_FOLDER};
-use crate::data_dir::files;
-use crate::store::{Agreed, image, replica};
+use crate::HAD;
+use crate::confirmations::Confirmed;
+use crate::log::{Log, Note, failed, from_bytes, to_bytes};
+use crate::proposer::Agreed;
+use crate::registry::{Registry, Writer};
+use crate::types::{Change, LogId, Members, Membership, Types};
 
 const SNAPSHOT: &str = "snapshot";
 const UNRECORDED: &str = "outside";
 /// The last change that was in the registry when [`UNRECORDED`] was noted. An older registry lacks changes.
 const CHANGED: &str = "changed";
-/// What the names of files in the snapshots' folder begin with.
-const DRAFT_FILE: &str = "draft-";
-const SNAPSHOT_FILE: &str = "snapshot-";
+/// The prefixes of the names of drafts and snapshots.
+const DRAFT_PREFIX: &str = "draft-";
+const SNAPSHOT_PREFIX: &str = "snapshot-";
 
 /// Applied state that the registry file does not record: the last log entry without a change, and the membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,18 +46,20 @@ struct UnrecordedState {
 
 /// The newest snapshot on the disk, and what it covers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct StoredSnapshot {
-    pub(super) last: Option<LogId>,
-    pub(super) membership: Membership,
-    /// From the snapshots' folder.
+pub(crate) struct StoredSnapshot {
+    pub(crate) last: Option<LogId>,
+    pub(crate) membership: Membership,
+    /// The path, relative to the snapshots' folder.
     file: PathBuf,
 }
 
-/// A file that may become a snapshot. Else it is removed with this.
-pub(super) struct Draft(PathBuf);
+/// A temporary copy of the registry. The file is removed on drop, unless it has become a snapshot.
+pub struct Draft(PathBuf);
 
 impl Draft {
-    pub(super) fn path(&self) -> &Path {
+    /// The path of the file.
+    #[must_use]
+    pub fn path(&self) -> &Path {
         &self.0
     }
 }
@@ -70,16 +71,16 @@ impl Drop for Draft {
     }
 }
 
-/// The number of a change, and who waits for it.
+/// The number of a proposal, and the channel to its proposer.
 type Waiting = Option<(u64, oneshot::Sender<Agreed>)>;
 
-/// Whoever waits for the server's own change.
+/// Tells the proposer when the leader's own change is agreed upon. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Handover(Arc<SyncMutex<Waiting>>);
+pub(crate) struct Handover(Arc<SyncMutex<Waiting>>);
 
 impl Handover {
     /// Resolves when the change with this number is agreed upon.
-    pub(super) fn wait_for(&self, proposal: u64) -> oneshot::Receiver<Agreed> {
+    pub(crate) fn wait_for(&self, proposal: u64) -> oneshot::Receiver<Agreed> {
         let (sender, agreed) = oneshot::channel();
         *self.0.lock() = Some((proposal, sender));
         agreed
@@ -90,58 +91,52 @@ impl Handover {
         waiting.take_if(|(number, _)| *number == proposal).map(|(_, sender)| sender)
     }
 
-    /// Nobody waits any more.
-    pub(super) fn forget(&self) {
+    /// Withdraws the waiting proposal, whose image is then applied like that of another server.
+    pub(crate) fn forget(&self) {
         self.0.lock().take();
     }
 }
 
 /// Applies the changes that the servers have agreed on. Clones share their state.
 #[derive(Clone)]
-pub(crate) struct Machine {
-    pub(super) log: Log,
+pub(crate) struct StateMachine {
+    pub(crate) log: Log,
+    pub(crate) registry: Arc<dyn Registry>,
     /// The server has the lock while it leads.
-    pub(super) registry: Arc<Mutex<Registry>>,
-    pub(super) handover: Handover,
+    pub(crate) writer: Arc<Mutex<Writer>>,
+    pub(crate) handover: Handover,
     /// The last change in the registry.
     newest: Arc<SyncMutex<Option<LogId>>>,
-    /// Another server has changed the relay's credentials, or files.
-    pub(super) changed: Arc<Notify>,
-    data: PathBuf,
-    /// Where snapshots are.
-    pub(super) folder: PathBuf,
+    /// The folder of the snapshots.
+    folder: PathBuf,
 }
 
-impl Machine {
-    pub(super) fn new(log: Log, data: &Path) -> Self {
+impl StateMachine {
+    pub(crate) fn new(log: Log, registry: Arc<dyn Registry>, folder: &Path) -> Self {
         Self {
             log,
-            registry: Arc::new(Mutex::new(Registry::new(data.to_path_buf()))),
+            writer: Arc::new(Mutex::new(Writer(registry.writer()))),
+            registry,
             handover: Handover::default(),
             newest: Arc::default(),
-            changed: Arc::default(),
-            data: data.to_path_buf(),
-            folder: data.join(RAFT_FOLDER),
+            folder: folder.to_path_buf(),
         }
     }
 
     async fn change(&self, log_id: &LogId, Change { proposal, image }: Change) -> io::Result<()> {
         if !self.is_committed(log_id, proposal).await? {
-            self.registry.lock().await.apply(log_id, &image).await.map_err(advise)?;
-            if image::has_credentials(&image) || image::has_files(&image) {
-                self.changed.notify_one();
-            }
+            self.writer.lock().await.apply(log_id, &image).await.map_err(advise)?;
         }
         *self.newest.lock() = Some(*log_id);
         Ok(())
     }
 
-    /// Has the leading server commit its own change. False if it is none of that, or if the server is ending and has undone its
-    /// transaction, or has committed it: then it changes nothing to apply it.
+    /// Has the leader commit its own change. False if the change is not the waiting proposal, or if the server is ending: then the
+    /// transaction was either rolled back, or committed, in which case applying the image changes nothing.
     async fn is_committed(&self, log_id: &LogId, proposal: u64) -> io::Result<bool> {
         let Some(writer) = self.handover.take(proposal) else { return Ok(false) };
-        let (told, committed) = oneshot::channel();
-        if writer.send(Agreed { place: to_bytes(log_id)?, committed: told }).is_err() {
+        let (outcome, committed) = oneshot::channel();
+        if writer.send(Agreed { position: to_bytes(log_id)?, committed: outcome }).is_err() {
             return Ok(false);
         }
         match committed.await {
@@ -157,8 +152,8 @@ impl Machine {
 
     async fn set_unrecorded(&self, unrecorded: &UnrecordedState) -> io::Result<()> {
         let newest = *self.newest.lock();
-        // Everything before this place counts as applied from now on.
-        replica::sync(&self.data.join(files::REGISTRY)).await?;
+        // All earlier entries count as applied from now on, so they have to be on disk.
+        self.registry.sync().await?;
         self.log.set_notes(&[(UNRECORDED, to_bytes(unrecorded)?), (CHANGED, to_bytes(&newest)?)]).await
     }
 
@@ -168,40 +163,40 @@ impl Machine {
         SnapshotOf::<Types, PathBuf> { meta, snapshot: self.folder.join(file) }
     }
 
-    /// Remembers a snapshot together with other notes, and removes the one before.
+    /// Records a snapshot together with other notes, and removes the snapshot before.
     async fn keep(&self, taken: &StoredSnapshot, notes: Vec<Note>) -> io::Result<()> {
         let before: Option<StoredSnapshot> = self.log.note(SNAPSHOT).await?;
         self.log.set_notes(&[notes, vec![(SNAPSHOT, to_bytes(taken)?)]].concat()).await?;
         if let Some(before) = before.filter(|before| before.file != taken.file) {
-            // Who reads it now goes on with the open file.
+            // A reader of that file continues with its open handle.
             let _ = std::fs::remove_file(self.folder.join(before.file));
         }
         Ok(())
     }
 
     /// The path of a new snapshot.
-    pub(super) fn draft(&self) -> io::Result<Draft> {
+    pub(crate) fn draft(&self) -> io::Result<Draft> {
         let number: u64 = getrandom::u64().map_err(failed)?;
-        Ok(Draft(self.folder.join(format!("{DRAFT_FILE}{number:016x}.db"))))
+        Ok(Draft(self.folder.join(format!("{DRAFT_PREFIX}{number:016x}.db"))))
     }
 
-    /// Makes a draft a snapshot, unless it is one.
+    /// Renames a draft to a snapshot. A snapshot keeps its name.
     fn take(&self, last: Option<LogId>, membership: Membership, draft: &Path) -> io::Result<StoredSnapshot> {
         let name = draft.file_name().unwrap_or_default().to_string_lossy();
-        let name = name.replacen(DRAFT_FILE, SNAPSHOT_FILE, 1);
+        let name = name.replacen(DRAFT_PREFIX, SNAPSHOT_PREFIX, 1);
         std::fs::rename(draft, self.folder.join(&name))?;
         std::fs::File::open(&self.folder)?.sync_all()?;
         Ok(StoredSnapshot { last, membership, file: name.into() })
     }
 
-    /// Sees to it that registry, log and snapshots fit together when the server starts. They may be of different moments, because the server
-    /// was killed, or because a backup has copied one after the other.
-    pub(super) async fn mend(&mut self) -> io::Result<()> {
+    /// Makes registry, log and snapshots consistent at the start. They may be from different moments, because the server was killed, or
+    /// because a backup has copied one after the other.
+    pub(crate) async fn reconcile(&mut self) -> io::Result<()> {
         let current = self.get_current_snapshot().await?;
         for file in std::fs::read_dir(&self.folder)? {
             let file = file?;
             let name = file.file_name();
-            let is_of_snapshots = [DRAFT_FILE, SNAPSHOT_FILE]
+            let is_of_snapshots = [DRAFT_PREFIX, SNAPSHOT_PREFIX]
                 .iter()
                 .any(|kind| name.as_encoded_bytes().starts_with(kind.as_bytes()));
             if is_of_snapshots && current.as_ref().is_none_or(|current| current.snapshot != file.path()) {
@@ -219,7 +214,7 @@ impl Machine {
                 self.install_snapshot(&current.meta, current.snapshot).await
             }
             None if last_log_id.is_none() && applied.is_some() => {
-                self.registry.lock().await.forget_place().await
+                self.writer.lock().await.forget_position().await
             }
             None if applied < last_purged_log_id => Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
@@ -230,8 +225,8 @@ impl Machine {
         }
     }
 
-    /// Makes this server the only one, with the registry as it is. A new log begins at this place.
-    pub(super) async fn begin_alone(&mut self, log_id: LogId, alone: Members) -> io::Result<()> {
+    /// Makes this server the only member, with the registry as it is. A new log begins after `log_id`.
+    pub(crate) async fn begin_alone(&mut self, log_id: LogId, alone: Members) -> io::Result<()> {
         let snapshot = self.build_snapshot().await?.snapshot;
         let membership = Membership::new(Some(log_id), alone);
         let taken = self.take(Some(log_id), membership.clone(), &snapshot)?;
@@ -241,7 +236,7 @@ impl Machine {
     }
 }
 
-/// Servers of earlier versions could make such a change while too few of them reached each other.
+/// Adds advice to the error for a change that does not fit. Earlier versions could make one while too few servers reached each other.
 fn advise(error: io::Error) -> io::Error {
     if error.kind() != io::ErrorKind::InvalidData {
         return error;
@@ -252,15 +247,14 @@ fn advise(error: io::Error) -> io::Error {
     ))
 }
 
-impl RaftSnapshotBuilder<Types> for Machine {
+impl RaftSnapshotBuilder<Types> for StateMachine {
     type SnapshotData = PathBuf;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, PathBuf>, io::Error> {
         let (draft, unrecorded, copied) = loop {
             let draft = self.draft()?;
             let unrecorded = self.unrecorded().await?;
-            let copied =
-                replica::snapshot(&self.data.join(files::REGISTRY), draft.path()).await.map_err(failed)?;
+            let copied = self.registry.snapshot(draft.path()).await?;
             if self.unrecorded().await? == unrecorded {
                 break (draft, unrecorded, copied);
             }
@@ -268,7 +262,7 @@ impl RaftSnapshotBuilder<Types> for Machine {
         };
         // The log may lose all that the snapshot covers.
         File::open(draft.path()).await?.sync_all().await?;
-        replica::sync(&self.data.join(files::REGISTRY)).await?;
+        self.registry.sync().await?;
         let last = copied.map(|log_id| from_bytes(&log_id)).transpose()?.max(unrecorded.last);
         let taken = self.take(last, unrecorded.membership, draft.path())?;
         self.keep(&taken, Vec::new()).await?;
@@ -276,13 +270,13 @@ impl RaftSnapshotBuilder<Types> for Machine {
     }
 }
 
-impl RaftStateMachine<Types> for Machine {
+impl RaftStateMachine<Types> for StateMachine {
     type SnapshotData = PathBuf;
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), io::Error> {
         let UnrecordedState { last, membership } = self.unrecorded().await?;
-        let registry = self.registry.lock().await.applied().await?;
+        let registry = self.writer.lock().await.applied().await?;
         *self.newest.lock() = registry;
         // An older registry gets from the snapshot or the log what it lacks.
         let is_older = registry < self.log.note::<Option<LogId>>(CHANGED).await?.flatten();
@@ -325,14 +319,13 @@ impl RaftStateMachine<Types> for Machine {
     ) -> Result<(), io::Error> {
         let taken = self.take(meta.last_log_id, meta.last_membership.clone(), &snapshot)?;
         let snapshot = self.folder.join(&taken.file);
-        let newest = replica::applied(&snapshot).await.map_err(failed)?;
+        let newest = self.registry.position_of(&snapshot).await?;
         let newest: Option<LogId> = newest.map(|log_id| from_bytes(&log_id)).transpose()?;
         let unrecorded = UnrecordedState { last: taken.last, membership: taken.membership.clone() };
         // If the server is killed before it has the new registry, it takes the snapshot again.
         self.keep(&taken, vec![(UNRECORDED, to_bytes(&unrecorded)?), (CHANGED, to_bytes(&newest)?)]).await?;
-        self.registry.lock().await.replace(&snapshot).await?;
+        self.writer.lock().await.replace(&snapshot).await?;
         *self.newest.lock() = newest;
-        self.changed.notify_one();
         Ok(())
     }
 
@@ -350,26 +343,25 @@ mod tests {
     use openraft::type_config::alias::{EntryOf, LeaderIdOf};
     use tempfile::TempDir;
 
-    use super::super::RAFT_LOG;
     use super::*;
+    use crate::{LOG_FILE, testing};
 
     struct Fresh;
 
-    impl StoreBuilder<Types, Log, Machine, TempDir> for Fresh {
-        async fn build(&self) -> Result<(TempDir, Log, Machine), StorageError<Types>> {
+    impl StoreBuilder<Types, Log, StateMachine, TempDir> for Fresh {
+        async fn build(&self) -> Result<(TempDir, Log, StateMachine), StorageError<Types>> {
             let dir = tempfile::tempdir().expect("a directory");
-            std::fs::create_dir(dir.path().join(RAFT_FOLDER)).expect("a directory");
-            let log = Log::open(&dir.path().join(RAFT_FOLDER).join(RAFT_LOG)).await.expect("a log");
-            let mut machine = Machine::new(log.clone(), dir.path());
-            // As at every start: makes the registry.
+            let log = Log::open(&dir.path().join(LOG_FILE)).await.expect("a log");
+            let mut machine = StateMachine::new(log.clone(), testing::registry(dir.path()), dir.path());
+            // This call is part of every start.
             machine.applied_state().await.expect("a registry");
             Ok((dir, log, machine))
         }
     }
 
-    /// What the consensus expects of a log and of what its entries are applied to, by its own tests.
+    /// Runs openraft's own test suite for a log store and a state machine.
     #[tokio::test]
-    async fn log_and_registry_are_what_the_consensus_expects() {
+    async fn log_and_state_machine_pass_the_suite_of_openraft() {
         Suite::test_all(Fresh).await.expect("all of its tests");
     }
 
@@ -378,7 +370,7 @@ mod tests {
     }
 
     /// Applies an entry that changes the registry, or that does not.
-    async fn apply(machine: &mut Machine, index: u64, changes: bool) {
+    async fn apply(machine: &mut StateMachine, index: u64, changes: bool) {
         let change = Change { proposal: 0, image: Arc::default() };
         let payload = if changes { EntryPayload::Normal(change) } else { EntryPayload::Blank };
         let entry = EntryOf::<Types>::new(log_id(index), payload);
@@ -388,7 +380,7 @@ mod tests {
 
     /// The registry, the log and the snapshot of a server may come from different moments.
     #[tokio::test]
-    async fn a_server_mends_what_does_not_fit_together() {
+    async fn registry_log_and_snapshot_of_different_moments_are_reconciled() {
         let (dir, log, mut machine) = Fresh.build().await.expect("a server");
         for (index, changes) in [(1, false), (2, true)] {
             apply(&mut machine, index, changes).await;
@@ -399,16 +391,16 @@ mod tests {
         for (index, changes) in [(3, true), (4, false)] {
             apply(&mut machine, index, changes).await;
         }
-        let applied = async |machine: &mut Machine| machine.applied_state().await.expect("its state").0;
+        let applied = async |machine: &mut StateMachine| machine.applied_state().await.expect("its state").0;
         assert_eq!(applied(&mut machine).await, Some(log_id(4)));
-        machine.registry.lock().await.replace(older.path()).await.expect("an older registry");
+        machine.writer.lock().await.replace(older.path()).await.expect("an older registry");
         assert_eq!(applied(&mut machine).await, Some(log_id(2)), "the others are applied again");
 
         apply(&mut machine, 3, true).await;
         log.clone().truncate_after(Some(log_id(2))).await.expect("an older log");
-        let unused = dir.path().join(RAFT_FOLDER).join("snapshot-0.db");
+        let unused = dir.path().join("snapshot-0.db");
         std::fs::write(&unused, "").expect("a snapshot that was not used");
-        machine.mend().await.expect("the last snapshot");
+        machine.reconcile().await.expect("the last snapshot");
         assert_eq!(applied(&mut machine).await, Some(log_id(2)), "the log has no more than that");
         let had: Option<Confirmed> = log.note(HAD).await.expect("a note");
         assert_eq!(had.and_then(|had| had.last), Some(log_id(4)));

@@ -1,7 +1,7 @@
-//! The next server takes over as soon as the process of the leading one has ended, without waiting for the election timeout.
+//! Starts an election as soon as the leader's process has exited, without waiting for the election timeout.
 //!
-//! The system closes the connections of a process that ends, however it ends, and refuses new ones to its port. A host or a
-//! network that is lost tells nothing: there the election timeout decides.
+//! The operating system closes the connections of a process that ends, however it ends, and refuses new ones to its port. A lost host or
+//! network gives no such sign: there the election timeout decides.
 
 use std::io;
 use std::time::Duration;
@@ -12,18 +12,18 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info};
 
-use super::types::{Metrics, Raft, Types, leader, state};
+use crate::types::{Metrics, Raft, Types, leader, state};
 
-/// A process that ends may close its connections before its port.
-const PROBES: usize = 5;
+/// The number of connections to the leader's port. A process that ends may close its connections before its port.
+const CONNECT_ATTEMPTS: usize = 5;
 const PROBE_INTERVAL: Duration = Duration::from_millis(10);
-/// For an answer on a network that works.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The time limit for one connection; enough on a network that works.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Delay between the campaigns of two servers: time for a vote. The first server may lack the newest change; then the next one leads.
 const CAMPAIGN_STAGGER: Duration = Duration::from_millis(100);
 
 /// Campaigns to lead if the process of the leading server has exited. `vote` is that of the leader whose connection has just ended.
-pub(super) async fn campaign_if_leader_exited(raft: &Raft, vote: VoteOf<Types>) {
+pub(crate) async fn campaign_if_leader_exited(raft: &Raft, vote: VoteOf<Types>) {
     let now = state(raft);
     let Some(campaign_rank) = campaign_rank(&now) else { return };
     if now.vote != vote || !has_ended(&now).await {
@@ -51,8 +51,8 @@ fn campaign_rank(now: &Metrics) -> Option<u32> {
 
 async fn has_ended(now: &Metrics) -> bool {
     let Some(leader) = leader(now) else { return false };
-    for _ in 0..PROBES {
-        match timeout(ANSWER_TIMEOUT, TcpStream::connect(&leader.raft)).await {
+    for _ in 0..CONNECT_ATTEMPTS {
+        match timeout(CONNECT_TIMEOUT, TcpStream::connect(&leader.raft)).await {
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => return true,
             Ok(Ok(_)) => sleep(PROBE_INTERVAL).await,
             Ok(Err(_)) | Err(_) => return false,
@@ -69,9 +69,9 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::raft::types::{Address, Membership};
+    use crate::types::{Address, Membership};
 
-    /// One of three voting servers and one that learns. The second one leads, at this address.
+    /// The metrics of one of three voters and a learner. Server 2 leads, at this address.
     fn follower(id: u64, raft: &str) -> Metrics {
         let address = |id| (id, Address { raft: raft.to_owned(), ..Address::default() });
         let nodes: BTreeMap<u64, Address> = (1..=4).map(address).collect();
@@ -84,12 +84,12 @@ mod tests {
     }
 
     #[test]
-    fn one_voter_tries_after_the_other() {
+    fn voters_campaign_in_the_order_of_their_ids() {
         assert_eq!([1, 3, 4].map(|id| campaign_rank(&follower(id, ""))), [Some(0), Some(1), None]);
     }
 
     #[tokio::test]
-    async fn only_a_port_that_refuses_tells_of_an_end() {
+    async fn leader_counts_as_exited_only_if_its_port_refuses() {
         let listener = TcpListener::bind("127.0.0.3:0").await.expect("a port");
         let leading = follower(1, &listener.local_addr().expect("its address").to_string());
         assert!(!has_ended(&leading).await);

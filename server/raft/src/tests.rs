@@ -1,41 +1,38 @@
-//! A server whose one companion answers as the test says.
+//! Tests of one server beside a scripted second one.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
-use clap::Parser;
-use meetpoint_proto::ClusterSecret;
 use openraft::entry::RaftEntry as _;
 use openraft::raft::{AppendEntriesResponse, VoteResponse};
 use openraft::type_config::alias::{EntryOf, LeaderIdOf};
+use tempfile::TempDir;
+use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::time::timeout;
+use tokio_util::sync::DropGuard;
 
-use super::channel::Channel;
-use super::memory::Confirmed;
-use super::rpc::{Request, Response};
-use super::types::{LogId, Members, Membership, Types};
-use super::*;
-use crate::config::ServeArgs;
-use crate::data_dir::DataDir;
+use crate::confirmations::Confirmed;
+use crate::log::Log;
+use crate::rpc::{Request, Response};
+use crate::types::{LogId, Members, Membership, Types};
+use crate::{ALPN, Address, Channel, Consensus, ID, LOG_FILE, Settings, Tasks, accept_each, testing};
 
 /// Longer than anything may take here.
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 const OWN: u64 = 1;
 const OTHER: u64 = 2;
 
-#[derive(Parser)]
-struct Cli {
-    #[command(flatten)]
-    serve: ServeArgs,
-}
-
-/// The other server. Its disk hangs: it votes and answers signs of life, but takes no change.
+/// The scripted server. Its disk hangs: it votes and answers heartbeats, but stores no entry.
 #[derive(Default)]
 struct Other {
-    /// What it says that the server had confirmed.
+    /// The confirmation that it reports for the server under test.
     confirmed: Confirmed,
-    /// How often it was asked that. It breaks off the first time.
+    /// The number of requests for that. It closes the connection at the first one.
     recalled: AtomicU32,
     /// Notified when this server is asked to lead.
     is_to_lead: Notify,
@@ -66,69 +63,70 @@ impl Other {
     }
 }
 
-/// A server that has one entry in its log: that there are two.
-async fn beside(other: Arc<Other>) -> (RaftServer, tempfile::TempDir) {
+/// Starts a server whose log has one entry: the membership of both.
+async fn beside(other: Arc<Other>) -> (Consensus, (DropGuard, TempDir)) {
     let dir = tempfile::tempdir().unwrap();
-    let secret = ClusterSecret::from_phrase("a phrase of all servers");
-    let key = Key::new(&secret).unwrap();
-    let identity = Identity::load_or_make(&DataDir::open(&dir.path().join("other")).unwrap()).unwrap();
-    let tls = TlsAcceptor::from(Arc::new(identity).server_config(&[release::ALPN]).unwrap());
+    let (tasks, guard) = Tasks::new();
+    let (tls, key) = (testing::acceptor(&[ALPN]), testing::credentials());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = |raft: SocketAddr| Address { raft: raft.to_string(), ..Address::default() };
     let at_other = address(listener.local_addr().unwrap());
-    tokio::spawn(accept::each(listener, CancellationToken::new(), move |stream, _| {
+    let serve = move |stream, _| {
         let (other, tls, key) = (Arc::clone(&other), tls.clone(), key.clone());
         async move {
             let channel = Channel::accept(stream, &tls, &key).await.unwrap();
-            // It ends with the test.
+            // The connection ends with the test.
             let _ = other.serve(channel).await;
         }
-    }));
+    };
+    let connections = tasks.clone();
+    tasks.spawn("other server", async move { accept_each(listener, &connections, serve).await });
 
-    let data = dir.path().join("own");
-    std::fs::create_dir_all(data.join(RAFT_FOLDER)).unwrap();
-    let log = Log::open(&data.join(RAFT_FOLDER).join(RAFT_LOG)).await.unwrap();
+    let log = Log::open(&dir.path().join(LOG_FILE)).await.unwrap();
     log.set_note(ID, &OWN).await.unwrap();
     let members = BTreeMap::from([(OWN, Address::default()), (OTHER, at_other)]);
     let log_id = LogId::new(LeaderIdOf::<Types> { term: 0, node_id: 0 }, 0);
     log.store(vec![EntryOf::<Types>::new_membership(log_id, Members::from(members))]).await.unwrap();
     drop(log);
 
-    let data = data.to_str().unwrap();
-    let flags =
-        ["serve", "--http", "127.0.0.1:0", "--stun", "127.0.0.1:0", "--stun-alt-port", "0", "--data", data];
-    let config = Cli::try_parse_from(flags).unwrap().serve.validate().unwrap();
-    let settings =
-        RaftSettings { addr: "127.0.0.1:0".parse().unwrap(), join: Vec::new(), edge: false, secret };
-    (RaftServer::start(config, settings).await.unwrap(), dir)
+    let settings = Settings {
+        folder: dir.path().to_path_buf(),
+        address: Address::default(),
+        advertise: None,
+        join: Vec::new(),
+        secret: testing::secret(),
+        tls: testing::connector(),
+        started_ms: 0,
+    };
+    (Consensus::start(settings, testing::registry(dir.path()), tasks).await.unwrap(), (guard, dir))
 }
 
-/// The other server can't say whether it knows of something, so it is asked again.
+/// A closed connection does not tell whether the other server knows of a confirmation.
 #[tokio::test]
-async fn a_server_that_breaks_off_is_asked_again() {
+async fn confirmation_is_requested_again_after_a_closed_connection() {
     let last = Some(LogId::new(LeaderIdOf::<Types> { term: 3, node_id: OTHER }, 9));
     let other = Arc::new(Other { confirmed: Confirmed { last, ..Confirmed::default() }, ..Other::default() });
-    let (server, _dir) = beside(Arc::clone(&other)).await;
-    let memory = server.network.memory.clone();
+    let (server, _guards) = beside(Arc::clone(&other)).await;
+    let confirmations = server.network.confirmations.clone();
     tokio::select! {
-        error = server.remember() => panic!("{error}"),
-        known = timeout(TEST_TIMEOUT, async { while memory.ready().await.is_err() {} }) => known.unwrap(),
+        ended = server.track_confirmations() => panic!("{ended:?}"),
+        known = timeout(TEST_TIMEOUT, async { while confirmations.ready().await.is_err() {} }) => known.unwrap(),
     }
-    assert!(!memory.is_met_by(None) && memory.is_met_by(last), "what it had confirmed");
+    assert!(!confirmations.is_met_by(None) && confirmations.is_met_by(last), "what it had confirmed");
 }
 
 /// Clients wait for the first change of a new leading server, so they must not do so without a limit.
 #[tokio::test]
-async fn a_server_whose_first_change_nobody_takes_has_another_one_lead() {
+async fn leader_hands_over_if_no_majority_stores_its_first_entry() {
     let other = Arc::new(Other::default());
-    let (server, _dir) = beside(Arc::clone(&other)).await;
+    let (server, _guards) = beside(Arc::clone(&other)).await;
     let leads = async {
         server.wait_for_leadership(true).await;
         assert!(!server.has_majority(Duration::from_millis(50)).await);
         other.is_to_lead.notified().await;
     };
     tokio::select! {
-        error = server.remember() => panic!("{error}"),
+        ended = server.track_confirmations() => panic!("{ended:?}"),
         done = timeout(TEST_TIMEOUT, leads) => done.unwrap(),
     }
 }

@@ -1,4 +1,4 @@
-//! What the servers agree on.
+//! The types of log entries and members, and their aliases for openraft.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,11 +7,10 @@ use std::{fmt, io};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::type_config::alias::{LogIdOf, StoredMembershipOf};
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
 
-use super::log::failed;
-use super::machine::Machine;
-use crate::store::image::Image;
+use crate::image::Image;
+use crate::log::failed;
+use crate::state_machine::StateMachine;
 
 openraft::declare_raft_types!(
     /// The types of the consensus library.
@@ -23,23 +22,23 @@ openraft::declare_raft_types!(
 );
 
 /// This server's part in the consensus.
-pub(super) type Raft = openraft::Raft<Types, Machine>;
-/// How the consensus is.
-pub(super) type Metrics = openraft::RaftMetrics<Types>;
+pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
+/// A snapshot of openraft's state.
+pub(crate) type Metrics = openraft::RaftMetrics<Types>;
 /// The term and the index of an entry in the log.
-pub(super) type LogId = LogIdOf<Types>;
-/// Which servers there are.
-pub(super) type Members = openraft::Membership<u64, Address>;
-/// Which servers there are, and since which change.
-pub(super) type Membership = StoredMembershipOf<Types>;
+pub(crate) type LogId = LogIdOf<Types>;
+/// The set of servers.
+pub(crate) type Members = openraft::Membership<u64, Address>;
+/// The set of servers, with the id of the entry that made it.
+pub(crate) type Membership = StoredMembershipOf<Types>;
 
-/// How the consensus is now.
-pub(super) fn state(raft: &Raft) -> Metrics {
+/// The present state of the consensus.
+pub(crate) fn state(raft: &Raft) -> Metrics {
     raft.metrics().borrow_watched().clone()
 }
 
-/// Waits until it is as wanted; without a limit if there is none.
-pub(super) async fn until(
+/// Waits until the state meets a condition, for at most `within` if that is given.
+pub(crate) async fn until(
     raft: &Raft,
     within: Option<Duration>,
     wanted: impl Fn(&Metrics) -> bool + Send,
@@ -47,39 +46,18 @@ pub(super) async fn until(
     raft.wait(within).metrics(wanted, "the state that is wanted").await.map_err(failed)
 }
 
-/// Where the leading server is.
-pub(super) fn leader(now: &Metrics) -> Option<Address> {
+/// The leader's address.
+pub(crate) fn leader(now: &Metrics) -> Option<Address> {
     now.membership_config.get_node(&now.current_leader?).cloned()
 }
 
-/// Keeps a link to whichever other server leads, for as long as each lasts, with pauses of `rest`.
-pub(super) async fn follow_leader(
-    raft: &Raft,
-    rest: Duration,
-    link: impl AsyncFn(&Address, u64) -> io::Result<()>,
-    on_error: impl Fn(io::Error),
-) {
-    loop {
-        let found = until(raft, None, |now| now.current_leader.is_some_and(|id| id != now.id)).await;
-        if let Ok(now) = found
-            && let Some(leader) = leader(&now)
-        {
-            tokio::select! {
-                Err(error) = link(&leader, now.id) => on_error(error),
-                _ = until(raft, None, |later| later.current_leader != now.current_leader) => {}
-            }
-        }
-        sleep(rest).await;
-    }
-}
-
-/// What a transaction of the leading server leaves behind.
+/// The log entry for one transaction of the leader.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Change {
-    /// By this the leading server knows its own change again.
-    pub(super) proposal: u64,
+    /// The number by which the leader recognises its own change.
+    pub(crate) proposal: u64,
     /// Shared by the parts of the consensus that have the entry at the same time.
-    pub(super) image: Arc<Image>,
+    pub(crate) image: Arc<Image>,
 }
 
 impl fmt::Display for Change {
@@ -88,13 +66,13 @@ impl fmt::Display for Change {
     }
 }
 
-/// Where a server is.
+/// A server's entry in the membership: its name, address and role.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Address {
-    /// What the operator calls it.
-    pub(super) name: String,
-    /// Its address for other servers.
-    pub(super) raft: String,
+pub struct Address {
+    /// The name that the operator uses.
+    pub name: String,
+    /// The address for other servers.
+    pub raft: String,
     /// The server does not vote.
-    pub(super) is_edge: bool,
+    pub is_edge: bool,
 }

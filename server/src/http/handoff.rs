@@ -1,10 +1,10 @@
-//! Clients that have come to the port or by way of another server, on their way to the HTTP listener of this one.
+//! The queue by which connections that were accepted elsewhere, on this server or another, reach this server's HTTP listener.
 
 use tokio::sync::{mpsc, watch};
 
 use super::serve::Arrival;
 
-/// On their way to the listener.
+/// The length of the queue.
 const MAX_WAITING_CONNECTIONS: usize = 1_024;
 
 /// Passes connections that arrived elsewhere to the HTTP listener of this server. Clones share their state.
@@ -18,7 +18,7 @@ impl Default for ConnectionHandoff {
 }
 
 impl ConnectionHandoff {
-    /// For a listener that begins. Those that it has not taken when this is dropped are not served.
+    /// Makes the queue for a new listener. Connections that are still queued when the receiver is dropped are not served.
     pub(crate) fn listen(&self) -> mpsc::Receiver<Arrival> {
         let (sender, arrivals) = mpsc::channel(MAX_WAITING_CONNECTIONS);
         self.0.send_replace(Some(sender));
@@ -49,7 +49,7 @@ mod tests {
 
     /// A server may be elected and not lead after all.
     #[tokio::test]
-    async fn clients_wait_for_a_listener_that_serves() {
+    async fn handoff_waits_for_a_live_listener() {
         let handoff = ConnectionHandoff::default();
         let ended = handoff.listen();
         assert!(!handoff.listener().await.is_closed());

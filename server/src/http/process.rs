@@ -20,6 +20,7 @@ use axum::{Json, Router};
 use http_body_util::BodyExt as _;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use meetpoint_raft::ProcessResponse;
 use meetpoint_relay::{RelayHandle, TLS_HANDSHAKE};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -49,13 +50,6 @@ pub(crate) struct Parts {
     /// Whether any server leads, this one included.
     pub(crate) is_led: Box<dyn Fn() -> bool + Send + Sync>,
     pub(crate) tls: TlsAcceptor,
-}
-
-/// The response of a process, which another server sends to the client.
-pub(crate) struct ProcessResponse {
-    pub(crate) status: u16,
-    pub(crate) media_type: String,
-    pub(crate) body: Vec<u8>,
 }
 
 impl Process {

@@ -1,14 +1,14 @@
-//! What the HTTP interface knows of the other servers, if this is one of several.
+//! The HTTP interface's view of the other servers, if this is one of several.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
 use futures_util::future::BoxFuture;
-use thiserror::Error;
+use meetpoint_raft::ProcessResponse;
+pub(crate) use meetpoint_raft::{RemoveError, ServerState};
 
 use super::handoff::ConnectionHandoff;
-use super::process::ProcessResponse;
 use crate::blocks::LedBlocks;
 
 /// The other servers that share the registry, as this one knows them. Empty if it is the only server.
@@ -16,50 +16,28 @@ use crate::blocks::LedBlocks;
 pub(crate) struct RaftGroup {
     pub(crate) handoff: ConnectionHandoff,
     pub(crate) servers: Option<Arc<dyn Servers>>,
-    /// Since when no server leads.
+    /// The time since which no server leads.
     pub(crate) leaderless_since: Option<Instant>,
     /// The directory of blocks, for the other servers to follow.
     pub(crate) blocks: LedBlocks,
 }
 
-/// What an operator sees of the servers, and changes about them. Only the leading server knows it.
+/// The operator's view of the servers, and the changes that an operator can make. Only the leader has the full view.
 ///
-/// Used as a trait object: the compiler proves `Send` anew for each HTTP handler, and with the types of openraft among the handlers'
+/// Used as a trait object: the compiler proves `Send` anew for each HTTP handler, and with the types of the consensus in the handlers'
 /// state that took a third of this crate's build.
 pub(crate) trait Servers: Send + Sync {
     fn list(&self) -> Vec<ServerState>;
 
-    /// A majority of the servers confirms that this one leads, so its registry has every acknowledged change.
+    /// Whether a majority confirms that this server leads. If so, its registry has every acknowledged change.
     fn confirm(&self) -> BoxFuture<'_, bool>;
 
-    /// What another server says of its own process, at this path.
+    /// Asks another server about its own process, at this path.
     fn ask_process(&self, server: u64, path: &'static str) -> BoxFuture<'_, io::Result<ProcessResponse>>;
 
-    /// Has a server end in order, to be started again by whatever supervises it.
+    /// Asks a server to shut down, so that its supervisor starts it again.
     fn restart<'a>(&'a self, server: &'a str) -> BoxFuture<'a, Result<(), RemoveError>>;
 
-    /// Takes a server out for good, by its name or its address.
+    /// Removes a server for good, by its name or its address.
     fn remove<'a>(&'a self, server: &'a str) -> BoxFuture<'a, Result<(), RemoveError>>;
-}
-
-/// One of the servers.
-pub(crate) struct ServerState {
-    pub(crate) name: String,
-    pub(crate) raft: String,
-    pub(crate) role: &'static str,
-    /// Changes that it does not have yet; `None` if it does not answer.
-    pub(crate) behind: Option<u64>,
-    /// When its process was started, in milliseconds since 1970, as this server last heard.
-    pub(crate) started_ms: Option<i64>,
-}
-
-/// Why a server was not removed, or not restarted.
-#[derive(Debug, Error)]
-pub(crate) enum RemoveError {
-    #[error("there is no such server")]
-    Unknown,
-    #[error("this server leads: stop it first, and another one takes over")]
-    Leads,
-    #[error("{0}")]
-    Refused(String),
 }

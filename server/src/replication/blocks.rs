@@ -1,7 +1,7 @@
-//! The directory of blocks: the leading server has it, and all others that may lead keep a copy, some milliseconds old.
+//! Replication of the block directory: the leader has it, and all others that may lead keep a copy that is some milliseconds old.
 //!
-//! The leading server waits for none of them. What they say to each other is in `meetpoint-directory`; here it gets onto a connection. An empty
-//! frame of the leading server means that the follower has to compare all, one of the follower that it has done so.
+//! The leader waits for no follower. The protocol is in `meetpoint-directory`; this module carries it over a connection. An empty frame
+//! from the leader asks the follower for a full comparison, and an empty frame from the follower ends it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,36 +9,32 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_directory::{Commits, Comparison, Replica};
+use meetpoint_raft::{Address, Channel, Consensus};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::channel::Channel;
-use super::log::failed;
-use super::peer::Network;
-use super::rpc::Request;
-use super::types::{Address, Raft, follow_leader};
 use crate::blocks::{LedBlocks, folder};
 
-/// Between two looks whether a node has reported anything, and two attempts to follow.
+/// The interval of checks whether a directory exists yet, and of attempts to follow.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// For the other server to take or send the next frame.
+/// The time limit for sending or receiving one frame.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
-/// Comparing all takes a tenth of the time at most, however far a follower falls behind.
-const PAUSE_TIMES: u32 = 10;
+/// Full comparisons take at most a tenth of the time, however far a follower falls behind.
+const COMPARISON_PAUSE_FACTOR: u32 = 10;
 
 /// Waits until there is a directory.
 async fn begin(led: &LedBlocks) -> io::Result<(Comparison, Commits)> {
     loop {
-        let blocks = led.get().ok_or_else(|| failed("this server does not lead"))?;
-        if let Some(directory) = blocks.existing().await.map_err(failed)? {
-            return directory.follow().await.map_err(failed);
+        let blocks = led.get().ok_or_else(|| io::Error::other("this server does not lead"))?;
+        if let Some(directory) = blocks.existing().await.map_err(io::Error::other)? {
+            return directory.follow().await.map_err(io::Error::other);
         }
         drop(blocks);
         sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Tells another server all changes, until it ends the connection or this server leads no longer.
+/// Sends all changes to another server, until that closes the connection or this server leads no longer.
 pub(super) async fn serve(led: &LedBlocks, channel: Channel) -> io::Result<()> {
     let (mut from, mut to) = channel.split();
     loop {
@@ -54,11 +50,11 @@ pub(super) async fn serve(led: &LedBlocks, channel: Channel) -> io::Result<()> {
             if question.is_empty() {
                 break;
             }
-            let answer = comparison.answer(question).await.map_err(failed)?;
+            let answer = comparison.answer(question).await.map_err(io::Error::other)?;
             timeout(FRAME_TIMEOUT, to.send_frame(&answer)).await??;
         }
         drop(comparison);
-        let pause = begun.elapsed() * PAUSE_TIMES;
+        let pause = begun.elapsed() * COMPARISON_PAUSE_FACTOR;
         loop {
             let commit = tokio::select! {
                 commit = commits.next() => commit,
@@ -72,7 +68,7 @@ pub(super) async fn serve(led: &LedBlocks, channel: Channel) -> io::Result<()> {
     }
 }
 
-/// The copy on this server, while another one leads. Clones are the same.
+/// This server's copy of the block directory while another server leads. Clones share their state.
 #[derive(Clone)]
 pub(super) struct BlocksCopy {
     folder: PathBuf,
@@ -93,7 +89,7 @@ impl BlocksCopy {
         }
     }
 
-    /// Closes the folder, so that this server's own directory can be there.
+    /// Closes the copy, so that this server can open the folder as its own directory.
     pub(super) async fn close(&self) {
         if let Some(replica) = self.replica.lock().await.take()
             && let Err(error) = replica.close().await
@@ -102,20 +98,19 @@ impl BlocksCopy {
         }
     }
 
-    /// Follows whichever server leads, again and again.
-    pub(super) async fn follow(&self, raft: &Raft, network: &Network) {
-        follow_leader(
-            raft,
-            POLL_INTERVAL,
-            async |leader, _| self.copy(network, leader).await,
-            |error| info!(%error, "the copy of the directory of blocks stays as it is for a moment"),
-        )
-        .await;
+    /// Keeps the copy up to date from whichever server leads. Never returns.
+    pub(super) async fn follow(&self, consensus: &Consensus) {
+        consensus
+            .follow_leader(
+                POLL_INTERVAL,
+                async |leader| self.copy(consensus, leader).await,
+                |error| info!(%error, "the copy of the directory of blocks stays as it is for a moment"),
+            )
+            .await;
     }
 
-    async fn copy(&self, network: &Network, leader: &Address) -> io::Result<()> {
-        let mut channel = network.connect(leader).await?;
-        channel.send(&Request::Blocks).await?;
+    async fn copy(&self, consensus: &Consensus, leader: &Address) -> io::Result<()> {
+        let mut channel = consensus.connect_blocks(leader).await?;
         loop {
             let frame = channel.receive_frame().await?;
             let replica = self.open().await?;
@@ -123,7 +118,7 @@ impl BlocksCopy {
                 compare(&replica, &mut channel).await?;
                 info!("this server has a copy of the directory of blocks");
             } else {
-                replica.commit(frame).await.map_err(failed)?;
+                replica.commit(frame).await.map_err(io::Error::other)?;
             }
         }
     }
@@ -131,18 +126,18 @@ impl BlocksCopy {
     async fn open(&self) -> io::Result<Replica> {
         let mut replica = self.replica.lock().await;
         if replica.is_none() {
-            *replica = Some(Replica::open(&self.folder).await.map_err(failed)?);
+            *replica = Some(Replica::open(&self.folder).await.map_err(io::Error::other)?);
         }
-        replica.clone().ok_or_else(|| failed("the copy is closed"))
+        replica.clone().ok_or_else(|| io::Error::other("the copy is closed"))
     }
 }
 
 async fn compare(replica: &Replica, channel: &mut Channel) -> io::Result<()> {
-    replica.begin().await.map_err(failed)?;
-    while let Some(question) = replica.question().await.map_err(failed)? {
+    replica.begin().await.map_err(io::Error::other)?;
+    while let Some(question) = replica.question().await.map_err(io::Error::other)? {
         timeout(FRAME_TIMEOUT, channel.send_frame(&question)).await??;
         let answer = timeout(FRAME_TIMEOUT, channel.receive_frame()).await??;
-        replica.answer(answer).await.map_err(failed)?;
+        replica.answer(answer).await.map_err(io::Error::other)?;
     }
     channel.send_frame(&[]).await
 }

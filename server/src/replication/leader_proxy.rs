@@ -1,51 +1,51 @@
-//! The HTTP port while another server leads: clients' connections go on to that one, as they are. Their TLS ends there, and their
-//! address is told.
+//! The HTTP port while another server leads: passes the connections of clients on to the leader unchanged, together with each client's
+//! address. A client's TLS ends at the leader.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_broker::{RelayAccess, Site};
+use meetpoint_proto::wire::StunServer;
+use meetpoint_raft::{Channel, Consensus, RETRY_INTERVAL, SiteAddresses, Tasks, accept_each};
 use meetpoint_relay::TLS_HANDSHAKE;
+use serde::{Deserialize, Serialize};
 use tokio::io::copy_bidirectional_with_sizes;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
+use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::RETRY_INTERVAL;
-use super::accept;
-use super::channel::Channel;
-use super::mux::StreamOpener;
-use super::peer::Network;
-use super::rpc::{Client, Request, SiteText};
-use super::types::{Address, Metrics, Raft, leader, until};
+use super::mux::{self, StreamOpener};
+use crate::broker_channel::Via;
 use crate::http::handoff::ConnectionHandoff;
 use crate::http::process::Process;
-use crate::http::serve::Arrival;
+use crate::http::serve::{Arrival, Wire};
 use crate::relay::RunningTurn;
 use crate::trusted_proxies::TrustedProxies;
 
-/// How long a client may say nothing.
+/// The time limit for a client's first bytes, and at the leader for the header of its stream and for the listener.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long it waits for a server that leads. An election takes less.
+/// How long a client waits for a leader. An election takes less.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// For each direction of each client: control messages are small.
+/// The buffer for each direction of each client: control messages are small.
 const BUFFER_BYTES: usize = 2 * 1024;
 
 /// Passes the connections of clients on to the leading server.
 #[derive(Clone)]
 pub(super) struct LeaderProxy {
-    raft: Raft,
-    network: Network,
-    /// Where nodes that come here are observed and relayed.
+    consensus: Consensus,
+    tasks: Tasks,
+    /// The STUN and TURN server for the nodes that connect here.
     turn: RunningTurn,
     process: Process,
-    /// To the listener of this server.
+    /// The queue to this server's own listener, for when it begins to lead.
     handoff: ConnectionHandoff,
     proxies: Arc<TrustedProxies>,
-    /// Clients that come while it is made wait for it.
+    /// The connection to the leader. Clients that come while it is being opened wait for it.
     link: Arc<Mutex<Option<LeaderLink>>>,
 }
 
@@ -54,26 +54,26 @@ pub(super) struct LeaderProxy {
 struct LeaderLink {
     to: u64,
     opener: StreamOpener,
-    /// Another server leads. One that is cut off does not end its connections itself.
+    /// Cancelled when the leader or this server's addresses change. A leader that is cut off does not close its connections itself.
     over: CancellationToken,
 }
 
 impl LeaderProxy {
     pub(super) fn new(
-        raft: Raft,
-        network: Network,
+        consensus: Consensus,
+        tasks: Tasks,
         turn: RunningTurn,
         process: Process,
         handoff: ConnectionHandoff,
         proxies: TrustedProxies,
     ) -> Self {
-        Self { raft, network, turn, process, handoff, proxies: Arc::new(proxies), link: Arc::default() }
+        Self { consensus, tasks, turn, process, handoff, proxies: Arc::new(proxies), link: Arc::default() }
     }
 
-    /// Runs until stopped. Clients that wait for a leading server then go to whichever leads next, maybe this one. The other connections
-    /// end with the way to the leading server.
-    pub(super) async fn run(self, listener: TcpListener, stop: CancellationToken) {
-        accept::each(listener, stop, move |stream, client| {
+    /// Runs until it is dropped. Clients that still wait for a leader then go to whichever server leads next, maybe this one. The other
+    /// connections end with the connection to the leader.
+    pub(super) async fn run(self, listener: TcpListener) {
+        accept_each(listener, &self.tasks, |stream, client| {
             let proxy = self.clone();
             async move {
                 if let Err(error) = proxy.pass_on(stream, client).await {
@@ -103,13 +103,13 @@ impl LeaderProxy {
             return Ok(());
         };
         let mut to_leader = opener.open().await?;
-        let whose = Client { addr: client, is_tls: first == [TLS_HANDSHAKE] };
-        Channel::on(&mut to_leader).send_frame(&whose.to_frame(stream.local_addr()?)?).await?;
+        let header = ClientHeader { addr: client, is_tls: first == [TLS_HANDSHAKE] };
+        Channel::on(&mut to_leader).send_frame(&header.to_frame(stream.local_addr()?)?).await?;
         let copy = copy_bidirectional_with_sizes(&mut stream, &mut to_leader, BUFFER_BYTES, BUFFER_BYTES);
         over.run_until_cancelled(copy).await.transpose().map(drop)
     }
 
-    /// The way to whichever server leads next, if the leading one has just ended.
+    /// Connects to the leader, retrying until one answers: the known leader may have just ended.
     async fn any_link(&self) -> LeaderLink {
         loop {
             match self.link().await {
@@ -123,9 +123,7 @@ impl LeaderProxy {
     async fn link(&self) -> io::Result<LeaderLink> {
         let mut link = self.link.lock().await;
         loop {
-            let is_there = |now: &Metrics| now.current_leader.is_some_and(|id| id != now.id);
-            let now = until(&self.raft, None, is_there).await?;
-            let Some((to, address)) = now.current_leader.zip(leader(&now)) else {
+            let Some((to, address)) = self.consensus.other_leader().await? else {
                 sleep(RETRY_INTERVAL).await;
                 continue;
             };
@@ -135,33 +133,74 @@ impl LeaderProxy {
                 return Ok(link.clone());
             }
             let mut moved = self.turn.addresses.subscribe();
+            let site = addresses_of(&self.turn.site());
             let connected = tokio::select! {
-                connected = self.connect(to, &address, now.id) => connected?,
-                () = self.replaced(to) => continue,
+                connected = self.consensus.connect_clients(to, &address, site) => connected?,
+                () = self.consensus.leader_replaced(to) => continue,
             };
-            let new = LeaderLink { to, opener: StreamOpener::new(connected), over: CancellationToken::new() };
+            let new = LeaderLink {
+                to,
+                opener: StreamOpener::new(connected, &self.tasks),
+                over: CancellationToken::new(),
+            };
             let (proxy, over) = (self.clone(), new.over.clone());
-            tokio::spawn(async move {
-                // The leading server knows where nodes are observed and relayed by the way that they have come.
+            self.tasks.spawn("watch over the connection to the leader", async move {
+                let _over = over.drop_guard();
+                // The leader has got this server's addresses with the connection, so a change of them needs a new one.
                 tokio::select! {
-                    () = proxy.replaced(to) => {}
+                    () = proxy.consensus.leader_replaced(to) => {}
                     _ = moved.changed() => {}
                 }
-                over.cancel();
             });
             *link = Some(new.clone());
             return Ok(new);
         }
     }
+}
 
-    async fn connect(&self, leader: u64, address: &Address, own: u64) -> io::Result<Channel> {
-        let mut channel = self.network.reach(leader, address).await?;
-        channel.send(&Request::Clients { via: own, site: SiteText::from(&self.turn.site()) }).await?;
-        Ok(channel)
+/// The leader's end: passes a client's connection on to the HTTP listener. Waits for the listener while this server begins to lead.
+pub(super) async fn receive_client(mut stream: mux::Stream, via: Via, handoff: ConnectionHandoff) {
+    let head = timeout(HEAD_TIMEOUT, Channel::on(&mut stream).receive_frame()).await;
+    if let Ok(Ok((ClientHeader { addr, is_tls }, at))) = head.map(|head| ClientHeader::from_frame(&head?)) {
+        let wire: Wire = Either::Right(Box::new(stream));
+        let arrival = Arrival { wire, is_tls: Some(is_tls), source: addr, at, via: Some(via) };
+        if let Ok(listener) = timeout(HEAD_TIMEOUT, handoff.listener()).await {
+            // Sending fails only if the listener has ended meanwhile.
+            let _ = listener.send(arrival).await;
+        }
+    }
+}
+
+/// The first frame on the stream of each client.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct ClientHeader {
+    addr: SocketAddr,
+    /// The connection begins with a TLS handshake.
+    is_tls: bool,
+}
+
+impl ClientHeader {
+    /// Appends the address that the client has connected to. Servers of the first release neither send nor read that.
+    fn to_frame(&self, arrived_at: SocketAddr) -> io::Result<Vec<u8>> {
+        postcard::to_allocvec(&(self, arrived_at)).map_err(io::Error::other)
     }
 
-    /// Waits until another server leads, or this one's part in the consensus ends.
-    async fn replaced(&self, leader: u64) {
-        let _ = until(&self.raft, None, |now| now.current_leader.is_some_and(|id| id != leader)).await;
+    fn from_frame(frame: &[u8]) -> io::Result<(Self, Option<SocketAddr>)> {
+        match postcard::from_bytes::<(Self, SocketAddr)>(frame) {
+            Ok((client, arrived_at)) => Ok((client, Some(arrived_at))),
+            Err(_) => Ok((postcard::from_bytes(frame).map_err(io::Error::other)?, None)),
+        }
     }
+}
+
+/// Converts a site to the form in which it is sent to the leader.
+fn addresses_of(Site { stun, relay }: &Site) -> SiteAddresses {
+    let stun = stun.iter().map(|stun| (stun.primary, stun.alternate, stun.alternate_port)).collect();
+    SiteAddresses { stun, ips: relay.ips.clone(), tcp: relay.tcp, tls: relay.tls }
+}
+
+/// The inverse of [`addresses_of`].
+pub(super) fn site_of(SiteAddresses { stun, ips, tcp, tls }: SiteAddresses) -> Site {
+    let server = |(primary, alternate, alternate_port)| StunServer { primary, alternate, alternate_port };
+    Site { stun: stun.into_iter().map(server).collect(), relay: RelayAccess { ips, tcp, tls } }
 }

@@ -1,70 +1,44 @@
-//! Several servers that are one: they have the same registry, and one of them leads.
+//! Runs this server as one of several that share a registry, on the consensus of [`meetpoint_raft`].
 //!
-//! The leading server is a [`Server`] like any other. What a transaction of its registry leaves behind has to be on the disks of
-//! a majority before it is committed ([`proposer`]), and is applied to the registries of all others ([`machine`]). When the leading
-//! server is gone, the others elect one of them, which starts as a server on the registry that it has: it knows every change that
-//! was ever acknowledged. Until then its port passes clients on to the leading server ([`leader_proxy`]), so clients may talk to any.
+//! The leader is an ordinary [`Server`](crate::Server) whose registry commits a transaction only after a majority has stored it. When the
+//! leader is gone, the others elect a new one, which starts as a `Server` on its own registry: that has every acknowledged change. A server
+//! that does not lead passes its clients on to the leader, so clients may connect to any.
 //!
-//! * `types`: what is agreed upon. `log`: changes that are not applied yet, and votes.
-//! * `machine`, `registry`: agreed changes, and the registry that they go to. `proposer`: the leading server's own changes.
-//! * `memory`: what servers have confirmed to each other, and what becomes of one that has forgotten some of it.
-//! * `join`: how a new server comes to the others. `copied`: two with one data directory. `recover`: how one goes on without the others.
-//! * `accept`: connections that come in. `channel`, `release`, `rpc`: those between servers. `peer`, `rpc_server`: their two ends. `followers`: who answers.
-//! * `blocks`: the directory of blocks, of which all have a copy.
-//! * `upgrade`: servers of different releases.
-//! * `lead`: what a server does that was elected. `takeover`: what follows the end of the leading process.
-//! * `leader_proxy`, `mux`, `handoff`: clients of a server that does not lead. `relay`, `stun_router`: the STUN and TURN server of each. `no_leader`: when none leads.
-//! * `servers`: what an operator sees and changes.
-//!
-//! The consensus itself is the library openraft, which no other module of the server knows.
+//! * `lead`: serving as the leader. `no_leader`: serving read-only while no server leads.
+//! * `registry`: the registry as the consensus uses it. `replicas`: the consensus as the leader's store uses it.
+//! * `leader_proxy`, `mux`: passing clients on to the leader. `handler`: the requests of other servers, and of operators about them.
+//! * `relay`, `stun_router`: each server's STUN and TURN server, and its connection to the leader's broker.
+//! * `blocks`: the copies of the block directory. `upgrade`: servers of different releases. `recover`: continuing without a majority.
 
-mod accept;
 mod blocks;
-mod channel;
-mod copied;
-mod followers;
-mod join;
+mod handler;
 mod lead;
 mod leader_proxy;
-mod log;
-mod machine;
-mod memory;
 mod mux;
 mod no_leader;
-mod peer;
-mod proposer;
 mod recover;
 mod registry;
 mod relay;
-mod release;
-#[cfg(test)]
-mod released;
-mod rpc;
-mod rpc_server;
-mod servers;
+mod replicas;
 mod stun_router;
-mod takeover;
-#[cfg(test)]
-mod tests;
-mod types;
 mod upgrade;
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
 use meetpoint_proto::seed::Host;
+use meetpoint_raft::{ALPN, Address, Consensus, Ended, RETRY_INTERVAL, Settings, Tasks, accept_each};
 use sqlx::Connection as _;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{error, info, warn};
 
 use crate::addresses::AddressWatch;
 use crate::blocks::LedBlocks;
+use crate::clock::UnixMs;
 use crate::config::{ConfigError, RaftSettings, ServeConfig};
 use crate::data_dir::files::{self, RAFT_FOLDER, RAFT_LOG};
 use crate::http::handoff::ConnectionHandoff;
@@ -77,58 +51,36 @@ use crate::relay::RunningTurn;
 use crate::server::{LeaderContext, RunError, StartError, probe_address};
 use crate::store::{OpenError, check_at_start, replica};
 use crate::trusted_proxies::TrustedProxies;
+use crate::unverified_tls::unverified_connector;
 use blocks::BlocksCopy;
-use channel::Key;
+use handler::PeerHandler;
 use leader_proxy::LeaderProxy;
-use log::{Log, failed};
-use machine::Machine;
-use peer::Network;
-use proposer::Proposer;
 pub use recover::{RecoverError, Survivor};
+use registry::RegistryFile;
 use relay::Relay;
-use rpc_server::RpcServer;
-use servers::{Operator, Restart};
-use types::{Address, Raft, state, until};
+use replicas::RaftReplicas;
 
-const ID: &str = "id";
-/// What to do about a registry or a log that is damaged.
-const DAMAGED: &str = "start this server with an empty --data, and it gets everything from the others; if it is the only one, restore a \
+/// The advice for an operator whose registry or log is damaged.
+const DAMAGE_REMEDY: &str = "start this server with an empty --data, and it gets everything from the others; if it is the only one, restore a \
                        backup (`meetpoint restore --force`)";
-/// The note of what this server had confirmed, while it lacks some of that.
-const HAD: &str = "had";
-/// Between two signs of life of the leading server. Far more than a disk usually needs for a sync.
-const HEARTBEAT_MS: u64 = 100;
-/// How long the others wait for one, at least and at most, before they elect another server.
-const ELECTION_MS: (u64, u64) = (400, 800);
-/// Changes between two snapshots, and those that are kept behind one for servers that were away for a moment.
-const SNAPSHOT_CHANGES: u64 = 20_000;
-const KEPT_CHANGES: u64 = 5_000;
-/// Between two attempts to join, to use the port for clients, and to lead.
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// One of several servers.
+/// One of several servers that share a registry.
 pub struct RaftServer {
     config: ServeConfig,
-    raft: Raft,
-    machine: Machine,
-    network: Network,
-    proposer: Arc<Proposer>,
+    consensus: Consensus,
+    registry: Arc<RegistryFile>,
+    replicas: Arc<RaftReplicas>,
     leader_context: LeaderContext,
-    id: u64,
-    join: Vec<String>,
-    address: Address,
     relay: Relay,
     process: Process,
     blocks: BlocksCopy,
-    heard: Arc<AtomicU64>,
-    restart: Restart,
-    is_second: CancellationToken,
-    /// Ends the port for other servers.
-    stop: CancellationToken,
+    tasks: Tasks,
+    /// Aborts the tasks if this server is dropped without a shutdown.
+    _abort_tasks: DropGuard,
 }
 
 impl RaftServer {
-    /// Takes the sockets and the data directory.
+    /// Binds the sockets, opens the data directory, and starts the consensus.
     ///
     /// # Errors
     /// [`StartError`], as of [`Server::bind`](crate::Server::bind).
@@ -142,44 +94,42 @@ impl RaftServer {
         let addresses = AddressWatch::start(&config).await?;
         let addr = listener.local_addr()?;
         let identity = prepare(&config.data, !join.is_empty()).await?;
-        let key = Key::new(&secret)?;
-        let own = config.raft_advertise.clone().unwrap_or_else(|| addr.to_string());
-        let (id, machine, network) =
-            open(&config.data, &key, &own, &join).await.map_err(|source| unfit(&config.data, source))?;
-        let raft = Raft::new(id, consensus()?, network.clone(), machine.log.clone(), machine.clone())
-            .await
-            .map_err(failed)?;
-        let _ = network.raft.set(raft.clone()); // It is empty until here.
-        let restart = Restart::new();
-        let operator = Operator { raft: raft.clone(), network: network.clone(), restart: restart.clone() };
-        let (stop, handoff, heard) = (CancellationToken::new(), ConnectionHandoff::default(), Arc::default());
-        let is_second = CancellationToken::new();
-        let relay = Relay::start(&config, &identity, &stop, addresses)?;
+        let (tasks, abort_tasks) = Tasks::new();
+        let registry = Arc::new(RegistryFile::new(&config.data));
+        let settings = Settings {
+            folder: config.data.join(RAFT_FOLDER),
+            address: entry(&config, addr, edge),
+            advertise: config.raft_advertise.clone(),
+            join,
+            secret,
+            tls: unverified_connector()?,
+            started_ms: UnixMs::now().0,
+        };
+        let consensus = match Consensus::start(settings, registry.clone(), tasks.clone()).await {
+            Ok(consensus) => consensus,
+            Err(meetpoint_raft::StartError::Data(source)) => return Err(unusable_data(&config.data, source)),
+            Err(meetpoint_raft::StartError::Other(error)) => return Err(error.into()),
+        };
+        let handoff = ConnectionHandoff::default();
+        let relay = Relay::start(&config, &identity, &tasks, addresses)?;
         let (blocks, led_blocks) = (BlocksCopy::new(&config.data), LedBlocks::new(&config.data));
         let tls = TlsAcceptor::from(identity.server_config(&PROTOCOLS)?);
-        let process = process_of(&config, &relay.running, raft.clone(), tls);
-        let rpc_server = RpcServer {
-            tls: TlsAcceptor::from(identity.server_config(&[release::ALPN])?),
-            key,
-            raft: raft.clone(),
-            machine: machine.clone(),
+        let process = process_of(&config, &relay.running, consensus.clone(), tls);
+        let handler = PeerHandler {
             handoff: handoff.clone(),
             stun_router: relay.stun_router.clone(),
             blocks: led_blocks.clone(),
             blocks_copy: blocks.clone(),
-            restart: restart.clone(),
             process: process.clone(),
-            heard: Arc::clone(&heard),
-            is_second: is_second.clone(),
+            tasks: tasks.clone(),
         };
-        tokio::spawn(rpc_server.run(listener, stop.clone()));
-        let proposer = Proposer::new(raft.clone(), machine.handover.clone(), config.data.clone())?;
-        let proposer = Arc::new(proposer);
+        consensus.listen(listener, TlsAcceptor::from(identity.server_config(&[ALPN])?), Arc::new(handler));
+        let replicas = Arc::new(RaftReplicas::new(consensus.proposer()?, config.data.clone()));
         let leader_context = LeaderContext {
-            replicas: Some(proposer.clone()),
+            replicas: Some(replicas.clone()),
             raft_group: RaftGroup {
                 handoff,
-                servers: Some(Arc::new(operator)),
+                servers: Some(Arc::new(consensus.clone())),
                 leaderless_since: None,
                 blocks: led_blocks,
             },
@@ -187,81 +137,66 @@ impl RaftServer {
             metrics: metrics.map(Arc::new),
             turn: relay.running.clone(),
         };
-        let address = entry(&config, addr, edge);
         Ok(Self {
             config,
-            raft,
-            machine,
-            network,
-            proposer,
+            consensus,
+            registry,
+            replicas,
             leader_context,
-            id,
-            join,
-            address,
             relay,
             process,
             blocks,
-            heard,
-            restart,
-            is_second,
-            stop,
+            tasks,
+            _abort_tasks: abort_tasks,
         })
     }
 
-    /// Where it answers clients.
+    /// The address for clients.
     #[must_use]
     pub fn http(&self) -> SocketAddr {
         shown(self.config.http, self.config.listens_by_default.http)
     }
 
-    /// Where it answers other servers.
+    /// The address for other servers.
     #[must_use]
     pub fn addr(&self) -> &str {
-        &self.address.raft
+        &self.consensus.own_address().raft
     }
 
-    /// Is cancelled when an operator wants this server to be started again. Then it has to end, with an exit code after which its
-    /// supervisor starts it.
+    /// The token that is cancelled when an operator requests a restart of this server. The process then has to end, with an exit code after
+    /// which its supervisor starts it again.
     #[must_use]
     pub fn restart_requested(&self) -> CancellationToken {
-        self.restart.wanted.clone()
+        self.consensus.restart_requested()
     }
 
     /// Serves until `shutdown`.
     ///
     /// # Errors
-    /// [`RunError`] if a part of it ended by itself.
+    /// [`RunError`] if a part of the server ended by itself.
     pub async fn run(self, shutdown: CancellationToken) -> Result<(), RunError> {
-        let _stop = self.stop.clone().drop_guard();
         let outcome = tokio::select! {
             outcome = self.serve(&shutdown) => outcome,
-            () = self.ends() => Err(RunError::TaskEnded("part in the consensus")),
-            () = self.relay.ended.cancelled() => Err(RunError::TaskEnded("STUN server")),
+            ended = self.consensus.run() => Err(match ended {
+                Ended::Failed => RunError::TaskEnded("part in the consensus"),
+                Ended::Removed => RunError::Removed,
+                Ended::SecondService => RunError::SecondService,
+            }),
+            task = self.tasks.ended() => Err(RunError::TaskEnded(task)),
             () = self.relay.watch_certificate() => Ok(()),
-            () = self.correct_entry() => Ok(()),
-            error = self.remember() => Err(error),
-            () = self.is_second.cancelled() => Err(RunError::SecondService),
         };
-        if let Err(error) = self.raft.shutdown().await {
-            warn!(%error, "the consensus did not end cleanly");
-        }
-        let _ = self.machine.registry.lock().await.close().await;
+        self.consensus.shutdown().await;
+        self.tasks.shutdown().await;
         outcome
-    }
-
-    /// Waits for the consensus to end by itself, for example because its log can't be written.
-    async fn ends(&self) {
-        match until(&self.raft, None, |now| now.running_state.is_err()).await {
-            Ok(now) => error!(reason = ?now.running_state, "the consensus has ended"),
-            Err(error) => error!(%error, "the consensus has ended"),
-        }
     }
 
     async fn serve(&self, shutdown: &CancellationToken) -> Result<(), RunError> {
         let Some(()) = shutdown.run_until_cancelled(self.wait_for_service()).await else { return Ok(()) };
         loop {
-            let Some(is_alone) = shutdown.run_until_cancelled(self.follow()).await else { return Ok(()) };
-            if is_alone {
+            let Some(has_no_leader) = shutdown.run_until_cancelled(self.follow()).await else {
+                return Ok(());
+            };
+            if has_no_leader {
                 self.blocks.close().await;
                 if let Err(error) = self.serve_read_only(shutdown).await {
                     warn!(%error, "no server leads, and this one can't serve alone");
@@ -282,25 +217,24 @@ impl RaftServer {
 
     /// Passes clients on until this server is to lead, or until none leads. True in the latter case.
     async fn follow(&self) -> bool {
-        let stop = CancellationToken::new();
-        let _stop = stop.clone().drop_guard();
         let listener = listen(&self.leader_context.http).await;
         let handoff = self.leader_context.raft_group.handoff.clone();
         let proxies = TrustedProxies::new(self.config.access_limits.trusted_proxies.clone());
-        let (raft, network, turn) = (self.raft.clone(), self.network.clone(), self.relay.running.clone());
-        let leader_proxy = LeaderProxy::new(raft, network, turn, self.process.clone(), handoff, proxies);
+        let (consensus, tasks, turn) =
+            (self.consensus.clone(), self.tasks.clone(), self.relay.running.clone());
+        let leader_proxy = LeaderProxy::new(consensus, tasks, turn, self.process.clone(), handoff, proxies);
         tokio::select! {
-            () = leader_proxy.run(listener, stop) => false,
-            () = self.tell_metrics() => false,
-            () = self.wait_for_leadership(true) => false,
-            () = self.relay.follow(&self.machine) => false,
-            () = self.relay.stun_router.follow(&self.raft, &self.network) => false,
+            () = leader_proxy.run(listener) => false,
+            () = self.serve_metrics() => false,
+            () = self.consensus.wait_for_leadership(true) => false,
+            () = self.relay.follow(&self.registry) => false,
+            () = self.relay.stun_router.follow(&self.consensus) => false,
             () = self.follow_blocks() => false,
-            () = self.leader_lost() => true,
+            () = self.consensus.leader_lost() => true,
         }
     }
 
-    /// Answers for this process while it belongs to no service yet.
+    /// Founds or joins the service, and meanwhile answers requests about this process.
     async fn wait_for_service(&self) {
         let http = listen(&self.leader_context.http).await;
         let serve = |stream, client| {
@@ -308,80 +242,69 @@ impl RaftServer {
             async move { process.serve(stream, client).await }
         };
         tokio::select! {
-            () = self.enter() => {}
-            () = accept::each(http, CancellationToken::new(), serve) => {}
-            () = self.tell_metrics() => {}
+            () = self.consensus.join() => {}
+            () = accept_each(http, &self.tasks, serve) => {}
+            () = self.serve_metrics() => {}
         }
     }
 
     /// Serves the listener of `--metrics` while this server does not lead.
-    async fn tell_metrics(&self) {
+    async fn serve_metrics(&self) {
         let Some(listener) = &self.leader_context.metrics else { return std::future::pending().await };
         let serve = |stream, client| {
             let process = self.process.clone();
             async move { process.serve_metrics(stream, client).await }
         };
-        accept::each(listen(listener).await, CancellationToken::new(), serve).await;
+        accept_each(listen(listener).await, &self.tasks, serve).await;
     }
 
     /// Keeps a copy of the directory of blocks, for the time when this server leads.
     async fn follow_blocks(&self) {
-        if self.address.is_edge {
+        if self.consensus.own_address().is_edge {
             return std::future::pending().await;
         }
-        self.blocks.follow(&self.raft, &self.network).await;
-    }
-
-    /// Waits until this server leads (`true`), or until it leads no longer (`false`).
-    async fn wait_for_leadership(&self, wanted: bool) {
-        // Time alone may end it, so it is looked at again and again.
-        while until(&self.raft, Some(RETRY_INTERVAL), |now| {
-            self.network.followers.has_leader_lease(now) == wanted
-        })
-        .await
-        .is_err()
-        {}
+        self.blocks.follow(&self.consensus).await;
     }
 }
 
-fn unfit(data: &Path, source: io::Error) -> StartError {
+fn unusable_data(data: &Path, source: io::Error) -> StartError {
     StartError::Several { path: data.into(), source }
 }
 
-/// Makes what a server needs in its data directory.
+/// Checks the data directory, and creates the log's folder, the registry and the certificate.
 async fn prepare(data: &Path, joins: bool) -> Result<Arc<Identity>, StartError> {
     if joins && data.join(files::REGISTRY).exists() && !data.join(RAFT_FOLDER).join(RAFT_LOG).exists() {
         let why = "it has a registry of its own, which joining other servers would replace: use an empty one";
-        return Err(unfit(data, io::Error::new(io::ErrorKind::InvalidInput, why)));
+        return Err(unusable_data(data, io::Error::new(io::ErrorKind::InvalidInput, why)));
     }
-    check_at_start(&data.join(files::REGISTRY), DAMAGED).await?;
-    check_at_start(&data.join(RAFT_FOLDER).join(RAFT_LOG), DAMAGED).await?;
+    check_at_start(&data.join(files::REGISTRY), DAMAGE_REMEDY).await?;
+    check_at_start(&data.join(RAFT_FOLDER).join(RAFT_LOG), DAMAGE_REMEDY).await?;
     let data = crate::data_dir::DataDir::open(data)?;
     data.make_dir(RAFT_FOLDER)?;
-    // The registry may be that of a newer release, which the consensus would tell in its own words.
+    // The registry may be that of a newer release. Opening it here gives a clearer error than the consensus would.
     replica::open(&data.file(files::REGISTRY)).await?.close().await.map_err(OpenError::from)?;
-    // Other servers replace it by theirs.
+    // A server that joins others gets their certificate in place of this one.
     Ok(Arc::new(Identity::load_or_make(&data)?))
 }
 
-/// How the others know this server: by the name of its seed, if it has one.
+/// This server's entry in the membership. Its name is that of its seed, if it has one.
 fn entry(config: &ServeConfig, addr: SocketAddr, is_edge: bool) -> Address {
     let seed = config.seeds.iter().find(|seed| seed.host == Host::Ip(addr.ip()));
     let name = seed.map_or_else(|| addr.to_string(), |seed| seed.name.to_string());
     Address { name, raft: addr.to_string(), is_edge }
 }
 
-fn process_of(config: &ServeConfig, turn: &RunningTurn, raft: Raft, tls: TlsAcceptor) -> Process {
+fn process_of(config: &ServeConfig, turn: &RunningTurn, consensus: Consensus, tls: TlsAcceptor) -> Process {
     Process::new(process::Parts {
         machines: turn.handle.clone(),
         stun_probe: probe_address(&turn.listen_addrs),
         data: config.data.clone(),
-        is_led: Box::new(move || state(&raft).current_leader.is_some()),
+        is_led: Box::new(move || consensus.has_leader()),
         tls,
     })
 }
 
-/// A socket that the leading part of this server uses too.
+/// Duplicates a listening socket that this server also uses while it leads.
 async fn listen(socket: &std::net::TcpListener) -> TcpListener {
     loop {
         match socket.try_clone().and_then(TcpListener::from_std) {
@@ -390,45 +313,4 @@ async fn listen(socket: &std::net::TcpListener) -> TcpListener {
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
-}
-
-/// Opens what a server has on its disk, and sees to it that it can be one of several with that. `own` is where the others reach it.
-async fn open(data: &Path, key: &Key, own: &str, join: &[String]) -> io::Result<(u64, Machine, Network)> {
-    let path = data.join(RAFT_FOLDER).join(RAFT_LOG);
-    let log = Log::open(&path).await.map_err(|error| failed(format!("{}: {error}", path.display())))?;
-    let network =
-        Network::new(crate::unverified_tls::unverified_connector()?, key.clone(), log.memory.clone(), join);
-    let mut machine = Machine::new(log, data);
-    let id = own_id(&machine.log).await?;
-    let id = copied::tell_apart((id, own), !join.is_empty(), &mut machine, &network).await?;
-    machine.mend().await?;
-    Ok((id, machine, network))
-}
-
-/// The number by which the others know this server. It is made at the first start.
-async fn own_id(log: &Log) -> io::Result<u64> {
-    if let Some(id) = log.note(ID).await? {
-        return Ok(id);
-    }
-    let id = getrandom::u64()?;
-    log.set_note(ID, &id).await?;
-    Ok(id)
-}
-
-fn consensus() -> io::Result<Arc<openraft::Config>> {
-    let config = openraft::Config {
-        cluster_name: "meetpoint".to_owned(),
-        heartbeat_interval: HEARTBEAT_MS,
-        election_timeout_min: ELECTION_MS.0,
-        election_timeout_max: ELECTION_MS.1,
-        enable_pre_vote: Some(true),
-        // One whose disk was set back would go on where it was, and give new changes the places of those that the others have.
-        enable_leader_restore: Some(false),
-        // The leading server sends again what another one has lost.
-        allow_log_reversion: Some(true),
-        snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(SNAPSHOT_CHANGES),
-        max_in_snapshot_log_to_keep: KEPT_CHANGES,
-        ..openraft::Config::default()
-    };
-    config.validate().map(Arc::new).map_err(failed)
 }

@@ -1,22 +1,19 @@
-//! The connections of all clients of one server, on one connection to the leading server.
+//! Multiplexes the connections of all clients of one server over one connection to the leader (yamux).
 
 use std::future::poll_fn;
 use std::io;
 use std::task::Poll;
 
+use meetpoint_raft::{Channel, MAX_CONNECTIONS, Tasks, Transport};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::compat::{Compat, FuturesAsyncReadCompatExt as _, TokioAsyncReadCompatExt as _};
 use yamux::{Config, Connection, Mode};
 
-use super::accept::MAX_CONNECTIONS;
-use super::channel::Channel;
-use crate::http::serve::ByteStream;
-
 /// The connection of one client, as a stream of the multiplexed connection.
 pub(super) type Stream = Compat<yamux::Stream>;
-type Multiplexer = Connection<Compat<Box<dyn ByteStream>>>;
+type Multiplexer = Connection<Compat<Transport>>;
 
-/// Requests that wait for the connection.
+/// The maximum number of streams that wait to be opened.
 const MAX_WAITING_REQUESTS: usize = 64;
 
 /// Opens streams on the connection to the leading server. Clones share it.
@@ -24,10 +21,10 @@ const MAX_WAITING_REQUESTS: usize = 64;
 pub(super) struct StreamOpener(mpsc::Sender<oneshot::Sender<Stream>>);
 
 impl StreamOpener {
-    /// On a channel that the other side serves by [`accept`].
-    pub(super) fn new(channel: Channel) -> Self {
-        let (opener, wanted) = mpsc::channel(MAX_WAITING_REQUESTS);
-        tokio::spawn(run(multiplexer(channel, Mode::Client), wanted));
+    /// Starts multiplexing on a channel whose other end is served by [`accept`].
+    pub(super) fn new(channel: Channel, tasks: &Tasks) -> Self {
+        let (opener, requests) = mpsc::channel(MAX_WAITING_REQUESTS);
+        tasks.spawn("connection to the leader", run(multiplexer(channel, Mode::Client), requests));
         Self(opener)
     }
 
@@ -49,14 +46,14 @@ fn multiplexer(channel: Channel, mode: Mode) -> Multiplexer {
     Connection::new(channel.into_inner().compat(), config, mode)
 }
 
-/// Works until the connection ends, or until nobody can want another one.
-async fn run(mut multiplexer: Multiplexer, mut wanted: mpsc::Receiver<oneshot::Sender<Stream>>) {
+/// Drives the connection until it ends, or until all openers are dropped.
+async fn run(mut multiplexer: Multiplexer, mut requests: mpsc::Receiver<oneshot::Sender<Stream>>) {
     let mut next = None;
     poll_fn(|cx| {
         loop {
             if next.is_none() {
-                match wanted.poll_recv(cx) {
-                    Poll::Ready(Some(wish)) => next = Some(wish),
+                match requests.poll_recv(cx) {
+                    Poll::Ready(Some(request)) => next = Some(request),
                     Poll::Ready(None) => return Poll::Ready(()),
                     Poll::Pending => {}
                 }
@@ -64,8 +61,8 @@ async fn run(mut multiplexer: Multiplexer, mut wanted: mpsc::Receiver<oneshot::S
             if next.is_some() {
                 match multiplexer.poll_new_outbound(cx) {
                     Poll::Ready(Ok(stream)) => {
-                        // Whoever wanted it may have gone.
-                        let _ = next.take().map(|wish| wish.send(stream.compat()));
+                        // The requester may be gone.
+                        let _ = next.take().map(|request| request.send(stream.compat()));
                         continue;
                     }
                     Poll::Ready(Err(_)) => return Poll::Ready(()),

@@ -1,60 +1,32 @@
-//! What a server does while no server leads: too few of them reach each other.
+//! Read-only service while no server leads, because too few of them reach each other.
 //!
-//! It serves from a copy of the registry, as that was last. Members can come back and are introduced to each other, and everything can
-//! be read. What all servers would have to agree upon is refused, and what the copy notes of nodes is given up when a server leads again.
+//! The server works on a copy of its registry. Members can come back and are introduced to each other, and everything can be read. Changes
+//! that need a majority are refused, and the copy's updates of nodes are discarded when a server leads again.
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use tokio::time::sleep;
+use meetpoint_raft::{LEADER_LOST_TIMEOUT, Registry as _};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::RaftServer;
-use super::log::failed;
-use super::registry::Registry;
-use super::types::state;
+use super::registry::RegistryFile;
 use crate::config::ServeConfig;
-use crate::data_dir::files;
+use crate::data_dir::files::RAFT_FOLDER;
 use crate::http::raft_group::RaftGroup;
 use crate::server::{LeaderContext, Server, StartError};
-use crate::store::replica;
 
-/// Where the copy is, in the folder of the log.
-const FOLDER: &str = "alone";
-/// A server goes on alone when it has heard no leading one at so many polls. An election takes a second at most.
-const SILENT_POLLS: u32 = 10;
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The data directory of the copy, inside the log's folder.
+const COPY_FOLDER: &str = "alone";
 
 impl RaftServer {
-    /// Waits until no leading server has been heard for [`SILENT_POLLS`] polls.
-    pub(super) async fn leader_lost(&self) {
-        let (mut last, mut silent) = (0, 0);
-        while silent < SILENT_POLLS {
-            sleep(POLL_INTERVAL).await;
-            let heard = self.heard.load(Ordering::Relaxed);
-            silent = if heard == last { silent + 1 } else { 0 };
-            last = heard;
-        }
-    }
-
-    /// Waits until a server leads, maybe this one.
-    async fn leader_found(&self) {
-        let before = self.heard.load(Ordering::Relaxed);
-        while self.heard.load(Ordering::Relaxed) == before
-            && !self.network.followers.has_leader_lease(&state(&self.raft))
-        {
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
     /// Serves from a copy of the registry until a server leads. Changes of the registry are refused.
     pub(super) async fn serve_read_only(&self, shutdown: &CancellationToken) -> Result<(), StartError> {
         let now = Instant::now();
-        // The last sign of life was before the silence.
-        let since = now.checked_sub(POLL_INTERVAL * SILENT_POLLS).unwrap_or(now);
+        // The last heartbeat came before the timeout began.
+        let since = now.checked_sub(LEADER_LOST_TIMEOUT).unwrap_or(now);
         let data = self.copy_registry().await?;
         let config = ServeConfig { data: data.clone(), register_with: None, ..self.config.clone() };
         let raft_group =
@@ -63,7 +35,7 @@ impl RaftServer {
         let server = Server::bind_leading(config, leader_context).await?;
         warn!("no server leads: this one serves the members that it knows, and changes nothing");
         let end = async {
-            shutdown.run_until_cancelled(self.leader_found()).await;
+            shutdown.run_until_cancelled(self.consensus.leader_found()).await;
         };
         Self::serve_until(server, end).await?;
         info!("a server leads again");
@@ -72,13 +44,12 @@ impl RaftServer {
     }
 
     async fn copy_registry(&self) -> io::Result<PathBuf> {
-        let folder = self.machine.folder.join(FOLDER);
+        let folder = self.config.data.join(RAFT_FOLDER).join(COPY_FOLDER);
         if folder.exists() {
             std::fs::remove_dir_all(&folder)?;
         }
-        let copy = self.machine.draft()?;
-        replica::snapshot(&self.config.data.join(files::REGISTRY), copy.path()).await.map_err(failed)?;
-        let mut registry = Registry::new(folder.clone());
+        let copy = self.consensus.copy_registry().await?;
+        let mut registry = RegistryFile::new(&folder).writer();
         registry.replace(copy.path()).await?;
         registry.close().await?;
         Ok(folder)

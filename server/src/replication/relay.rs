@@ -1,17 +1,17 @@
-//! The STUN and TURN server of one of several servers. Whoever leads, it runs, and its credentials are those of the registry.
+//! The STUN and TURN server of one of several servers. It runs whichever server leads, with the credentials of the registry.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_raft::Tasks;
 use meetpoint_relay::RelayKeys;
 use tokio::sync::watch;
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{error, warn};
 
-use super::machine::Machine;
+use super::registry::RegistryFile;
 use super::stun_router::StunRouter;
 use crate::addresses::AddressWatch;
 use crate::config::ServeConfig;
@@ -22,19 +22,17 @@ use crate::server::StartError;
 use crate::service::relay_keys;
 use crate::store;
 
-/// Between two looks at the certificate, which other tools may renew.
+/// The interval for reloading the certificate, which other tools may renew.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The STUN and TURN server of one of several servers.
 pub(super) struct Relay {
     pub(super) running: RunningTurn,
-    /// The way of its observations to the broker.
+    /// Carries the STUN server's observations to the broker.
     pub(super) stun_router: StunRouter,
     keys: watch::Sender<RelayKeys>,
     identity: Arc<Identity>,
     registry: PathBuf,
-    /// Cancelled when the STUN server has ended by itself.
-    pub(super) ended: CancellationToken,
 }
 
 impl Relay {
@@ -42,7 +40,7 @@ impl Relay {
     pub(super) fn start(
         config: &ServeConfig,
         own: &Arc<Identity>,
-        stop: &CancellationToken,
+        tasks: &Tasks,
         addresses: AddressWatch,
     ) -> Result<Self, StartError> {
         let sockets = TurnSockets::bind(config)?;
@@ -54,32 +52,30 @@ impl Relay {
         let keys_now = keys.subscribe();
         let (turn, ends) = TurnServer::new(config, config.http, sockets, &identity, keys_now, &addresses)?;
         let TurnEnds { handle, channels, .. } = ends;
-        let stun_router = StunRouter::new(channels);
+        let stun_router = StunRouter::new(channels, tasks);
         let leading = stun_router.clone();
         let connect = Arc::new(move || leading.lead());
         let running = RunningTurn { listen_addrs, handle, connect, addresses };
-        let ended = CancellationToken::new();
-        let (guard, stop) = (ended.clone().drop_guard(), stop.clone());
-        tokio::spawn(async move {
-            let _guard = guard;
+        let stop = tasks.stop();
+        tasks.spawn_essential("STUN server", async move {
             let part = relay::run(Some(turn), TaskTracker::new(), stop.clone(), stop.clone()).await;
             if !stop.is_cancelled() {
                 error!(part, "a part of the server has ended");
             }
         });
         let registry = config.data.join(files::REGISTRY);
-        Ok(Self { running, stun_router, keys, identity, registry, ended })
+        Ok(Self { running, stun_router, keys, identity, registry })
     }
 
     /// Uses the credentials of the registry while another server leads, and changes them with it.
-    pub(super) async fn follow(&self, machine: &Machine) {
+    pub(super) async fn follow(&self, registry: &RegistryFile) {
         loop {
             if let Err(error) = self.read_keys().await {
                 warn!(%error, "the relay's credentials stay as they were");
             }
             // Another server may have given this one its certificate.
             self.renew_certificate();
-            machine.changed.notified().await;
+            registry.credentials_changed().await;
         }
     }
 
@@ -92,7 +88,7 @@ impl Relay {
         Ok(())
     }
 
-    /// Uses those of the server's leading part.
+    /// Uses the credentials of this server's own service while it leads.
     pub(super) async fn lead(&self, mut keys: watch::Receiver<RelayKeys>) {
         loop {
             let now = keys.borrow_and_update().clone();
@@ -109,7 +105,7 @@ impl Relay {
         }
     }
 
-    /// Looks for a new certificate now and then.
+    /// Reloads the certificate periodically. Never returns.
     pub(super) async fn watch_certificate(&self) {
         loop {
             sleep(POLL_INTERVAL).await;

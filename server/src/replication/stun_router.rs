@@ -1,61 +1,61 @@
-//! The STUN and TURN servers of all servers, and the broker of the one that leads.
+//! Routes messages between the STUN and TURN servers of all servers and the leader's broker.
 //!
-//! A node uses the STUN server and the relay of the server to which it has connected. What that server observes goes to the leading
-//! server's broker, and what the broker asks for comes back, on one connection. If it breaks, something may be lost, and nodes repeat
-//! it as they repeat lost datagrams.
+//! A node uses the STUN server and the relay of the server to which it has connected. That server's observations go to the leader's broker,
+//! and the broker's requests come back, on one connection. If it breaks, messages may be lost, and nodes retry as they do after lost
+//! datagrams.
 
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
+use futures_util::future::join;
+use meetpoint_raft::{Address, Channel, Consensus, RETRY_INTERVAL, Tasks};
 use meetpoint_relay::{STUN_QUEUE, StunChannels, StunObservation, StunRequest};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tracing::debug;
-
-use super::RETRY_INTERVAL;
-use super::channel::Channel;
-use super::peer::Network;
-use super::rpc::Request;
-use super::types::{Address, Raft, follow_leader};
 
 /// Connects the STUN servers of all servers with the broker of the leading one. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct StunRouter(Arc<Inner>);
 
 struct Inner {
-    /// To this server's STUN server.
+    /// The queue for the requests of the broker, while this server leads.
+    requests: mpsc::Sender<StunRequest>,
+    /// The queue to this server's STUN server.
     own: mpsc::Sender<StunRequest>,
-    /// To those of other servers, while this one leads.
+    /// The queues to the STUN servers of other servers, while this one leads.
     others: Mutex<HashMap<u64, mpsc::Sender<StunRequest>>>,
-    /// Who is told what is observed: the broker here, or the leading server.
+    /// The receiver of observations: the broker here, or the connection to the leader.
     broker: Mutex<Option<mpsc::Sender<StunObservation>>>,
 }
 
 impl StunRouter {
-    /// With the ends of this server's STUN server.
-    pub(super) fn new(StunChannels { mut observations, requests }: StunChannels) -> Self {
+    /// Starts routing, with the channels of this server's STUN server.
+    pub(super) fn new(StunChannels { mut observations, requests: own }: StunChannels, tasks: &Tasks) -> Self {
+        let (requests, mut asked) = mpsc::channel(STUN_QUEUE);
         let stun_router =
-            Self(Arc::new(Inner { own: requests, others: Mutex::default(), broker: Mutex::default() }));
-        let own = stun_router.clone();
-        tokio::spawn(async move {
-            while let Some(seen) = observations.recv().await {
-                own.tell(seen);
-            }
+            Self(Arc::new(Inner { requests, own, others: Mutex::default(), broker: Mutex::default() }));
+        let (router, stop) = (stun_router.clone(), tasks.stop());
+        tasks.spawn_essential("STUN router", async move {
+            let to_broker = async {
+                while let Some(observation) = observations.recv().await {
+                    router.forward_observation(observation);
+                }
+            };
+            let from_broker = async {
+                while let Some(request) = asked.recv().await {
+                    router.forward_request(request).await;
+                }
+            };
+            stop.run_until_cancelled(join(to_broker, from_broker)).await;
         });
         stun_router
     }
 
-    /// The ends for the broker of this server, which leads.
+    /// The channels for this server's broker, when it begins to lead.
     pub(crate) fn lead(&self) -> StunChannels {
-        let (requests, mut asked) = mpsc::channel(STUN_QUEUE);
-        let stun_router = self.clone();
-        tokio::spawn(async move {
-            while let Some(request) = asked.recv().await {
-                stun_router.ask(request).await;
-            }
-        });
-        StunChannels { observations: self.listen(), requests }
+        StunChannels { observations: self.listen(), requests: self.0.requests.clone() }
     }
 
     fn listen(&self) -> mpsc::Receiver<StunObservation> {
@@ -64,14 +64,14 @@ impl StunRouter {
         observations
     }
 
-    fn tell(&self, seen: StunObservation) {
+    fn forward_observation(&self, observation: StunObservation) {
         if let Some(broker) = &*self.0.broker.lock() {
-            // Nodes repeat it.
-            let _ = broker.try_send(seen);
+            // If the queue is full, nodes retry.
+            let _ = broker.try_send(observation);
         }
     }
 
-    async fn ask(&self, request: StunRequest) {
+    async fn forward_request(&self, request: StunRequest) {
         if let StunRequest::DialBack { server: Some(server), .. } = request {
             if let Some(other) = self.0.others.lock().get(&server) {
                 let _ = other.try_send(request);
@@ -79,7 +79,7 @@ impl StunRouter {
             return;
         }
         if !matches!(request, StunRequest::DialBack { .. }) {
-            // A server that can't follow is dropped, and connects anew.
+            // A server whose queue is full is dropped, and connects anew.
             self.0.others.lock().retain(|_, other| other.try_send(request).is_ok());
         }
         // Sending fails only if the STUN server has ended, and then this server ends too.
@@ -90,23 +90,22 @@ impl StunRouter {
     pub(super) async fn serve(&self, channel: Channel, server: u64) -> io::Result<()> {
         let (requests, asked) = mpsc::channel(STUN_QUEUE);
         self.0.others.lock().insert(server, requests);
-        exchange(channel, asked, |seen| self.tell(seen)).await
+        exchange(channel, asked, |observation| self.forward_observation(observation)).await
     }
 
-    /// Connects this server's STUN server to the broker of the leading server, again and again.
-    pub(super) async fn follow(&self, raft: &Raft, network: &Network) {
-        follow_leader(
-            raft,
-            RETRY_INTERVAL,
-            async |leader, own| self.link(network, leader, own).await,
-            |error| debug!(%error, "the STUN server here is not connected to the leading server"),
-        )
-        .await;
+    /// Keeps this server's STUN server connected to the broker of whichever server leads. Never returns.
+    pub(super) async fn follow(&self, consensus: &Consensus) {
+        consensus
+            .follow_leader(
+                RETRY_INTERVAL,
+                async |leader| self.link(consensus, leader).await,
+                |error| debug!(%error, "the STUN server here is not connected to the leading server"),
+            )
+            .await;
     }
 
-    async fn link(&self, network: &Network, leader: &Address, own: u64) -> io::Result<()> {
-        let mut channel = network.connect(leader).await?;
-        channel.send(&Request::Stun(own)).await?;
+    async fn link(&self, consensus: &Consensus, leader: &Address) -> io::Result<()> {
+        let channel = consensus.connect_stun(leader).await?;
         exchange(channel, self.listen(), |request: StunRequest| {
             let _ = self.0.own.try_send(request);
         })
@@ -114,20 +113,20 @@ impl StunRouter {
     }
 }
 
-/// Sends what there is to tell, and takes what comes, until the connection ends.
+/// Sends the messages of `outgoing`, and passes received ones to `on_message`, until the connection ends.
 async fn exchange<T: serde::Serialize, U: serde::de::DeserializeOwned>(
     channel: Channel,
-    mut told: mpsc::Receiver<T>,
-    hear: impl Fn(U),
+    mut outgoing: mpsc::Receiver<T>,
+    on_message: impl Fn(U),
 ) -> io::Result<()> {
     let (mut reader, mut writer) = channel.split();
     let read = async {
         loop {
-            hear(reader.receive().await?);
+            on_message(reader.receive().await?);
         }
     };
     let write = async {
-        while let Some(message) = told.recv().await {
+        while let Some(message) = outgoing.recv().await {
             writer.send(&message).await?;
         }
         Err(io::ErrorKind::ConnectionAborted.into())

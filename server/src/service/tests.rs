@@ -25,7 +25,7 @@ use crate::broker_channel;
 use crate::data_dir::DataDir;
 use crate::data_dir::files;
 use crate::seed_facts::Judged;
-use crate::store::shadow::Shadow;
+use crate::store::test_replicas::CheckedReplicas;
 use crate::store::{StoreError, nodes};
 
 const NEW_TOKEN: NewToken =
@@ -56,8 +56,8 @@ pub(crate) async fn start(
 ) -> (Service, Vec<SeedName>) {
     let file = dir.path().join(files::REGISTRY);
     // So every test also shows that another server would have the same registry.
-    let shadow = Shadow::of(&file).await;
-    let (store, _) = Store::open(&file, &TaskTracker::new(), Some(shadow)).await.unwrap();
+    let replicas = CheckedReplicas::of(&file).await;
+    let (store, _) = Store::open(&file, &TaskTracker::new(), Some(replicas)).await.unwrap();
     let name = CLUSTER.parse().unwrap();
     let established = establish_cluster(&store, NOW, name, kind, [1; 32], given).await.unwrap();
     // Each start gets its own data directory, because the previous one may still be locked.

@@ -41,14 +41,14 @@ fn entry_head(seq: i64, hash: &[u8]) -> Result<AuditHead, StoreError> {
     head.map_err(|unparsed| unparsed.in_row(format!("seq = {seq}")))
 }
 
-/// Which entries.
+/// The conditions that listed entries have to meet.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AuditFilter {
-    /// Of this action.
+    /// Only entries with this action.
     pub(crate) action: Option<&'static str>,
-    /// Not before this time.
+    /// Only entries at or after this time.
     pub(crate) since_ms: Option<i64>,
-    /// Before this time.
+    /// Only entries before this time.
     pub(crate) until_ms: Option<i64>,
 }
 
@@ -70,7 +70,7 @@ pub(crate) async fn dropped(db: &mut SqliteConnection) -> Result<AuditHead, Stor
     entry_head(row.seq, &row.hash)
 }
 
-/// The last entry of those at the beginning that are all older than a time. At most `limit` are read.
+/// The last entry of the leading run of entries that are older than a time. At most `limit` entries are read.
 pub(crate) async fn last_before(
     db: &mut SqliteConnection,
     before_ms: i64,

@@ -22,7 +22,7 @@ pub(crate) struct Label {
     pub(crate) format: i64,
     pub(crate) server_version: String,
     pub(crate) made_ms: i64,
-    /// Of the certificate that the server had then.
+    /// The fingerprint of the server's certificate at that time.
     pub(crate) fingerprint: String,
 }
 
@@ -33,8 +33,8 @@ pub(crate) struct Enclosed {
 }
 
 impl Store {
-    /// Copies the registry as it is at one moment into a file that is there and empty. Neither readers nor
-    /// the writer wait: it is one long read.
+    /// Writes a consistent copy of the registry into an existing, empty file. This is one long read, which blocks neither readers nor the
+    /// writer.
     pub(crate) async fn copy_to(&self, path: &Path) -> Result<(), StoreError> {
         let options = self.reads.connect_options();
         let mut conn = options.connect().await?;
@@ -46,7 +46,7 @@ impl Store {
     }
 }
 
-/// Adds to a copy what makes it a backup.
+/// Turns a copy of the registry into a backup by adding the label and the files.
 pub(crate) async fn enclose(path: &Path, label: &Label, files: Vec<Enclosed>) -> Result<(), StoreError> {
     // Nobody uses the copy yet, so it need not survive a crash.
     let options = SqliteConnectOptions::new()
@@ -73,22 +73,22 @@ pub(crate) async fn enclose(path: &Path, label: &Label, files: Vec<Enclosed>) ->
     Ok(conn.close().await?)
 }
 
-/// A backup that is looked at.
+/// A backup that is open for reading.
 pub(crate) struct Opened(SqliteConnection);
 
 impl Opened {
-    /// Opens a file to read it. It is not written, and nothing is made beside it.
+    /// Opens a file read-only, without creating any file beside it.
     pub(crate) async fn read(path: &Path) -> Result<Self, StoreError> {
         let options = SqliteConnectOptions::new().filename(path).read_only(true).immutable(true);
         Ok(Self(options.disable_statement_logging().connect().await?))
     }
 
-    /// What SQLite finds wrong with it: `None` if nothing.
+    /// The first fault that SQLite finds in the backup, if any.
     pub(crate) async fn fault(&mut self) -> Result<Option<String>, StoreError> {
         Ok(check::fault(&mut self.0).await?)
     }
 
-    /// What it says of itself; `None` if it is no backup.
+    /// The backup's description; `None` if the file is no backup.
     pub(crate) async fn label(&mut self) -> Result<Option<Label>, StoreError> {
         let tables: i64 = sqlx::query_scalar(
             "SELECT count(*) FROM sqlite_schema WHERE name IN ('backup', 'backup_files', 'audit')",
@@ -112,7 +112,7 @@ impl Opened {
         .transpose()
     }
 
-    /// The newest migration that was applied, or else one that this program does not have.
+    /// The newest applied migration, or as the inner error one that this program does not have.
     pub(crate) async fn schema(&mut self) -> Result<Result<i64, i64>, StoreError> {
         let rows =
             sqlx::query("SELECT version, checksum FROM _sqlx_migrations WHERE success ORDER BY version");
@@ -128,7 +128,7 @@ impl Opened {
         Ok(Ok(newest))
     }
 
-    /// How many clusters, nodes and join tokens it has.
+    /// The numbers of clusters, nodes and join tokens.
     pub(crate) async fn counts(&mut self) -> Result<[(&'static str, i64); 3], StoreError> {
         let mut counts = [("clusters", 0), ("nodes", 0), ("join_tokens", 0)];
         let query = "SELECT (SELECT count(*) FROM clusters), (SELECT count(*) FROM nodes), (SELECT count(*) FROM join_tokens)";
@@ -139,7 +139,7 @@ impl Opened {
         Ok(counts)
     }
 
-    /// The files that came with it.
+    /// The enclosed files of the data directory.
     pub(crate) async fn files(&mut self) -> Result<Vec<Enclosed>, StoreError> {
         let rows = sqlx::query("SELECT name, content FROM backup_files ORDER BY name").fetch_all(&mut self.0);
         let file = |row: sqlx::sqlite::SqliteRow| {
@@ -148,14 +148,13 @@ impl Opened {
         rows.await?.into_iter().map(file).collect()
     }
 
-    /// For reads of the registry itself.
+    /// The connection, for reading the registry's own tables.
     pub(crate) fn registry(&mut self) -> &mut SqliteConnection {
         &mut self.0
     }
 }
 
-/// Opens a copy of a backup to make a registry of it: migrated, and with what is no registry's taken out on
-/// [`strip`].
+/// Opens and migrates a copy of a backup that is to become a registry. [`strip`] completes that.
 pub(crate) async fn adopt(path: &Path) -> Result<SqliteConnection, OpenError> {
     let options = SqliteConnectOptions::new()
         .filename(path)
@@ -168,10 +167,10 @@ pub(crate) async fn adopt(path: &Path) -> Result<SqliteConnection, OpenError> {
     Ok(conn)
 }
 
-/// Takes out of a copy what is no registry's, secrets included, and closes it.
+/// Removes the backup's own tables, with the secrets in them, from a copy, and closes it.
 pub(crate) async fn strip(mut conn: SqliteConnection) -> Result<(), StoreError> {
     sqlx::query("DROP TABLE backup; DROP TABLE backup_files").execute(&mut conn).await?;
-    // What was dropped lies on free pages until these are gone.
+    // Dropped rows stay on free pages until a VACUUM.
     sqlx::query("VACUUM").execute(&mut conn).await?;
     Ok(conn.close().await?)
 }

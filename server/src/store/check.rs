@@ -15,8 +15,8 @@ use crate::data_dir::files;
 
 /// How long a start may check a registry. A disk reads some hundred megabytes in this time.
 pub(crate) const START_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
-/// Instructions of SQLite's virtual machine, or pages, between two looks at the time.
-const CHECK_STEPS: i32 = 100;
+/// The number of instructions of SQLite's virtual machine, or of pages, between two checks of the deadline.
+const STEPS_PER_DEADLINE_CHECK: i32 = 100;
 /// SQLITE_INTERRUPT: the time was over.
 const CODE_INTERRUPTED: &str = "9";
 /// SQLITE_CORRUPT and SQLITE_NOTADB, the low byte of an extended code.
@@ -29,14 +29,16 @@ pub(crate) async fn check_at_start(path: &Path, remedy: &'static str) -> Result<
     }
     let mut conn = open(path).await?;
     let is_backup = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'backup_files')";
-    // A server that has run on one has a key by now.
+    // A server that has already run on a backup has made a key.
     if !path.with_file_name(files::SEED_KEY).exists()
         && sqlx::query_scalar::<_, bool>(is_backup).fetch_one(&mut conn).await.unwrap_or(false)
     {
         return Err(OpenError::IsBackup { path: path.into() });
     }
     let deadline = Instant::now() + START_CHECK_TIMEOUT;
-    conn.lock_handle().await?.set_progress_handler(CHECK_STEPS, move || Instant::now() < deadline);
+    conn.lock_handle()
+        .await?
+        .set_progress_handler(STEPS_PER_DEADLINE_CHECK, move || Instant::now() < deadline);
     let found = integrity(&mut conn).await;
     conn.lock_handle().await?.remove_progress_handler();
     conn.close().await?;
@@ -46,7 +48,7 @@ pub(crate) async fn check_at_start(path: &Path, remedy: &'static str) -> Result<
     }
 }
 
-/// What SQLite finds wrong with a database: `None` if nothing, or if it was interrupted before.
+/// The first fault that SQLite's integrity check finds. `None` if there is none, or if the check was interrupted.
 async fn integrity(conn: &mut SqliteConnection) -> Result<Option<String>, sqlx::Error> {
     let said: Result<String, _> = sqlx::query_scalar("PRAGMA integrity_check(1)").fetch_one(conn).await;
     match said {
@@ -70,7 +72,7 @@ async fn open(path: &Path) -> Result<SqliteConnection, sqlx::Error> {
 }
 
 impl Store {
-    /// What is wrong with the whole registry: `None` if nothing. One long read, for which nobody waits.
+    /// The first fault in the whole registry, if any. This is one long read, which blocks no other access.
     pub(crate) async fn fault(&self) -> Result<Option<String>, StoreError> {
         let mut conn = self.reads.connect_options().connect().await?;
         let fault = fault(&mut conn).await?;
@@ -79,7 +81,7 @@ impl Store {
     }
 }
 
-/// What is wrong with a database: `None` if nothing.
+/// The first fault in a database's pages or foreign keys, if any.
 pub(super) async fn fault(conn: &mut SqliteConnection) -> Result<Option<String>, sqlx::Error> {
     if let Some(fault) = integrity(conn).await? {
         return Ok(Some(fault));

@@ -5,7 +5,7 @@ use meetpoint_proto::secret::SecretKey;
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
-use super::{StoreError, Unparsed, bytes, sound, with_id};
+use super::{StoreError, Unparsed, bytes, parse_rows, with_id};
 
 /// A registered cluster secret.
 #[derive(Debug, Clone)]
@@ -33,7 +33,7 @@ impl TryFrom<Raw> for ClusterSecretRow {
     }
 }
 
-/// All of a cluster, the newest first.
+/// All secrets of a cluster, the newest first.
 pub(crate) async fn all(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
@@ -46,10 +46,10 @@ pub(crate) async fn all(
     )
     .fetch_all(db)
     .await?;
-    Ok(sound(rows, |raw: &Raw| with_id("secret_id", &raw.secret_id)))
+    Ok(parse_rows(rows, |raw: &Raw| with_id("secret_id", &raw.secret_id)))
 }
 
-/// Adds one.
+/// Adds a secret.
 pub(crate) async fn insert(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -68,7 +68,7 @@ pub(crate) async fn insert(
     Ok(())
 }
 
-/// Drops one. False if there is none.
+/// Deletes a secret. False if there is none.
 pub(crate) async fn delete(
     db: &mut SqliteConnection,
     cluster: ClusterId,

@@ -1,9 +1,9 @@
-//! Clusters.
+//! The clusters and their limits.
 
 use meetpoint_proto::{ClusterName, ClusterNetwork};
 use sqlx::SqliteExecutor;
 
-use super::{Change, StoreError, Tx, Unparsed, bytes, sound, with_name, word};
+use super::{Change, StoreError, Tx, Unparsed, bytes, parse_rows, parse_text, with_name};
 
 /// A cluster's number inside the registry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,16 +15,16 @@ pub(crate) struct ClusterRow {
     pub(crate) id: ClusterId,
     pub(crate) name: ClusterName,
     pub(crate) kind: ClusterNetwork,
-    /// The seed of its signing key.
+    /// The seed of the cluster's signing key.
     pub(crate) signing_key: [u8; 32],
     pub(crate) created_ms: i64,
-    /// Keeps nodes that can only be relayed.
+    /// Whether nodes that can only be relayed are admitted.
     pub(crate) admit_relayed: bool,
-    /// How many nodes it may have.
+    /// The maximum number of nodes.
     pub(crate) max_nodes: i64,
 }
 
-/// What the operator may change of a cluster.
+/// The settings of a cluster that the operator may change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ClusterLimits {
     pub(crate) admit_relayed: bool,
@@ -47,8 +47,8 @@ impl TryFrom<Raw> for ClusterRow {
     fn try_from(raw: Raw) -> Result<Self, Unparsed> {
         Ok(Self {
             id: ClusterId(raw.id),
-            name: word("clusters.name", &raw.name)?,
-            kind: word("clusters.kind", &raw.kind)?,
+            name: parse_text("clusters.name", &raw.name)?,
+            kind: parse_text("clusters.kind", &raw.kind)?,
             signing_key: bytes("clusters.signing_key", &raw.signing_key)?,
             created_ms: raw.created_ms,
             admit_relayed: raw.admit_relayed != 0,
@@ -57,7 +57,7 @@ impl TryFrom<Raw> for ClusterRow {
     }
 }
 
-/// All of them, by name.
+/// All clusters, ordered by name.
 pub(crate) async fn all(db: impl SqliteExecutor<'_>) -> Result<Vec<ClusterRow>, StoreError> {
     let rows = sqlx::query_as!(
         Raw,
@@ -66,10 +66,10 @@ pub(crate) async fn all(db: impl SqliteExecutor<'_>) -> Result<Vec<ClusterRow>, 
     )
     .fetch_all(db)
     .await?;
-    Ok(sound(rows, |raw: &Raw| with_name("name", &raw.name)))
+    Ok(parse_rows(rows, |raw: &Raw| with_name("name", &raw.name)))
 }
 
-/// Adds one unless it is there.
+/// Adds a cluster unless it exists.
 pub(crate) async fn insert(
     tx: &mut Tx,
     name: &ClusterName,
@@ -108,7 +108,7 @@ pub(crate) async fn set_limits(
     Ok(())
 }
 
-/// Removes it with its seeds, tokens and secrets.
+/// Removes a cluster with its seeds, tokens and secrets.
 pub(crate) async fn delete(tx: &mut Tx, cluster: ClusterId) -> Result<(), StoreError> {
     sqlx::query!("DELETE FROM clusters WHERE id = ?", cluster.0).execute(&mut **tx).await?;
     tx.mark_changed(Change::Clusters);

@@ -1,8 +1,7 @@
-//! What becomes of a row that does not parse.
+//! The handling of rows that do not parse.
 //!
-//! Somebody has edited the registry's file, a disk has lost something, or a later version has written what this one does
-//! not know. Such a row fails the use case that needs it, and no other; lists go on without it. Each time the log names
-//! the row, and says what to do.
+//! The cause may be an edit of the registry's file, a fault of the disk, or a value of a later version. Such a row fails only the use case
+//! that needs it; lists leave it out. Each time, the log names the row and says what to do.
 
 use std::fmt;
 
@@ -38,7 +37,7 @@ impl fmt::Display for Damaged {
 }
 
 impl Unparsed {
-    /// The row is named by the condition that finds it.
+    /// Makes the error for the row that the SQL condition `row` finds.
     pub(super) fn in_row(self, row: String) -> StoreError {
         StoreError::Damaged(Damaged { column: self.0, row })
     }
@@ -55,7 +54,7 @@ pub(super) fn with_name(column: &str, name: &str) -> String {
 }
 
 /// The rows that parse. The others are named in the log and left out.
-pub(super) fn sound<R, T>(rows: Vec<R>, condition: impl Fn(&R) -> String) -> Vec<T>
+pub(super) fn parse_rows<R, T>(rows: Vec<R>, condition: impl Fn(&R) -> String) -> Vec<T>
 where
     T: TryFrom<R, Error = Unparsed>,
 {
@@ -70,9 +69,9 @@ where
 }
 
 /// The rows of a page that parse; the others are logged.
-pub(super) fn sound_page<R, T>(page: Page<R>, condition: impl Fn(&R) -> String) -> Page<T>
+pub(super) fn parse_page<R, T>(page: Page<R>, condition: impl Fn(&R) -> String) -> Page<T>
 where
     T: TryFrom<R, Error = Unparsed>,
 {
-    Page { items: sound(page.items, condition), next: page.next }
+    Page { items: parse_rows(page.items, condition), next: page.next }
 }

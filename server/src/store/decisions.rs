@@ -7,7 +7,7 @@ use super::StoreError;
 use super::clusters::ClusterId;
 use crate::clock::UnixMs;
 
-/// What is decided.
+/// The value that was decided under this name.
 pub(crate) async fn find(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -29,7 +29,7 @@ pub(crate) async fn count(db: &mut SqliteConnection, cluster: ClusterId) -> Resu
     Ok(count)
 }
 
-/// Decides something for which there is no decision.
+/// Stores a decision under a name that has none yet.
 pub(crate) async fn add(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -50,7 +50,7 @@ pub(crate) async fn add(
     Ok(())
 }
 
-/// Forgets one, if there is one of that name.
+/// Deletes the decision with this name, if there is one.
 pub(crate) async fn forget(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -63,7 +63,7 @@ pub(crate) async fn forget(
     Ok(())
 }
 
-/// Forgets those that were made before a time.
+/// Deletes the decisions that were made before a time.
 pub(crate) async fn forget_older(
     db: &mut SqliteConnection,
     cluster: ClusterId,

@@ -3,9 +3,9 @@
 use meetpoint_proto::{ClusterName, PublicKey};
 use sqlx::SqliteExecutor;
 
-use super::{Change, StoreError, Tx, Unparsed, bytes, sound, with_name, word};
+use super::{Change, StoreError, Tx, Unparsed, bytes, parse_rows, parse_text, with_name};
 
-/// A registered one.
+/// A registered foreign cluster.
 #[derive(Debug, Clone)]
 pub(crate) struct ForeignRow {
     pub(crate) name: ClusterName,
@@ -24,21 +24,21 @@ impl TryFrom<Raw> for ForeignRow {
 
     fn try_from(raw: Raw) -> Result<Self, Unparsed> {
         Ok(Self {
-            name: word("foreign_clusters.name", &raw.name)?,
+            name: parse_text("foreign_clusters.name", &raw.name)?,
             public_key: PublicKey::from_bytes(bytes("foreign_clusters.public_key", &raw.public_key)?),
             created_ms: raw.created_ms,
         })
     }
 }
 
-/// All of them, by name.
+/// All foreign clusters, ordered by name.
 pub(crate) async fn all(db: impl SqliteExecutor<'_>) -> Result<Vec<ForeignRow>, StoreError> {
     let query =
         sqlx::query_as!(Raw, "SELECT name, public_key, created_ms FROM foreign_clusters ORDER BY name");
-    Ok(sound(query.fetch_all(db).await?, |raw: &Raw| with_name("name", &raw.name)))
+    Ok(parse_rows(query.fetch_all(db).await?, |raw: &Raw| with_name("name", &raw.name)))
 }
 
-/// Adds one, or gives it another key.
+/// Adds a foreign cluster, or replaces its key.
 pub(crate) async fn put(tx: &mut Tx, row: &ForeignRow) -> Result<(), StoreError> {
     let (name, key) = (row.name.as_str(), row.public_key.as_bytes().as_slice());
     sqlx::query!(
@@ -54,7 +54,7 @@ pub(crate) async fn put(tx: &mut Tx, row: &ForeignRow) -> Result<(), StoreError>
     Ok(())
 }
 
-/// Drops one. False if there is none.
+/// Deletes a foreign cluster. False if there is none.
 pub(crate) async fn delete(tx: &mut Tx, name: &ClusterName) -> Result<bool, StoreError> {
     let name = name.as_str();
     let done = sqlx::query!("DELETE FROM foreign_clusters WHERE name = ?", name).execute(&mut **tx).await?;

@@ -1,53 +1,30 @@
-//! What a transaction leaves behind, as rows: by these images several servers have the same registry.
+//! Row-based replication: captures the rows that a transaction has changed (its image), and applies images on other servers.
 //!
-//! Temporary triggers on the writer's connection note the key of each row that is touched. Before the commit those rows are read
-//! once: that is the image. Whoever applies the images of all transactions in their order has the same rows, whatever clock,
-//! chance or version of the program made them. So no use case and no statement of the store has to know of it.
+//! Temporary triggers on the writer's connection record the key of each touched row. Before the commit those rows are read once: that is
+//! the image. A server that applies all images in order has the same rows, whatever clock, randomness or version of the program made them.
+//! So no use case and no statement of the store has to know about replication.
 //!
-//! Images are applied on a connection without foreign keys: what a cascade has removed is in the image too. The image of an older
-//! server has fewer columns; the others stay as they are.
+//! Images are applied on a connection without foreign keys, because rows that a cascade has removed are in the image too. The image of an
+//! older server has fewer columns; the other columns keep their values.
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+pub(crate) use meetpoint_raft::{Image, TableImage, Value};
 use sqlx::sqlite::{SqliteArguments, SqliteRow};
 use sqlx::{AssertSqlSafe, Row, SqliteConnection, TypeInfo, ValueRef};
 
 use super::{Store, StoreError};
 
 /// Tables about this file, not about the cluster.
-const LOCAL: [&str; 3] = ["_sqlx_migrations", "probe", STATE];
-/// Which image was applied last.
-const STATE: &str = "replica_state";
-/// Before entries of the audit log can be removed, this table has to say so.
-const FIRST: &str = "audit_dropped";
-/// Rows in one statement; SQLite takes 32,766 values.
-const MAX_ROWS: usize = 256;
-/// The most columns of a primary key.
-const MAX_KEYS: usize = 3;
-
-/// A value as SQLite stores it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Value {
-    Null,
-    Integer(i64),
-    Real(f64),
-    Text(String),
-    Blob(Vec<u8>),
-}
-
-/// The part of one table.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct TableImage {
-    pub(crate) table: String,
-    pub(crate) columns: Vec<String>,
-    /// Rows as they are now.
-    pub(crate) rows: Vec<Vec<Value>>,
-    /// Keys of rows that are gone.
-    pub(crate) gone: Vec<Vec<Value>>,
-}
-
-pub(crate) type Image = Vec<TableImage>;
+const LOCAL_TABLES: [&str; 3] = ["_sqlx_migrations", "probe", STATE_TABLE];
+/// The table with the position of the last applied image.
+const STATE_TABLE: &str = "replica_state";
+/// Entries of the audit log can be removed only after this table says so.
+const TABLE_WRITTEN_FIRST: &str = "audit_dropped";
+/// SQLite takes at most 32,766 values in one statement.
+const MAX_ROWS_PER_STATEMENT: usize = 256;
+/// The maximum number of columns in a primary key.
+const MAX_KEY_COLUMNS: usize = 3;
 
 /// A table of the registry.
 #[derive(Debug)]
@@ -60,7 +37,7 @@ pub(super) struct Table {
     is_replaced: bool,
 }
 
-/// Makes the tables that a registry needs to follow others: the last image, and files that all servers share.
+/// Creates the tables of a replicated registry: the position of the last image, and the files that all servers share.
 pub(super) async fn prepare(conn: &mut SqliteConnection) -> sqlx::Result<()> {
     for sql in [
         "CREATE TABLE IF NOT EXISTS replica_state (id INTEGER PRIMARY KEY CHECK (id = 1), applied BLOB) STRICT",
@@ -72,12 +49,12 @@ pub(super) async fn prepare(conn: &mut SqliteConnection) -> sqlx::Result<()> {
     Ok(())
 }
 
-/// Where the last image was in the log of all servers.
+/// The position of the last applied image in the Raft log.
 pub(crate) async fn applied(conn: &mut SqliteConnection) -> Result<Option<Vec<u8>>, StoreError> {
     Ok(sqlx::query_scalar("SELECT applied FROM replica_state").fetch_one(conn).await?)
 }
 
-/// Notes that, in the transaction that has the image's effects.
+/// Stores the position of an image. To be called in the transaction that has the image's effects.
 pub(crate) async fn set_applied(conn: &mut SqliteConnection, applied: &[u8]) -> Result<(), StoreError> {
     sqlx::query("UPDATE replica_state SET applied = ?").bind(applied).execute(conn).await?;
     Ok(())
@@ -94,12 +71,12 @@ pub(super) async fn write_file(
     Ok(())
 }
 
-/// It changes files that all servers share.
+/// Whether an image changes files that all servers share.
 pub(crate) fn has_files(image: &Image) -> bool {
     image.iter().any(|part| part.table == "replica_files")
 }
 
-/// What its entries of the audit log say was done, and to what.
+/// The action and the target of each audit entry in an image.
 pub(crate) fn audited(image: &Image) -> Vec<String> {
     let entries = image.iter().filter(|part| part.table == "audit");
     let said = |part: &TableImage, row: &Vec<Value>| {
@@ -112,7 +89,7 @@ pub(crate) fn audited(image: &Image) -> Vec<String> {
     entries.flat_map(|part| part.rows.iter().filter_map(move |row| said(part, row))).collect()
 }
 
-/// It changes credentials of the relay.
+/// Whether an image changes credentials of the relay.
 pub(crate) fn has_credentials(image: &Image) -> bool {
     image.iter().any(|part| part.table.starts_with("relay_"))
 }
@@ -122,7 +99,7 @@ pub(crate) async fn files(conn: &mut SqliteConnection) -> Result<Vec<(String, Ve
     Ok(sqlx::query_as("SELECT name, content FROM replica_files").fetch_all(conn).await?)
 }
 
-/// All tables that images are about, those last that triggers of others write to.
+/// All replicated tables. Tables that the triggers of others write to come last.
 pub(super) async fn tables(conn: &mut SqliteConnection) -> Result<Vec<Table>, StoreError> {
     let names: Vec<String> = sqlx::query_scalar(
         "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%' ORDER BY name",
@@ -134,7 +111,7 @@ pub(super) async fn tables(conn: &mut SqliteConnection) -> Result<Vec<Table>, St
             .fetch_all(&mut *conn)
             .await?;
     let mut tables = Vec::new();
-    for name in names.into_iter().filter(|name| !LOCAL.contains(&name.as_str())) {
+    for name in names.into_iter().filter(|name| !LOCAL_TABLES.contains(&name.as_str())) {
         tables.push(Table::read(conn, name).await?);
     }
     let is_written_to = |table: &Table| {
@@ -170,7 +147,7 @@ impl Table {
         &self.name
     }
 
-    /// The key of the row that is so many rows after this one, or after the beginning. `None`: there are fewer.
+    /// The key of the row that is `rows` rows after `after`, or after the beginning. `None` if there are fewer rows.
     pub(super) async fn key_after(
         &self,
         store: &Store,
@@ -189,7 +166,7 @@ impl Table {
         Ok(found.into_iter().next())
     }
 
-    /// Writes a column of the rows between two keys as it is, so that their images are told again.
+    /// Sets a column of the rows between two keys to its own value, so that these rows are replicated again.
     pub(super) async fn touch(
         &self,
         store: &Store,
@@ -210,14 +187,14 @@ impl Table {
         store.write(move |tx| Box::pin(async move { execute(tx, sql, &values).await.map(drop) })).await
     }
 
-    /// `a = X AND b = Y`, by what each key is compared with.
+    /// Joins the comparisons that `of` makes for the key's columns: `a = X AND b = Y`.
     fn is_key(&self, of: impl Fn(usize, &str) -> String) -> String {
         let parts = self.keys.iter().enumerate().map(|(at, key)| of(at, key));
         parts.collect::<Vec<_>>().join(" AND ")
     }
 }
 
-/// Notes on the writer's connection what is touched.
+/// Records the rows that are touched on the writer's connection.
 pub(super) struct Capture {
     tables: Vec<Table>,
 }
@@ -229,7 +206,7 @@ impl Capture {
         run(conn, "CREATE TEMP TABLE touched (t INTEGER, k0, k1, k2)".to_owned()).await?;
         for (number, table) in tables.iter().enumerate() {
             let note = |row: &str| {
-                let keys = (0..MAX_KEYS)
+                let keys = (0..MAX_KEY_COLUMNS)
                     .map(|at| table.keys.get(at).map_or("NULL".to_owned(), |key| format!("{row}.\"{key}\"")));
                 format!("INSERT INTO touched VALUES ({number}, {});", keys.collect::<Vec<_>>().join(", "))
             };
@@ -244,7 +221,7 @@ impl Capture {
         Ok(Self { tables })
     }
 
-    /// What was touched since the last call. To be called in the writer's transaction, before its commit.
+    /// The image of the rows touched since the last call. To be called in the writer's transaction, before its commit.
     pub(super) async fn take(&self, conn: &mut SqliteConnection) -> Result<Image, StoreError> {
         let touched: Vec<i64> = sqlx::query_scalar("SELECT DISTINCT t FROM temp.touched ORDER BY t")
             .fetch_all(&mut *conn)
@@ -279,7 +256,7 @@ impl Capture {
     }
 }
 
-/// Applies images.
+/// Applies images to a registry whose schema it has read.
 pub(crate) struct Apply {
     tables: BTreeMap<String, Table>,
 }
@@ -290,11 +267,11 @@ impl Apply {
         Ok(Self { tables: tables.into_iter().map(|table| (table.name.clone(), table)).collect() })
     }
 
-    /// To be called in a transaction.
+    /// Applies one image. To be called in a transaction.
     pub(crate) async fn apply(&self, conn: &mut SqliteConnection, image: &Image) -> Result<(), StoreError> {
         let parts: Vec<(&TableImage, &Table)> =
             image.iter().map(|part| Ok((part, self.table(part)?))).collect::<Result<_, StoreError>>()?;
-        for (part, table) in parts.iter().filter(|(part, _)| part.table == FIRST) {
+        for (part, table) in parts.iter().filter(|(part, _)| part.table == TABLE_WRITTEN_FIRST) {
             write(conn, part, table).await?;
         }
         let mut kept = Vec::new();
@@ -306,7 +283,7 @@ impl Apply {
                 delete(conn, table, &keys).await?;
             }
         }
-        for (part, table) in parts.iter().filter(|(part, _)| part.table != FIRST) {
+        for (part, table) in parts.iter().filter(|(part, _)| part.table != TABLE_WRITTEN_FIRST) {
             write(conn, part, table).await?;
         }
         for (table, kept) in &kept {
@@ -329,7 +306,7 @@ fn key_of(part: &TableImage, table: &Table, row: &[Value]) -> Vec<Value> {
 
 async fn delete(conn: &mut SqliteConnection, table: &Table, keys: &[Vec<Value>]) -> Result<(), StoreError> {
     let names: Vec<String> = table.keys.iter().map(|key| format!("\"{key}\"")).collect();
-    for keys in keys.chunks(MAX_ROWS) {
+    for keys in keys.chunks(MAX_ROWS_PER_STATEMENT) {
         let (names, marks) = (names.join(", "), marks(names.len(), keys.len()));
         let sql = format!("DELETE FROM main.\"{}\" WHERE ({names}) IN (VALUES {marks})", table.name);
         execute(conn, sql, keys.iter().flatten()).await?;
@@ -337,7 +314,7 @@ async fn delete(conn: &mut SqliteConnection, table: &Table, keys: &[Vec<Value>])
     Ok(())
 }
 
-/// What rows have in columns that an older server does not know.
+/// Reads the values that these rows have in columns which the image of an older server lacks.
 async fn newer_columns(
     conn: &mut SqliteConnection,
     part: &TableImage,
@@ -348,7 +325,7 @@ async fn newer_columns(
     let columns: Vec<String> = table.keys.iter().chain(newer).cloned().collect();
     let mut rows = Vec::new();
     if columns.len() > table.keys.len() {
-        for chunk in keys.chunks(MAX_ROWS) {
+        for chunk in keys.chunks(MAX_ROWS_PER_STATEMENT) {
             let sql = format!(
                 "SELECT {} FROM main.\"{}\" WHERE ({}) IN (VALUES {})",
                 quoted(&columns),
@@ -377,7 +354,7 @@ async fn write(conn: &mut SqliteConnection, part: &TableImage, table: &Table) ->
         return write_each(conn, part, table).await;
     }
     let (insert, columns) = (insert_into(part), part.columns.len());
-    for rows in part.rows.chunks(MAX_ROWS) {
+    for rows in part.rows.chunks(MAX_ROWS_PER_STATEMENT) {
         let sql = format!("{insert} {}", marks(columns, rows.len()));
         execute(conn, sql, rows.iter().flatten()).await?;
     }
@@ -409,7 +386,7 @@ async fn run(conn: &mut SqliteConnection, sql: String) -> Result<(), StoreError>
     execute(conn, sql, []).await.map(drop)
 }
 
-/// Gives the number of changed rows. All names in the statement are of the registry's own schema.
+/// Returns the number of changed rows. All names in the statement come from the registry's own schema.
 async fn execute<'v>(
     conn: &mut SqliteConnection,
     sql: String,
@@ -457,7 +434,7 @@ fn value(row: &SqliteRow, at: usize) -> Result<Value, StoreError> {
     })
 }
 
-/// All rows of a registry, to compare two of them by.
+/// All rows of a registry, for comparing two registries.
 #[cfg(test)]
 pub(crate) async fn everything(conn: &mut SqliteConnection) -> BTreeMap<String, Vec<Vec<Value>>> {
     let mut all = BTreeMap::new();

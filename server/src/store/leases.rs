@@ -1,4 +1,4 @@
-//! Leases: who holds each, and what its holders have stored.
+//! Leases: their holders, and the state that holders have stored.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use meetpoint_proto::{LeaseName, NodeId};
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
-use super::{Change, StoreError, Tx, Unparsed, bytes, sound, sound_page, with_name, word};
+use super::{Change, StoreError, Tx, Unparsed, bytes, parse_page, parse_rows, parse_text, with_name};
 use crate::clock::signed_millis;
 use crate::page::Page;
 
@@ -18,9 +18,9 @@ pub(crate) struct LeaseRow {
     pub(crate) name: LeaseName,
     /// The fencing token of the last grant.
     pub(crate) token: u64,
-    /// `None`: it is free.
+    /// `None` if the lease is free.
     pub(crate) holder: Option<LeaseHolder>,
-    /// The length of what its holders have stored.
+    /// The length of the stored state.
     pub(crate) state_bytes: i64,
 }
 
@@ -43,7 +43,7 @@ impl TryFrom<Raw> for LeaseRow {
         let holder = |(node, name): (Vec<u8>, String)| {
             Ok(LeaseHolder {
                 node: NodeId::from_bytes(bytes("leases.holder", &node)?),
-                name: word("leases.holder_name", &name)?,
+                name: parse_text("leases.holder_name", &name)?,
                 request: number("leases.request", raw.request)?,
                 token,
                 ttl: Duration::from_millis(number("leases.ttl_ms", raw.ttl_ms)?),
@@ -51,7 +51,7 @@ impl TryFrom<Raw> for LeaseRow {
         };
         Ok(Self {
             cluster: ClusterId(raw.cluster_id),
-            name: word("leases.name", &raw.name)?,
+            name: parse_text("leases.name", &raw.name)?,
             token,
             holder: raw.holder.zip(raw.holder_name).map(holder).transpose()?,
             state_bytes: raw.state_bytes,
@@ -77,10 +77,10 @@ pub(crate) async fn held(db: impl SqliteExecutor<'_>) -> Result<Vec<LeaseRow>, S
     )
     .fetch_all(db)
     .await?;
-    Ok(sound(rows, |raw: &Raw| with_name("name", &raw.name)))
+    Ok(parse_rows(rows, |raw: &Raw| with_name("name", &raw.name)))
 }
 
-/// One lease.
+/// The lease with this name.
 pub(crate) async fn find(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
@@ -99,7 +99,7 @@ pub(crate) async fn find(
     row.map(LeaseRow::try_from).transpose().map_err(|unparsed| unparsed.in_row(with_name("name", name)))
 }
 
-/// At most `limit` of them with a name after `after`, by name.
+/// At most `limit` leases with a name after `after`, ordered by name.
 pub(crate) async fn page(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
@@ -118,7 +118,7 @@ pub(crate) async fn page(
     )
     .fetch_all(db)
     .await?;
-    Ok(sound_page(Page::of(rows, limit, |raw| raw.name.clone()), |raw| with_name("name", &raw.name)))
+    Ok(parse_page(Page::of(rows, limit, |raw| raw.name.clone()), |raw| with_name("name", &raw.name)))
 }
 
 /// The number of leases that a node holds.
@@ -194,7 +194,7 @@ pub(crate) async fn take(
     Ok(token.unsigned_abs())
 }
 
-/// What the holders of a lease have stored.
+/// The state that the holders of a lease have stored.
 pub(crate) async fn state(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -208,7 +208,7 @@ pub(crate) async fn state(
     Ok(state.unwrap_or_default())
 }
 
-/// Notes a renewal, and what the holder stores with it, if anything. False if the grant has ended.
+/// Records a renewal, and the new state if there is one. False if the grant has ended.
 pub(crate) async fn renew(
     db: &mut SqliteConnection,
     cluster: ClusterId,

@@ -15,14 +15,14 @@ pub(crate) mod foreign;
 pub(crate) mod image;
 pub(crate) mod leases;
 pub(crate) mod nodes;
-pub(crate) mod older;
+pub(crate) mod older_schema;
 pub(crate) mod relay;
 pub(crate) mod replica;
 pub(crate) mod revocations;
 pub(crate) mod seeds;
-#[cfg(test)]
-pub(crate) mod shadow;
 mod space;
+#[cfg(test)]
+pub(crate) mod test_replicas;
 pub(crate) mod tokens;
 mod tx;
 mod writer;
@@ -45,18 +45,19 @@ use tokio_util::task::TaskTracker;
 use crate::metrics::instruments::{SqliteOp, SqliteTimes};
 pub(crate) use check::check_at_start;
 pub(crate) use damage::Damaged;
-use damage::{Unparsed, sound, sound_page, with_id, with_name};
+use damage::{Unparsed, parse_page, parse_rows, with_id, with_name};
 pub(crate) use tx::{Change, Rows, Tx};
 use writer::Writer;
-pub(crate) use writer::{Agreed, Commit, Ended, Job, Replicas};
+pub(crate) use writer::{Commit, Ended, Job, Replicas};
 
-/// Readers at once. A read takes well under a millisecond; with a few readers joins don't wait for an operator's lists.
+/// The maximum number of concurrent readers. A read takes well under a millisecond; with a few readers joins don't wait for an operator's
+/// lists.
 const MAX_READERS: u32 = 4;
 /// How long a connection waits for a lock. Only a checkpoint or an outside tool holds one that long.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Older versions can corrupt a write-ahead log (SQLite's release notes of 3.51.3).
 const MIN_SQLITE: (u32, u32, u32) = (3, 51, 3);
-/// What SQLite says when there is no space: SQLITE_FULL, and SQLITE_IOERR_SHMSIZE where the log's index can't grow.
+/// SQLite's result codes for a full disk: SQLITE_FULL, and SQLITE_IOERR_SHMSIZE if the log's index can't grow.
 const CODES_FULL: [&str; 2] = ["13", "4874"];
 
 /// `SQLITE_CONSTRAINT`.
@@ -94,7 +95,7 @@ pub(crate) enum StoreError {
 }
 
 impl StoreError {
-    /// The registry's schema or its triggers have refused a change.
+    /// Whether a constraint or a trigger of the registry has refused a change.
     pub(crate) fn is_of_constraint(&self) -> bool {
         let Self::Database(error) = self else { return false };
         let code = error.as_database_error().and_then(|error| error.code()?.parse::<u32>().ok());
@@ -123,7 +124,7 @@ pub enum OpenError {
     /// This SQLite may lose data.
     #[error("SQLite {found} is too old: 3.51.3 or later is needed")]
     OldSqlite {
-        /// Its version.
+        /// The version of SQLite.
         found: String,
     },
     /// A newer release has changed the schema.
@@ -133,13 +134,13 @@ pub enum OpenError {
     Newer {
         /// The migration that this program lacks.
         found: i64,
-        /// The newest one that it has.
+        /// The newest migration that this program has.
         known: i64,
     },
     /// The schema does not fit.
     #[error("the registry's schema: {0}")]
     Migrate(MigrateError),
-    /// It is a backup, whose keys and tokens are still in it.
+    /// The file is a backup, which still contains its keys and tokens.
     #[error(
         "{}: this is a backup and no registry; move it elsewhere, and have `meetpoint restore FILE --data DIR` make a data directory of it",
         path.display()
@@ -148,7 +149,7 @@ pub enum OpenError {
         /// The file.
         path: PathBuf,
     },
-    /// SQLite finds it damaged.
+    /// SQLite finds the file damaged.
     #[error(
         "{}: damaged ({fault}), as a copy is that was made while the server ran; {remedy}",
         path.display()
@@ -158,10 +159,10 @@ pub enum OpenError {
         path: PathBuf,
         /// SQLite's message.
         fault: String,
-        /// What to do.
+        /// The advice for the operator.
         remedy: &'static str,
     },
-    /// SQLite says no.
+    /// Any other error of SQLite.
     #[error("the registry: {0}")]
     Database(#[from] sqlx::Error),
 }
@@ -175,7 +176,7 @@ impl From<MigrateError> for OpenError {
     }
 }
 
-/// The registry.
+/// The open registry: its writer task and its pool of readers. Clones share both.
 #[derive(Clone)]
 pub(crate) struct Store {
     writer: Writer,
@@ -244,12 +245,12 @@ impl Store {
         self.writer.enqueue(job)
     }
 
-    /// The commits from now on that others have to hear of, in their order. The receiver has to answer each of them.
+    /// Subscribes to all further commits that have changed published rows, in their order. The receiver has to answer each of them.
     pub(crate) fn follow(&self) -> mpsc::Receiver<Commit> {
         self.writer.follow()
     }
 
-    /// For reads.
+    /// The pool of read-only connections.
     pub(crate) fn reads(&self) -> &SqlitePool {
         &self.reads
     }
@@ -330,8 +331,8 @@ fn bytes<const N: usize>(column: &'static str, blob: &[u8]) -> Result<[u8; N], U
     blob.try_into().map_err(|_| Unparsed(column))
 }
 
-/// Reads a word or a name.
-fn word<T: std::str::FromStr>(column: &'static str, text: &str) -> Result<T, Unparsed> {
+/// Parses a column of text.
+fn parse_text<T: std::str::FromStr>(column: &'static str, text: &str) -> Result<T, Unparsed> {
     text.parse().map_err(|_| Unparsed(column))
 }
 

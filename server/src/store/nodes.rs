@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
-use super::{Change, StoreError, Tx, Unparsed, bytes, sound_page, with_id, word};
+use super::{Change, StoreError, Tx, Unparsed, bytes, parse_page, parse_text, with_id};
 use crate::page::Page;
 
 /// A registered node.
@@ -22,7 +22,7 @@ use crate::page::Page;
 pub(crate) struct NodeRow {
     pub(crate) id: NodeId,
     pub(crate) name: NodeName,
-    /// Forgotten when it leaves.
+    /// The node is deleted when it leaves.
     pub(crate) ephemeral: bool,
     pub(crate) declared: Option<NetworkType>,
     pub(crate) class: Option<NetworkClass>,
@@ -62,12 +62,12 @@ impl TryFrom<Raw> for NodeRow {
     fn try_from(raw: Raw) -> Result<Self, Unparsed> {
         Ok(Self {
             id: NodeId::from_bytes(bytes("nodes.node_id", &raw.node_id)?),
-            name: word("nodes.name", &raw.name)?,
+            name: parse_text("nodes.name", &raw.name)?,
             ephemeral: raw.ephemeral != 0,
-            declared: raw.declared.map(|text| word("nodes.declared", &text)).transpose()?,
-            class: raw.class.map(|text| word("nodes.class", &text)).transpose()?,
-            evidence: raw.evidence.map(|text| word("nodes.evidence", &text)).transpose()?,
-            observed: raw.observed.map(|text| word("nodes.observed", &text)).transpose()?,
+            declared: raw.declared.map(|text| parse_text("nodes.declared", &text)).transpose()?,
+            class: raw.class.map(|text| parse_text("nodes.class", &text)).transpose()?,
+            evidence: raw.evidence.map(|text| parse_text("nodes.evidence", &text)).transpose()?,
+            observed: raw.observed.map(|text| parse_text("nodes.observed", &text)).transpose()?,
             version: raw.version,
             profile: Profile {
                 capabilities: json("nodes.capabilities", &raw.capabilities)?,
@@ -87,12 +87,26 @@ fn json<T: serde::de::DeserializeOwned>(column: &'static str, text: &str) -> Res
     serde_json::from_str(text).map_err(|_| Unparsed(column))
 }
 
-/// A node's id as the cursor of a page.
-pub(super) fn cursor(id: &[u8]) -> String {
-    id.try_into().map(|id| NodeId::from_bytes(id).to_string()).unwrap_or_default()
+/// Parses a node's id. Never `None` for a stored id, because the schema allows no other length.
+pub(super) fn node_id(blob: &[u8]) -> Option<NodeId> {
+    blob.try_into().ok().map(NodeId::from_bytes)
 }
 
-/// What a join writes.
+/// The exclusive lower bound of a query that is ordered by node id. Every id sorts above the empty blob.
+pub(super) fn lower_bound(after: Option<NodeId>) -> Vec<u8> {
+    after.map(|id| id.as_bytes().to_vec()).unwrap_or_default()
+}
+
+/// Parses a page from up to `limit + 1` rows that are ordered by their column `node_id`.
+pub(super) fn page_by_node_id<R, T>(rows: Vec<R>, limit: u32, id: fn(&R) -> &[u8]) -> Page<T>
+where
+    T: TryFrom<R, Error = Unparsed>,
+{
+    let cursor = |raw: &R| node_id(id(raw)).map(|id| id.to_string()).unwrap_or_default();
+    parse_page(Page::of(rows, limit, cursor), |raw| with_id("node_id", id(raw)))
+}
+
+/// The values that a join stores.
 #[derive(Debug, Serialize)]
 pub(crate) struct Join<'a> {
     /// In hexadecimal.
@@ -140,7 +154,7 @@ impl<'a> Join<'a> {
     }
 }
 
-/// What a node of an earlier release comes back with.
+/// The resume token with which a node of an earlier release comes back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Resume {
     /// The hash of the token.
@@ -148,19 +162,19 @@ pub(crate) struct Resume {
     pub(crate) expires_ms: i64,
 }
 
-/// Who has a key or a name.
+/// The registered node that has a key or a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Holder {
     pub(crate) id: NodeId,
     pub(crate) name: NodeName,
     pub(crate) ephemeral: bool,
-    /// `None`: the operator has ended its session, and its key alone does not let it in.
+    /// `None` if the operator has ended the node's session: its key alone does not admit it then.
     pub(crate) resume: Option<Resume>,
     /// The join token that it came by, if that was noted.
     pub(crate) token: Option<TokenId>,
 }
 
-/// One of them.
+/// The node with this id.
 pub(crate) async fn find(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
@@ -181,15 +195,14 @@ pub(crate) async fn find(
     row.map_err(|unparsed| unparsed.in_row(with_id("node_id", id)))
 }
 
-/// At most `limit` of them with an id above `after`, by id.
+/// At most `limit` nodes with an id above `after`, ordered by id.
 pub(crate) async fn page(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
     after: Option<NodeId>,
     limit: u32,
 ) -> Result<Page<NodeRow>, StoreError> {
-    // Every id sorts above the empty blob.
-    let (after, wanted) = (after.map(|id| id.as_bytes().to_vec()).unwrap_or_default(), limit + 1);
+    let (after, wanted) = (lower_bound(after), limit + 1);
     let rows = sqlx::query_as!(
         Raw,
         "SELECT node_id, name, ephemeral, declared, class, evidence, observed, version, capabilities, datacenter,
@@ -201,7 +214,7 @@ pub(crate) async fn page(
     )
     .fetch_all(db)
     .await?;
-    Ok(sound_page(Page::of(rows, limit, |raw| cursor(&raw.node_id)), |raw| with_id("node_id", &raw.node_id)))
+    Ok(page_by_node_id(rows, limit, |raw| &raw.node_id))
 }
 
 /// Whether a key is registered, or was removed by the operator.
@@ -222,7 +235,7 @@ pub(crate) async fn is_known(
     Ok(known != 0)
 }
 
-/// Who has the name. Of two whose names differ only in case it is the one whose name is written like this.
+/// The id of the node with this name. Of two names that differ only in case, the exact match wins.
 pub(crate) async fn id_of(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
@@ -238,7 +251,7 @@ pub(crate) async fn id_of(
     )
     .fetch_optional(db)
     .await?;
-    Ok(id.and_then(|id| Some(NodeId::from_bytes(id.try_into().ok()?))))
+    Ok(id.as_deref().and_then(node_id))
 }
 
 /// At most `limit` names of nodes.
@@ -251,7 +264,7 @@ pub(crate) async fn names(
     Ok(names.fetch_all(db).await?)
 }
 
-/// All that came by a join token.
+/// The nodes that joined with a token.
 pub(crate) async fn by_token(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
@@ -265,11 +278,10 @@ pub(crate) async fn by_token(
     )
     .fetch_all(db)
     .await?;
-    // The schema allows ids of no other length.
-    Ok(ids.into_iter().filter_map(|id| Some(NodeId::from_bytes(id.try_into().ok()?))).collect())
+    Ok(ids.iter().filter_map(|id| node_id(id)).collect())
 }
 
-/// How many there are.
+/// The number of nodes in a cluster.
 pub(crate) async fn count(db: impl SqliteExecutor<'_>, cluster: ClusterId) -> Result<i64, StoreError> {
     let count = sqlx::query_scalar!("SELECT nodes FROM node_counts WHERE cluster_id = ?", cluster.0)
         .fetch_one(db)
@@ -277,17 +289,17 @@ pub(crate) async fn count(db: impl SqliteExecutor<'_>, cluster: ClusterId) -> Re
     Ok(count)
 }
 
-/// What has to be known of a cluster before nodes join it.
+/// The facts about a cluster that decide whether nodes may join it.
 #[derive(Debug, Default)]
 pub(crate) struct Standing {
-    /// How many nodes it has, and may have.
+    /// The present and the maximum number of nodes.
     pub(crate) nodes: i64,
     pub(crate) max_nodes: i64,
-    /// Those of the nodes in question that were removed from it and may not come back.
+    /// The joining nodes that were removed from the cluster and may not come back.
     pub(crate) revoked: Vec<NodeId>,
 }
 
-/// See [`Standing`]. `wanted` is the list that [`wanted`] makes.
+/// Reads a cluster's node count, its limit, and the revocations of joining nodes. `wanted` is the list that [`wanted`] makes.
 pub(crate) async fn standing(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -305,12 +317,12 @@ pub(crate) async fn standing(
     .await?;
     // SQLite has made this list of ids that are among the wanted ones, so all of it parses.
     let revoked: Vec<String> = serde_json::from_str(&row.revoked).unwrap_or_default();
-    let id = |hex: &String| HEXLOWER.decode(hex.as_bytes()).ok()?.try_into().ok().map(NodeId::from_bytes);
+    let id = |hex: &String| node_id(&HEXLOWER.decode(hex.as_bytes()).ok()?);
     let (nodes, max_nodes) = (row.nodes, row.max_nodes);
     Ok(Standing { nodes, max_nodes, revoked: revoked.iter().filter_map(id).collect() })
 }
 
-/// Keys with the names they ask for, as the queries take them.
+/// Encodes the keys and names of joining nodes as the JSON list that [`standing`] and [`holders`] take.
 pub(crate) fn wanted<'a>(joins: impl Iterator<Item = (&'a NodeId, &'a NodeName)>) -> String {
     let pair = |(id, name): (&NodeId, &NodeName)| {
         json!([HEXLOWER.encode(id.as_bytes()), folded_name(name.as_str())])
@@ -318,16 +330,16 @@ pub(crate) fn wanted<'a>(joins: impl Iterator<Item = (&'a NodeId, &'a NodeName)>
     Value::Array(joins.map(pair).collect()).to_string()
 }
 
-/// Who has the key or the name that a join asks for.
+/// The registered nodes that have a key or a name that joins ask for.
 #[derive(Debug, Default)]
 pub(crate) struct Holders {
-    /// A node may be there twice.
+    /// The nodes whose rows parse. A node may appear twice.
     pub(crate) sound: Vec<Holder>,
-    /// Joins that meet a damaged row, by their number in the list.
+    /// The errors of joins that meet a damaged row, by their index in the list.
     pub(crate) damaged: BTreeMap<usize, StoreError>,
 }
 
-/// See [`Holders`]. `wanted` is the list that [`wanted`] makes.
+/// Finds the nodes that have the keys or names in `wanted`, the list that [`wanted`] makes.
 pub(crate) async fn holders(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -373,7 +385,7 @@ fn holder(
     let resume = |(hash, expires_ms)| Ok(Resume { hash: bytes("nodes.session_hash", hash)?, expires_ms });
     Ok(Holder {
         id: NodeId::from_bytes(bytes("nodes.node_id", id)?),
-        name: word("nodes.name", name)?,
+        name: parse_text("nodes.name", name)?,
         ephemeral,
         resume: resume_of.map(resume).transpose()?,
         token: token.map(token_id).transpose()?,
@@ -384,14 +396,14 @@ fn token_id(blob: &[u8]) -> Result<TokenId, Unparsed> {
     bytes("nodes.token_id", blob).map(TokenId::from_bytes)
 }
 
-/// Stores joins, one after the other, by one statement. The class of an earlier stay is dropped: it is found out anew.
+/// Stores joins in order, with one statement. The class from an earlier presence is cleared, because it is determined anew.
 pub(crate) async fn join(
     db: &mut SqliteConnection,
     cluster: ClusterId,
     joins: &[Join<'_>],
 ) -> Result<(), StoreError> {
     let joins = text_of(&joins)?;
-    // SQLite takes ON for a join's unless there is a WHERE.
+    // Without a WHERE, SQLite parses ON as part of a JOIN.
     sqlx::query!(
         "INSERT INTO nodes (cluster_id, node_id, name, ephemeral, declared, version, first_seen_ms, last_seen_ms,
          capabilities, datacenter, rack, metadata, session_hash, session_expires_ms, token_id)
@@ -419,7 +431,7 @@ fn text_of<T: Serialize>(value: &T) -> Result<String, StoreError> {
     Ok(serde_json::to_string(value).map_err(|error| sqlx::Error::Encode(error.into()))?)
 }
 
-/// Lets a resume token hold longer. False if there is no such node, or it was removed.
+/// Extends a resume token. False if there is no such node, or it was removed.
 pub(crate) async fn renew(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -457,18 +469,18 @@ pub(crate) async fn forget_resume_token(
     Ok(done.rows_affected() > 0)
 }
 
-/// What is to be changed of a node in passing.
+/// A pending update of a node, for which no caller waits.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Note {
-    /// It was there until then.
+    /// The time until which the node was connected.
     pub(crate) seen_ms: Option<i64>,
-    /// It was judged.
+    /// The node's new class, its evidence, and the observed address.
     pub(crate) verdict: Option<(NetworkClass, Evidence, Option<SocketAddr>)>,
-    /// It is to be forgotten if it is an ephemeral one.
+    /// The node has left, and is deleted if it is ephemeral.
     pub(crate) is_gone: bool,
 }
 
-/// Stores notes, all by the same statements. Nodes that are not registered are passed over.
+/// Stores a batch of updates with at most two statements. Nodes that are not registered are skipped.
 pub(crate) async fn note(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -528,7 +540,7 @@ pub(crate) async fn delete(
     Ok(done.rows_affected() > 0)
 }
 
-/// Some of those that were last seen before a time, with an id above `after`, by id.
+/// At most `limit` nodes that were last seen before a time and have an id above `after`, ordered by id.
 pub(crate) async fn unseen(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
@@ -536,7 +548,7 @@ pub(crate) async fn unseen(
     after: Option<NodeId>,
     limit: u32,
 ) -> Result<Vec<NodeId>, StoreError> {
-    let after = after.map(|id| id.as_bytes().to_vec()).unwrap_or_default();
+    let after = lower_bound(after);
     let ids = sqlx::query_scalar!(
         "SELECT node_id FROM nodes WHERE cluster_id = ? AND node_id > ? AND last_seen_ms < ? ORDER BY node_id LIMIT ?",
         cluster.0,
@@ -546,11 +558,10 @@ pub(crate) async fn unseen(
     )
     .fetch_all(db)
     .await?;
-    // The schema allows ids of no other length.
-    Ok(ids.into_iter().filter_map(|id| Some(NodeId::from_bytes(id.try_into().ok()?))).collect())
+    Ok(ids.iter().filter_map(|id| node_id(id)).collect())
 }
 
-/// Forgets those of the nodes that were not seen since a time. Returns how many.
+/// Deletes each of these nodes that was last seen before a time. Returns their number.
 pub(crate) async fn forget(
     db: &mut SqliteConnection,
     cluster: ClusterId,

@@ -3,7 +3,7 @@
 use meetpoint_turn::LongTermKeys;
 use sqlx::{SqliteConnection, SqliteExecutor};
 
-use super::{Change, StoreError, Tx, Unparsed, bytes, sound, sound_page, with_name};
+use super::{Change, StoreError, Tx, Unparsed, bytes, parse_page, parse_rows, with_name};
 use crate::page::Page;
 
 /// A static user, with the keys that are derived from the password; the password itself is not stored.
@@ -53,7 +53,7 @@ pub(crate) async fn users(db: impl SqliteExecutor<'_>) -> Result<Vec<UserRow>, S
     )
     .fetch_all(db)
     .await?;
-    Ok(sound(rows, found))
+    Ok(parse_rows(rows, found))
 }
 
 fn found(raw: &RawUser) -> String {
@@ -69,7 +69,7 @@ pub(crate) async fn user(db: impl SqliteExecutor<'_>, name: &str) -> Result<Opti
     )
     .fetch_optional(db)
     .await?;
-    Ok(sound(row.into_iter().collect(), found).pop())
+    Ok(parse_rows(row.into_iter().collect(), found).pop())
 }
 
 /// Whether there is a user of that name.
@@ -100,7 +100,7 @@ pub(crate) async fn page_users(
     )
     .fetch_all(db)
     .await?;
-    Ok(sound_page(Page::of(rows, limit, |raw| raw.name.clone()), found))
+    Ok(parse_page(Page::of(rows, limit, |raw| raw.name.clone()), found))
 }
 
 /// Adds a user, or replaces a known one's keys. Returns the new row.

@@ -1,4 +1,4 @@
-//! A registry that follows another server's.
+//! Opens, syncs and copies the registry of a server that follows a leader.
 
 use std::io;
 use std::path::Path;
@@ -9,12 +9,12 @@ use tokio::fs::File;
 
 use super::{BUSY_TIMEOUT, MIGRATIONS, OpenError, StoreError, image, space};
 
-/// A commit does not wait for the disk: after a power cut the newest changes are applied again from the log of the servers, which
-/// is on the disk before anything is acknowledged. Before the log is shortened, or notes a later place, there is [`sync`].
+/// A commit does not wait for the disk: after a power cut the newest changes are applied again from the Raft log, which is on disk before
+/// anything is acknowledged. [`sync`] is called before that log is shortened or records a later position.
 pub(crate) const SYNC: SqliteSynchronous = SqliteSynchronous::Normal;
 
-/// Opens a registry to apply images to it; it is made if there is none. Foreign keys are off: what a cascade has removed is in the
-/// image too.
+/// Opens a registry to apply images to it, and creates it if it is missing. Foreign keys are off, because rows that a cascade has removed
+/// are in the image too.
 pub(crate) async fn open(path: &Path) -> Result<SqliteConnection, OpenError> {
     let options = SqliteConnectOptions::new()
         .filename(path)
@@ -47,7 +47,7 @@ pub(crate) async fn sync(registry: &Path) -> io::Result<()> {
     }
 }
 
-/// Copies a registry as it is at one moment, and tells which change was its last one then.
+/// Writes a consistent copy of a registry, and returns the position of its last change.
 pub(crate) async fn snapshot(registry: &Path, copy: &Path) -> Result<Option<Vec<u8>>, StoreError> {
     let mut conn = read(registry).await?;
     let path = copy.to_str();
@@ -56,7 +56,7 @@ pub(crate) async fn snapshot(registry: &Path, copy: &Path) -> Result<Option<Vec<
     applied(copy).await
 }
 
-/// The last change of a copy.
+/// The position of the last change in a copy.
 pub(crate) async fn applied(copy: &Path) -> Result<Option<Vec<u8>>, StoreError> {
     image::applied(&mut read(copy).await?).await
 }
@@ -66,10 +66,10 @@ async fn read(registry: &Path) -> sqlx::Result<SqliteConnection> {
     options.busy_timeout(BUSY_TIMEOUT).disable_statement_logging().connect().await
 }
 
-/// Has a registry forget its place in the log of several servers: it is going to be the beginning of another one.
-pub(crate) async fn forget_place(registry: &mut SqliteConnection) -> sqlx::Result<()> {
-    let has_place = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'replica_state')";
-    if sqlx::query_scalar(has_place).fetch_one(&mut *registry).await? {
+/// Clears a registry's position in the Raft log: its rows become the initial state of another log.
+pub(crate) async fn forget_position(registry: &mut SqliteConnection) -> sqlx::Result<()> {
+    let has_position = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'replica_state')";
+    if sqlx::query_scalar(has_position).fetch_one(&mut *registry).await? {
         sqlx::query("UPDATE replica_state SET applied = NULL").execute(registry).await?;
     }
     Ok(())

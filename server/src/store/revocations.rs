@@ -4,15 +4,15 @@ use meetpoint_proto::{NodeId, NodeName};
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
-use super::nodes::cursor;
-use super::{Change, StoreError, Tx, Unparsed, bytes, sound_page, with_id, word};
+use super::nodes::{lower_bound, node_id, page_by_node_id};
+use super::{Change, StoreError, Tx, Unparsed, bytes, parse_text};
 use crate::page::Page;
 
 /// A removed node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RevocationRow {
     pub(crate) node: NodeId,
-    /// Its name at that time.
+    /// The node's name when it was removed.
     pub(crate) name: NodeName,
     pub(crate) revoked_ms: i64,
     pub(crate) until_s: i64,
@@ -31,22 +31,21 @@ impl TryFrom<Raw> for RevocationRow {
     fn try_from(raw: Raw) -> Result<Self, Unparsed> {
         Ok(Self {
             node: NodeId::from_bytes(bytes("revocations.node_id", &raw.node_id)?),
-            name: word("revocations.name", &raw.name)?,
+            name: parse_text("revocations.name", &raw.name)?,
             revoked_ms: raw.revoked_ms,
             until_s: raw.until_s,
         })
     }
 }
 
-/// At most `limit` of them with an id above `after`, by id.
+/// At most `limit` revocations with a node id above `after`, ordered by id.
 pub(crate) async fn page(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
     after: Option<NodeId>,
     limit: u32,
 ) -> Result<Page<RevocationRow>, StoreError> {
-    // Every id sorts above the empty blob.
-    let (after, wanted) = (after.map(|id| id.as_bytes().to_vec()).unwrap_or_default(), limit + 1);
+    let (after, wanted) = (lower_bound(after), limit + 1);
     let rows = sqlx::query_as!(
         Raw,
         "SELECT node_id, name, revoked_ms, until_s FROM revocations
@@ -57,11 +56,11 @@ pub(crate) async fn page(
     )
     .fetch_all(db)
     .await?;
-    Ok(sound_page(Page::of(rows, limit, |raw| cursor(&raw.node_id)), |raw| with_id("node_id", &raw.node_id)))
+    Ok(page_by_node_id(rows, limit, |raw| &raw.node_id))
 }
 
-/// Of all clusters those that peers have to be told of, the last to end first: cluster, node, and when its last
-/// certificate has ended, in seconds since 1970.
+/// The revocations of all clusters that peers still have to know, the last to end first: cluster, node, and the expiry of the node's last
+/// certificate in seconds since 1970.
 pub(crate) async fn in_force(
     db: impl SqliteExecutor<'_>,
     now_s: i64,
@@ -75,14 +74,13 @@ pub(crate) async fn in_force(
     )
     .fetch_all(db)
     .await?;
-    // The schema allows ids of no other length.
-    let row = |(cluster, id, until_s): (i64, Vec<u8>, i64)| {
-        Some((ClusterId(cluster), NodeId::from_bytes(id.try_into().ok()?), until_s))
-    };
-    Ok(rows.into_iter().filter_map(|raw| row((raw.cluster_id, raw.node_id, raw.until_s))).collect())
+    Ok(rows
+        .iter()
+        .filter_map(|raw| Some((ClusterId(raw.cluster_id), node_id(&raw.node_id)?, raw.until_s)))
+        .collect())
 }
 
-/// Until when a removed node's certificates may hold, in seconds since 1970. `None`: it is not removed.
+/// The time until which a removed node's certificates may be valid, in seconds since 1970. `None` if the node is not removed.
 pub(crate) async fn until(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
@@ -105,7 +103,7 @@ pub(crate) async fn count(db: &mut SqliteConnection, cluster: ClusterId) -> Resu
     Ok(count)
 }
 
-/// Adds one, or begins it anew.
+/// Adds a revocation, or replaces the node's existing one.
 pub(crate) async fn put(
     tx: &mut Tx,
     cluster: ClusterId,
@@ -128,7 +126,7 @@ pub(crate) async fn put(
     Ok(())
 }
 
-/// Lifts one. False if there is none.
+/// Lifts a revocation. False if there is none.
 pub(crate) async fn delete(tx: &mut Tx, cluster: ClusterId, node: &NodeId) -> Result<bool, StoreError> {
     tx.mark_changed(Change::Revocation(cluster, *node));
     let node = node.as_bytes().as_slice();

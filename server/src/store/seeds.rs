@@ -6,7 +6,7 @@ use meetpoint_proto::{Code, NetworkType, PublicKey, SeedAddr, SeedName, SeedOrig
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
-use super::{Change, StoreError, Tx, Unparsed, bytes, sound, with_name, word};
+use super::{Change, StoreError, Tx, Unparsed, bytes, parse_rows, parse_text, with_name};
 
 /// A registered seed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,17 +15,17 @@ pub(crate) struct SeedRow {
     pub(crate) is_public: bool,
     pub(crate) created_ms: i64,
     pub(crate) origin: SeedOrigin,
-    /// Only an approved one counts for the cluster.
+    /// Only an approved seed counts for the cluster.
     pub(crate) approved: bool,
     pub(crate) declared: Option<NetworkType>,
     /// The key that the server at the address must hold.
     pub(crate) public_key: Option<PublicKey>,
     pub(crate) status: SeedStatus,
-    /// Why it is not up.
+    /// The reason why the seed is not up.
     pub(crate) reason: Option<Code>,
-    /// When it last proved itself.
+    /// The time of the seed's last successful proof.
     pub(crate) verified_ms: Option<i64>,
-    /// Where the message of a seed that named itself came from.
+    /// The source address of the message by which a seed registered itself.
     pub(crate) registered_from: Option<IpAddr>,
     /// When that message was signed.
     pub(crate) issued_ms: Option<i64>,
@@ -53,8 +53,8 @@ impl TryFrom<Raw> for SeedRow {
 
     fn try_from(raw: Raw) -> Result<Self, Unparsed> {
         let addr = SeedAddr {
-            name: word("seeds.name", &raw.name)?,
-            host: word("seeds.host", &raw.host)?,
+            name: parse_text("seeds.name", &raw.name)?,
+            host: parse_text("seeds.host", &raw.host)?,
             port: u16::try_from(raw.port).map_err(|_| Unparsed("seeds.port"))?,
         };
         let key = raw.public_key.map(|key| bytes("seeds.public_key", &key)).transpose()?;
@@ -63,16 +63,16 @@ impl TryFrom<Raw> for SeedRow {
             addr,
             is_public: raw.is_public != 0,
             created_ms: raw.created_ms,
-            origin: word("seeds.origin", &raw.origin)?,
+            origin: parse_text("seeds.origin", &raw.origin)?,
             approved: raw.approved != 0,
-            declared: raw.declared.map(|text| word("seeds.declared", &text)).transpose()?,
+            declared: raw.declared.map(|text| parse_text("seeds.declared", &text)).transpose()?,
             public_key: key.map(PublicKey::from_bytes),
-            status: word("seeds.status", &raw.status)?,
+            status: parse_text("seeds.status", &raw.status)?,
             reason: raw.reason.map(|text| known(&text).unwrap_or(Code::Unknown)),
             verified_ms: raw.verified_ms,
             registered_from: raw
                 .registered_from
-                .map(|text| word("seeds.registered_from", &text))
+                .map(|text| parse_text("seeds.registered_from", &text))
                 .transpose()?,
             issued_ms: raw.issued_ms,
         })
@@ -90,7 +90,7 @@ pub(crate) async fn all(db: impl SqliteExecutor<'_>, cluster: ClusterId) -> Resu
     )
     .fetch_all(db)
     .await?;
-    Ok(sound(rows, |raw: &Raw| with_name("name", &raw.name)))
+    Ok(parse_rows(rows, |raw: &Raw| with_name("name", &raw.name)))
 }
 
 /// Adds a seed, or replaces a known one; the time of its creation stays.
@@ -171,6 +171,6 @@ pub(crate) async fn take_deleted(
         .fetch_all(&mut *db)
         .await?;
     sqlx::query!("DELETE FROM deleted_seeds WHERE cluster_id = ?", cluster.0).execute(db).await?;
-    let known = |name: &String| word("deleted_seeds.name", name).ok();
+    let known = |name: &String| parse_text("deleted_seeds.name", name).ok();
     Ok(names.iter().filter_map(known).collect())
 }

@@ -1,22 +1,22 @@
-//! How much of the disk the registry takes.
+//! Limits the disk space that the registry takes.
 //!
-//! SQLite keeps what it has once taken: the pages of removed rows in the registry's file, and the length that the write-ahead log had while
-//! somebody read for long, as a backup does.
+//! SQLite does not release space by itself: neither the pages of removed rows, nor the length that the write-ahead log reached during a
+//! long read such as a backup.
 
 use sqlx::SqliteConnection;
 use tracing::{info, warn};
 
-/// The write-ahead log is cut to this length as soon as nobody reads what is behind it. Usually it has a quarter of that.
+/// The write-ahead log is truncated to this length once no reader needs the rest. It usually has a quarter of that.
 pub(crate) const WAL_LIMIT_BYTES: &str = "16777216";
-/// Less room than this is not worth writing the registry anew.
+/// Less free space than this is not worth rewriting the registry.
 const MIN_FREE_BYTES: i64 = 16 << 20;
 
-/// Gives the room of removed rows back to the disk, if they were the greater part of a registry that nobody uses yet.
+/// Releases the pages of removed rows if they are the greater part of the file. The registry must not be in use yet.
 pub(super) async fn shrink(conn: &mut SqliteConnection) {
     match free_bytes(conn).await {
         Ok(Some(bytes)) => match sqlx::query("VACUUM").execute(conn).await {
             Ok(_) => info!(bytes, "the registry has given free room back to the disk"),
-            // It takes some room itself.
+            // VACUUM needs some free space itself.
             Err(error) => warn!(%error, bytes, "the registry can't give free room back to the disk yet"),
         },
         Ok(None) => {}
@@ -24,7 +24,7 @@ pub(super) async fn shrink(conn: &mut SqliteConnection) {
     }
 }
 
-/// `None` if it is too little.
+/// The bytes that a VACUUM would release; `None` if that is not worth it.
 async fn free_bytes(conn: &mut SqliteConnection) -> sqlx::Result<Option<i64>> {
     let sql = "SELECT freelist_count * page_size, page_count * page_size FROM pragma_freelist_count, pragma_page_count, pragma_page_size";
     let (free, all): (i64, i64) = sqlx::query_as(sql).fetch_one(conn).await?;

@@ -1,4 +1,4 @@
-//! The writer on a real database.
+//! Tests of the writer, on a real database.
 
 use sqlx::Row;
 use tempfile::TempDir;
@@ -79,10 +79,10 @@ async fn posted_writes_keep_their_order() {
 }
 
 #[tokio::test]
-async fn a_full_disk_is_told_and_survived() {
+async fn full_disk_is_reported_and_writes_resume() {
     let (store, ..) = store().await;
     insert(&store, 1, false).await.unwrap();
-    // No growth from now on: what SQLite then answers is what it answers on a full disk.
+    // The file can't grow from now on, so SQLite fails as it does on a full disk.
     run(&store, "PRAGMA max_page_count = 1").await.unwrap();
     let big = "INSERT INTO t (filler) VALUES (zeroblob(1000000))";
     assert!(matches!(run(&store, big).await, Err(StoreError::Full)));
@@ -91,14 +91,14 @@ async fn a_full_disk_is_told_and_survived() {
     run(&store, big).await.unwrap();
 }
 
-/// What becomes of writes on a disk that somebody has filled, and makes room on again.
+/// The outcome of writes on a disk that is filled and then freed again.
 #[derive(Debug)]
 struct Filled {
-    /// Was told that it is stored.
+    /// The writes that were acknowledged.
     acknowledged: Vec<i64>,
     stored: Vec<i64>,
     refused: Option<StoreError>,
-    /// When there is room again.
+    /// The outcome of a write after the disk was freed.
     after: Result<(), StoreError>,
 }
 
@@ -125,7 +125,7 @@ async fn filled(disk: &Path) -> Filled {
     Filled { acknowledged, stored, refused, after }
 }
 
-/// Somebody fills the disk: nothing that was acknowledged is lost.
+/// No acknowledged write is lost when another program fills the disk.
 #[test]
 fn a_full_disk_loses_nothing_and_is_recovered_from() {
     let dir = tempfile::tempdir().unwrap();
@@ -139,9 +139,9 @@ fn a_full_disk_loses_nothing_and_is_recovered_from() {
 }
 
 #[tokio::test]
-async fn a_broken_batch_is_told_to_all_and_survived() {
+async fn failed_batch_fails_all_its_writes_and_the_writer_continues() {
     let (store, ..) = store().await;
-    // This use case ends the transaction under the writer's feet.
+    // This use case ends the writer's transaction.
     let sabotage = run(&store, "ROLLBACK");
     let (lost, broken, after) = tokio::join!(insert(&store, 1, false), sabotage, insert(&store, 2, false));
     assert!(broken.is_err(), "{broken:?}");
@@ -155,7 +155,7 @@ async fn a_broken_batch_is_told_to_all_and_survived() {
 
 /// A use case that was refused because of another one learns that both were undone.
 #[tokio::test]
-async fn nobody_is_refused_for_what_was_undone() {
+async fn conflict_with_a_rolled_back_write_is_not_reported() {
     let (store, ..) = store().await;
     let duplicate = insert(&store, 1, false);
     let (first, duplicate, broken) =
@@ -168,7 +168,7 @@ async fn nobody_is_refused_for_what_was_undone() {
 }
 
 #[tokio::test]
-async fn the_writer_ends_with_the_last_store_and_folds_the_log_in() {
+async fn writer_checkpoints_and_ends_when_the_last_store_is_dropped() {
     let (store, ended, tasks, dir) = store().await;
     insert(&store, 1, false).await.unwrap();
     store.clone().close().await;
@@ -184,7 +184,7 @@ async fn the_writer_ends_with_the_last_store_and_folds_the_log_in() {
 }
 
 #[tokio::test]
-async fn it_is_durable_by_its_settings() {
+async fn writer_uses_durable_settings_and_readers_are_read_only() {
     let (store, ..) = store().await;
     let settings = store.write(|tx| {
         Box::pin(async move {
@@ -199,9 +199,9 @@ async fn it_is_durable_by_its_settings() {
     assert!(write.is_err(), "readers can't write");
 }
 
-/// As after a backup during which much was written, and after a great part of the nodes was removed.
+/// The files grow as they do during a backup with many writes, and shrink as after the removal of most nodes.
 #[tokio::test]
-async fn files_get_small_again() {
+async fn wal_and_registry_shrink_after_growth() {
     let (store, ended, tasks, dir) = store().await;
     let len = |name: &str| dir.path().join(name).metadata().unwrap().len();
     let limit = space::WAL_LIMIT_BYTES.parse::<u64>().unwrap();
@@ -212,7 +212,7 @@ async fn files_get_small_again() {
         .unwrap();
     assert!(len("t.db-wal") > limit);
     reader.rollback().await.unwrap();
-    // The first one moves the log's pages to the registry's file, and the next one begins the log anew.
+    // The first write moves the log's pages to the registry's file, and the next one restarts the log.
     for n in 3..6 {
         insert(&store, n, false).await.unwrap();
     }

@@ -5,7 +5,7 @@ use meetpoint_proto::{NamePattern, PublicKey, TokenScope};
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
-use super::{StoreError, Unparsed, bytes, sound_page, with_id, word};
+use super::{StoreError, Unparsed, bytes, parse_page, parse_text, with_id};
 use crate::page::Page;
 
 /// A registered join token.
@@ -45,8 +45,8 @@ impl TryFrom<Raw> for TokenRow {
             id: TokenId::from_bytes(bytes("join_tokens.token_id", &raw.token_id)?),
             public_key: PublicKey::from_bytes(bytes("join_tokens.public_key", &raw.public_key)?),
             label: raw.label,
-            scope: word("join_tokens.scope", &raw.scope)?,
-            names: raw.name_pattern.map(|text| word("join_tokens.name_pattern", &text)).transpose()?,
+            scope: parse_text("join_tokens.scope", &raw.scope)?,
+            names: raw.name_pattern.map(|text| parse_text("join_tokens.name_pattern", &text)).transpose()?,
             created_ms: raw.created_ms,
             expires_ms: raw.expires_ms,
             max_uses: raw.max_uses,
@@ -76,7 +76,7 @@ pub(crate) async fn find(
     row.map_err(|unparsed| unparsed.in_row(with_id("token_id", id)))
 }
 
-/// At most `limit` of them with an id above `after`, by id.
+/// At most `limit` tokens with an id above `after`, ordered by id.
 pub(crate) async fn page(
     db: impl SqliteExecutor<'_>,
     cluster: ClusterId,
@@ -97,7 +97,7 @@ pub(crate) async fn page(
     .await?;
     let id = |raw: &Raw| raw.token_id.as_slice().try_into().map(TokenId::from_bytes);
     let cursor = |raw: &Raw| id(raw).map(|id| id.to_string()).unwrap_or_default();
-    Ok(sound_page(Page::of(rows, limit, cursor), |raw| with_id("token_id", &raw.token_id)))
+    Ok(parse_page(Page::of(rows, limit, cursor), |raw| with_id("token_id", &raw.token_id)))
 }
 
 /// The number of tokens in a cluster.
@@ -108,7 +108,7 @@ pub(crate) async fn count(db: &mut SqliteConnection, cluster: ClusterId) -> Resu
     Ok(count)
 }
 
-/// Forgets the oldest of those that let nobody in any more, but none with the label `kept`. Returns how many.
+/// Deletes the oldest tokens that are revoked, expired or used up, except those with the label `kept`. Returns their number.
 pub(crate) async fn forget_ended(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -131,7 +131,7 @@ pub(crate) async fn forget_ended(
     Ok(done.rows_affected())
 }
 
-/// Adds a token. One that is there already stays as it is.
+/// Adds a token. An existing token stays unchanged.
 pub(crate) async fn insert(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -177,7 +177,7 @@ pub(crate) async fn count_uses(
     Ok(())
 }
 
-/// Revokes one; a token that is revoked already keeps its time. False if there is none.
+/// Revokes a token; one that is revoked already keeps its time. False if there is none.
 pub(crate) async fn revoke(
     db: &mut SqliteConnection,
     cluster: ClusterId,

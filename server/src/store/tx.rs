@@ -1,10 +1,9 @@
-//! What a use case writes with, and which of the changed rows others have to hear of.
+//! The transaction of a use case, and the changed rows that are published after its commit.
 //!
-//! This server keeps some rows in memory (clusters with their seeds, foreign clusters, the relay's users and secrets),
-//! and acts on others (removed nodes, ended sessions, leases). The functions of the store that write such rows note it in the
-//! transaction, so no use case can forget it. What the rows say afterwards is read inside the same transaction, and
-//! the service hears of it after the commit, in the order of the commits. A change names rows and not a use case:
-//! a commit that comes from elsewhere is told in the same way.
+//! This server keeps some rows in memory (clusters with their seeds, foreign clusters, the relay's users and secrets), and acts on others
+//! (removed nodes, ended sessions, leases). The functions of the store that write such rows mark them in the transaction, so no use case
+//! can forget to. The new content is read inside the same transaction, and the service receives it after the commit, in commit order. A
+//! change names rows and not a use case, so a commit from elsewhere is published in the same way.
 
 use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
@@ -19,7 +18,7 @@ use super::relay::{SecretRow, UserRow};
 use super::seeds::SeedRow;
 use super::{StoreError, clusters, foreign, leases, relay, revocations, seeds};
 
-/// Removed nodes that are read at once: as many as the broker keeps.
+/// The maximum number of revocations that are read at once: as many as the broker keeps.
 const MAX_REVOCATIONS: u32 = 10_000;
 
 /// The writer's connection, inside the savepoint of one use case.
@@ -37,7 +36,7 @@ pub(crate) enum Change {
     ForeignClusters,
     /// All static users of the relay.
     RelayUsers,
-    /// One of them.
+    /// One static user of the relay.
     RelayUser(String),
     /// The secrets of time-limited credentials.
     RelaySecrets,
@@ -49,11 +48,11 @@ pub(crate) enum Change {
     SessionEnd(ClusterId, NodeId),
     /// All leases that are held.
     Leases,
-    /// Who holds this one.
+    /// The holder of one lease.
     Lease(ClusterId, LeaseName),
 }
 
-/// What changed rows say.
+/// The new content of changed rows.
 pub(crate) enum Rows {
     /// All clusters with their seeds.
     Clusters(Vec<(ClusterRow, Vec<SeedRow>)>),
@@ -67,9 +66,9 @@ pub(crate) enum Rows {
     RelaySecrets(Vec<SecretRow>),
     /// Until when the certificates of removed nodes may hold, in seconds since 1970; `None`: the node may come back.
     Revocations(Vec<(ClusterId, NodeId, Option<i64>)>),
-    /// See [`Change::SessionEnd`].
+    /// The session that this node could come back to has ended.
     SessionEnd(ClusterId, NodeId),
-    /// Who holds these leases; `None`: nobody.
+    /// The holders of these leases; `None` for a free lease.
     Leases(Vec<(ClusterId, LeaseName, Option<LeaseHolder>)>),
 }
 
@@ -96,7 +95,7 @@ impl Tx {
         Ok(rows)
     }
 
-    /// Forgets what was noted: it was undone.
+    /// Clears the marks after a rollback.
     pub(super) fn forget_changes(&mut self) {
         self.changes.clear();
     }

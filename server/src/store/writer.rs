@@ -1,21 +1,21 @@
-//! One task writes.
+//! The one task that writes to the registry, with group commit.
 //!
-//! It takes the use cases that wait, each in a savepoint of its own inside one `BEGIN IMMEDIATE`,
-//! commits, and only then answers. While a commit waits for the disk the next batch gathers, so the
-//! number of joins a second does not depend on the number of syncs. A use case that fails is undone
+//! The task takes the waiting use cases, runs each in a savepoint of its own inside one `BEGIN IMMEDIATE`, commits, and only then answers.
+//! While a commit waits for the disk the next batch gathers, so the number of joins a second does not depend on the number of syncs. A use
+//! case that fails is rolled back alone; a failed commit rolls back and fails its whole batch.
 //! alone; a failed commit undoes, and tells, all of its batch.
 //!
-//! A use case that has changed rows of which others have to hear ([`Tx`]) is handed to whoever follows the commits
-//! ([`super::Store::follow`]), in their order, and is answered when these rows are in force. So it makes no
-//! difference whether somebody still waits for the answer.
+//! A use case that has changed rows which the server also keeps in memory or acts on ([`Tx`]) is handed to the subscriber of commits
+//! ([`super::Store::follow`]), in commit order, and is answered once these rows are in force. So it makes no difference whether a caller
+//! still waits for the answer.
 //!
-//! If several servers have this registry, a majority of them has to have what a batch leaves behind before its commit
-//! ([`Replicas`]).
+//! If several servers share this registry, a majority has to store a batch's image before the commit ([`Replicas`]).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use meetpoint_raft::Agreed;
 use parking_lot::Mutex;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection, SqliteConnection};
@@ -28,13 +28,13 @@ use super::image::{self, Capture, Image};
 use super::{Rows, StoreError, Tx};
 use crate::metrics::instruments::{SqliteOp, SqliteTimes};
 
-/// Use cases in one transaction.
+/// The maximum number of use cases in one transaction.
 const MAX_JOBS_PER_COMMIT: usize = 64;
-/// A batch takes no further use case after this time: the first of it waits for the last.
-const BATCH_TIME: Duration = Duration::from_millis(2);
-/// Use cases that wait. Two seconds' worth on a slow disk; beyond it the caller is told so.
+/// A batch takes no further use case after this time, because its first use case waits for its last.
+const MAX_BATCH_DURATION: Duration = Duration::from_millis(2);
+/// The length of the queue: two seconds' worth on a slow disk. Further callers get [`StoreError::Busy`].
 const MAX_WAITING_JOBS: usize = 4096;
-/// Committed use cases that wait to be told to others. They are an operator's, so there are few.
+/// The maximum number of commits that wait for the subscriber. They are an operator's, so there are few.
 const MAX_WAITING_COMMITS: usize = 256;
 
 type Work<T, E> = Result<T, E>;
@@ -47,22 +47,13 @@ pub(crate) trait Replicas: Send + Sync {
     fn agree(&self, image: Image) -> BoxFuture<'_, Result<Agreed, StoreError>>;
 }
 
-/// A change that a majority has, so it can't be undone.
-#[derive(Debug)]
-pub(crate) struct Agreed {
-    /// Its place among all changes.
-    pub(crate) place: Vec<u8>,
-    /// To be told whether it is committed here.
-    pub(crate) committed: oneshot::Sender<bool>,
-}
-
-/// A use case with its answer's way back.
+/// A use case, together with the channel for its answer.
 pub(crate) trait Job: Send {
-    /// Runs; true if its effects are to be kept.
+    /// Runs the use case; true if its effects are to be kept.
     fn run<'c>(&'c mut self, tx: &'c mut Tx) -> BoxFuture<'c, bool>;
-    /// It has failed by itself.
+    /// Whether the use case itself has returned an error.
     fn has_failed(&self) -> bool;
-    /// Sends the answer: its own, or why the batch was undone.
+    /// Sends the use case's own result, or the failure that rolled back its batch.
     fn answer(self: Box<Self>, failure: Option<StoreError>);
 }
 
@@ -94,13 +85,13 @@ where
 
     fn answer(mut self: Box<Self>, failure: Option<StoreError>) {
         let result = match (self.result.take(), failure) {
-            // Also instead of an error of its own: what it has found may be the work of another use case that was undone with it.
+            // The failure also replaces the use case's own error, which another use case of the rolled-back batch may have caused.
             (_, Some(failure)) => Err(failure.into()),
             (Some(result), None) => result,
             (None, None) => Err(StoreError::Closed.into()),
         };
         match (self.reply.take(), result) {
-            // Whoever asked may have gone away; the write stands.
+            // The caller may be gone; the write stands.
             (Some(reply), result) => drop(reply.send(result)),
             (None, Err(error)) => warn!(%error, "a registry update was lost"),
             (None, Ok(_)) => {}
@@ -108,34 +99,34 @@ where
     }
 }
 
-/// A use case that is committed, and that others have to hear of before it is answered.
+/// A committed use case that is answered after the subscriber has processed its rows.
 pub(crate) struct Commit {
-    /// What it has changed.
+    /// The rows that the use case has changed.
     pub(crate) rows: Vec<Rows>,
     job: Box<dyn Job>,
 }
 
 impl Commit {
-    /// Tells whoever asked for it that it is done.
+    /// Sends the use case's result to its caller.
     pub(crate) fn answer(self) {
         self.job.answer(None);
     }
 }
 
-/// Who follows the commits.
-type Follower = Arc<Mutex<Option<mpsc::Sender<Commit>>>>;
+/// The channel to the subscriber of commits, if there is one.
+type Subscriber = Arc<Mutex<Option<mpsc::Sender<Commit>>>>;
 
 /// Hands use cases to the writer task.
 #[derive(Clone)]
 pub(super) struct Writer {
     queue: mpsc::Sender<Box<dyn Job>>,
-    follower: Follower,
+    subscriber: Subscriber,
 }
 
 impl Writer {
     pub(super) fn follow(&self) -> mpsc::Receiver<Commit> {
         let (sender, commits) = mpsc::channel(MAX_WAITING_COMMITS);
-        *self.follower.lock() = Some(sender);
+        *self.subscriber.lock() = Some(sender);
         commits
     }
 
@@ -150,7 +141,7 @@ impl Writer {
         answer.await.unwrap_or_else(|_| Err(StoreError::Closed.into()))
     }
 
-    /// False if there was no place for it.
+    /// Queues a use case without waiting for it. False if it could not be queued.
     pub(super) fn post<T, E, F>(&self, work: F) -> bool
     where
         F: for<'c> FnOnce(&'c mut Tx) -> BoxFuture<'c, Work<T, E>> + Send + 'static,
@@ -181,22 +172,22 @@ pub(super) fn start(
 ) -> (Writer, Ended) {
     let (queue, jobs) = mpsc::channel(MAX_WAITING_JOBS);
     let (ended, when_ended) = oneshot::channel();
-    let follower = Follower::default();
+    let subscriber = Subscriber::default();
     let writing = Loop {
         tx: Some(Tx::new(conn)),
         options,
         jobs,
         times,
-        follower: Arc::clone(&follower),
+        subscriber: Arc::clone(&subscriber),
         replicas,
         capture: None,
     };
     tasks.spawn(async move {
         writing.run().await;
-        // Nobody may wait for it.
+        // The receiver may be gone.
         let _ = ended.send(());
     });
-    (Writer { queue, follower }, when_ended)
+    (Writer { queue, subscriber }, when_ended)
 }
 
 struct Loop {
@@ -204,16 +195,16 @@ struct Loop {
     options: SqliteConnectOptions,
     jobs: mpsc::Receiver<Box<dyn Job>>,
     times: SqliteTimes,
-    follower: Follower,
+    subscriber: Subscriber,
     replicas: Option<Arc<dyn Replicas>>,
-    /// Belongs to the connection; `None` if there are no other servers.
+    /// The triggers on the present connection; `None` if there are no other servers.
     capture: Option<Capture>,
 }
 
 /// A use case of a batch that has run.
 struct Done {
     job: Box<dyn Job>,
-    /// What others have to hear of, or why the use case was undone after all.
+    /// The changed rows for the subscriber, or the error that rolled the use case back after all.
     rows: Result<Vec<Rows>, StoreError>,
 }
 
@@ -228,7 +219,7 @@ impl Loop {
             }
             let failure = outcome.err();
             for (at, done) in batch.into_iter().enumerate() {
-                // The first one has not seen what others did, so an error of its own stands.
+                // The first use case has not seen the effects of others, so its own error stands.
                 let failure = failure.clone().filter(|_| at > 0 || !done.job.has_failed());
                 if !self.answer(done, failure).await {
                     error!("nobody follows the commits any more; the registry is closed");
@@ -241,7 +232,7 @@ impl Loop {
         }
     }
 
-    /// Answers a use case, or has it answered when others have heard of it. False if they no longer listen.
+    /// Answers a use case, or hands it to the subscriber, which answers it. False if the subscriber is gone.
     async fn answer(&self, done: Done, failure: Option<StoreError>) -> bool {
         let Done { job, rows } = done;
         let rows = match (failure, rows) {
@@ -256,10 +247,10 @@ impl Loop {
             commit.answer();
             return true;
         }
-        let follower = self.follower.lock().clone();
-        match follower {
-            Some(follower) => follower.send(commit).await.is_ok(),
-            // The server is being put together: what is in the registry is read when that is done.
+        let subscriber = self.subscriber.lock().clone();
+        match subscriber {
+            Some(subscriber) => subscriber.send(commit).await.is_ok(),
+            // The server is still starting, and reads the registry when that is done.
             None => {
                 commit.answer();
                 true
@@ -267,11 +258,11 @@ impl Loop {
         }
     }
 
-    /// Runs use cases until the batch is full, its time is over, or none waits. What was taken is in
-    /// `done`, whatever the outcome.
+    /// Runs use cases until the batch is full, its time is over, or none waits. All use cases that were taken are in `done`, whatever the
+    /// outcome.
     async fn batch(&mut self, first: Box<dyn Job>, done: &mut Vec<Done>) -> Result<(), StoreError> {
         done.push(first.into());
-        let deadline = Instant::now() + BATCH_TIME;
+        let deadline = Instant::now() + MAX_BATCH_DURATION;
         let tx = match &mut self.tx {
             Some(tx) => tx,
             None => self.tx.insert(Tx::new(self.options.connect().await?)),
@@ -327,7 +318,7 @@ impl Loop {
     }
 }
 
-/// Has the other servers take what the open transaction leaves behind. `None`: it changes nothing.
+/// Waits until a majority has stored the image of the open transaction. `None` if the transaction changes nothing.
 async fn agree(
     tx: &mut Tx,
     replicas: &dyn Replicas,
@@ -341,7 +332,7 @@ async fn agree(
         return Ok(None);
     }
     let agreed = replicas.agree(image).await?;
-    image::set_applied(tx, &agreed.place).await?;
+    image::set_applied(tx, &agreed.position).await?;
     Ok(Some(agreed))
 }
 
@@ -352,7 +343,7 @@ impl From<Box<dyn Job>> for Done {
 }
 
 impl Done {
-    /// Runs the use case, and reads what it has changed; true if its effects are to be kept.
+    /// Runs the use case, and reads the rows that it has changed; true if its effects are to be kept.
     async fn run(&mut self, tx: &mut Tx) -> bool {
         if !self.job.run(tx).await {
             tx.forget_changes();
@@ -368,7 +359,7 @@ async fn execute(conn: &mut SqliteConnection, sql: &'static str) -> Result<(), S
     Ok(())
 }
 
-/// Folds the log into the database, so that a copy of the one file is a copy of everything.
+/// Checkpoints the write-ahead log, so that a copy of the one file is a copy of everything.
 async fn finish(mut conn: SqliteConnection) {
     if let Err(error) = execute(&mut conn, "PRAGMA wal_checkpoint(TRUNCATE)").await {
         warn!(%error, "the last checkpoint failed; the log is kept and nothing is lost");

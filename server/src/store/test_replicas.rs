@@ -1,20 +1,21 @@
-//! For tests: a second registry that is told of the first by images only, and a third one that is told as a server of the first
-//! release is. Each time the first one is written to, all have to have had the same rows before.
+//! Replicas for tests: a second registry that receives only the images of the first, and a third that receives them as a server of the
+//! first release does. Each write to the first registry asserts that all three had the same rows before.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use meetpoint_raft::{Agreed, FIRST_SCHEMA};
 use sqlx::SqliteConnection;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection};
 use tokio::sync::{Mutex, oneshot};
 
 use super::image::{Apply, Image, everything};
-use super::older::{FIRST_SCHEMA, OlderSchema};
-use super::{Agreed, Replicas, StoreError, replica};
+use super::older_schema::OlderSchema;
+use super::{Replicas, StoreError, replica};
 
-pub(crate) struct Shadow(Mutex<All>);
+pub(crate) struct CheckedReplicas(Mutex<All>);
 
 struct All {
     first: SqliteConnection,
@@ -23,7 +24,7 @@ struct All {
     schema: OlderSchema,
 }
 
-/// One registry that is told of another.
+/// A registry that applies the images of another.
 pub(super) struct Follower {
     pub(super) conn: SqliteConnection,
     apply: Apply,
@@ -42,12 +43,12 @@ impl Follower {
     }
 }
 
-impl Shadow {
+impl CheckedReplicas {
     /// Begins with a copy of the registry, which is made if there is none.
     pub(crate) async fn of(registry: &Path) -> Arc<dyn Replicas> {
         replica::open(registry).await.expect("a registry").close().await.expect("it closes");
         let (copy, older) = (registry.with_extension("shadow"), registry.with_extension("older"));
-        // Of the start before.
+        // An earlier start may have left these files.
         for file in [&copy, &older] {
             for rest in ["", "-wal", "-shm"] {
                 let _ = std::fs::remove_file(format!("{}{rest}", file.display()));
@@ -66,7 +67,7 @@ impl Shadow {
     }
 }
 
-impl Replicas for Shadow {
+impl Replicas for CheckedReplicas {
     fn changed_files(&self) -> Vec<(&'static str, Vec<u8>)> {
         Vec::new()
     }
@@ -74,7 +75,7 @@ impl Replicas for Shadow {
     fn agree(&self, image: Image) -> BoxFuture<'_, Result<Agreed, StoreError>> {
         Box::pin(async move {
             let All { first, second, older, schema } = &mut *self.0.lock().await;
-            // What the open transaction does is not seen here.
+            // This connection does not see the effects of the open transaction.
             let rows = everything(first).await;
             assert_eq!(rows, everything(&mut second.conn).await);
             for (table, known) in everything(&mut older.conn).await {
@@ -85,7 +86,7 @@ impl Replicas for Shadow {
             }
             second.apply(&image).await?;
             older.apply(&schema.fit(&image)).await?;
-            Ok(Agreed { place: Vec::new(), committed: oneshot::channel().0 })
+            Ok(Agreed { position: Vec::new(), committed: oneshot::channel().0 })
         })
     }
 }

@@ -1,12 +1,13 @@
-//! The registry for servers of an older release, which know fewer tables and columns.
+//! Converts the registry for servers of an older release, which know fewer tables and columns.
 //!
-//! While servers are upgraded one by one, some of them know a newer schema than others. Whoever knows more sends the others what they
-//! have a place for: the images of transactions ([`OlderSchema::fit`]) and whole registries ([`OlderSchema::copy`]). So a migration
-//! only adds tables and columns, and the default of a new column is right for a row that an older server writes.
+//! During a rolling upgrade some servers know a newer schema than others. A newer server sends an older one only the tables and columns
+//! that it knows, both in images ([`OlderSchema::fit`]) and in snapshots ([`OlderSchema::copy`]). So a migration may only add tables and
+//! columns, and the default of a new column has to be right for a row that an older server writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use meetpoint_raft::FIRST_SCHEMA;
 use sqlx::sqlite::{SqliteConnectOptions, SqlitePoolOptions};
 use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, SqliteConnection};
 
@@ -14,24 +15,22 @@ use super::image::{self, Image, TableImage};
 use super::replica;
 use super::{MIGRATIONS, OpenError, Store, StoreError};
 
-/// The newest migration of the first release that could be one of several servers.
-pub(crate) const FIRST_SCHEMA: i64 = 10;
-/// Under this name the shared files say which schema all servers could keep. Servers ignore names that they do not know.
-const KEPT_BY_ALL: &str = "schema";
-/// Rows that one transaction tells again.
-const MAX_ROWS: usize = 1_000;
+/// The name of the shared file that stores the newest schema that all servers know. Servers ignore names that they do not know.
+const COMMON_SCHEMA_FILE: &str = "schema";
+/// The number of rows that one transaction replicates again.
+const MAX_ROWS_PER_RESEND: usize = 1_000;
 
-/// What a schema consists of besides tables: its kind, name and definition.
-type Part = (String, String, String);
+/// An index, trigger or view: its kind, name and definition.
+type SchemaObject = (String, String, String);
 
 /// The tables and columns that servers of an older release know.
 #[derive(Debug)]
 pub(crate) struct OlderSchema {
-    /// Its newest migration.
+    /// The number of the schema's newest migration.
     number: i64,
     tables: BTreeMap<String, BTreeSet<String>>,
     /// Indexes and triggers.
-    parts: BTreeSet<Part>,
+    parts: BTreeSet<SchemaObject>,
 }
 
 impl OlderSchema {
@@ -50,7 +49,7 @@ impl OlderSchema {
     /// The part of an image that such a server knows.
     pub(crate) fn fit(&self, image: &Image) -> Image {
         let known = image.iter().filter_map(|part| Some((part, self.tables.get(&part.table)?)));
-        known.map(|(part, columns)| part.only(|column| columns.contains(column))).collect()
+        known.map(|(part, columns)| with_columns(part, |column| columns.contains(column))).collect()
     }
 
     /// Copies a registry to a new file as such a server would have it.
@@ -86,9 +85,9 @@ impl OlderSchema {
 }
 
 impl OlderSchema {
-    /// Has all rows told again that have more by the schema `now` than such a server can keep. Other tables are those of tools, which the other
-    /// servers do not have.
-    pub(crate) async fn tell_rest(&self, now: &Self, store: &Store) -> Result<(), StoreError> {
+    /// Replicates all rows again that have more columns in the schema `now` than in this one. Tables in neither schema belong to outside
+    /// tools, and the other servers do not have them.
+    pub(crate) async fn resend_missing(&self, now: &Self, store: &Store) -> Result<(), StoreError> {
         for table in image::tables(&mut *store.reads().acquire().await?).await? {
             let (Some(now), before) = (now.tables.get(table.name()), self.tables.get(table.name())) else {
                 continue;
@@ -98,7 +97,7 @@ impl OlderSchema {
             let Some(column) = newer.filter(|_| table.name() != "audit") else { continue };
             let mut last = None;
             loop {
-                let next = table.key_after(store, last.as_ref(), MAX_ROWS).await?;
+                let next = table.key_after(store, last.as_ref(), MAX_ROWS_PER_RESEND).await?;
                 table.touch(store, column, last.take(), next.clone()).await?;
                 if next.is_none() {
                     break;
@@ -110,30 +109,31 @@ impl OlderSchema {
     }
 }
 
-/// The newest schema of which all servers have everything.
-pub(crate) async fn kept_by_all(store: &Store) -> Result<i64, StoreError> {
+/// The newest schema for which all servers have all data.
+pub(crate) async fn common_schema(store: &Store) -> Result<i64, StoreError> {
     let sql = "SELECT content FROM replica_files WHERE name = ?";
     let kept: Option<Vec<u8>> =
-        sqlx::query_scalar(sql).bind(KEPT_BY_ALL).fetch_optional(store.reads()).await?;
+        sqlx::query_scalar(sql).bind(COMMON_SCHEMA_FILE).fetch_optional(store.reads()).await?;
     let number = kept.and_then(|kept| String::from_utf8(kept).ok()?.parse().ok());
     Ok(number.unwrap_or(FIRST_SCHEMA))
 }
 
-pub(crate) async fn set_kept_by_all(store: &Store, schema: i64) -> Result<(), StoreError> {
+pub(crate) async fn set_common_schema(store: &Store, schema: i64) -> Result<(), StoreError> {
     let content = schema.to_string().into_bytes();
-    store.write(move |tx| Box::pin(async move { image::write_file(tx, KEPT_BY_ALL, &content).await })).await
+    store
+        .write(move |tx| Box::pin(async move { image::write_file(tx, COMMON_SCHEMA_FILE, &content).await }))
+        .await
 }
 
-impl TableImage {
-    fn only(&self, is_known: impl Fn(&str) -> bool) -> Self {
-        let places: Vec<usize> = (0..self.columns.len()).filter(|at| is_known(&self.columns[*at])).collect();
-        let row = |row: &Vec<image::Value>| places.iter().filter_map(|at| row.get(*at).cloned()).collect();
-        Self {
-            table: self.table.clone(),
-            columns: places.iter().map(|at| self.columns[*at].clone()).collect(),
-            rows: self.rows.iter().map(row).collect(),
-            gone: self.gone.clone(),
-        }
+/// The image of a table, reduced to the known columns.
+fn with_columns(part: &TableImage, is_known: impl Fn(&str) -> bool) -> TableImage {
+    let indices: Vec<usize> = (0..part.columns.len()).filter(|at| is_known(&part.columns[*at])).collect();
+    let row = |row: &Vec<image::Value>| indices.iter().filter_map(|at| row.get(*at).cloned()).collect();
+    TableImage {
+        table: part.table.clone(),
+        columns: indices.iter().map(|at| part.columns[*at].clone()).collect(),
+        rows: part.rows.iter().map(row).collect(),
+        gone: part.gone.clone(),
     }
 }
 
@@ -151,13 +151,13 @@ async fn columns(conn: &mut SqliteConnection) -> sqlx::Result<BTreeMap<String, B
     Ok(tables)
 }
 
-/// All but those that belong to a table's definition.
-async fn parts(conn: &mut SqliteConnection) -> sqlx::Result<BTreeSet<Part>> {
+/// All indexes, triggers and views, except those that are part of a table's definition.
+async fn parts(conn: &mut SqliteConnection) -> sqlx::Result<BTreeSet<SchemaObject>> {
     let sql = "SELECT type, name, sql FROM main.sqlite_schema WHERE type IN ('index', 'trigger', 'view') AND sql IS NOT NULL";
     Ok(sqlx::query_as(sql).fetch_all(conn).await?.into_iter().collect())
 }
 
-/// All names in the statement are of the registry's own schema.
+/// All names in the statement come from the registry's own schema.
 async fn run(conn: &mut SqliteConnection, sql: String) -> sqlx::Result<()> {
     sqlx::query(AssertSqlSafe(sql)).execute(conn).await.map(drop)
 }
@@ -167,12 +167,13 @@ mod tests {
     use std::sync::Arc;
 
     use futures_util::future::BoxFuture;
+    use meetpoint_raft::Agreed;
     use tokio::sync::{Mutex, oneshot};
     use tokio_util::task::TaskTracker;
 
     use super::super::image::{Apply, Capture, everything};
-    use super::super::shadow::Follower;
-    use super::super::{Agreed, Replicas, newest_schema};
+    use super::super::test_replicas::Follower;
+    use super::super::{Replicas, newest_schema};
     use super::*;
 
     const CLUSTER: &str = "INSERT INTO clusters (id, name, kind, signing_key, created_ms) VALUES (1, 'default', 'PRIVATE', zeroblob(32), 0)";
@@ -183,7 +184,7 @@ mod tests {
         options.connect().await.expect("a registry")
     }
 
-    /// What a leading server sends of these changes.
+    /// The image that a leader sends for these changes.
     async fn image(conn: &mut SqliteConnection, capture: &Capture, changes: &[&'static str]) -> Image {
         for change in changes {
             sqlx::query(*change).execute(&mut *conn).await.expect("a change");
@@ -246,18 +247,18 @@ mod tests {
         fn agree(&self, image: Image) -> BoxFuture<'_, Result<Agreed, StoreError>> {
             Box::pin(async move {
                 self.0.lock().await.apply(&image).await?;
-                Ok(Agreed { place: Vec::new(), committed: oneshot::channel().0 })
+                Ok(Agreed { position: Vec::new(), committed: oneshot::channel().0 })
             })
         }
     }
 
-    /// It lacks what it could not keep before, which the leading server tells it.
+    /// An upgraded server lacks the columns that it could not store before, so the leader sends them again.
     #[tokio::test]
-    async fn who_is_upgraded_gets_the_rest() {
+    async fn upgraded_server_receives_the_columns_it_lacked() {
         let dir = tempfile::tempdir().expect("a directory");
         let [file, older] = ["newer", "older"].map(|name| dir.path().join(name));
         let mut conn = replica::open(&file).await.expect("a registry");
-        // More rows than are told at once.
+        // More rows than one transaction resends.
         let decisions = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2001)
             INSERT INTO decisions (cluster_id, name, value, made_at) SELECT 1, 'n' || i, x'00', i FROM n";
         let quota = "UPDATE node_counts SET max_nodes = 5";
@@ -272,13 +273,13 @@ mod tests {
         let replicas: Arc<dyn Replicas> = upgraded.clone();
         let (store, _) = Store::open(&file, &TaskTracker::new(), Some(replicas)).await.expect("the registry");
         let now = OlderSchema::new(newest_schema()).await.expect("a schema");
-        before.tell_rest(&now, &store).await.expect("it is told");
+        before.resend_missing(&now, &store).await.expect("it is told");
         let mut expected = everything(&mut conn).await;
         expected.remove("of_a_tool");
         assert_eq!(everything(&mut upgraded.0.lock().await.conn).await, expected);
 
-        assert_eq!(kept_by_all(&store).await.expect("a number"), FIRST_SCHEMA);
-        set_kept_by_all(&store, 12).await.expect("it is noted");
-        assert_eq!(kept_by_all(&store).await.expect("a number"), 12);
+        assert_eq!(common_schema(&store).await.expect("a number"), FIRST_SCHEMA);
+        set_common_schema(&store, 12).await.expect("it is noted");
+        assert_eq!(common_schema(&store).await.expect("a number"), 12);
     }
 }

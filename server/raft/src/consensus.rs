@@ -1,0 +1,268 @@
+//! One server's part in the consensus: its start, its end, and its connections to the leader.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use meetpoint_proto::ClusterSecret;
+use thiserror::Error;
+use tokio_rustls::TlsConnector;
+use tokio_util::sync::CancellationToken;
+use tracing::{error, warn};
+
+use crate::channel::{Channel, Credentials};
+use crate::log::{Log, failed};
+use crate::membership::Restart;
+use crate::peer::Network;
+use crate::proposer::Proposer;
+use crate::registry::{Registry, RegistryLock};
+use crate::rpc::{Request, SiteAddresses};
+use crate::state_machine::{Draft, StateMachine};
+use crate::tasks::Tasks;
+use crate::types::{Address, Raft, until};
+use crate::{ID, LOG_FILE, duplicate_id};
+
+/// The interval of the leader's heartbeats. Far more than a disk usually needs for a sync.
+const HEARTBEAT_INTERVAL_MS: u64 = 100;
+/// The minimum and the maximum time without a heartbeat before an election.
+const ELECTION_TIMEOUT_MS: (u64, u64) = (400, 800);
+/// The number of entries between two snapshots, and of those kept behind a snapshot for servers that were away briefly.
+const ENTRIES_PER_SNAPSHOT: u64 = 20_000;
+const ENTRIES_KEPT_BEHIND_SNAPSHOT: u64 = 5_000;
+
+/// The settings of one server.
+pub struct Settings {
+    /// The folder of the log and the snapshots. It has to exist.
+    pub folder: PathBuf,
+    /// This server's name and role, and the address that it listens on.
+    pub address: Address,
+    /// The address at which the others reach this server, if that is another one (`--raft-advertise`).
+    pub advertise: Option<String>,
+    /// The servers to join (`--join`). With an empty list a new server founds a service at once.
+    pub join: Vec<String>,
+    /// The secret that all servers share.
+    pub secret: ClusterSecret,
+    /// TLS to other servers. It need not verify their certificates, because they prove the secret.
+    pub tls: TlsConnector,
+    /// When this process was started, in milliseconds since 1970. An operator recognises a restart by it.
+    pub started_ms: i64,
+}
+
+/// Why the consensus does not start.
+#[derive(Debug, Error)]
+pub enum StartError {
+    /// The log, the snapshots or the registry can't be used. The kind `InvalidInput` means that an operator has to act.
+    #[error(transparent)]
+    Data(io::Error),
+    /// Any other failure.
+    #[error(transparent)]
+    Other(#[from] io::Error),
+}
+
+/// Why a server can't take part in the consensus any longer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ended {
+    /// The consensus has failed, for example because its log can't be written. The cause was logged.
+    Failed,
+    /// The other servers have removed this one.
+    Removed,
+    /// This server has founded a service of its own, at an address that the servers of another service know.
+    SecondService,
+}
+
+/// One server's part in the consensus. Clones share their state.
+///
+/// After [`start`](Self::start), call [`listen`](Self::listen), and poll [`run`](Self::run) beside [`join`](Self::join) and all further
+/// work. End with [`shutdown`](Self::shutdown).
+#[derive(Clone)]
+pub struct Consensus {
+    pub(crate) raft: Raft,
+    pub(crate) machine: StateMachine,
+    pub(crate) network: Network,
+    pub(crate) id: u64,
+    pub(crate) address: Address,
+    pub(crate) advertise: Option<String>,
+    pub(crate) join: Arc<[String]>,
+    /// Counts the append requests, heartbeats included, of all leaders.
+    pub(crate) appends_received: Arc<AtomicU64>,
+    pub(crate) restart: Restart,
+    /// Cancelled if this server has founded a second service.
+    pub(crate) second_service: CancellationToken,
+    pub(crate) tasks: Tasks,
+}
+
+impl Consensus {
+    /// Opens the log, reconciles it with the registry and the snapshots, and starts the consensus.
+    ///
+    /// # Errors
+    /// [`StartError`]
+    pub async fn start(
+        settings: Settings,
+        registry: Arc<dyn Registry>,
+        tasks: Tasks,
+    ) -> Result<Self, StartError> {
+        let credentials = Credentials::new(&settings.secret, registry.schema())?;
+        let (id, machine, network) =
+            open(&settings, credentials, registry).await.map_err(StartError::Data)?;
+        let raft = Raft::new(id, raft_config()?, network.clone(), machine.log.clone(), machine.clone())
+            .await
+            .map_err(failed)?;
+        let _ = network.raft.set(raft.clone()); // The cell is empty until here.
+        let Settings { address, advertise, join, started_ms, .. } = settings;
+        Ok(Self {
+            raft,
+            machine,
+            network,
+            id,
+            address,
+            advertise,
+            join: join.into(),
+            appends_received: Arc::default(),
+            restart: Restart::new(started_ms, tasks.clone()),
+            second_service: CancellationToken::new(),
+            tasks,
+        })
+    }
+
+    /// The address from [`Settings::address`].
+    #[must_use]
+    pub fn own_address(&self) -> &Address {
+        &self.address
+    }
+
+    /// Does the background work without which this server neither votes nor accepts entries. Returns when the server has to end.
+    pub async fn run(&self) -> Ended {
+        tokio::select! {
+            () = self.wait_for_failure() => Ended::Failed,
+            never = self.correct_entry() => match never {},
+            ended = self.track_confirmations() => ended,
+            () = self.second_service.cancelled() => Ended::SecondService,
+        }
+    }
+
+    /// Waits for the consensus to end by itself, for example because its log can't be written.
+    async fn wait_for_failure(&self) {
+        match until(&self.raft, None, |now| now.running_state.is_err()).await {
+            Ok(now) => error!(reason = ?now.running_state, "the consensus has ended"),
+            Err(error) => error!(%error, "the consensus has ended"),
+        }
+    }
+
+    /// Ends the consensus and closes the registry. A [`RegistryLock`] has to be dropped first.
+    pub async fn shutdown(&self) {
+        if let Err(error) = self.raft.shutdown().await {
+            warn!(%error, "the consensus did not end cleanly");
+        }
+        let _ = self.machine.writer.lock().await.close().await;
+    }
+
+    /// Makes the proposer of this server's changes. A server needs only one.
+    ///
+    /// # Errors
+    /// The system has no randomness.
+    pub fn proposer(&self) -> io::Result<Proposer> {
+        Proposer::new(self.raft.clone(), self.machine.handover.clone())
+    }
+
+    /// Has the state machine close the registry, so that the leader's own writer can open it.
+    ///
+    /// # Errors
+    /// The registry does not close.
+    pub async fn lock_registry(&self) -> io::Result<RegistryLock> {
+        let mut writer = self.machine.writer.clone().lock_owned().await;
+        writer.close().await?;
+        Ok(RegistryLock { _writer: writer })
+    }
+
+    /// Writes a temporary copy of the registry. If the process is killed, the next start removes it.
+    ///
+    /// # Errors
+    /// The copy can't be written.
+    pub async fn copy_registry(&self) -> io::Result<Draft> {
+        let copy = self.machine.draft()?;
+        self.machine.registry.snapshot(copy.path()).await?;
+        Ok(copy)
+    }
+
+    /// Opens the connection that carries this server's clients to the leader.
+    ///
+    /// # Errors
+    /// The leader can't be reached.
+    pub async fn connect_clients(
+        &self,
+        leader: u64,
+        address: &Address,
+        site: SiteAddresses,
+    ) -> io::Result<Channel> {
+        let mut channel = self.network.reach(leader, address).await?;
+        channel.send(&Request::Clients { via: self.id, site }).await?;
+        Ok(channel)
+    }
+
+    /// Opens the connection between this server's STUN server and the leader's broker.
+    ///
+    /// # Errors
+    /// The leader can't be reached.
+    pub async fn connect_stun(&self, leader: &Address) -> io::Result<Channel> {
+        let mut channel = self.network.connect(leader).await?;
+        channel.send(&Request::Stun(self.id)).await?;
+        Ok(channel)
+    }
+
+    /// Opens the connection on which the leader sends the changes of the block directory.
+    ///
+    /// # Errors
+    /// The leader can't be reached.
+    pub async fn connect_blocks(&self, leader: &Address) -> io::Result<Channel> {
+        let mut channel = self.network.connect(leader).await?;
+        channel.send(&Request::Blocks).await?;
+        Ok(channel)
+    }
+}
+
+/// Opens the log, finds this server's id, and reconciles log, registry and snapshots.
+async fn open(
+    settings: &Settings,
+    credentials: Credentials,
+    registry: Arc<dyn Registry>,
+) -> io::Result<(u64, StateMachine, Network)> {
+    let Settings { folder, address, advertise, join, tls, .. } = settings;
+    let own = advertise.as_ref().unwrap_or(&address.raft);
+    let path = folder.join(LOG_FILE);
+    let log = Log::open(&path).await.map_err(|error| failed(format!("{}: {error}", path.display())))?;
+    let network = Network::new(tls.clone(), credentials, registry.clone(), log.confirmations.clone(), join);
+    let mut machine = StateMachine::new(log, registry, folder);
+    let id = own_id(&machine.log).await?;
+    let id = duplicate_id::resolve((id, own), !join.is_empty(), &mut machine, &network).await?;
+    machine.reconcile().await?;
+    Ok((id, machine, network))
+}
+
+/// The id by which the others know this server. It is chosen at random at the first start.
+async fn own_id(log: &Log) -> io::Result<u64> {
+    if let Some(id) = log.note(ID).await? {
+        return Ok(id);
+    }
+    let id = getrandom::u64()?;
+    log.set_note(ID, &id).await?;
+    Ok(id)
+}
+
+pub(crate) fn raft_config() -> io::Result<Arc<openraft::Config>> {
+    let config = openraft::Config {
+        cluster_name: "meetpoint".to_owned(),
+        heartbeat_interval: HEARTBEAT_INTERVAL_MS,
+        election_timeout_min: ELECTION_TIMEOUT_MS.0,
+        election_timeout_max: ELECTION_TIMEOUT_MS.1,
+        enable_pre_vote: Some(true),
+        // A leader whose disk was rolled back would resume its term, and reuse log ids that the others have for other entries.
+        enable_leader_restore: Some(false),
+        // The leader resends entries that a follower has lost.
+        allow_log_reversion: Some(true),
+        snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(ENTRIES_PER_SNAPSHOT),
+        max_in_snapshot_log_to_keep: ENTRIES_KEPT_BEHIND_SNAPSHOT,
+        ..openraft::Config::default()
+    };
+    config.validate().map(Arc::new).map_err(failed)
+}

@@ -1,0 +1,170 @@
+//! Leadership: waiting for it to change, confirming it, and transferring it to another server.
+
+use std::io;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::select_ok;
+use openraft::ReadPolicy;
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+
+use crate::log::failed;
+use crate::rpc::Request;
+use crate::types::{Address, Metrics, leader, state, until};
+use crate::{Consensus, RETRY_INTERVAL};
+
+/// How long a new leader waits for the entries in its log to be applied.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a leader waits for another server to take over.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long other servers may take to say whether they have the block directory. Clients wait meanwhile.
+const BLOCKS_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The number of polls without an append request after which the leader counts as lost. An election takes a second at most.
+const SILENT_POLLS: u32 = 10;
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long no leader has been heard when [`Consensus::leader_lost`] returns.
+pub const LEADER_LOST_TIMEOUT: Duration = POLL_INTERVAL.saturating_mul(SILENT_POLLS);
+
+impl Consensus {
+    /// Whether this server knows of a leader, which may be itself.
+    #[must_use]
+    pub fn has_leader(&self) -> bool {
+        state(&self.raft).current_leader.is_some()
+    }
+
+    /// Waits until this server leads (`true`), or until it leads no longer (`false`).
+    pub async fn wait_for_leadership(&self, wanted: bool) {
+        // The lease can expire without a change of the metrics, so the condition is polled too.
+        while until(&self.raft, Some(RETRY_INTERVAL), |now| {
+            self.network.followers.has_leader_lease(now) == wanted
+        })
+        .await
+        .is_err()
+        {}
+    }
+
+    /// Waits until no leading server has been heard for [`LEADER_LOST_TIMEOUT`].
+    pub async fn leader_lost(&self) {
+        let (mut last, mut silent) = (0, 0);
+        while silent < SILENT_POLLS {
+            sleep(POLL_INTERVAL).await;
+            let heard = self.appends_received.load(Ordering::Relaxed);
+            silent = if heard == last { silent + 1 } else { 0 };
+            last = heard;
+        }
+    }
+
+    /// Waits until a server leads, maybe this one.
+    pub async fn leader_found(&self) {
+        let before = self.appends_received.load(Ordering::Relaxed);
+        while self.appends_received.load(Ordering::Relaxed) == before
+            && !self.network.followers.has_leader_lease(&state(&self.raft))
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until another server leads, and returns its id and address. `None` if this server does not know the address yet.
+    ///
+    /// # Errors
+    /// The consensus has ended.
+    pub async fn other_leader(&self) -> io::Result<Option<(u64, Address)>> {
+        let now = until(&self.raft, None, |now| now.current_leader.is_some_and(|id| id != now.id)).await?;
+        Ok(now.current_leader.zip(leader(&now)))
+    }
+
+    /// Waits until a server other than `leader` leads, or the consensus ends.
+    pub async fn leader_replaced(&self, leader: u64) {
+        let _ = until(&self.raft, None, |now| now.current_leader.is_some_and(|id| id != leader)).await;
+    }
+
+    /// Runs `link` with whichever other server leads, until it fails or the leader changes, and again after `pause`. Never returns.
+    pub async fn follow_leader(
+        &self,
+        pause: Duration,
+        link: impl AsyncFn(&Address) -> io::Result<()>,
+        on_error: impl Fn(io::Error),
+    ) {
+        loop {
+            if let Ok(Some((id, leader))) = self.other_leader().await {
+                tokio::select! {
+                    Err(error) = link(&leader) => on_error(error),
+                    _ = until(&self.raft, None, |later| later.current_leader != Some(id)) => {}
+                }
+            }
+            sleep(pause).await;
+        }
+    }
+
+    /// Logs which servers do not answer this leader, and why. Never returns.
+    pub async fn log_silent_followers(&self) {
+        self.network.followers.log_silent(&self.raft).await;
+    }
+
+    /// Whether a majority stores this leader's first entry within the limit. If so, the registry has all changes of former leaders. After
+    /// the limit another server is asked to lead.
+    pub async fn has_majority(&self, limit: Duration) -> bool {
+        match timeout(limit, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(error)) => {
+                info!(%error, "not enough other servers answer to lead");
+                return false;
+            }
+            Err(_) => {
+                warn!("too few servers take the first change of this one, so it does not lead");
+                self.hand_over().await;
+                return false;
+            }
+        }
+        // A server that leads again after its restart may have further unapplied entries in its log.
+        let last = state(&self.raft).last_log_index;
+        let has_all = |now: &Metrics| now.last_applied.map(|log_id| log_id.index) >= last;
+        if let Err(error) = until(&self.raft, Some(APPLY_TIMEOUT), has_all).await {
+            info!(%error, "not enough other servers have the newest changes to lead");
+            return false;
+        }
+        true
+    }
+
+    /// Transfers leadership to a follower that has a complete copy of the block directory. `false` if none has, or none took over.
+    pub async fn hand_over_to_block_holder(&self) -> bool {
+        let now = state(&self.raft);
+        match self.first_with_blocks(&now, &self.network.followers.of(&now)).await {
+            Some(other) => self.hand_over_to(other).await,
+            None => false,
+        }
+    }
+
+    /// The first of these servers to answer that it has the block directory.
+    async fn first_with_blocks(&self, now: &Metrics, servers: &[u64]) -> Option<u64> {
+        let ask = async |id: &u64| {
+            let address = now.membership_config.get_node(id).ok_or_else(|| failed("it is gone"))?;
+            timeout(BLOCKS_ANSWER_TIMEOUT, self.network.request(*id, address, &Request::HasBlocks)).await??;
+            io::Result::Ok(*id)
+        };
+        let asked: Vec<_> = servers.iter().map(|id| Box::pin(ask(id))).collect();
+        // `select_ok` panics on an empty list.
+        if asked.is_empty() { None } else { select_ok(asked).await.ok().map(|(id, _)| id) }
+    }
+
+    /// Transfers leadership, so that clients need not wait for an election. False if no other server has taken over yet.
+    pub async fn hand_over(&self) -> bool {
+        let now = state(&self.raft);
+        let others = self.network.followers.of(&now);
+        match self.first_with_blocks(&now, &others).await.or_else(|| others.first().copied()) {
+            Some(other) => self.hand_over_to(other).await,
+            None => false,
+        }
+    }
+
+    async fn hand_over_to(&self, other: u64) -> bool {
+        let is_given = |now: &Metrics| now.current_leader != Some(now.id);
+        let is_asked = self.raft.trigger().transfer_leader(other).await.is_ok();
+        let is_done = is_asked && until(&self.raft, Some(TRANSFER_TIMEOUT), is_given).await.is_ok();
+        if is_asked && !is_done {
+            warn!("no other server took over in time; they elect one");
+        }
+        is_done
+    }
+}

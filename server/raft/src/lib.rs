@@ -1,0 +1,77 @@
+//! Raft consensus between Meetpoint servers that share one registry.
+//!
+//! The leader turns each transaction of its registry into an [`Image`] of the changed rows, and commits only after a majority has that
+//! image on disk ([`Proposer`]). The other servers apply the images to their own registries ([`Registry`]). A snapshot is a copy of the
+//! registry's file. [`Consensus`] is one server's part in all this; [`Recovery`] lets a server continue alone after a majority is lost for
+//! good.
+//!
+//! The algorithm is the library openraft. No other crate depends on it, and none of its types appears in this crate's interface.
+//!
+//! * `consensus`: start and end. `join`: founding or joining a service. `duplicate_id`: two servers started from one data directory.
+//! * `types`: the replicated entries. `log`: entries and votes on disk. `state_machine`, `registry`: applying entries, and snapshots.
+//! * `proposer`: the leader's own changes. `leadership`: waiting for, confirming and transferring leadership. `followers`: the leader
+//!   lease.
+//! * `takeover`: the early election after the leader's process has exited.
+//! * `confirmations`: protection against a server whose disk was rolled back.
+//! * `membership`: listing, adding, removing and restarting servers. `recover`: continuing without a majority.
+//! * `channel`, `release`, `rpc`: connections and messages between servers. `peer`, `rpc_server`: their client and server side.
+//! * `tasks`, `accept`: the owner of all spawned tasks, and the accept loop.
+//!
+//! Deliberately absent: the registry's schema, HTTP, and the content of the connections that a [`Handler`] serves.
+
+mod accept;
+mod channel;
+mod confirmations;
+mod consensus;
+mod duplicate_id;
+mod followers;
+mod image;
+mod join;
+mod leadership;
+mod log;
+mod membership;
+mod peer;
+mod proposer;
+mod recover;
+mod registry;
+mod release;
+#[cfg(test)]
+mod released;
+mod rpc;
+mod rpc_server;
+mod state_machine;
+mod takeover;
+mod tasks;
+#[cfg(test)]
+mod testing;
+#[cfg(test)]
+mod tests;
+mod types;
+
+use std::time::Duration;
+
+pub use accept::{MAX_CONNECTIONS, accept_each};
+pub use channel::{Channel, Transport};
+pub use consensus::{Consensus, Ended, Settings, StartError};
+pub use image::{Image, TableImage, Value};
+pub use leadership::LEADER_LOST_TIMEOUT;
+pub use membership::{RemoveError, ServerState};
+pub use proposer::{Agreed, NotLeading, Proposer};
+pub use recover::Recovery;
+pub use registry::{Downgrade, Registry, RegistryLock, RegistryWriter};
+pub use release::{ALPN, FIRST_SCHEMA};
+pub use rpc::{ProcessResponse, SiteAddresses};
+pub use rpc_server::Handler;
+pub use state_machine::Draft;
+pub use tasks::Tasks;
+pub use types::Address;
+
+/// The name of the log's file in [`Settings::folder`].
+pub const LOG_FILE: &str = "log.db";
+/// The pause between two attempts to join, to reach the leader, and to lead.
+pub const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The key in the log's file for this server's id.
+const ID: &str = "id";
+/// The key in the log's file for the newest confirmation of this server, stored while it lacks entries that it had confirmed.
+const HAD: &str = "had";

@@ -1,0 +1,82 @@
+//! The requests of other servers that are not part of the consensus, and the requests of operators about the servers.
+
+use std::io;
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use meetpoint_raft::{Channel, Consensus, Handler, ProcessResponse, SiteAddresses, Tasks};
+
+use super::blocks::{self, BlocksCopy};
+use super::leader_proxy::{receive_client, site_of};
+use super::mux;
+use super::stun_router::StunRouter;
+use crate::blocks::LedBlocks;
+use crate::broker_channel::Via;
+use crate::http::handoff::ConnectionHandoff;
+use crate::http::process::Process;
+use crate::http::raft_group::{RemoveError, ServerState, Servers};
+
+/// Passes each request of another server to the part of this server that answers it.
+pub(super) struct PeerHandler {
+    pub(super) handoff: ConnectionHandoff,
+    pub(super) stun_router: StunRouter,
+    pub(super) blocks: LedBlocks,
+    pub(super) blocks_copy: BlocksCopy,
+    pub(super) process: Process,
+    pub(super) tasks: Tasks,
+}
+
+impl Handler for PeerHandler {
+    fn serve_clients(
+        &self,
+        channel: Channel,
+        via: u64,
+        site: SiteAddresses,
+    ) -> BoxFuture<'_, io::Result<()>> {
+        let via = Via { server: via, site: Arc::new(site_of(site)) };
+        let serve = move |stream| {
+            self.tasks
+                .spawn("client of another server", receive_client(stream, via.clone(), self.handoff.clone()));
+        };
+        mux::accept(channel, serve).boxed()
+    }
+
+    fn serve_stun(&self, channel: Channel, server: u64) -> BoxFuture<'_, io::Result<()>> {
+        self.stun_router.serve(channel, server).boxed()
+    }
+
+    fn serve_blocks(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>> {
+        blocks::serve(&self.blocks, channel).boxed()
+    }
+
+    fn has_blocks(&self) -> BoxFuture<'_, bool> {
+        self.blocks_copy.is_whole().boxed()
+    }
+
+    fn process<'a>(&'a self, path: &'a str) -> BoxFuture<'a, io::Result<ProcessResponse>> {
+        Box::pin(async move { self.process.tell(path).await.map_err(io::Error::other) })
+    }
+}
+
+impl Servers for Consensus {
+    fn list(&self) -> Vec<ServerState> {
+        self.servers()
+    }
+
+    fn confirm(&self) -> BoxFuture<'_, bool> {
+        self.confirm_leadership().boxed()
+    }
+
+    fn ask_process(&self, server: u64, path: &'static str) -> BoxFuture<'_, io::Result<ProcessResponse>> {
+        Consensus::ask_process(self, server, path).boxed()
+    }
+
+    fn remove<'a>(&'a self, server: &'a str) -> BoxFuture<'a, Result<(), RemoveError>> {
+        Consensus::remove(self, server).boxed()
+    }
+
+    fn restart<'a>(&'a self, server: &'a str) -> BoxFuture<'a, Result<(), RemoveError>> {
+        Consensus::restart(self, server).boxed()
+    }
+}
