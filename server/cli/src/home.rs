@@ -8,6 +8,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
+use meetpoint_io::file::folder_of;
 use meetpoint_server::give_to_owner_of;
 use nix::unistd::{Uid, User};
 use rustix::fs::{Access, access};
@@ -55,29 +56,21 @@ pub(crate) fn takes_files(folder: &Path) -> bool {
     access(folder, Access::WRITE_OK | Access::EXEC_OK).is_ok()
 }
 
-/// The folder of a file, also if only its name is given.
-fn folder_of(file: &Path) -> Option<&Path> {
-    let folder = file.parent()?;
-    Some(if folder.as_os_str().is_empty() { Path::new(".") } else { folder })
-}
-
 /// Gives a file that root has made to the owner of its folder.
 pub(crate) fn give(file: &Path) -> io::Result<()> {
-    match folder_of(file) {
-        Some(folder) if Uid::effective().is_root() => give_to_owner_of(&File::open(file)?, folder),
-        _ => Ok(()),
+    if !Uid::effective().is_root() {
+        return Ok(());
     }
+    give_to_owner_of(&File::open(file)?, folder_of(file))
 }
 
 /// [`give`] for a socket, which can't be opened as a file.
 pub(crate) fn give_socket(socket: &Path) -> io::Result<()> {
-    match folder_of(socket).map(fs::metadata) {
-        Some(folder) if Uid::effective().is_root() => {
-            let folder = folder?;
-            chown(socket, Some(folder.uid()), Some(folder.gid()))
-        }
-        _ => Ok(()),
+    if !Uid::effective().is_root() {
+        return Ok(());
     }
+    let folder = fs::metadata(folder_of(socket))?;
+    chown(socket, Some(folder.uid()), Some(folder.gid()))
 }
 
 /// The message for a file of the user that can't be used, with a remedy.
