@@ -11,9 +11,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use meetpoint_io::http;
 use openraft::raft::VoteRequest;
 use openraft::type_config::alias::VoteOf;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -221,11 +221,8 @@ async fn is_new(channel: &mut Channel) -> io::Result<bool> {
 /// Whether an address answers plain HTTP, as that of `--http` does.
 async fn is_http(addr: &str) -> bool {
     let ask = async {
-        let mut stream = TcpStream::connect(addr).await?;
-        stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n").await?;
-        let mut begin = [0; 5];
-        stream.read_exact(&mut begin).await?;
-        io::Result::Ok(begin == *b"HTTP/")
+        let stream = TcpStream::connect(addr).await?;
+        http::send(stream, &http::Request::get(addr, "/healthz").http_1_0()).await
     };
-    matches!(timeout(ANSWER_TIMEOUT, ask).await, Ok(Ok(true)))
+    matches!(timeout(ANSWER_TIMEOUT, ask).await, Ok(Ok(_)))
 }

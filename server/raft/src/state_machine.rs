@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt as _};
+use meetpoint_io::file::sync_folder;
 use openraft::storage::{
     EntryResponder, LogState, RaftLogStorage as _, RaftSnapshotBuilder, RaftStateMachine,
 };
@@ -185,7 +186,7 @@ impl StateMachine {
         let name = draft.file_name().unwrap_or_default().to_string_lossy();
         let name = name.replacen(DRAFT_PREFIX, SNAPSHOT_PREFIX, 1);
         std::fs::rename(draft, self.folder.join(&name))?;
-        std::fs::File::open(&self.folder)?.sync_all()?;
+        sync_folder(&self.folder)?;
         Ok(StoredSnapshot { last, membership, file: name.into() })
     }
 

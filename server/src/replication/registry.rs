@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use meetpoint_io::file::{AtomicFile, Mode, remove_if_exists};
 use meetpoint_raft::{Downgrade, Image, Registry, RegistryWriter};
 use sqlx::{Connection as _, SqliteConnection};
 use tokio::sync::Notify;
@@ -164,17 +165,12 @@ impl FollowerWriter {
         for rest in ["-wal", "-shm"] {
             let mut name = file.clone().into_os_string();
             name.push(rest);
-            match std::fs::remove_file(name) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
+            remove_if_exists(Path::new(&name))?;
         }
         // The snapshot stays for servers that ask this one for it.
-        let draft = file.with_added_extension("new");
-        std::fs::copy(by, &draft)?;
-        std::fs::File::open(&draft)?.sync_all()?;
-        std::fs::rename(&draft, &file)?;
-        std::fs::File::open(&self.file.data)?.sync_all()?;
+        let copy = AtomicFile::create(&file, "new", Mode::Private)?;
+        std::fs::copy(by, copy.path())?;
+        copy.commit()?;
         drop(dir);
         self.write_files().await
     }
