@@ -183,7 +183,7 @@ impl Directory {
             work::tell(Arc::clone(&work), Arc::clone(&client), Arc::clone(&connector.shared), about);
         let ended = cancel.clone();
         tasks.spawn_isolated("directory report", async move {
-            ended.run_until_cancelled(telling).await.unwrap_or_default()
+            ended.run_until_cancelled(telling).await;
         });
         let serving = Arc::new(Serving::new(Arc::clone(&work)));
         let Settings { patience, policy, watch_interval, .. } = *settings;

@@ -301,7 +301,7 @@ async fn departure(mut events: Events, name_or_id: &str) {
             _ => {}
         }
     }
-    pending().await
+    pending::<()>().await;
 }
 
 #[cfg(test)]

@@ -148,7 +148,7 @@ async fn accept(serving: Arc<Serving>, protocol: Protocol, tasks: Tasks, cancel:
         let (serving, cancel) = (Arc::clone(&serving), cancel.clone());
         let answers = answer_all(serving, connection, tasks.clone());
         tasks.spawn_isolated("block connection", async move {
-            cancel.run_until_cancelled(answers).await.unwrap_or_default()
+            cancel.run_until_cancelled(answers).await;
         });
     }
 }

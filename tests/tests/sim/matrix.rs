@@ -16,6 +16,7 @@ use meetpoint_proto::{Allocator, ClusterNetwork, EffectiveNetwork, Mapping, NatD
 use meetpoint_tests::sim::middlebox::MiddleboxKind;
 use meetpoint_tests::sim::nats::Nat;
 use meetpoint_tests::sim::oracle::{self, Verdict};
+use meetpoint_tests::sim::rng::SeededRng;
 use meetpoint_tests::sim::world::{Conditions, Node, ServerLocation, World};
 use parking_lot::Mutex;
 
