@@ -72,8 +72,9 @@ pub enum ParticipantError {
     InUse(#[from] NameInUse),
 }
 
-/// Transactions that are prepared, and how each learns what is decided. With it comes the coordinator's request.
-type Prepared = Arc<Mutex<HashMap<TransactionId, oneshot::Sender<(bool, Received)>>>>;
+/// The transactions whose part has not ended. Each has the sender of its decision and of the coordinator's request, until that is used.
+/// A part whose `commit` or `abort` has panicked stays here.
+type Prepared = Arc<Mutex<HashMap<TransactionId, Option<oneshot::Sender<(bool, Received)>>>>>;
 
 impl Transactions {
     /// Takes part in transactions under this name. Ends those of an earlier run in the background.
@@ -89,7 +90,7 @@ impl Transactions {
         let mailbox = core.messenger.receive(&message_name(name))?;
         for id in unfinished {
             let (decided, decision) = oneshot::channel();
-            prepared.lock().insert(id, decided);
+            prepared.lock().insert(id, Some(decided));
             let (member, participant, prepared) = (self.member(core), participant.clone(), prepared.clone());
             core.messenger.tasks().spawn_isolated("transaction participant", async move {
                 recover(&member, &*participant, id, decision).await;
@@ -120,7 +121,7 @@ async fn run(member: Member, participant: Arc<impl Participant>, mut mailbox: Ma
         match received.decode() {
             Ok(CoordinatorRequest::Prepare { id, within_ms, part }) => {
                 let (decided, decision) = oneshot::channel();
-                prepared.lock().insert(id, decided);
+                prepared.lock().insert(id, Some(decided));
                 let job = Job {
                     id,
                     coordinator: received.from,
@@ -134,11 +135,16 @@ async fn run(member: Member, participant: Arc<impl Participant>, mut mailbox: Ma
                     prepared.lock().remove(&id);
                 });
             }
-            Ok(CoordinatorRequest::End { id, is_committed }) => match prepared.lock().remove(&id) {
-                Some(decided) => drop(decided.send((is_committed, received))),
-                // The part is done already.
-                None => answer(received, &Ok(())),
-            },
+            Ok(CoordinatorRequest::End { id, is_committed }) => {
+                match prepared.lock().get_mut(&id).map(Option::take) {
+                    Some(Some(decided)) => drop(decided.send((is_committed, received))),
+                    // A repeated request gets no answer while the part is not done: the registry would forget the outcome, and after a
+                    // crash the part would be aborted.
+                    Some(None) => {}
+                    // The part is done already.
+                    None => answer(received, &Ok(())),
+                }
+            }
             // A message of a newer release. The sender learns that there is no answer.
             Err(_) => {}
         }

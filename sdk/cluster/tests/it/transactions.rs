@@ -213,14 +213,18 @@ async fn restarted_participant_answers_only_after_its_part_is_done() {
     bank.open(1, &bea).await;
     timeout(STEP_TIMEOUT, reached.cancelled()).await.expect("it does its part");
 
-    let mut told = tokio::spawn(async move {
+    let end = move |coordinator: Cluster| async move {
         let end = Ask::End { id, is_committed: true };
-        let answer: Result<Result<(), String>, _> = ada.request_as("bea", "transaction:account", &end).await;
+        let answer: Result<Result<(), String>, _> =
+            coordinator.request_as("bea", "transaction:account", &end).await;
         (answer, disk.lock().balance)
-    });
+    };
+    let mut told = tokio::spawn(end.clone()(ada.clone()));
     // No answer comes yet.
     let early = timeout(Duration::from_millis(200), &mut told).await;
     assert!(early.is_err(), "{early:?}");
+    let (repeated, _) = end(ada.clone()).await;
+    assert!(repeated.is_err(), "a repeated request is answered before the part is done");
     done.cancel();
     assert_eq!(told.await.unwrap(), (Ok(Ok(())), 5));
 }
