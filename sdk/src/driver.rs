@@ -258,7 +258,6 @@ impl Driver {
         self.parts.shared.publish(Event::TaskFailed(failure));
         self.parts.cancel.cancel();
         self.parts.quic.abort("the node has failed");
-        self.parts.mux.punch_sockets().close_others(&[]);
         self.connects.clear();
     }
 
@@ -276,6 +275,7 @@ impl Driver {
         self.streamed.close();
         self.parts.mux.streams().close_all();
         self.tried.close();
+        self.parts.mux.punch_sockets().stop_reading();
         self.tasks.wait().await;
     }
 

@@ -13,7 +13,7 @@ use std::time::Instant;
 
 use meetpoint_agent::Socket;
 use meetpoint_proto::{addr, stun};
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::RwLock;
 use quinn::udp::Transmit;
 use socket2::SockRef;
 use tokio::net::UdpSocket;
@@ -42,6 +42,8 @@ pub(crate) struct PunchSockets {
     egress: Arc<Egress>,
     stun: mpsc::Sender<StunDatagram>,
     quic: mpsc::Sender<ReceivedDatagram>,
+    /// Cancels the reading tasks of all sockets.
+    readers: CancellationToken,
 }
 
 #[derive(Debug, Default)]
@@ -66,7 +68,7 @@ impl PunchSockets {
     ) -> (Self, mpsc::Receiver<ReceivedDatagram>) {
         let (quic, arrived) = mpsc::channel(QUIC_QUEUE);
         let (table, carries) = (RwLock::default(), AtomicBool::new(false));
-        (Self { table, carries, egress, stun, quic }, arrived)
+        (Self { table, carries, egress, stun, quic, readers: CancellationToken::new() }, arrived)
     }
 
     /// Opens `count` sockets, each on a fresh port. Returns how many there are: fewer if the system has no more.
@@ -81,13 +83,18 @@ impl PunchSockets {
                     return opened;
                 }
             };
-            let cancel = CancellationToken::new();
+            let cancel = self.readers.child_token();
             let reader = read(Arc::clone(&socket), number, self.stun.clone(), self.quic.clone());
             let reader = cancel.clone().run_until_cancelled_owned(reader);
             tasks.spawn("punch socket", async { reader.await.unwrap_or_default() });
             table.sockets.insert(number, Extra { socket, _reader: cancel.drop_guard() });
         }
         count
+    }
+
+    /// Ends the tasks that read the sockets. The sockets stay open, so that QUIC can still tell its peers that it closes.
+    pub(crate) fn stop_reading(&self) {
+        self.readers.cancel();
     }
 
     /// Closes all but these.
@@ -109,7 +116,7 @@ impl PunchSockets {
         bytes: &[u8],
         ttl: Option<u8>,
     ) -> io::Result<()> {
-        let table = self.read();
+        let table = self.table.read();
         let extra = table.sockets.get(&number).ok_or(io::ErrorKind::NotFound)?;
         self.egress.send_with_ttl(&SockRef::from(&*extra.socket), to, bytes, ttl)
     }
@@ -129,7 +136,7 @@ impl PunchSockets {
         if !self.carries.load(Ordering::Relaxed) {
             return false;
         }
-        let table = self.read();
+        let table = self.table.read();
         let number = table.carriers.get(&addr::unmap(remote));
         let Some(extra) = number.and_then(|number| table.sockets.get(number)) else { return false };
         let size = transmit.segment_size.unwrap_or(transmit.contents.len()).max(1);
@@ -140,11 +147,6 @@ impl PunchSockets {
             }
         }
         true
-    }
-
-    /// Every write leaves the table whole, so a poisoned lock (a panic elsewhere) harms nothing.
-    fn read(&self) -> RwLockReadGuard<'_, Table> {
-        self.table.read()
     }
 }
 
@@ -180,13 +182,13 @@ mod tests {
     const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
     fn ports(punch_sockets: &PunchSockets) -> Vec<u16> {
-        let table = punch_sockets.read();
+        let table = punch_sockets.table.read();
         table.sockets.values().map(|extra| extra.socket.local_addr().unwrap().port()).collect()
     }
 
     /// A closed socket's port is free, and its reader is gone.
     async fn left(punch_sockets: &PunchSockets, tasks: &Tasks, ports: &[u16], kept: usize) {
-        assert_eq!(punch_sockets.read().sockets.len(), kept);
+        assert_eq!(punch_sockets.table.read().sockets.len(), kept);
         let ended = async {
             while tasks.count() > kept {
                 tokio::task::yield_now().await;
@@ -195,6 +197,17 @@ mod tests {
         tokio::time::timeout(TEST_TIMEOUT, ended).await.expect("the readers end");
         let is_free = |port: &&u16| std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, **port)).is_ok();
         assert_eq!(ports.iter().filter(is_free).count(), ports.len() - kept);
+    }
+
+    #[tokio::test]
+    async fn readers_can_be_stopped_while_sockets_are_open() {
+        let (stun, _stun) = mpsc::channel(1);
+        let (punch_sockets, _quic) = PunchSockets::new(Arc::new(Egress::new(false)), stun);
+        let tasks = Tasks::in_current_runtime();
+        assert_eq!(punch_sockets.open(0, 2, false, &tasks), 2);
+        punch_sockets.stop_reading();
+        tokio::time::timeout(TEST_TIMEOUT, tasks.wait()).await.expect("the readers end");
+        assert_eq!(ports(&punch_sockets).len(), 2);
     }
 
     #[tokio::test]
