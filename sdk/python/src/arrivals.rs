@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use meetpoint_bindings::{Failure, runtime};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use tokio::sync::Mutex as Turn;
@@ -49,18 +49,14 @@ impl Arrivals {
 }
 
 impl Inner {
-    fn arrived(&self) -> MutexGuard<'_, Option<Make>> {
-        self.arrived.lock()
-    }
-
     async fn wait(&self) -> Result<bool, Failure> {
         let _turn = self.turn.lock().await;
-        if self.arrived().is_some() {
+        if self.arrived.lock().is_some() {
             return Ok(true);
         }
         let next = (self.next)().await?;
         let is_there = next.is_some();
-        *self.arrived() = next;
+        *self.arrived.lock() = next;
         Ok(is_there)
     }
 }
@@ -70,7 +66,7 @@ impl Drop for Inner {
     /// the runtime.
     fn drop(&mut self) {
         let _context = runtime().map(|runtime| runtime.enter());
-        drop(self.arrived().take());
+        drop(self.arrived.lock().take());
         self.next = Box::new(|| Box::pin(pending()) as Waiting);
     }
 }
@@ -85,7 +81,7 @@ impl Arrivals {
 
     /// The item that has arrived. After `None` wait again: another task may have been quicker.
     fn take(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
-        let arrived = self.0.arrived().take();
+        let arrived = self.0.arrived.lock().take();
         arrived.map(|arrival| arrival(py)).transpose()
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meetpoint_proto::NodeId;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quinn::crypto::rustls::HandshakeData;
 use quinn::{Connection, Endpoint};
 use thiserror::Error;
@@ -63,7 +63,7 @@ impl Protocols {
         if name.is_empty() || name.len() > MAX_NAME_LEN {
             return Err(ProtocolError::Name);
         }
-        let mut queues = self.queues();
+        let mut queues = self.queues.lock();
         if queues.contains_key(name) {
             return Err(ProtocolError::InUse);
         }
@@ -91,7 +91,7 @@ impl Protocols {
     /// Puts a connection into its protocol's queue.
     pub(super) fn sort(&self, peer: NodeId, connection: Connection) {
         let data = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok());
-        let queue = data.and_then(|data| self.queues().get(&data.protocol?).cloned());
+        let queue = data.and_then(|data| self.queues.lock().get(&data.protocol?).cloned());
         let Some(queue) = queue else {
             // The protocol was dropped during the handshake.
             return connection.close(CLOSE_NOT_ACCEPTED, b"this node does not accept the protocol any more");
@@ -100,11 +100,6 @@ impl Protocols {
             let (_, connection) = error.into_inner();
             connection.close(CLOSE_BUSY, b"this node does not take connections so fast");
         }
-    }
-
-    /// Every change leaves the table whole, so a poisoned lock (a panic elsewhere) harms nothing.
-    fn queues(&self) -> MutexGuard<'_, Queues> {
-        self.queues.lock()
     }
 }
 
@@ -125,7 +120,7 @@ impl Accepting {
 
 impl Drop for Accepting {
     fn drop(&mut self) {
-        let mut queues = self.protocols.queues();
+        let mut queues = self.protocols.queues.lock();
         queues.remove(&self.name);
         self.protocols.offer(&queues);
     }

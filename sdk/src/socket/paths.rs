@@ -177,7 +177,7 @@ impl PathTable {
 
     /// The process of the peer's node, as the server last said.
     pub(crate) fn process(&self, peer: &NodeId) -> Option<u32> {
-        self.read().processes.get(peer).copied()
+        self.table.read().processes.get(peer).copied()
     }
 
     /// The server says which process the node of `peer` is.
@@ -248,26 +248,26 @@ impl PathTable {
     }
 
     fn departure(&self, peer: &NodeId) -> Option<Departure> {
-        let table = self.read();
+        let table = self.table.read();
         table.peers.get(&SyntheticAddr::of(peer)).filter(|entry| entry.id == *peer)?.departure
     }
 
     /// The route to `peer`, if it has one.
     pub(crate) fn route_to(&self, peer: &NodeId) -> Option<Route> {
-        let table = self.read();
+        let table = self.table.read();
         table.peers.get(&SyntheticAddr::of(peer)).filter(|entry| entry.id == *peer)?.route
     }
 
     /// The peer with this synthetic address.
     pub(crate) fn peer_at(&self, addr: SocketAddr) -> Option<NodeId> {
         let addr = SyntheticAddr::from_socket_addr(addr)?;
-        self.read().peers.get(&addr).map(|peer| peer.id)
+        self.table.read().peers.get(&addr).map(|peer| peer.id)
     }
 
     /// The route for a datagram that QUIC sends to this synthetic address.
     pub(crate) fn route(&self, addr: SocketAddr) -> Option<Route> {
         let addr = SyntheticAddr::from_socket_addr(addr)?;
-        let table = self.read();
+        let table = self.table.read();
         let peer = table.peers.get(&addr)?;
         peer.sent.fetch_add(1, Ordering::Relaxed);
         if !peer.is_watched.load(Ordering::Relaxed) && !peer.is_watched.swap(true, Ordering::Relaxed) {
@@ -284,7 +284,7 @@ impl PathTable {
     /// The counts of all peers that are watched.
     pub(crate) fn flows(&self) -> BTreeMap<NodeId, Flow> {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        let table = self.read();
+        let table = self.table.read();
         let watched = table.peers.values().filter(|peer| peer.is_watched.load(Ordering::Relaxed));
         watched
             .map(|peer| (peer.id, Flow { sent: read(&peer.sent), received: read(&peer.received) }))
@@ -293,19 +293,14 @@ impl PathTable {
 
     /// Leaves a peer's counts out, until data is sent to it again.
     pub(crate) fn unwatch(&self, peer: &NodeId) {
-        if let Some(peer) = self.read().peers.get(&SyntheticAddr::of(peer)) {
+        if let Some(peer) = self.table.read().peers.get(&SyntheticAddr::of(peer)) {
             peer.is_watched.store(false, Ordering::Relaxed);
         }
     }
 
     /// A view for one batch of received datagrams.
     pub(crate) fn sources(&self) -> Sources<'_> {
-        Sources(self.read())
-    }
-
-    /// Every write leaves the table whole, so a poisoned lock (a panic elsewhere) harms nothing.
-    fn read(&self) -> RwLockReadGuard<'_, Table> {
-        self.table.read()
+        Sources(self.table.read())
     }
 }
 

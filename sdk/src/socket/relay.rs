@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 
 use meetpoint_agent::StreamId;
 use meetpoint_stun::{CHANNEL_HEADER_LEN, channel_header};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quinn::udp::RecvMeta;
 use tokio::sync::mpsc;
 
@@ -60,12 +60,8 @@ struct Waiting {
 }
 
 impl Relayed {
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.0.lock()
-    }
-
     pub(crate) fn push(&self, sender: SyntheticAddr, packet: &[u8]) {
-        let mut waiting = self.waiting();
+        let mut waiting = self.0.lock();
         if waiting.packets.len() >= MAX_WAITING {
             waiting.packets.pop_front();
         }
@@ -84,7 +80,7 @@ impl Relayed {
         buffers: &mut [IoSliceMut<'_>],
         metas: &mut [RecvMeta],
     ) -> Poll<usize> {
-        let mut waiting = self.waiting();
+        let mut waiting = self.0.lock();
         let mut filled = 0;
         for (buffer, meta) in buffers.iter_mut().zip(metas) {
             let Some((sender, packet)) = waiting.packets.pop_front() else { break };
@@ -149,6 +145,6 @@ mod tests {
         for n in 0..2 * MAX_WAITING {
             relayed.push(sender, &n.to_be_bytes());
         }
-        assert_eq!(relayed.waiting().packets.len(), MAX_WAITING);
+        assert_eq!(relayed.0.lock().packets.len(), MAX_WAITING);
     }
 }

@@ -54,19 +54,14 @@ pub struct Comparison {
 }
 
 impl Followers {
-    fn lock(&self) -> MutexGuard<'_, Vec<Follower>> {
-        // A panic leaves the list as it was before or after a change.
-        self.0.lock()
-    }
-
     /// Locks the list, so that no follower is added between a commit and its delivery.
     pub(crate) fn begin_commit(&self) -> CommitGuard<'_> {
-        CommitGuard(self.lock())
+        CommitGuard(self.0.lock())
     }
 
     /// Disconnects all followers, because the directory closes.
     pub(crate) fn end(&self) {
-        self.lock().clear();
+        self.0.lock().clear();
     }
 }
 
@@ -110,7 +105,7 @@ impl Directory {
             let (sender, commits) = mpsc::unbounded_channel();
             let waiting_len = Arc::default();
             let follower = Follower { commits: sender, waiting_len: Arc::clone(&waiting_len) };
-            let mut followers = store.followers.lock();
+            let mut followers = store.followers.0.lock();
             followers.push(follower);
             let snapshot = store.db.snapshot();
             drop(followers);
@@ -177,7 +172,7 @@ mod tests {
         let followers = Followers::default();
         let (sender, receiver) = mpsc::unbounded_channel();
         let waiting_len = Arc::default();
-        followers.lock().push(Follower { commits: sender, waiting_len: Arc::clone(&waiting_len) });
+        followers.0.lock().push(Follower { commits: sender, waiting_len: Arc::clone(&waiting_len) });
         let mut commits = Commits { commits: receiver, waiting_len };
         let commit: Commit = vec![0; MAX_WAITING_LEN / 2].into();
         followers.begin_commit().send(&commit);

@@ -139,7 +139,6 @@ impl Store {
         }
     }
 
-    // A panic while the names are locked leaves them as they were: they are changed by plain inserts.
     pub(crate) fn names(&self) -> RwLockReadGuard<'_, Names> {
         self.names.read()
     }

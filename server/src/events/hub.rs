@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use axum::body::Bytes;
 use meetpoint_proto::ClusterName;
 use meetpoint_proto::rate::TokenBucket;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::watch;
 
@@ -189,7 +189,7 @@ impl Hub {
 
     /// Publishes an event to all readers. Never waits for a reader.
     pub(crate) fn publish(&self, cluster: &ClusterName, sender: Sender, event: &Event) {
-        let mut ring = self.ring();
+        let mut ring = self.0.ring.lock();
         if matches!(event.kind(), Kind::NodeStatus | Kind::PathChange | Kind::PathEnd)
             && !ring.takes_status(cluster)
         {
@@ -205,7 +205,7 @@ impl Hub {
 
     /// Subscribes after a cursor, or to future events only.
     pub(crate) fn subscribe(&self, after: Option<Cursor>, filter: Filter) -> Subscription {
-        let ring = self.ring();
+        let ring = self.0.ring.lock();
         let (first, last) = (ring.first(), ring.next - 1);
         let is_foreign =
             |cursor: &Cursor| cursor.epoch.is_some_and(|epoch| epoch != self.0.epoch) || cursor.seq > last;
@@ -221,7 +221,7 @@ impl Hub {
 
     /// Subscribes, starting with up to `count` of the newest stored events that match the filter.
     pub(crate) fn subscribe_to_last(&self, count: usize, filter: Filter) -> Subscription {
-        let ring = self.ring();
+        let ring = self.0.ring.lock();
         let first = ring.frames.iter().rev().filter(|frame| filter.wants(frame)).take(count).last();
         let next = first.map_or(ring.next, |frame| frame.seq);
         drop(ring);
@@ -231,10 +231,6 @@ impl Hub {
     /// How far readers are behind.
     pub(crate) fn lag(&self) -> &StreamLag {
         &self.0.lag
-    }
-
-    fn ring(&self) -> MutexGuard<'_, Ring> {
-        self.0.ring.lock()
     }
 }
 
@@ -303,7 +299,7 @@ impl Subscription {
     /// Examines the next batch of events. Returns false if there are none yet.
     fn take(&mut self) -> bool {
         self.head.mark_unchanged();
-        let ring = self.hub.ring();
+        let ring = self.hub.0.ring.lock();
         let first = ring.first();
         if self.next < first {
             self.gap = Some((self.next, first - 1, GapReason::Expired));

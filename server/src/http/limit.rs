@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::wire::CONTROL_PATH;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use super::App;
 use super::extract::bearer;
@@ -59,24 +59,20 @@ impl RestLimiter {
 
     /// Replaces the policy. If it has changed, all counters start from zero.
     pub(super) fn set_policy(&self, policy: Policy) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         if state.policy != policy {
             *state = Counting::new(policy);
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, Counting> {
-        self.0.lock()
-    }
-
     fn count(&self, now: Instant, key: Key) -> Verdict {
-        self.state().limiter.count(now, key)
+        self.0.lock().limiter.count(now, key)
     }
 
     /// Adds the headers that tell the caller how many requests are left.
     fn tell(&self, response: &mut Response, remaining: u32, reset: Duration) {
         let state = format!("\"rest\";r={remaining};t={}", seconds(reset));
-        let header = self.state().header.clone();
+        let header = self.0.lock().header.clone();
         response.headers_mut().insert(POLICY, header);
         response.headers_mut().insert(STATE, value(state));
     }
@@ -136,7 +132,7 @@ pub(super) async fn rest(
             response
         }
         Verdict::Refuse { wait } => {
-            let Quota { max, window } = app.access.rest.state().policy.quota;
+            let Quota { max, window } = app.access.rest.0.lock().policy.quota;
             let detail = format!("more than {max} requests in {} seconds", window.as_secs());
             let mut response = Problem::new(ProblemCode::RateLimited, detail).into_response();
             let headers = response.headers_mut();

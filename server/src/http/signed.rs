@@ -13,7 +13,7 @@ use axum::response::{IntoResponse, Response};
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use meetpoint_proto::directory::{MAX_SKEW_MS, Signed, SignedError};
 use meetpoint_proto::{NodeId, number};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
@@ -162,7 +162,7 @@ impl SignatureCache {
 
     fn signer(&self, text: &str, request: &str) -> Result<NodeId, Problem> {
         let now_ms = UnixMs::now().unsigned();
-        if let Some(grant) = self.lock().get(text).filter(|grant| grant.covers(request, now_ms)) {
+        if let Some(grant) = self.0.lock().get(text).filter(|grant| grant.covers(request, now_ms)) {
             return Ok(grant.node);
         }
         let signed = decode(text)?;
@@ -173,18 +173,13 @@ impl SignatureCache {
         let node = signed.verify(now_ms).map_err(refused)?;
         let grant = Grant { node, signed_ms: signed.timestamp, begin: begin.to_owned() };
         if text.len() <= MAX_CACHED_LEN {
-            let mut grants = self.lock();
+            let mut grants = self.0.lock();
             if grants.len() >= MAX_CACHED_SIGNATURES {
                 grants.clear();
             }
             grants.insert(text.to_owned(), grant);
         }
         Ok(node)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, Grant>> {
-        // A panic leaves no entry half written.
-        self.0.lock()
     }
 }
 

@@ -71,7 +71,7 @@ async fn another_process_is_a_restart() {
     for number in 2..u16::MAX {
         paths.set_process(&node(number), 1);
     }
-    assert!(paths.read().processes.len() <= MAX_PEERS);
+    assert!(paths.table.read().processes.len() <= MAX_PEERS);
 }
 
 #[test]

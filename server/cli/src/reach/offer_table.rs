@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use meetpoint::{Connection, Offer};
 use meetpoint_proto::name::{is_same_name, means_node};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::files::{Inbox, Sender, prompt};
@@ -109,7 +109,7 @@ pub(super) struct UseGuard {
 
 impl Drop for UseGuard {
     fn drop(&mut self) {
-        let mut uses = self.table.uses();
+        let mut uses = self.table.uses.lock();
         if let Some(at) = uses.iter().position(|other| *other == self.of) {
             uses.swap_remove(at);
         }
@@ -156,10 +156,6 @@ impl OfferTable {
         format!("{} offers {offers}", self.name)
     }
 
-    fn uses(&self) -> MutexGuard<'_, Vec<(String, String)>> {
-        self.uses.lock()
-    }
-
     /// Withdraws offers and adds others, atomically. Open connections continue.
     pub(super) fn change(
         &self,
@@ -204,7 +200,7 @@ impl OfferTable {
     }
 
     fn view(&self, is_shown: impl Fn(&Offered) -> bool) -> Vec<Offer> {
-        let uses: BTreeSet<(String, String)> = self.uses().iter().cloned().collect();
+        let uses: BTreeSet<(String, String)> = self.uses.lock().iter().cloned().collect();
         let users = |name: &String| {
             uses.iter().filter(|(used, _)| used == name).map(|(_, user)| user.clone()).collect()
         };
@@ -238,7 +234,7 @@ impl OfferTable {
         };
         let of = (offer.clone(), user.clone());
         let in_use = {
-            let mut uses = self.uses();
+            let mut uses = self.uses.lock();
             if uses.len() >= MAX_USES {
                 return Err(format!("{name} serves {MAX_USES} connections already"));
             }

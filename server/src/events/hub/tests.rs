@@ -188,7 +188,7 @@ fn the_ring_is_bounded_in_bytes_too() {
     for _ in 0..40 {
         hub.publish(&cluster("default"), Sender::Server, &long);
     }
-    let ring = hub.ring();
+    let ring = hub.0.ring.lock();
     assert!(ring.bytes <= MAX_RING_BYTES);
     assert_eq!(ring.frames.len(), 15);
     assert_eq!(ring.bytes, ring.frames.iter().map(|frame| frame.text.len()).sum::<usize>());

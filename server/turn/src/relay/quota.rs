@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use hashbrown::HashTable;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use siphasher::sip::SipHasher13;
 
 use crate::relay::hash::{self, source_hash, user_hash};
@@ -168,7 +168,7 @@ impl Quotas {
         if limits.allocations == 0 {
             return Err(Quota::Draining);
         }
-        let mut usages = self.lock();
+        let mut usages = self.usages.lock();
         usages.now_ns = usages.now_ns.max(now_ns);
         self.forget_recovered(&mut usages);
         let known_user = user.and_then(|name| self.find_user(&usages, name));
@@ -193,7 +193,7 @@ impl Quotas {
 
     /// True if the user has an allocation.
     pub(crate) fn has_allocation(&self, user: &str) -> bool {
-        self.find_user(&self.lock(), user).is_some_and(|user| user.count() > 0)
+        self.find_user(&self.usages.lock(), user).is_some_and(|user| user.count() > 0)
     }
 
     fn find_user<'u>(&self, usages: &'u Usages, name: &str) -> Option<&'u Arc<UserUsage>> {
@@ -288,11 +288,6 @@ impl Quotas {
         self.limits.allocations.min(MAX_ALLOCATIONS)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Usages> {
-        // Nothing panics under the lock. If it did, a number would be wrong by one and nothing else.
-        self.usages.lock()
-    }
-
     fn hash_user(&self, user: &str) -> u64 {
         user_hash(self.hasher, user)
     }
@@ -336,7 +331,7 @@ impl QuotaShare {
             return Ok(());
         }
         let quotas = Arc::clone(&self.quotas);
-        let mut usages = quotas.lock();
+        let mut usages = quotas.usages.lock();
         let known = quotas.find_source(&usages, name);
         if known.is_some_and(|known| known.count() >= limits.allocations_per_source) {
             return Err(Quota::Source);
@@ -410,7 +405,7 @@ impl Drop for QuotaShare {
     fn drop(&mut self) {
         self.keep(0, 0);
         let Self { quotas, user, source, .. } = &*self;
-        let mut usages = quotas.lock();
+        let mut usages = quotas.usages.lock();
         usages.allocations -= 1;
         if let Some(user) = user {
             quotas.leave_user(&mut usages, user);
