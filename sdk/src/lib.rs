@@ -21,7 +21,7 @@
 //! direct paths to peers by UDP hole punching. A [`Connection`] is QUIC over such a path, with the peer's key proven. Other
 //! protocols can run beside it ([`Node::protocol`]).
 //!
-//! The modules, from the public ones down to the sockets. Each uses only those below it; a test holds that order (`layers.rs` of the
+//! The modules, from the public ones down to the sockets. Each uses only those below it; a test holds that order (`structure.rs` of the
 //! package `meetpoint-tests`).
 //!
 //! * `node`: the node, how it starts, and why a peer is reached as it is.

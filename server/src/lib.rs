@@ -19,7 +19,7 @@
 //! * `service` has the use cases, `store` the SQL and the one task that writes. What a commit changes is published by one task
 //!   (`service/publisher.rs`).
 //!
-//! The modules are in layers, each of which uses only those below it. `layers.rs` of the package `meetpoint-tests` has their order.
+//! The modules are in layers, each of which uses only those below it. `structure.rs` of the package `meetpoint-tests` has their order.
 //!
 //! Tasks talk by bounded channels. The unexpected end of any of them ends the server with an error.
 //!

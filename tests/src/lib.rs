@@ -11,8 +11,6 @@ pub mod browser;
 pub mod capture;
 #[cfg(target_os = "linux")]
 pub mod lab;
-#[cfg(test)]
-mod layers;
 #[cfg(target_os = "linux")]
 pub mod poll;
 #[cfg(target_os = "linux")]

@@ -5,7 +5,7 @@ use tempfile::TempDir;
 
 use super::*;
 
-#[path = "../../tests/server/small_disk.rs"]
+#[path = "../../tests/it/small_disk.rs"]
 mod small_disk;
 
 use small_disk::{fill, on_a_small_disk};

@@ -15,8 +15,8 @@ use meetpoint_tests::browser;
 use meetpoint_tests::lab::{is_installed, skip};
 use serde_json::{Value, json};
 
-use crate::document::{Outcome, Table};
-use crate::rig::Rig;
+use crate::clients::document::{Outcome, Table};
+use crate::clients::rig::Rig;
 
 const PAGE: &str = include_str!("page.html");
 /// Timeout for a browser, which takes seconds to start where others keep the processors busy. The page gives up after 20 s.

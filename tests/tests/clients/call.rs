@@ -8,7 +8,7 @@
 //! and without the proxy, here for eleven minutes:
 //!
 //! ```text
-//! MEETPOINT_CALL_S=660 cargo test -p meetpoint-tests --test clients call -- --nocapture
+//! MEETPOINT_CALL_S=660 cargo test -p meetpoint-tests --test suite clients::call -- --nocapture
 //! ```
 
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -29,9 +29,9 @@ use meetpoint_turn::{Secret, credentials};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use crate::browser::{BROWSER_TIMEOUT, judge, serve, start};
-use crate::document::Outcome;
-use crate::rig::Rig;
+use crate::clients::browser::{BROWSER_TIMEOUT, judge, serve, start};
+use crate::clients::document::Outcome;
+use crate::clients::rig::Rig;
 
 /// Names the length of a call with the real lifetimes, in seconds.
 const CALL_VARIABLE: &str = "MEETPOINT_CALL_S";

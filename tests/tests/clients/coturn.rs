@@ -11,8 +11,8 @@ use meetpoint_lab::probe::Measurement;
 use meetpoint_lab::{Host, NatKind, Process, SERVER_ADDRS};
 use meetpoint_tests::lab::{in_coturns_words, is_installed, skip};
 
-use crate::document::{Outcome, Table};
-use crate::rig::{Credential, Rig, SERVER_IPV6};
+use crate::clients::document::{Outcome, Table};
+use crate::clients::rig::{Credential, Rig, SERVER_IPV6};
 use cases::{CASES, Case, Expected, Origin, Run, Tool, turn};
 
 /// Port of coturn's echo peer.

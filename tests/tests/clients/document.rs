@@ -84,7 +84,7 @@ impl Table {
         assert!(
             document[start..end] == section,
             "the section \"{}\" of docs/conformance.md is not what was measured:\n{}\n{}\nif that is right:\n    \
-             {UPDATE_VARIABLE}=1 cargo test -p meetpoint-tests --test clients",
+             {UPDATE_VARIABLE}=1 cargo test -p meetpoint-tests --test suite clients::",
             self.title,
             self.text,
             self.failures.join("\n")

@@ -16,8 +16,8 @@ use tokio::time::timeout;
 use turn::client::{Client, ClientConfig};
 use webrtc_util::{Conn, Error};
 
-use crate::document::{Outcome, Table};
-use crate::rig::{Credential, Rig};
+use crate::clients::document::{Outcome, Table};
+use crate::clients::rig::{Credential, Rig};
 
 /// Timeout for each step; all take much less.
 const STEP_TIMEOUT: Duration = Duration::from_secs(20);

@@ -3,7 +3,7 @@
 use meetpoint_lab::{NatKind, SERVER_ADDRS};
 use meetpoint_tests::lab::lab_or_skip;
 
-use crate::process::{expect, program, start};
+use crate::member_process::{expect, program, start};
 
 #[test]
 fn a_cluster_behind_nats_outlives_its_seed() {

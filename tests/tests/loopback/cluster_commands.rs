@@ -11,7 +11,7 @@ use meetpoint_tests::poll::{POLL_INTERVAL, poll};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::process::SECRET;
+use crate::member_process::SECRET;
 
 struct Members {
     folder: tempfile::TempDir,

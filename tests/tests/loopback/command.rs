@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 use meetpoint_tests::binary::{Node, Server, meetpoint};
 use serde_json::Value;
 
-use crate::identity::operate;
+use crate::loopback::identity::operate;
 
 fn run(args: &[&str]) -> Output {
     Command::new(meetpoint()).args(args).output().expect("the binary runs")

@@ -13,7 +13,7 @@ use meetpoint_tests::port::free_port;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::process::{self, SECRET, config, program};
+use crate::member_process::{self, SECRET, config, program};
 
 fn member(name: &str, seed: u16) -> Builder {
     let (first, longest) = (Duration::from_millis(50), Duration::from_millis(500));
@@ -51,7 +51,7 @@ async fn a_cluster_forms_by_its_secret_and_outlives_its_seed() {
     let seed_port = port.to_string();
     let start = |name: &str, seeds: &str, port: &str| {
         let settings = [("CLUSTER_BIND_IP", "127.0.0.1"), ("CLUSTER_PORT", port)];
-        process::start(Command::new(program()), name, seeds, &settings, folder.path())
+        member_process::start(Command::new(program()), name, seeds, &settings, folder.path())
     };
     let mut seed = start("seed1", "", &seed_port);
     let worker = member("worker1", port).start().await.unwrap_or_else(|error| panic!("{error}"));
@@ -234,7 +234,7 @@ async fn members_follow_a_founder_that_has_lost_its_data() {
     let (folder, port) = (tempfile::tempdir().expect("a directory"), free_port());
     let start = || {
         let settings = [("CLUSTER_BIND_IP", "127.0.0.1"), ("CLUSTER_PORT", &port.to_string())];
-        process::start(Command::new(program()), "seed1", "", &settings, folder.path())
+        member_process::start(Command::new(program()), "seed1", "", &settings, folder.path())
     };
     let mut founder = start();
     let worker = member("worker1", port).start().await.unwrap_or_else(|error| panic!("{error}"));
@@ -351,7 +351,7 @@ fn the_readme_shows_a_cluster_that_works() {
     }
     let folder = tempfile::tempdir().expect("a directory");
     let mut example = Command::new(program());
-    example.args(["--ignored", "--exact", "--nocapture", "formation::readme_example"]);
+    example.args(["--ignored", "--exact", "--nocapture", "loopback::formation::readme_example"]);
     let output = example.current_dir(folder.path()).output().expect("it runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

@@ -8,7 +8,7 @@ use std::sync::mpsc::{Sender, channel};
 use meetpoint_lab::Process;
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
 
-use crate::reach::Cluster;
+use crate::loopback::reach::Cluster;
 
 /// Answers with the request as it came, without a content length. `/half` breaks off; `/never` does not answer, and reports to `gone`
 /// when the client has disconnected.

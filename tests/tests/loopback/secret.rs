@@ -15,8 +15,8 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use crate::identity::operate;
-use crate::survival::{assert_echoes, echo};
+use crate::loopback::identity::operate;
+use crate::loopback::survival::{assert_echoes, echo};
 
 fn new_secret(server: &Server) -> String {
     operate(server, &["secrets", "create"])["value"].as_str().expect("a secret").to_owned()

@@ -10,7 +10,7 @@ use opentelemetry::trace::{
 };
 use opentelemetry::{Context, global};
 
-use crate::process::SECRET;
+use crate::member_process::SECRET;
 
 const FIELD: &str = "traceparent";
 

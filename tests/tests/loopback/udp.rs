@@ -9,7 +9,7 @@ use meetpoint_lab::Process;
 use meetpoint_tests::binary::STEP_TIMEOUT;
 use meetpoint_tests::poll::wait_until;
 
-use crate::reach::Cluster;
+use crate::loopback::reach::Cluster;
 
 /// The largest payload of UDP over IPv4.
 const MAX_LEN: usize = 65_507;

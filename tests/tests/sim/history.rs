@@ -36,7 +36,7 @@ const OUTCOMES: [&str; 14] = [
 fn complain(seed: u64, report: &HistoryReport) -> String {
     let HistoryReport { story, divergences, .. } = report;
     format!(
-        "{}\n{divergences:#?}\nreplay: {SEED_VARIABLE}={seed} cargo test -p meetpoint-tests --test sim history::replay -- --nocapture",
+        "{}\n{divergences:#?}\nreplay: {SEED_VARIABLE}={seed} cargo test -p meetpoint-tests --test suite sim::history::replay -- --nocapture",
         story.join("\n"),
     )
 }

@@ -1,7 +1,7 @@
 //! Every ordered pair of NAT types, in virtual time, compared with the oracle: which pairs meet directly, how often,
 //! and how soon.
 //!
-//! `MEETPOINT_SIM_CASES=1000 cargo test -p meetpoint-tests --test sim matrix -- --nocapture` prints a larger run's
+//! `MEETPOINT_SIM_CASES=1000 cargo test -p meetpoint-tests --test suite sim::matrix -- --nocapture` prints a larger run's
 //! table.
 
 use std::collections::BTreeMap;

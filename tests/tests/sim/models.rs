@@ -1,6 +1,5 @@
 //! The simulator's NATs behave as the lab's: the lab's own measurement runs on the models, step by step, and must find
 //! what the lab promises. So what the simulator proves for a type of NAT holds for the kernel's NAT of that type.
-#![cfg(target_os = "linux")]
 
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::time::Duration;

@@ -19,7 +19,7 @@ const DEFAULT_CASES: u64 = 3_000;
 
 fn complain(case: &Case, faults: &[String]) -> String {
     format!(
-        "{faults:#?}\n{case:#?}\nreplay: {SEED_VARIABLE}={} cargo test -p meetpoint-tests --test sim pairs::replay -- --nocapture",
+        "{faults:#?}\n{case:#?}\nreplay: {SEED_VARIABLE}={} cargo test -p meetpoint-tests --test suite sim::pairs::replay -- --nocapture",
         case.seed
     )
 }

@@ -4,7 +4,7 @@ use meetpoint_cluster::Cluster;
 use meetpoint_tests::binary::STEP_TIMEOUT;
 use tokio::time::timeout;
 
-use crate::process::SECRET;
+use crate::member_process::SECRET;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_gets_a_block_from_another_one() {

@@ -1,6 +1,5 @@
 //! Compatibility with the first release: see "Compatibility" in `docs/upgrade.md`. The data in `tests/released` was written by programs
 //! of that release and is never regenerated. The SDK's part is `tests/released/sdk`.
-#![cfg(target_os = "linux")]
 
 mod api;
 mod flags;

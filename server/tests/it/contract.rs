@@ -24,7 +24,7 @@ async fn the_committed_contract_is_the_served_one() {
     assert!(
         committed == generated,
         "openapi.yaml is not what the handlers say; look at the difference after\n    \
-         {UPDATE}=1 cargo test -p meetpoint-server --test server contract"
+         {UPDATE}=1 cargo test -p meetpoint-server --test it contract"
     );
     let (server, _dir) = Running::fresh(&[]).await;
     let served = get("/openapi.yaml").send(server.info.http).await;

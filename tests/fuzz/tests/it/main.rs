@@ -66,7 +66,10 @@ fn check(name: &str) {
 
 macro_rules! targets {
     ($($name:ident)*) => {
-        $(#[test] fn $name() { check(stringify!($name)); })*
+        /// `tests/run` selects these tests by the module's name.
+        mod fuzz_target {
+            $(#[test] fn $name() { super::check(stringify!($name)); })*
+        }
 
         #[test]
         fn each_target_is_run() {

@@ -1,5 +1,4 @@
 //! The real binary and the SDK on loopback: on any Linux machine, without privileges.
-#![cfg(target_os = "linux")]
 
 mod blocks;
 mod cluster_commands;
@@ -9,7 +8,6 @@ mod formation;
 mod identity;
 mod invite;
 mod leases;
-mod process;
 mod protocols;
 mod proxy;
 mod reach;

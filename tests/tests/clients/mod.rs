@@ -4,9 +4,8 @@
 //! `docs/conformance.md`. This command rewrites the sections and prints every outcome as it comes:
 //!
 //! ```text
-//! MEETPOINT_UPDATE=1 cargo test -p meetpoint-tests --test clients -- --nocapture
+//! MEETPOINT_UPDATE=1 cargo test -p meetpoint-tests --test suite clients:: -- --nocapture
 //! ```
-#![cfg(target_os = "linux")]
 
 mod browser;
 mod call;

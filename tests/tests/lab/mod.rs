@@ -1,8 +1,6 @@
 //! The real binary behind real NATs, in network namespaces: needs root. See [`meetpoint_lab`].
 //!
-//! Each test has a lab of its own, and waits most of its time, so that they run well side by side. They begin in the
-//! order of their names: the slowest, in `admission`, among the first.
-#![cfg(target_os = "linux")]
+//! Each test has a lab of its own, and waits most of its time, so that they run well side by side.
 
 mod addresses;
 mod admission;
@@ -17,8 +15,6 @@ mod isolation;
 mod lift;
 mod netcheck;
 mod portmap;
-#[path = "../loopback/process.rs"]
-mod process;
 mod punching;
 mod reach;
 mod relay;

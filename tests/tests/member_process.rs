@@ -52,7 +52,7 @@ pub(crate) fn start(
     settings: &[(&str, &str)],
     data: &Path,
 ) -> Process {
-    command.args(["--ignored", "--exact", "--nocapture", "process::member"]);
+    command.args(["--ignored", "--exact", "--nocapture", "member_process::member"]);
     command
         .env("NODE_NAME", name)
         .env("CLUSTER_SEEDS", seeds)

@@ -1,0 +1,191 @@
+//! Rules for the structure of the code that Cargo does not hold.
+//!
+//! The modules of the larger crates are in layers, and each imports only from the layers below its own. So no imports form a circle, and
+//! a crate can be read from the bottom.
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+
+/// Each crate's modules, from the lowest layer to the highest.
+const CRATES: [(&str, &[&str]); 6] = [
+    (
+        "server/src",
+        &[
+            "audit_chain clock limits nearest page problem_code random reload_handle seed_facts text_file token_fault \
+             unverified_tls uplink warning",
+            "data_dir metrics trusted_proxies",
+            "config events store",
+            "broker_channel listen secrets",
+            "addresses identity",
+            "relay",
+            "service",
+            "api_tokens blocks broker_task restore seeds",
+            "config_reload",
+            "drain",
+            "http",
+            "server",
+            "embedded replication",
+        ],
+    ),
+    (
+        "server/relay/src",
+        &[
+            "addresses keys proxy_protocol source stun_channel",
+            "connection_limiter sockets",
+            "udp",
+            "stream",
+            "server",
+        ],
+    ),
+    (
+        "sdk/src",
+        &[
+            "clock key tasks",
+            "network",
+            "server socket",
+            "portmap quic sources",
+            "api",
+            "directory driver",
+            "node",
+            "fuzzing",
+        ],
+    ),
+    (
+        "sdk/agent/src",
+        &[
+            "api counters keepalive requests stun synthetic testing",
+            "backoff network route",
+            "env",
+            "control leases nat path",
+            "netcheck relay",
+            "agent",
+        ],
+    ),
+    (
+        "sdk/broker/src",
+        &[
+            "api limits source",
+            "hints state",
+            "candidates",
+            "introduce judge",
+            "announcements clusters connection contention directory discovery guest handshake leases membership pairs paths refused \
+             relayed reports requests tickets views wall",
+            "introducer",
+        ],
+    ),
+    (
+        "sdk/cluster/src",
+        &[
+            "clock details reader shared",
+            "links member",
+            "event",
+            "messages",
+            "driver",
+            "core",
+            "health seeds services sessions transactions",
+            "error recovery report",
+            "secrets seed",
+            "cluster",
+            "builder http",
+        ],
+    ),
+];
+
+/// The sources of a folder, without the files that have only tests. Tests may import everything.
+fn sources(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let product = entries.filter(|path| path.file_stem().unwrap() != "tests");
+    product.flat_map(|path| if path.is_dir() { sources(&path) } else { vec![path] }).collect()
+}
+
+/// The modules of its own crate that a line names. `is_top` says whether `super` is the crate.
+fn imports(line: &str, is_top: bool) -> Vec<String> {
+    let line = if is_top { line.replace("super::", "crate::") } else { line.to_owned() };
+    let paths = line.split("crate::").skip(1).flat_map(|path| match path.strip_prefix('{') {
+        Some(list) => list.split(", ").filter(|path| path.contains("::")).collect(),
+        None => vec![path],
+    });
+    // Names in capitals are those of the crate's own interface.
+    let modules = paths.filter_map(|path| path.split(|c: char| !c.is_ascii_lowercase() && c != '_').next());
+    modules.filter(|module| !module.is_empty()).map(str::to_owned).collect()
+}
+
+/// Describes each import in a source that does not lead to a lower layer. `path` begins below the crate's `src`.
+fn faults(layers: &[&str], path: &Path, source: &str) -> Vec<String> {
+    let layer = |module: &str| layers.iter().position(|layer| layer.split(' ').any(|name| name == module));
+    let first = Path::new(path.iter().next().unwrap());
+    let (module, place) = (first.file_stem().unwrap().to_str().unwrap(), path.display());
+    let Some(own) = layer(module) else {
+        let advice = "add it to the list in this test, above all that it imports";
+        return vec![format!("{place}: the module `{module}` is in no layer: {advice}")];
+    };
+    let is_top = path == first || path == first.join("mod.rs");
+    let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let mut faults = Vec::new();
+    for (line, number) in code.lines().zip(1..).filter(|(line, _)| !line.trim_start().starts_with("//")) {
+        // An indented `super` is that of an inner module.
+        for used in imports(line, is_top && !line.starts_with(' ')) {
+            if used != module && layer(&used).is_none_or(|below| below >= own) {
+                let advice = "move what both need to a module below them, or pass it as an argument";
+                faults.push(format!("{place}:{number}: {module} -> {used} leads upwards: {advice}"));
+            }
+        }
+    }
+    faults
+}
+
+fn repository() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+#[test]
+fn modules_import_only_from_lower_layers() {
+    let mut all = Vec::new();
+    for (name, layers) in CRATES {
+        let folder = repository().join(name);
+        for path in sources(&folder).iter().filter(|path| !path.ends_with("src/lib.rs")) {
+            let found =
+                faults(layers, path.strip_prefix(&folder).unwrap(), &fs::read_to_string(path).unwrap());
+            all.extend(found.iter().map(|fault| format!("{name}/{fault}")));
+        }
+    }
+    assert!(all.is_empty(), "\n{}", all.join("\n"));
+}
+
+#[test]
+fn an_upward_import_is_found_however_it_is_written() {
+    for (path, source, expected) in [
+        ("store.rs", "use crate::clock::UnixMs;", 0),
+        ("store.rs", "use crate::http::App;", 1),
+        ("store.rs", "use crate::events::Hub;", 1),
+        ("store.rs", "use crate::{clock::UnixMs, http::App};", 1),
+        ("store/mod.rs", "use super::http::App;", 1),
+        ("store/nodes.rs", "use super::http::App;", 0),
+        ("store.rs", "#[cfg(test)]\nmod tests;\nfn app(_: crate::http::App) {}", 1),
+        ("store.rs", "#[cfg(test)]\nmod tests {\n    use crate::http::App;\n}", 0),
+        ("new.rs", "", 1),
+    ] {
+        let found = faults(&["clock", "events store", "http"], Path::new(path), source);
+        assert_eq!(found.len(), expected, "{path}: {source}: {found:?}");
+    }
+}
+
+/// Each test program is linked with all dependencies, and Cargo runs the programs one after another.
+#[test]
+fn each_crate_has_at_most_one_test_program() {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]).current_dir(repository());
+    let metadata: Value = serde_json::from_slice(&cargo.output().unwrap().stdout).unwrap();
+    for package in metadata["packages"].as_array().unwrap() {
+        let expected = if package["name"] == env!("CARGO_PKG_NAME") { "suite" } else { "it" };
+        for target in
+            package["targets"].as_array().unwrap().iter().filter(|target| target["kind"][0] == "test")
+        {
+            assert_eq!(target["name"], expected, "{}: make it a module of tests/it", target["src_path"]);
+        }
+    }
+}
