@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use meetpoint_agent::BackoffConfig;
 use meetpoint_lab::{Host, NatKind, Process};
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
@@ -171,6 +172,8 @@ fn an_ssh_session_outlives_a_minute_without_a_network() {
     let back = Instant::now();
     session.echo("after");
     println!("the session goes on after {:?}", back.elapsed());
-    assert!(back.elapsed() < Duration::from_secs(10), "{:?}", back.elapsed());
+    // The laptop's own link has stayed up, so only its next attempt to reach the server finds the network back.
+    let limit = BackoffConfig::default().max + Duration::from_secs(10);
+    assert!(back.elapsed() < limit, "{:?}", back.elapsed());
     session.end();
 }
