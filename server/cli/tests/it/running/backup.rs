@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use meetpoint_lab::Process;
+use meetpoint_tests::port::free_port;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -48,7 +49,7 @@ fn check_moment(found: &RegistryContent) -> Vec<u32> {
 #[test]
 fn backup_under_load_is_consistent_and_restores_the_same_server() {
     let dir = Scratch::new();
-    let mut server = Server::start(&dir.path().join("data"), 0);
+    let mut server = Server::start(&dir.path().join("data"), free_port());
     let token = std::fs::read_to_string(server.data.join("join-token")).expect("a token");
     let mut node = meetpoint();
     node.args(["node", "--json", "--name", "alice", "--retry-base", "100ms", "--retry-max", "500ms"]);

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use flate2::read::GzDecoder;
 use meetpoint_lab::Process;
+use meetpoint_tests::port::free_port;
 use serde_json::Value;
 
 use super::node::node;
@@ -104,7 +105,7 @@ fn a_bundle_is_made_without_a_server() {
 fn events_are_followed_over_a_restart() {
     let dir = Scratch::new();
     let data = dir.path().join("data");
-    let mut server = Server::start(&data, 0);
+    let mut server = Server::start(&data, free_port());
     let port = server.http.port();
     let put = |server: &Server, seed: &str| {
         done(&mut server.operate(&["seeds", "put", seed]));
