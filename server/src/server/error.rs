@@ -48,9 +48,9 @@ pub enum StartError {
         /// The cause. The kind `InvalidInput` means that a restart won't help.
         source: io::Error,
     },
-    /// The runtime does not take the listener.
-    #[error("the HTTP listener: {0}")]
-    Listener(#[from] io::Error),
+    /// Another call of the system has failed, for example while the consensus started.
+    #[error("the server can't start: {0}")]
+    Io(#[from] io::Error),
 }
 
 impl StartError {
