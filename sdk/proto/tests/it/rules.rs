@@ -195,7 +195,7 @@ fn evidence(page: &mut String) {
         [format!("`{}`", row.name), mapped.to_owned(), mapping, row.meaning.to_owned(), punchable.to_owned()]
     });
     let about = "What a node finds out itself (RFC 5780). It helps to choose a plan and to explain, and proves nothing. The simulator's \
-`every_pair_of_gates` tests the last column.";
+`every_pair_of_middleboxes_has_no_faults` tests the last column.";
     let head = ["row", "the node is mapped to", "RFC 4787", "meaning", "hole punching connects it with"];
     table(page, "NAT mappings", about, head, rows);
 }
