@@ -12,9 +12,9 @@ paths:
       tags:
       - blocks
       summary: |-
-        Shows a block: the nodes that have it and are present, the nearest first. A node can ask with `Authorization: Node TEXT`, where TEXT is, in
-        base64url without padding, what it sends to report, with the payload `GET /v1/clusters/...`, as in the request. Who asks often signs `GET /v1/clusters/{cluster}/blocks/*`
-        once: that stands for all of them for five minutes.
+        Shows a block with its present holders, nearest first. A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body
+        like that of a report, in base64url without padding, whose payload is `GET /v1/clusters/...` as in the request. A node that asks
+        often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which is valid for all blocks for five minutes.
       operationId: get_block_in_default
       parameters:
       - name: block
@@ -78,7 +78,7 @@ paths:
     post:
       tags:
       - blocks
-      summary: Says that a node has a block, or no longer.
+      summary: Reports that a node has a block, or no longer has it.
       operationId: locate_block_in_default
       parameters:
       - name: block
@@ -140,7 +140,7 @@ paths:
     get:
       tags:
       - blocks
-      summary: Shows what nodes have said of a block. What they have not said is `null`.
+      summary: Shows a block's metadata. Fields that no node has reported are `null`.
       operationId: get_block_metadata_in_default
       parameters:
       - name: block
@@ -155,7 +155,7 @@ paths:
         example: films/1
       responses:
         '200':
-          description: Its metadata
+          description: The block's metadata
           content:
             application/json:
               schema:
@@ -194,7 +194,7 @@ paths:
     post:
       tags:
       - blocks
-      summary: Says that a block was used, so many times.
+      summary: Reports uses of a block.
       operationId: heat_block_in_default
       parameters:
       - name: block
@@ -256,11 +256,11 @@ paths:
     get:
       tags:
       - health
-      summary: Tells whether the process answers.
+      summary: 'Liveness probe: succeeds as long as the process answers.'
       operationId: healthz
       responses:
         '200':
-          description: It is
+          description: The process is alive
           content:
             application/json:
               schema:
@@ -280,20 +280,20 @@ paths:
       tags:
       - blocks
       summary: |-
-        Opens a WebSocket by which nodes report, and are told of nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open it with
-        `Authorization` as for a block.
+        Opens a WebSocket on which nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open
+        it with `Authorization` as for a block.
       operationId: open_messages_in_default
       parameters:
       - name: types
         in: query
-        description: The types of events to be told, separated by commas. If absent, there are only answers.
+        description: The types of events to subscribe to, separated by commas. If absent, only answers are sent.
         required: false
         schema:
           type: string
         example: block:location,metadata:update
       - name: ticket
         in: query
-        description: A ticket, where no header can be set.
+        description: A ticket, for clients that can't set headers.
         required: false
         schema:
           type: string
@@ -380,7 +380,7 @@ paths:
     get:
       tags:
       - blocks
-      summary: Describes this server or, if it runs inside a member, that member. A node of the cluster `default` can ask as for a block.
+      summary: Describes this server or, if it runs inside a member, that member. A node of the cluster `default` authenticates as for a block.
       operationId: get_node_info
       responses:
         '200':
@@ -429,13 +429,13 @@ paths:
       tags:
       - blocks
       summary: |-
-        Lists the nodes of a cluster, present or not. A server that is not the cluster's home lists those that are connected to it. A node can ask as for a
-        block.
+        Lists the nodes of a cluster, present or not. A server that is not the cluster's home lists those that are connected to it. A node
+        authenticates as for a block.
       operationId: list_peers_in_default
       parameters:
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -504,7 +504,7 @@ paths:
     get:
       tags:
       - blocks
-      summary: Tells how this server is, and how many nodes are present. A node of the cluster `default` can ask as for a block.
+      summary: Shows this server's status and the number of present nodes. A node of the cluster `default` authenticates as for a block.
       operationId: get_node_status
       responses:
         '200':
@@ -543,11 +543,10 @@ paths:
       tags:
       - blocks
       summary: |-
-        Says that a node is there, and what it is. A node without a control connection is present by this for 90 seconds, and then it is named as a holder
-        of its blocks. One that is not registered joins by it: its `data` has `join`, with the name that it wants and a voucher, as docs/protocol.md has
-        it. With the admin token no voucher is needed.
+        Announces a node. This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of
+        its blocks. An unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as
+        docs/protocol.md describes. With the admin token no voucher is needed.
       operationId: announce_peer_in_default
-      parameters: []
       requestBody:
         description: 'Signed by a node, with the payload `{"type": "node:announce", "data": {...}}`; or with the admin token, and the node named. All members of `data` are optional: `addresses` (8 of `host:port`), `region`, `version`, `capabilities` (16 names), `metrics` (as in the list of peers), `join`'
         content:
@@ -565,7 +564,7 @@ paths:
         required: true
       responses:
         '200':
-          description: It is present
+          description: The node is present
           content:
             application/json:
               schema:
@@ -607,9 +606,10 @@ paths:
     post:
       tags:
       - blocks
-      summary: Says that a node leaves that has announced itself. It is no longer named as a holder of its blocks, at once. A control connection stays open.
+      summary: |-
+        Ends the presence of a node that has announced itself. The node is at once no longer listed as a holder of its blocks. A control
+        connection stays open.
       operationId: disconnect_peer_in_default
-      parameters: []
       requestBody:
         description: 'Signed by a node, with the payload `{"type": "node:leave"}`; or with the admin token, and the node named'
         content:
@@ -621,7 +621,7 @@ paths:
         required: true
       responses:
         '204':
-          description: It has left
+          description: The node has left
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
@@ -657,11 +657,11 @@ paths:
     get:
       tags:
       - health
-      summary: Tells whether the server is ready. It tries a durable write, the broker, a STUN Binding, a relayed datagram, and looks at the free space.
+      summary: 'Readiness probe: tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space.'
       operationId: readyz
       responses:
         '200':
-          description: It is
+          description: The server is ready
           content:
             application/json:
               schema:
@@ -696,9 +696,8 @@ paths:
     post:
       tags:
       - blocks
-      summary: Tells a program that keeps a copy of the metadata what has changed. A node signs the request as for `sync/request`.
+      summary: Lists the changes of metadata, for a program that keeps a copy. A node signs the request as for `sync/request`.
       operationId: sync_metadata_in_default
-      parameters: []
       requestBody:
         content:
           application/json:
@@ -767,10 +766,10 @@ paths:
       tags:
       - blocks
       summary: |-
-        Tells a node that was away what it has to report: the differences between its blocks and those that the directory knows of it. `Authorization` is
-        as for a block, with the payload `POST /v1/clusters/... HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
+        Compares a node's blocks with the directory's record of them, so that a node that was away reports only the differences.
+        `Authorization` is as for a block, with the payload `POST /v1/clusters/... HASH`, where HASH is the SHA-256 of the body, in
+        hexadecimal.
       operationId: sync_blocks_in_default
-      parameters: []
       requestBody:
         description: The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/protocol.md has them. At most 256 KiB
         content:
@@ -819,9 +818,10 @@ paths:
     post:
       tags:
       - blocks
-      summary: Tells a program that keeps a copy of the temperatures which blocks were used. A node signs the request as for `sync/request`.
+      summary: |-
+        Lists the blocks that were used, for a program that keeps a copy of the temperatures. A node signs the request as for
+        `sync/request`.
       operationId: sync_temperatures_in_default
-      parameters: []
       requestBody:
         content:
           application/json:
@@ -1033,7 +1033,7 @@ paths:
       parameters:
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -1092,14 +1092,14 @@ paths:
           - backup.restore
       - name: since_unix_ms
         in: query
-        description: Only entries that are not older.
+        description: Only entries at or after this time.
         required: false
         schema:
           type: integer
           format: int64
       - name: until_unix_ms
         in: query
-        description: Only entries that are older.
+        description: Only entries before this time.
         required: false
         schema:
           type: integer
@@ -1235,8 +1235,8 @@ paths:
       tags:
       - clusters
       summary: |-
-        Serves another cluster, at once and after each restart. This server is its home, unless `public_key` is that of a cluster of
-        another server. Asking again for what is served already changes nothing.
+        Adds a cluster, which is served at once and after each restart. This server is its home, unless `public_key` names a cluster of
+        another server. Adding a cluster that is served already changes nothing.
       operationId: add_cluster
       requestBody:
         content:
@@ -1249,7 +1249,7 @@ paths:
         required: true
       responses:
         '200':
-          description: It was served already
+          description: The cluster was served already
           content:
             application/json:
               schema:
@@ -1267,7 +1267,7 @@ paths:
                 public_key: keodbihzlxm6haz2nramsw3u2rfffjmvdhwq7efpffxdpkabfj4a
                 type: DYNAMIC
         '201':
-          description: It is served now
+          description: The cluster was added
           content:
             application/json:
               schema:
@@ -1392,8 +1392,8 @@ paths:
       tags:
       - clusters
       summary: |-
-        Serves a cluster no longer. Visitors of a foreign one are disconnected, and if a flag names it, it comes back with the next
-        start. One whose home this server is must have no registered nodes; its tokens and secrets are removed with it.
+        Removes a cluster. A foreign cluster's visitors are disconnected, and if a flag names the cluster, it returns at the next start. A
+        cluster whose home is this server must have no registered nodes; its tokens and secrets are removed with it.
       operationId: remove_cluster
       parameters:
       - name: cluster
@@ -1405,7 +1405,7 @@ paths:
         example: default
       responses:
         '204':
-          description: It is not served any more
+          description: The cluster was removed
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -1440,7 +1440,7 @@ paths:
     patch:
       tags:
       - clusters
-      summary: Changes a cluster. What is left out stays as it is.
+      summary: Changes a cluster. Omitted fields stay as they are.
       operationId: change_cluster
       parameters:
       - name: cluster
@@ -1513,8 +1513,8 @@ paths:
       tags:
       - blocks
       summary: |-
-        Shows how the blocks are spread, and lists those that fewer present nodes have than should. An answer may be some seconds old. A node can ask
-        as for a single block.
+        Shows the distribution of the blocks, and lists those with too few present holders. An answer may be some seconds old. A node
+        authenticates as for a single block.
       operationId: list_rare_blocks
       parameters:
       - name: cluster
@@ -1526,7 +1526,7 @@ paths:
         example: default
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -1596,7 +1596,9 @@ paths:
     post:
       tags:
       - blocks
-      summary: Takes what a node reports of blocks. One bad update is told by its place, and the others count. A batch that comes again counts once.
+      summary: |-
+        Applies a node's batch of block updates. An invalid update is reported by its index, and the others are applied. A repeated batch is
+        applied only once.
       operationId: report_blocks
       parameters:
       - name: cluster
@@ -1662,9 +1664,9 @@ paths:
       tags:
       - blocks
       summary: |-
-        Shows a block: the nodes that have it and are present, the nearest first. A node can ask with `Authorization: Node TEXT`, where TEXT is, in
-        base64url without padding, what it sends to report, with the payload `GET /v1/clusters/...`, as in the request. Who asks often signs `GET /v1/clusters/{cluster}/blocks/*`
-        once: that stands for all of them for five minutes.
+        Shows a block with its present holders, nearest first. A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body
+        like that of a report, in base64url without padding, whose payload is `GET /v1/clusters/...` as in the request. A node that asks
+        often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which is valid for all blocks for five minutes.
       operationId: get_block
       parameters:
       - name: cluster
@@ -1735,7 +1737,7 @@ paths:
     post:
       tags:
       - blocks
-      summary: Says that a node has a block, or no longer.
+      summary: Reports that a node has a block, or no longer has it.
       operationId: locate_block
       parameters:
       - name: cluster
@@ -1804,7 +1806,7 @@ paths:
     get:
       tags:
       - blocks
-      summary: Shows what nodes have said of a block. What they have not said is `null`.
+      summary: Shows a block's metadata. Fields that no node has reported are `null`.
       operationId: get_block_metadata
       parameters:
       - name: cluster
@@ -1826,7 +1828,7 @@ paths:
         example: films/1
       responses:
         '200':
-          description: Its metadata
+          description: The block's metadata
           content:
             application/json:
               schema:
@@ -1865,7 +1867,7 @@ paths:
     post:
       tags:
       - blocks
-      summary: Says that a block was used, so many times.
+      summary: Reports uses of a block.
       operationId: heat_block
       parameters:
       - name: cluster
@@ -1946,7 +1948,7 @@ paths:
         example: default
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -2034,7 +2036,7 @@ paths:
             Location:
               schema:
                 type: string
-              description: Where the token is
+              description: The token's path
           content:
             application/json:
               schema:
@@ -2273,7 +2275,7 @@ paths:
         example: default
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -2330,8 +2332,8 @@ paths:
       tags:
       - nodes
       summary: |-
-        Breaks a lease: takes it from its holder, which is told, and gives it to the node that waits for it. What the holder has stored
-        stays.
+        Breaks a lease: takes it from its holder, which is notified, and gives it to the node that waits for it. The lease's stored state is
+        kept.
       operationId: break_lease
       parameters:
       - name: cluster
@@ -2398,7 +2400,7 @@ paths:
         example: default
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -2472,8 +2474,8 @@ paths:
       tags:
       - blocks
       summary: |-
-        Opens a WebSocket by which nodes report, and are told of nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open it with
-        `Authorization` as for a block.
+        Opens a WebSocket on which nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open
+        it with `Authorization` as for a block.
       operationId: open_messages
       parameters:
       - name: cluster
@@ -2485,14 +2487,14 @@ paths:
         example: default
       - name: types
         in: query
-        description: The types of events to be told, separated by commas. If absent, there are only answers.
+        description: The types of events to subscribe to, separated by commas. If absent, only answers are sent.
         required: false
         schema:
           type: string
         example: block:location,metadata:update
       - name: ticket
         in: query
-        description: A ticket, where no header can be set.
+        description: A ticket, for clients that can't set headers.
         required: false
         schema:
           type: string
@@ -2538,7 +2540,7 @@ paths:
         example: default
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -2626,8 +2628,8 @@ paths:
       tags:
       - nodes
       summary: |-
-        Forgets the nodes that are away for long, which makes room for new ones. They are not locked out: like new nodes, they can join with a join token
-        or a cluster secret.
+        Forgets nodes that have been absent for long, which makes room for new ones. They are not locked out: like new nodes, they can join
+        with a join token or a cluster secret.
       operationId: forget_nodes
       parameters:
       - name: cluster
@@ -2639,7 +2641,7 @@ paths:
         example: default
       - name: away_days
         in: query
-        description: Those that are away for so many days or longer.
+        description: Forget the nodes that have been absent for at least this many days.
         required: true
         schema:
           type: integer
@@ -2884,7 +2886,7 @@ paths:
         example: default
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -2957,14 +2959,14 @@ paths:
         example: alice
       - name: b
         in: path
-        description: Another one
+        description: 'The other node: its id or its name'
         required: true
         schema:
           type: string
         example: bob
       responses:
         '200':
-          description: What is known
+          description: The explanation
           content:
             application/json:
               schema:
@@ -3025,8 +3027,8 @@ paths:
       tags:
       - blocks
       summary: |-
-        Lists the nodes of a cluster, present or not. A server that is not the cluster's home lists those that are connected to it. A node can ask as for a
-        block.
+        Lists the nodes of a cluster, present or not. A server that is not the cluster's home lists those that are connected to it. A node
+        authenticates as for a block.
       operationId: list_peers
       parameters:
       - name: cluster
@@ -3038,7 +3040,7 @@ paths:
         example: default
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -3108,9 +3110,9 @@ paths:
       tags:
       - blocks
       summary: |-
-        Says that a node is there, and what it is. A node without a control connection is present by this for 90 seconds, and then it is named as a holder
-        of its blocks. One that is not registered joins by it: its `data` has `join`, with the name that it wants and a voucher, as docs/protocol.md has
-        it. With the admin token no voucher is needed.
+        Announces a node. This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of
+        its blocks. An unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as
+        docs/protocol.md describes. With the admin token no voucher is needed.
       operationId: announce_peer
       parameters:
       - name: cluster
@@ -3137,7 +3139,7 @@ paths:
         required: true
       responses:
         '200':
-          description: It is present
+          description: The node is present
           content:
             application/json:
               schema:
@@ -3179,7 +3181,9 @@ paths:
     post:
       tags:
       - blocks
-      summary: Says that a node leaves that has announced itself. It is no longer named as a holder of its blocks, at once. A control connection stays open.
+      summary: |-
+        Ends the presence of a node that has announced itself. The node is at once no longer listed as a holder of its blocks. A control
+        connection stays open.
       operationId: disconnect_peer
       parameters:
       - name: cluster
@@ -3200,7 +3204,7 @@ paths:
         required: true
       responses:
         '204':
-          description: It has left
+          description: The node has left
         '400':
           $ref: '#/components/responses/bad_json-or-bad_node_id'
         '401':
@@ -3248,7 +3252,7 @@ paths:
         example: default
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -3317,7 +3321,7 @@ paths:
         example: default
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -3395,7 +3399,7 @@ paths:
         required: true
       responses:
         '204':
-          description: Taken
+          description: The revocations were applied
         '400':
           $ref: '#/components/responses/bad_json'
         '403':
@@ -3757,7 +3761,7 @@ paths:
         required: true
       responses:
         '200':
-          description: Known, and as it is now
+          description: The seed was registered already; this is its current state
           content:
             application/json:
               schema:
@@ -4224,7 +4228,7 @@ paths:
     post:
       tags:
       - blocks
-      summary: Tells a program that keeps a copy of the metadata what has changed. A node signs the request as for `sync/request`.
+      summary: Lists the changes of metadata, for a program that keeps a copy. A node signs the request as for `sync/request`.
       operationId: sync_metadata
       parameters:
       - name: cluster
@@ -4302,8 +4306,9 @@ paths:
       tags:
       - blocks
       summary: |-
-        Tells a node that was away what it has to report: the differences between its blocks and those that the directory knows of it. `Authorization` is
-        as for a block, with the payload `POST /v1/clusters/... HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
+        Compares a node's blocks with the directory's record of them, so that a node that was away reports only the differences.
+        `Authorization` is as for a block, with the payload `POST /v1/clusters/... HASH`, where HASH is the SHA-256 of the body, in
+        hexadecimal.
       operationId: sync_blocks
       parameters:
       - name: cluster
@@ -4361,7 +4366,9 @@ paths:
     post:
       tags:
       - blocks
-      summary: Tells a program that keeps a copy of the temperatures which blocks were used. A node signs the request as for `sync/request`.
+      summary: |-
+        Lists the blocks that were used, for a program that keeps a copy of the temperatures. A node signs the request as for
+        `sync/request`.
       operationId: sync_temperatures
       parameters:
       - name: cluster
@@ -4441,7 +4448,7 @@ paths:
         required: true
       responses:
         '202':
-          description: It has begun, perhaps before
+          description: The drain has begun, or was running already
           content:
             application/json:
               schema:
@@ -4515,7 +4522,7 @@ paths:
         example: 10
       - name: for_s
         in: query
-        description: End the stream after so many seconds. If absent, it does not end.
+        description: End the stream after this many seconds. If absent, the stream does not end.
         required: false
         schema:
           type: integer
@@ -4847,7 +4854,7 @@ paths:
       parameters:
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -4959,7 +4966,7 @@ paths:
       parameters:
       - name: limit
         in: query
-        description: Entries at most.
+        description: The maximum number of entries.
         required: false
         schema:
           type: integer
@@ -5147,7 +5154,7 @@ paths:
       operationId: reload
       responses:
         '200':
-          description: What changed, and what needs a restart
+          description: The applied changes, and those that need a restart
           content:
             application/json:
               schema:
@@ -5214,7 +5221,7 @@ paths:
         example: 20.0.0.1:8080
       responses:
         '200':
-          description: It is
+          description: The proof
           content:
             application/json:
               schema:
@@ -5242,7 +5249,7 @@ paths:
         '503':
           $ref: '#/components/responses/overloaded'
         default:
-          description: Refused, with 421 if it does not know the address as its own
+          description: Refused, with 421 if the server does not know the address as its own
           content:
             application/problem+json:
               schema:
@@ -5298,7 +5305,7 @@ paths:
         example: a
       responses:
         '204':
-          description: It is removed
+          description: The server was removed
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -5332,7 +5339,7 @@ paths:
     post:
       tags:
       - server
-      summary: Has a server end in order. Whatever supervises it (systemd, Docker, Kubernetes) starts it again.
+      summary: Shuts a server down in order, so that its supervisor (systemd, Docker, Kubernetes) restarts it.
       operationId: restart_server
       parameters:
       - name: server
@@ -5344,7 +5351,7 @@ paths:
         example: a
       responses:
         '204':
-          description: It ends now
+          description: The server is shutting down
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -5411,7 +5418,7 @@ components:
   schemas:
     AcceptedView:
       type: object
-      description: What became of a batch.
+      description: The result of a batch of updates.
       required:
       - repeated
       - accepted
@@ -5419,26 +5426,28 @@ components:
       properties:
         accepted:
           type: integer
-          description: How many of its updates count.
+          description: The number of accepted updates.
           minimum: 0
         rejected:
           type: array
           items:
             $ref: '#/components/schemas/RejectedView'
-          description: Those that do not.
+          description: The rejected updates.
         repeated:
           type: boolean
           description: The batch was known already, and nothing has changed.
     AnnouncedView:
       type: object
-      description: What became of an announcement.
+      description: The result of an announcement.
       required:
       - until
       properties:
         until:
           type: integer
           format: int64
-          description: 'The node counts as present until then, in milliseconds since 1970. Announce it again before: every 30 seconds is enough.'
+          description: |-
+            The time until which the node counts as present, in milliseconds since 1970. Announce it again before then; every 30 seconds is
+            enough.
     ApiTokenList:
       type: object
       description: The tokens of the REST interface.
@@ -5449,7 +5458,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ApiTokenView'
-          description: Both.
+          description: The admin token and the viewer token.
     ApiTokenView:
       type: object
       description: A token of the REST interface, without its value.
@@ -5489,7 +5498,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/AuditView'
-          description: The oldest first.
+          description: The entries, oldest first.
         next:
           type:
           - string
@@ -5513,12 +5522,12 @@ components:
           example: join_token.create
         actor:
           type: string
-          description: 'Who did it: `admin`, `server`, `node:` with the node''s id, or `seed:` with the seed''s key.'
+          description: 'The initiator: `admin`, `server`, `node:` with the node''s id, or `seed:` with the seed''s key.'
           example: admin
         at_unix_ms:
           type: integer
           format: int64
-          description: When.
+          description: The time of the action.
         detail:
           type: object
           description: Details.
@@ -5530,7 +5539,7 @@ components:
         seq:
           type: integer
           format: int64
-          description: Its number. The first one is 1; there are no gaps.
+          description: The entry's number. The first one is 1; there are no gaps.
           minimum: 1
         source:
           type:
@@ -5540,11 +5549,11 @@ components:
           example: 20.0.0.7
         target:
           type: string
-          description: What the action was about.
+          description: The object of the action.
           example: default/aaaaaaaaaaaaaaaa
     BlockHeatView:
       type: object
-      description: How hot a block was when it was used last.
+      description: A block's temperature at its last use.
       required:
       - blockId
       - temperature
@@ -5553,19 +5562,19 @@ components:
         at:
           type: integer
           format: int64
-          description: That time, in milliseconds since 1970.
+          description: The time of the last use, in milliseconds since 1970.
           minimum: 0
         blockId:
           type: string
-          description: Its id.
+          description: The block's id.
           example: films/1
         temperature:
           type: number
           format: double
-          description: Its temperature at that time.
+          description: The temperature at the time `at`.
     BlockView:
       type: object
-      description: What is known of a block.
+      description: A block with its holders, temperature and metadata.
       required:
       - blockId
       - holders
@@ -5573,22 +5582,22 @@ components:
       properties:
         blockId:
           type: string
-          description: Its id, as the application chose it.
+          description: The block's id, as the application chose it.
           example: films/1
         holders:
           type: array
           items:
             $ref: '#/components/schemas/HolderView'
-          description: The nodes that have it and are present, the nearest first.
+          description: The present nodes that have the block, nearest first.
         metadata:
           oneOf:
           - $ref: '#/components/schemas/MetadataView'
-            description: What the nodes have said of it.
+            description: The metadata that nodes have reported.
           - type: 'null'
         temperature:
           type: number
           format: double
-          description: 'How often it was used lately: each use counts half after an hour.'
+          description: The number of recent uses. A use loses half of its weight per hour.
     Check:
       type: object
       description: A check and its result.
@@ -5601,11 +5610,11 @@ components:
           type:
           - string
           - 'null'
-          description: What to do about it, if it did not.
+          description: Advice, if the check failed.
         ms:
           type: integer
           format: int64
-          description: How long it took, in milliseconds.
+          description: The check's duration in milliseconds.
           example: 3
           minimum: 0
         name:
@@ -5614,7 +5623,7 @@ components:
           example: registry
         ok:
           type: boolean
-          description: It passed.
+          description: Whether the check passed.
     ClusterChange:
       type: object
       description: Changes to a cluster.
@@ -5629,7 +5638,7 @@ components:
           - integer
           - 'null'
           format: int32
-          description: How many nodes it may have. Those that it has stay.
+          description: The maximum number of registered nodes. Lowering it removes no node.
           example: 1000
           maximum: 1000000
           minimum: 1
@@ -5644,7 +5653,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ClusterView'
-          description: By name.
+          description: The clusters, ordered by name.
     ClusterSecretList:
       type: object
       description: The cluster secrets in use.
@@ -5658,7 +5667,7 @@ components:
           description: The newest first. There are at most eight.
     ClusterSecretView:
       type: object
-      description: A cluster secret, without what it says.
+      description: A cluster secret, without its value.
       required:
       - id
       - created_unix_ms
@@ -5666,10 +5675,10 @@ components:
         created_unix_ms:
           type: integer
           format: int64
-          description: When it came into use.
+          description: When the secret was added.
         id:
           type: string
-          description: Names it without revealing it; nodes and other servers of the cluster name it the same.
+          description: Identifies the secret without revealing it. Nodes and the cluster's other servers use the same id.
     ClusterStatus:
       type: object
       description: A cluster's state.
@@ -5682,14 +5691,14 @@ components:
       properties:
         effective:
           type: string
-          description: Its effective network type.
+          description: The cluster's effective network type.
           example: PUBLIC
         foreign:
           type: boolean
-          description: Its home is another server.
+          description: Whether the cluster's home is another server.
         name:
           type: string
-          description: Its name.
+          description: The cluster's name.
           example: default
         nodes_present:
           type: integer
@@ -5697,7 +5706,7 @@ components:
           minimum: 0
         type:
           type: string
-          description: What it was created as. A foreign one is `DYNAMIC` here.
+          description: The type that the cluster was created with. A foreign cluster shows `DYNAMIC`.
           example: DYNAMIC
     ClusterView:
       type: object
@@ -5716,46 +5725,48 @@ components:
       properties:
         admit_relayed:
           type: boolean
-          description: Nodes that can only be relayed are admitted.
+          description: Whether nodes that can only be relayed are admitted.
         created_unix_ms:
           type: integer
           format: int64
-          description: When it was created.
+          description: When the cluster was created.
         effective:
           type: string
-          description: 'Its effective network type: `PUBLIC` or `PRIVATE`. For a foreign cluster it is that of this server''s own.'
+          description: 'The effective network type: `PUBLIC` or `PRIVATE`. A foreign cluster has the type of this server''s own cluster.'
           example: PUBLIC
         foreign:
           type: boolean
-          description: 'Its home is another server: members are admitted by their membership certificates, and nothing of them is stored.'
+          description: |-
+            Whether the cluster's home is another server. Its members are then admitted by their membership certificates, and are not
+            stored.
         max_nodes:
           type:
           - integer
           - 'null'
           format: int64
-          description: How many nodes it may have. `null` for a foreign cluster.
+          description: The maximum number of registered nodes. `null` for a foreign cluster.
           example: 100000
         name:
           type: string
-          description: Its name.
+          description: The cluster's name.
           example: default
         nodes:
           type: integer
           format: int64
-          description: Registered nodes, present or not. None of a foreign cluster.
+          description: The number of registered nodes, present or not. 0 for a foreign cluster.
         nodes_present:
           type: integer
-          description: Nodes that are present.
+          description: The number of present nodes.
           minimum: 0
         open_join:
           type: boolean
-          description: Nodes need no token.
+          description: Whether nodes can join without a token.
         public_key:
           type: string
-          description: 'The public half of its key: what another server needs to admit its members (`--foreign-cluster`).'
+          description: The cluster's public key, which another server needs to admit its members (`--foreign-cluster`).
         type:
           type: string
-          description: 'What it was created as: `PRIVATE`, `PUBLIC` or `DYNAMIC`. A foreign one is `DYNAMIC` here.'
+          description: 'The type that the cluster was created with: `PRIVATE`, `PUBLIC` or `DYNAMIC`. A foreign cluster shows `DYNAMIC`.'
           example: DYNAMIC
     CreatedApiToken:
       type: object
@@ -5779,13 +5790,13 @@ components:
           description: The token. It is also in the server's data directory.
     CreatedClusterSecret:
       type: object
-      description: A cluster secret that has just come into use.
+      description: A cluster secret that was just added.
       required:
       - secret
       properties:
         secret:
           $ref: '#/components/schemas/ClusterSecretView'
-          description: Its name.
+          description: The secret's id and creation time.
         value:
           type:
           - string
@@ -5800,12 +5811,12 @@ components:
       properties:
         secret:
           $ref: '#/components/schemas/SecretView'
-          description: Its id and state.
+          description: The secret's id and state.
         value:
           type: string
           description: |-
-            Its value, for programs that make credentials themselves. It is also in the file `credential-secret` of the
-            server's data directory.
+            The secret's value, for programs that make credentials themselves. It is also in the file `credential-secret` of the server's
+            data directory.
     CreatedToken:
       type: object
       description: A join token that was just made.
@@ -5830,10 +5841,10 @@ components:
         expires_unix_ms:
           type: integer
           format: int64
-          description: When they end.
+          description: When the credentials expire.
         password:
           type: string
-          description: Shown here only; it is not stored.
+          description: The password. It is shown only here, and is not stored.
         username:
           type: string
           description: Expiry and user, for the TURN client.
@@ -5848,7 +5859,7 @@ components:
         at_most:
           type: integer
           format: int32
-          description: At most so many.
+          description: The upper bound.
           maximum: 255
           minimum: 1
         proven:
@@ -5856,7 +5867,7 @@ components:
           description: Proven by a router that answers from the public address; otherwise concluded from the routers with private addresses.
     DrainView:
       type: object
-      description: The server's end.
+      description: The deadline of a drain.
       required:
       - until_unix_ms
       properties:
@@ -5866,7 +5877,7 @@ components:
           description: When the server ends at the latest. It ends sooner if all nodes have left.
     Health:
       type: object
-      description: The process answers.
+      description: The answer of the liveness probe.
       required:
       - status
       properties:
@@ -5888,31 +5899,31 @@ components:
           type: array
           items:
             type: string
-          description: 'Where it says that it is reached: `host:port`.'
+          description: The addresses that the node announces, as `host:port`.
         connected:
           type: boolean
-          description: It has a control connection, so nodes with the SDK can connect to it.
+          description: Whether the node has a control connection, so that nodes with the SDK can connect to it.
         name:
           type: string
-          description: Its name.
+          description: The node's name.
           example: alice
         nodeId:
           type: string
-          description: Its id.
+          description: The node's id.
         region:
           type:
           - string
           - 'null'
-          description: Where it says that it is.
+          description: The region that the node announces.
           example: eu-west
         since:
           type: integer
           format: int64
-          description: Since when it has the block.
+          description: The time since which the node has the block.
           minimum: 0
     HoldingView:
       type: object
-      description: A node, how many blocks it has, and what it says of itself.
+      description: A node with its number of blocks, its region and its metrics.
       required:
       - nodeId
       - name
@@ -5921,25 +5932,25 @@ components:
         blocks:
           type: integer
           format: int64
-          description: How many blocks it has.
+          description: The number of blocks that the node has.
           minimum: 0
         metrics:
           oneOf:
           - $ref: '#/components/schemas/MetricsView'
-            description: What it has done since its start, as it says.
+            description: The counters that the node reports, since its start.
           - type: 'null'
         name:
           type: string
-          description: Its name.
+          description: The node's name.
           example: alice
         nodeId:
           type: string
-          description: Its id.
+          description: The node's id.
         region:
           type:
           - string
           - 'null'
-          description: Where it says that it is.
+          description: The region that the node announces.
           example: eu-west
     LeaseHolderView:
       type: object
@@ -5951,10 +5962,10 @@ components:
       properties:
         id:
           type: string
-          description: Its public key, in base32.
+          description: The node's public key, in base32.
         name:
           type: string
-          description: Its name when it took the lease.
+          description: The node's name when it took the lease.
         ttl_ms:
           type: integer
           format: int64
@@ -5970,7 +5981,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/LeaseView'
-          description: By name.
+          description: Ordered by name.
         next:
           type:
           - string
@@ -5987,16 +5998,16 @@ components:
         holder:
           oneOf:
           - $ref: '#/components/schemas/LeaseHolderView'
-            description: 'The node that holds it. `null`: nobody does, but its holders have stored something.'
+            description: The node that holds the lease. `null` if the lease is free and is kept only for its stored state.
           - type: 'null'
         name:
           type: string
-          description: Its name.
+          description: The lease's name.
           example: scheduler
         state_bytes:
           type: integer
           format: int64
-          description: The length of what its holders have stored, in bytes.
+          description: The size of the state that the holders have stored, in bytes.
         token:
           type: integer
           format: int64
@@ -6012,7 +6023,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/MemberView'
-          description: By id.
+          description: Ordered by id.
         next:
           type:
           - string
@@ -6032,19 +6043,19 @@ components:
       properties:
         id:
           type: string
-          description: Its public key, in base32.
+          description: The node's public key, in base32.
         link_score:
           type:
           - integer
           - 'null'
           format: int32
-          description: How good its connections to other members are, from 0 to 100. `null` if none was measured.
+          description: The quality of the member's connections to other members, from 0 to 100. `null` if none was measured.
           minimum: 0
         name:
           type:
           - string
           - 'null'
-          description: Its name, if the server has seen it lately.
+          description: The member's name, if the server has seen it recently.
           example: alice
         reported_by:
           type: integer
@@ -6058,34 +6069,34 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ServiceView'
-          description: The services that it offers.
+          description: The services that the member offers.
         sessions:
           type: integer
           format: int64
-          description: Sessions that it owns.
+          description: Sessions that the member owns.
           minimum: 0
         sessions_moved:
           type: integer
           format: int64
-          description: Sessions that it has taken over from other members since it was started.
+          description: Sessions that the member has taken over from other members since it was started.
           minimum: 0
         side:
           type:
           - integer
           - 'null'
           description: |-
-            Its side of a partition; the largest side is 1. Members of one side see each other. `null` if there is no partition, or if the node
-            itself does not report.
+            The member's side of a partition; the largest side is 1. Members of one side see each other. `null` if there is no partition, or
+            if the node itself does not report.
           minimum: 0
         state:
           type: string
           description: |-
-            What most of the other members report: `alive`; `suspect`: it does not answer; `parted`: it is on the other side of a
+            The state that most of the other members report: `alive`; `suspect`: it does not answer; `parted`: it is on the other side of a
             partition; `dead`: it has not answered for too long.
           example: alive
     MetadataSyncBody:
       type: object
-      description: 'What a program has of the metadata: all up to a version, or something in ranges.'
+      description: 'The state of a program''s copy of the metadata: a version up to which it is complete, or digests of ranges.'
       properties:
         after:
           type:
@@ -6097,12 +6108,12 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/RangeView'
-          description: To compare ranges, after an answer with `stale`. 1,000 at most, none of them within another one.
+          description: The ranges to compare, after an answer with `stale`. At most 1,000, and none inside another one.
           maxItems: 1000
       additionalProperties: false
     MetadataSyncView:
       type: object
-      description: What has changed of the metadata.
+      description: The changes of the metadata.
       required:
       - items
       - next
@@ -6118,7 +6129,7 @@ components:
           description: Metadata that is new, has changed or is forgotten.
         more:
           type: boolean
-          description: There are more changes now.
+          description: Whether more changes are available now.
         next:
           type: string
           description: Give it as `after` the next time.
@@ -6126,18 +6137,20 @@ components:
           type: array
           items:
             type: string
-          description: Ranges that differ and have more blocks. Ask for the 16 ranges that each consists of.
+          description: Differing ranges with too many blocks. Ask for the 16 subranges of each.
         stale:
           type: boolean
-          description: The changes after `after` are not known any more. Compare ranges, beginning with that of all hashes, and then go on with this `next`.
+          description: |-
+            Whether the changes after `after` are no longer known. If so, compare ranges, beginning with the range of all hashes, and then
+            continue with this `next`.
         whole:
           type: array
           items:
             type: string
-          description: Ranges that differ, of which `items` has all blocks. What else you have there is forgotten.
+          description: Differing ranges whose blocks are all in `items`. Delete any other block that you have in them.
     MetadataView:
       type: object
-      description: What nodes have said of a block. Times are milliseconds since 1970.
+      description: The metadata that nodes have reported for a block. Times are milliseconds since 1970.
       required:
       - fields
       properties:
@@ -6145,46 +6158,46 @@ components:
           type:
           - string
           - 'null'
-          description: '`sha256:` and the hash of its content, in hexadecimal.'
+          description: '`sha256:` and the hash of the block''s content, in hexadecimal.'
         created:
           type:
           - integer
           - 'null'
           format: int64
-          description: When it was made.
+          description: When the block was created.
           minimum: 0
         expires:
           type:
           - integer
           - 'null'
           format: int64
-          description: When it is forgotten.
+          description: When the directory forgets the block.
           minimum: 0
         fields:
           type: object
-          description: The application's own.
+          description: Fields that the application defines.
         owner:
           type:
           - string
           - 'null'
-          description: Whose it is, in the application's words.
+          description: The block's owner, as the application names it.
         redundancy:
           type:
           - integer
           - 'null'
           format: int32
-          description: How many nodes should have it.
+          description: The required number of holders.
           minimum: 0
         size:
           type:
           - integer
           - 'null'
           format: int64
-          description: Its length in bytes.
+          description: The block's length in bytes.
           minimum: 0
     MetricsView:
       type: object
-      description: What a node has done since its start.
+      description: A node's counters since its start.
       required:
       - uptimeMs
       - peers
@@ -6196,17 +6209,17 @@ components:
         bytesIn:
           type: integer
           format: int64
-          description: Bytes of blocks that it has received.
+          description: Bytes of blocks that the node has received.
           minimum: 0
         bytesOut:
           type: integer
           format: int64
-          description: Bytes of blocks that it has sent.
+          description: Bytes of blocks that the node has sent.
           minimum: 0
         operationsDone:
           type: integer
           format: int64
-          description: Storage operations that it has done.
+          description: Storage operations that the node has done.
           minimum: 0
         operationsFailed:
           type: integer
@@ -6216,12 +6229,12 @@ components:
         peers:
           type: integer
           format: int64
-          description: Nodes to which it is connected.
+          description: Nodes to which the node is connected.
           minimum: 0
         uptimeMs:
           type: integer
           format: int64
-          description: How long ago it was started.
+          description: The time since the node's start.
           minimum: 0
     NamedMessage:
       type: object
@@ -6231,7 +6244,7 @@ components:
       properties:
         data:
           type: object
-          description: What the node itself would have as `data` in its payload.
+          description: The `data` that the node itself would have in its payload.
         nodeId:
           type: string
           description: The node's id.
@@ -6244,7 +6257,7 @@ components:
       properties:
         name:
           type: string
-          description: Its name.
+          description: The cluster's name.
           example: fleet
         public_key:
           type:
@@ -6255,17 +6268,17 @@ components:
           type:
           - string
           - 'null'
-          description: '`PRIVATE`, `PUBLIC` or `DYNAMIC`, which it is if nothing is given. It never changes.'
+          description: '`PRIVATE`, `PUBLIC` or `DYNAMIC` (the default). The type can''t be changed later.'
       additionalProperties: false
     NewClusterSecret:
       type: object
-      description: A cluster secret to take into use.
+      description: A cluster secret to add.
       properties:
         secret:
           type:
           - string
           - 'null'
-          description: One that was made elsewhere, `mps1...`. Leave it out to have one made.
+          description: A secret that was created elsewhere, `mps1...`. If absent, the server creates one.
           maxLength: 60
           minLength: 60
       additionalProperties: false
@@ -6280,7 +6293,7 @@ components:
           - integer
           - 'null'
           format: int64
-          description: Their lifetime in seconds; half a day if absent.
+          description: The credentials' lifetime in seconds; half a day if absent.
           example: 43200
           maximum: 604800
           minimum: 1
@@ -6294,7 +6307,7 @@ components:
       additionalProperties: false
     NewDrain:
       type: object
-      description: How to drain.
+      description: A request to drain.
       properties:
         timeout_s:
           type:
@@ -6340,13 +6353,13 @@ components:
           - integer
           - 'null'
           format: int64
-          description: Seconds it can be used; for ever if absent.
+          description: The token's lifetime in seconds; unlimited if absent.
           example: 86400
           maximum: 315360000
           minimum: 1
         label:
           type: string
-          description: For people. At most 100 printable characters.
+          description: A label for people. At most 100 printable characters.
           example: laptops
           maxLength: 100
           pattern: ^[^\u0000-\u001f\u007f-\u009f]*$
@@ -6355,7 +6368,7 @@ components:
           - integer
           - 'null'
           format: int32
-          description: Nodes that may join by it; any number if absent. A node that comes back is not counted again.
+          description: The number of nodes that can join with the token; unlimited if absent. A node that comes back is not counted again.
           example: 10
           maximum: 1000000
           minimum: 1
@@ -6363,7 +6376,7 @@ components:
           type:
           - string
           - 'null'
-          description: The names that it allows, in which `*` stands for any characters; all names if absent.
+          description: The names that the token allows, in which `*` stands for any characters; all names if absent.
           example: web-*
           maxLength: 63
           minLength: 1
@@ -6372,7 +6385,7 @@ components:
           type:
           - string
           - 'null'
-          description: 'Who can join with it: `node` (if absent) or `seed`.'
+          description: 'The kind of client that can join with the token: `node` (the default) or `seed`.'
           example: node
           pattern: ^(node|seed)$
       additionalProperties: false
@@ -6390,23 +6403,23 @@ components:
           type: array
           items:
             type: string
-          description: 'What it does for others: `blocks`, `registry`, `relay`, `stun`.'
+          description: 'The services that the server offers: `blocks`, `registry`, `relay`, `stun`.'
         name:
           type:
           - string
           - 'null'
-          description: 'The member''s name. `null`: this is a server by itself.'
+          description: The member's name. `null` for a standalone server.
           example: alice
         nodeId:
           type: string
-          description: 'Its id: that of the member in which the server runs, else the server''s `seed_key`.'
+          description: The id of the member in which the server runs, else the server's `seed_key`.
         ports:
           $ref: '#/components/schemas/Ports'
-          description: Where it answers.
+          description: The ports on which the server listens.
         uptimeMs:
           type: integer
           format: int64
-          description: Since its start.
+          description: The time since the server's start.
           minimum: 0
         version:
           type: string
@@ -6427,7 +6440,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/NodeView'
-          description: By id.
+          description: Ordered by id.
         next:
           type:
           - string
@@ -6435,7 +6448,7 @@ components:
           description: Give it as `after` for the next page. Absent on the last one.
     NodeStatus:
       type: object
-      description: How a node is.
+      description: A node's status.
       required:
       - nodeId
       - status
@@ -6449,19 +6462,19 @@ components:
           minimum: 0
         nodeId:
           type: string
-          description: Its id, as in `/node/info`.
+          description: The node's id, as in `/node/info`.
         now:
           type: integer
           format: int64
-          description: Its clock, in milliseconds since 1970.
+          description: The server's clock, in milliseconds since 1970.
         status:
           type: string
-          description: '`running`, or `draining` if it ends soon.'
+          description: '`running`, or `draining` if the server is about to shut down.'
           example: running
         uptimeMs:
           type: integer
           format: int64
-          description: Since its start.
+          description: The time since the server's start.
           minimum: 0
     NodeView:
       type: object
@@ -6481,32 +6494,32 @@ components:
           - integer
           - 'null'
           format: int64
-          description: When it last announced itself, if it is present by that, without a connection.
+          description: The time of the node's last announcement, if it is present by announcing itself, without a connection.
         capabilities:
           type: array
           items:
             type: string
-          description: The capabilities that it declares.
+          description: The capabilities that the node declares.
         class:
           type:
           - string
           - 'null'
-          description: 'Its class when it was last judged: how it can be reached.'
+          description: The node's class at its last classification, which says how it can be reached.
           example: Private
         datacenter:
           type:
           - string
           - 'null'
-          description: The datacenter that it declares.
+          description: The datacenter that the node declares.
           example: fra1
         declared:
           type:
           - string
           - 'null'
-          description: 'The network type that it declares: `PUBLIC` or `PRIVATE`.'
+          description: 'The network type that the node declares: `PUBLIC` or `PRIVATE`.'
         ephemeral:
           type: boolean
-          description: The registry forgets it when it leaves.
+          description: Whether the registry forgets the node when it leaves.
         evidence:
           type:
           - string
@@ -6515,50 +6528,52 @@ components:
         first_seen_unix_ms:
           type: integer
           format: int64
-          description: When it first joined.
+          description: When the node first joined.
         id:
           type: string
-          description: Its public key, in base32.
+          description: The node's public key, in base32.
         join_token:
           type:
           - string
           - 'null'
-          description: 'Id of the join token that it came by; `null`: it came by another right, or has not shown a token since the server notes that.'
+          description: |-
+            The id of the join token with which the node joined. `null` if it joined by another right, or has not shown a token since the
+            server began to record that.
         last_seen_unix_ms:
           type: integer
           format: int64
-          description: When it last joined, was judged, or left.
+          description: When the node last joined, was judged, or left.
         metadata:
           type: object
-          description: Further key-value pairs that it declares.
+          description: Further key-value pairs that the node declares.
           additionalProperties:
             type: string
           propertyNames:
             type: string
         name:
           type: string
-          description: Unique in the cluster.
+          description: The name, which is unique in the cluster.
           example: alice
         observed:
           type:
           - string
           - 'null'
-          description: Its observed address at that time.
+          description: The node's observed address at that time.
           example: 20.0.0.7:40001
         presence:
           oneOf:
           - $ref: '#/components/schemas/Presence'
-            description: Its presence, if it is connected.
+            description: The node's presence, if it is connected.
           - type: 'null'
         rack:
           type:
           - string
           - 'null'
-          description: The rack that it declares.
+          description: The rack that the node declares.
         refused:
           oneOf:
           - $ref: '#/components/schemas/Refusal'
-            description: Why it was refused, if it was and is not present.
+            description: The last refusal, if the node was refused and is not present.
           - type: 'null'
         session_expires_unix_ms:
           type:
@@ -6566,11 +6581,11 @@ components:
           - 'null'
           format: int64
           description: |-
-            When its resume token ends, which only servers of earlier releases ask for. `null`: the operator has ended its session, so it needs a join token
-            or a cluster secret to come back.
+            When the node's resume token expires, which only servers of earlier releases ask for. `null` if the operator has ended the
+            node's session, so that it needs a join token or a cluster secret to come back.
         version:
           type: string
-          description: Its software version.
+          description: The node's software version.
     OfferView:
       type: object
       description: Something that other nodes can use at a node.
@@ -6580,13 +6595,13 @@ components:
       properties:
         name:
           type: string
-          description: What it is called.
+          description: The offer's name.
           example: ssh
         used_by:
           type: array
           items:
             type: string
-          description: 'The names of the nodes that use it now: at most 128 of all offers of a node.'
+          description: 'The names of the nodes that use the offer now: at most 128 over all offers of a node.'
     PairIntroduction:
       type: object
       description: An introduction.
@@ -6598,14 +6613,14 @@ components:
         ago_ms:
           type: integer
           format: int64
-          description: How long ago it began.
+          description: How long ago the introduction began.
           minimum: 0
         elapsed_ms:
           type:
           - integer
           - 'null'
           format: int32
-          description: From the introduction to the first verified packet, if there was one.
+          description: The time from the introduction to the first verified packet, if a direct path was found.
           minimum: 0
         outcome:
           type: string
@@ -6628,32 +6643,32 @@ components:
           type:
           - string
           - 'null'
-          description: Its class.
+          description: The node's class.
           example: Private
         filtering:
           type:
           - string
           - 'null'
-          description: Its NAT's filtering behavior, as the node has measured it.
+          description: The filtering behavior of the node's NAT, as the node has measured it.
         id:
           type: string
-          description: Its public key, in base32.
+          description: The node's public key, in base32.
         mapping:
           type:
           - string
           - 'null'
-          description: Its NAT's mapping behavior, as the node has measured it.
+          description: The mapping behavior of the node's NAT, as the node has measured it.
         name:
           type: string
-          description: Its name.
+          description: The node's name.
           example: alice
         present:
           type: boolean
-          description: It is connected.
+          description: Whether the node is connected.
         refused:
           oneOf:
           - $ref: '#/components/schemas/Refusal'
-            description: Why it was refused, if it was and is not present.
+            description: The last refusal, if the node was refused and is not present.
           - type: 'null'
     PairSide:
       type: object
@@ -6666,30 +6681,30 @@ components:
           type:
           - string
           - 'null'
-          description: Its class.
+          description: The node's class.
         filtering:
           type:
           - string
           - 'null'
-          description: Its NAT's filtering behavior, as the node has measured it.
+          description: The filtering behavior of the node's NAT, as the node has measured it.
         id:
           type: string
-          description: The node.
+          description: The node's id.
         mapping:
           type:
           - string
           - 'null'
-          description: Its NAT's mapping behavior, as the node has measured it.
+          description: The mapping behavior of the node's NAT, as the node has measured it.
         offered:
           type: array
           items:
             type: string
-          description: 'The types of its candidates: `host`, `srflx`, `mapped`, `relay`.'
+          description: 'The types of the node''s candidates: `host`, `srflx`, `mapped`, `relay`.'
         said:
           type:
           - string
           - 'null'
-          description: 'The result that it reported: `direct`, `relayed` or `failed`.'
+          description: 'The result that the node reported: `direct`, `relayed` or `failed`.'
     PairView:
       type: object
       description: An explanation of the path between two nodes.
@@ -6702,7 +6717,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/PairIntroduction'
-          description: Their last introductions of the last hour, the newest first, at most four.
+          description: The pair's introductions in the last hour, newest first, at most four.
         nodes:
           type: array
           items:
@@ -6722,7 +6737,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/PathView'
-          description: By both ids.
+          description: Ordered by both ids.
         next:
           type:
           - string
@@ -6748,7 +6763,7 @@ components:
           - integer
           - 'null'
           format: int32
-          description: From their introduction to the first verified packet, if the path is direct.
+          description: The time from the introduction to the first verified packet, if a direct path was found.
           minimum: 0
         path:
           type: string
@@ -6763,7 +6778,7 @@ components:
         said_unix_ms:
           type: integer
           format: int64
-          description: When it was reported.
+          description: When the path was reported.
     PeerPage:
       type: object
       description: A page of nodes.
@@ -6774,7 +6789,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/PeerView'
-          description: By id.
+          description: Ordered by id.
         next:
           type:
           - string
@@ -6798,41 +6813,41 @@ components:
           type: array
           items:
             type: string
-          description: 'Where it says that it is reached: `host:port`.'
+          description: The addresses that the node announces, as `host:port`.
         blocks:
           type: integer
           format: int64
-          description: How many blocks it has, as the directory knows.
+          description: The number of the node's blocks in the directory.
           minimum: 0
         capabilities:
           type: array
           items:
             type: string
-          description: What it says that it can do.
+          description: The capabilities that the node announces.
         connected:
           type: boolean
-          description: It has a control connection, so nodes with the SDK can connect to it.
+          description: Whether the node has a control connection, so that nodes with the SDK can connect to it.
         lastSeen:
           type: integer
           format: int64
-          description: When it last said anything, in milliseconds since 1970.
+          description: When the node was last heard from, in milliseconds since 1970.
         metrics:
           oneOf:
           - $ref: '#/components/schemas/MetricsView'
-            description: What it has done since its start, as it says.
+            description: The counters that the node reports.
           - type: 'null'
         name:
           type: string
-          description: Its name.
+          description: The node's name.
           example: alice
         nodeId:
           type: string
-          description: Its id.
+          description: The node's id.
         region:
           type:
           - string
           - 'null'
-          description: Where it says that it is.
+          description: The region that the node announces.
           example: eu-west
         status:
           type: string
@@ -6840,7 +6855,7 @@ components:
           example: present
         version:
           type: string
-          description: Its software version.
+          description: The node's software version.
     Ports:
       type: object
       description: The ports of a server.
@@ -6851,12 +6866,12 @@ components:
         http:
           type: integer
           format: int32
-          description: This interface, with and without TLS.
+          description: The port of this interface, with and without TLS.
           example: 8080
           minimum: 0
         stun:
           $ref: '#/components/schemas/StunPorts'
-          description: STUN, and TURN if it relays.
+          description: The ports of STUN, and of TURN if the server relays.
     Presence:
       type: object
       description: A node's stay at this server, from its welcome to its disconnect.
@@ -6872,39 +6887,39 @@ components:
           type:
           - boolean
           - 'null'
-          description: There is another NAT behind its router, as the node has measured it.
+          description: Whether there is another NAT behind the node's router, as the node has measured it.
         filtering:
           type:
           - string
           - 'null'
-          description: Its NAT's filtering behavior (RFC 4787), as the node has measured it.
+          description: The filtering behavior (RFC 4787) of the node's NAT, as the node has measured it.
         mapping:
           type:
           - string
           - 'null'
-          description: Its NAT's mapping behavior (RFC 4787), as the node has measured it.
+          description: The mapping behavior (RFC 4787) of the node's NAT, as the node has measured it.
         nat_depth:
           oneOf:
           - $ref: '#/components/schemas/Depth'
-            description: The number of NATs between it and the internet, as the node has measured it.
+            description: The number of NATs between the node and the internet, as the node has measured it.
           - type: 'null'
         nat_lifetime_s:
           type:
           - integer
           - 'null'
           format: int32
-          description: The longest silence, in seconds, after which its NAT still had the mapping.
+          description: The longest silence, in seconds, after which the node's NAT still had the mapping.
           minimum: 0
         observed:
           type: array
           items:
             type: string
-          description: Its observed addresses, newest first.
+          description: The node's observed addresses, newest first.
         offers:
           type: array
           items:
             $ref: '#/components/schemas/OfferView'
-          description: 'What other nodes can use at it, as it says, for example by `meetpoint up --offer`: at most 64.'
+          description: 'The offers that the node declares, for example by `meetpoint up --offer`: at most 64.'
         rtt_ms:
           type:
           - number
@@ -6917,14 +6932,14 @@ components:
         since_unix_ms:
           type: integer
           format: int64
-          description: Since when it is present.
+          description: Since when the node is present.
         source:
           type: string
-          description: Where its control connection comes from.
+          description: The source address of the control connection.
           example: 20.0.0.7:51234
         udp_blocked:
           type: boolean
-          description: It reports that no UDP reaches this server.
+          description: Whether the node reports that its UDP does not reach this server.
     Problem:
       type: object
       description: Problem details (RFC 9457).
@@ -6950,7 +6965,7 @@ components:
           description: Details of this case.
         hint:
           type: string
-          description: What to do about it.
+          description: Advice on what to do.
         status:
           type: integer
           format: int32
@@ -6995,22 +7010,22 @@ components:
           description: The user.
     RangeView:
       type: object
-      description: What a program has in a range of hashes.
+      description: The digest of a program's copy in a range of hashes.
       required:
       - range
       - digest
       properties:
         digest:
           type: string
-          description: The first 16 hexadecimal digits of the SHA-256 of the versions of the blocks in it, as one text, in the order of the hashes.
+          description: The first 16 hexadecimal digits of the SHA-256 of the concatenated versions of the range's blocks, in the order of their hashes.
         range:
           type: string
-          description: What the hashes begin with. All begin with nothing.
+          description: The common prefix of the hashes. The empty prefix matches all.
           pattern: ^[0-9a-f]{0,16}$
       additionalProperties: false
     RareBlockPage:
       type: object
-      description: How a cluster's blocks are spread, and a page of those that fewer present nodes have than should.
+      description: The distribution of a cluster's blocks, and a page of the rare ones, which have too few present holders.
       required:
       - activeNodes
       - regionDistribution
@@ -7026,7 +7041,7 @@ components:
         averageRedundancy:
           type: number
           format: double
-          description: How many present nodes have a block, on the average.
+          description: The average number of present holders per block.
         items:
           type: array
           items:
@@ -7041,10 +7056,10 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/HoldingView'
-          description: 'The present nodes that have reported, and how many blocks each has: those with the most first, 500 at most. Empty if a node asks.'
+          description: The present nodes that have reported blocks, those with the most blocks first. At most 500; empty if the caller is a node.
         regionDistribution:
           type: object
-          description: 'How many of them are in each region, of those that say where they are: the 100 regions with the most nodes.'
+          description: Present nodes per region, counting those that announce one. Limited to the 100 regions with the most nodes.
           additionalProperties:
             type: integer
             minimum: 0
@@ -7059,7 +7074,7 @@ components:
           minimum: 0
     RareBlockView:
       type: object
-      description: A block that fewer present nodes have than should.
+      description: A block with too few present holders.
       required:
       - blockId
       - activeHolders
@@ -7067,20 +7082,20 @@ components:
       properties:
         activeHolders:
           type: integer
-          description: How many present nodes have it.
+          description: The number of present holders.
           minimum: 0
         blockId:
           type: string
-          description: Its id.
+          description: The block's id.
           example: films/1
         redundancy:
           type: integer
           format: int32
-          description: 'How many should have it: `redundancy` of its metadata, else 3.'
+          description: 'The required number of holders: `redundancy` of the block''s metadata, else 3.'
           minimum: 0
     Ready:
       type: object
-      description: The server is ready.
+      description: The answer of the readiness probe.
       required:
       - status
       - checks
@@ -7112,22 +7127,22 @@ components:
         last_unix_ms:
           type: integer
           format: int64
-          description: When it was last refused.
+          description: When the node was last refused.
         reason:
           type: string
           description: The reason, for people.
           example: the join token has expired
         remedy:
           type: string
-          description: What to do about it, for people.
+          description: Advice on what to do, for people.
           example: ask the operator for another one (`meetpoint tokens create`)
         since_unix_ms:
           type: integer
           format: int64
-          description: When it was first refused for this reason.
+          description: When the node was first refused for this reason.
         source:
           type: string
-          description: Where the node came from.
+          description: The node's source address.
           example: 20.0.0.7
     RefusedNode:
       type: object
@@ -7139,14 +7154,14 @@ components:
       properties:
         id:
           type: string
-          description: Its public key, in base32. The node may not have proven it.
+          description: The node's public key, in base32. The node may not have proven it.
         name:
           type: string
-          description: The name that it wants to have.
+          description: The name that the node wants to have.
           example: alice
         refused:
           $ref: '#/components/schemas/Refusal'
-          description: Why it was refused.
+          description: The last refusal.
     RefusedPage:
       type: object
       description: A page of refused nodes.
@@ -7157,7 +7172,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/RefusedNode'
-          description: By id.
+          description: Ordered by id.
         next:
           type:
           - string
@@ -7183,11 +7198,13 @@ components:
         issued_unix_ms:
           type: integer
           format: int64
-          description: When it was signed, by the clock that this server's `/v1/status` shows. Later than the last time.
+          description: |-
+            When the registration was signed, by the clock that this server's `/v1/status` shows. Must be later than in the previous
+            registration.
           minimum: 0
         name:
           type: string
-          description: The name it wants.
+          description: The name that the server wants as a seed.
           example: seed2
         network_type:
           type:
@@ -7198,40 +7215,40 @@ components:
         port:
           type: integer
           format: int32
-          description: Its control port.
+          description: The seed's control port.
           example: 8080
           maximum: 65535
           minimum: 1
         public_key:
           type: string
-          description: Its seed key.
+          description: The server's seed key.
         signature:
           type: string
-          description: By the seed key.
+          description: The signature by the seed key.
         token:
           type: string
           description: The id of the join token.
         token_signature:
           type: string
-          description: By the join token's key.
+          description: The signature by the join token's key.
       additionalProperties: false
     RejectedView:
       type: object
-      description: An update that does not count.
+      description: A rejected update.
       required:
       - index
       - reason
       properties:
         index:
           type: integer
-          description: Its place in the batch, from 0.
+          description: The update's index in the batch, from 0.
           minimum: 0
         reason:
           type: string
-          description: What is wrong with it.
+          description: The reason for the rejection.
     Reloaded:
       type: object
-      description: What a reload did.
+      description: The result of a reload.
       required:
       - certificate
       - tokens
@@ -7240,7 +7257,9 @@ components:
       properties:
         certificate:
           type: string
-          description: 'The certificate: `same`, `renewed`, or `rekeyed`, after which those who pinned the old key refuse this server.'
+          description: |-
+            The change of the certificate: `same`, `renewed`, or `rekeyed`. After `rekeyed`, clients that pinned the old key refuse this
+            server.
           example: same
         changed:
           type: array
@@ -7258,10 +7277,10 @@ components:
           type: array
           items:
             type: string
-          description: 'Tokens that were replaced by what their files say: `admin`, `viewer`.'
+          description: 'The tokens that were replaced from their files: `admin`, `viewer`.'
     RemovedNodes:
       type: object
-      description: What a removal has come to.
+      description: The result of a removal.
       required:
       - removed
       properties:
@@ -7281,7 +7300,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/RevocationView'
-          description: By id.
+          description: Ordered by id.
         next:
           type:
           - string
@@ -7298,19 +7317,21 @@ components:
       properties:
         id:
           type: string
-          description: Its public key, in base32.
+          description: The node's public key, in base32.
         name:
           type: string
-          description: Its name at that time.
+          description: The node's name when it was removed.
           example: alice
         revoked_unix_ms:
           type: integer
           format: int64
-          description: When it was removed.
+          description: When the node was removed.
         told_until_unix_s:
           type: integer
           format: int64
-          description: When its last membership certificate ends, in seconds since 1970. Until then members and other servers are told of the removal.
+          description: |-
+            When the node's last membership certificate expires, in seconds since 1970. Until then, members and other servers are notified
+            of the removal.
     SecretList:
       type: object
       description: The accepted secrets.
@@ -7335,14 +7356,14 @@ components:
           - integer
           - 'null'
           format: int64
-          description: When it is dropped. Absent for the current one.
+          description: When the secret is dropped. Absent for the current one.
         created_unix_ms:
           type: integer
           format: int64
-          description: When it was added.
+          description: When the secret was added.
         id:
           type: string
-          description: Its id, which is never used again.
+          description: The secret's id, which is never used again.
           example: '1'
         state:
           type: string
@@ -7359,7 +7380,7 @@ components:
           type:
           - boolean
           - 'null'
-          description: Whether the operator approves it; true if absent.
+          description: Whether the operator approves the seed; true if absent.
         host:
           type: string
           description: An IP address, or a DNS name of up to 253 characters.
@@ -7373,7 +7394,7 @@ components:
         port:
           type: integer
           format: int32
-          description: Its control port.
+          description: The seed's control port.
           example: 8080
           maximum: 65535
           minimum: 1
@@ -7381,7 +7402,7 @@ components:
           type:
           - string
           - 'null'
-          description: Its `seed_key`, as its `/v1/status` shows it. If absent, the first key that it proves is pinned.
+          description: The seed's `seed_key`, as its `/v1/status` shows it. If absent, the first key that the seed proves is pinned.
       additionalProperties: false
     SeedChange:
       type: object
@@ -7391,7 +7412,7 @@ components:
       properties:
         approved:
           type: boolean
-          description: Whether the operator approves it.
+          description: Whether the operator approves the seed.
       additionalProperties: false
     SeedChanged:
       type: object
@@ -7401,7 +7422,7 @@ components:
       properties:
         seed:
           $ref: '#/components/schemas/SeedView'
-          description: As it is now; as it was, if it was deleted.
+          description: The seed after the change, or before it if it was deleted.
         warning:
           type:
           - string
@@ -7417,7 +7438,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/SeedView'
-          description: By name.
+          description: Ordered by name.
     SeedProof:
       type: object
       description: A proof that the server with this seed key answers at the given address.
@@ -7430,7 +7451,7 @@ components:
           description: This server's seed key.
         signature:
           type: string
-          description: Its signature over nonce, key and address.
+          description: The signature over nonce, key and address.
     SeedView:
       type: object
       description: A rendezvous server as an entry of a cluster.
@@ -7446,43 +7467,43 @@ components:
       properties:
         approved:
           type: boolean
-          description: The operator has approved it. Only approved seeds count for the cluster's effective network type.
+          description: Whether the operator has approved the seed. Only approved seeds count for the cluster's effective network type.
         created_unix_ms:
           type: integer
           format: int64
-          description: When it was registered.
+          description: When the seed was registered.
         hint:
           type:
           - string
           - 'null'
-          description: What to do about it.
+          description: Advice on what to do.
         host:
           type: string
           description: An IP address or a DNS name.
           example: rendezvous.example.org
         name:
           type: string
-          description: Unique in the cluster.
+          description: The name, which is unique in the cluster.
           example: seed1
         network_type:
           type:
           - string
           - 'null'
-          description: 'Its declared network type: `PUBLIC`, `PRIVATE`, or none.'
+          description: 'The seed''s declared network type: `PUBLIC`, `PRIVATE`, or none.'
           example: PUBLIC
         origin:
           type: string
-          description: 'Who registered it: `flag`, `operator` or `self`.'
+          description: 'How the seed was registered: `flag`, `operator` or `self`.'
           example: operator
         port:
           type: integer
           format: int32
-          description: Its control port.
+          description: The seed's control port.
           example: 8080
           minimum: 0
         public:
           type: boolean
-          description: It counts as public and reachable.
+          description: Whether the seed counts as public and reachable.
         public_key:
           type:
           - string
@@ -7492,7 +7513,7 @@ components:
           type:
           - string
           - 'null'
-          description: 'Why it is not up: a stable code.'
+          description: 'Why the seed is not up: a stable code.'
           example: seed_unreachable
         status:
           type: string
@@ -7503,7 +7524,7 @@ components:
           - integer
           - 'null'
           format: int64
-          description: When it was last verified.
+          description: When the seed was last verified.
     ServerList:
       type: object
       description: The servers.
@@ -7528,15 +7549,15 @@ components:
           - integer
           - 'null'
           format: int64
-          description: The number of changes that it does not have yet. `null` if it does not answer.
+          description: The number of changes that the server does not have yet. `null` if it does not answer.
           minimum: 0
         name:
           type: string
-          description: 'Its name: that of its first seed, or its address.'
+          description: 'The server''s name: that of its first seed, or its address.'
           example: a
         raft_addr:
           type: string
-          description: Where the other servers reach it.
+          description: The address at which the other servers reach this one.
           example: 10.0.1.1:8081
         role:
           type: string
@@ -7547,7 +7568,7 @@ components:
           - integer
           - 'null'
           format: int64
-          description: 'When its process was started, in milliseconds since 1970. `null`: not known yet.'
+          description: When the server's process was started, in milliseconds since 1970. `null` if not known yet.
     ServiceView:
       type: object
       description: The calls of a service at one member.
@@ -7566,21 +7587,21 @@ components:
         limit:
           type: integer
           format: int32
-          description: Calls that it takes at the same time.
+          description: The maximum number of concurrent calls.
           minimum: 0
         name:
           type: string
-          description: Its name.
+          description: The service's name.
           example: search
         per_second:
           type: integer
           format: int32
-          description: Calls that it has answered a second, lately.
+          description: Calls answered per second, recently.
           minimum: 0
         took_ms:
           type: number
           format: double
-          description: How long an answer took on average, in milliseconds.
+          description: The average duration of a call, in milliseconds.
     SessionPage:
       type: object
       description: A page of allocations.
@@ -7591,7 +7612,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/SessionView'
-          description: By id.
+          description: Ordered by id.
         next:
           type:
           - string
@@ -7612,21 +7633,21 @@ components:
       properties:
         client:
           type: string
-          description: Its client's address.
+          description: The client's address.
           example: 20.0.0.7:40001
         id:
           type: string
-          description: Its id.
+          description: The allocation's id.
         lifetime_left_s:
           type: integer
           format: int64
-          description: Seconds until it ends if its client does not refresh it.
+          description: Seconds until the allocation expires unless its client refreshes it.
           minimum: 0
         relayed:
           type: array
           items:
             type: string
-          description: Its relayed addresses.
+          description: The allocation's relayed addresses.
         to_client:
           $ref: '#/components/schemas/TrafficView'
           description: From peers to the client.
@@ -7635,11 +7656,11 @@ components:
           description: From the client to peers.
         transport:
           type: string
-          description: 'Its client''s transport: `udp`, `tcp` or `tls`.'
+          description: 'The client''s transport: `udp`, `tcp` or `tls`.'
           example: udp
         user:
           type: string
-          description: Its user.
+          description: The allocation's user.
     SignedBody:
       type: object
       description: A text that a node has signed.
@@ -7651,7 +7672,7 @@ components:
       properties:
         nodeId:
           type: string
-          description: Who has signed it.
+          description: The id of the signing node.
         payload:
           type: string
           description: JSON, as text. The description of the body says which.
@@ -7661,7 +7682,7 @@ components:
         timestamp:
           type: integer
           format: int64
-          description: When it was signed, in milliseconds since 1970; at most five minutes from this server's time.
+          description: When the payload was signed, in milliseconds since 1970; at most five minutes from this server's time.
           minimum: 0
       additionalProperties: false
     SignedRevocation:
@@ -7678,7 +7699,7 @@ components:
           pattern: ^[a-z2-7]{51}[aq]$
         signature:
           type: string
-          description: By the cluster's key.
+          description: The signature by the cluster's key.
         until_unix_s:
           type: integer
           format: int64
@@ -7702,7 +7723,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ClusterStatus'
-          description: The clusters it serves.
+          description: The clusters the server serves.
         effective:
           type: string
           description: 'The effective network type of the cluster `default`: `PUBLIC` or `PRIVATE`.'
@@ -7716,11 +7737,11 @@ components:
           description: The key with which this server proves that it is a seed (`/v1/seed-proof`).
         stun:
           $ref: '#/components/schemas/StunPorts'
-          description: The ports on which it answers STUN.
+          description: The ports on which the server answers STUN.
         uptime_ms:
           type: integer
           format: int64
-          description: Since its start.
+          description: The time since the server's start.
           minimum: 0
         version:
           type: string
@@ -7740,11 +7761,11 @@ components:
       properties:
         code:
           type: string
-          description: Stable.
+          description: The stable code, for programs.
           example: open_join
         message:
           type: string
-          description: For people.
+          description: The explanation, for people.
     StunPorts:
       type: object
       description: The ports on which a server answers STUN.
@@ -7756,24 +7777,24 @@ components:
           - integer
           - 'null'
           format: int32
-          description: By TCP, if it does.
+          description: The TCP port, if there is one.
           minimum: 0
         tls:
           type:
           - integer
           - 'null'
           format: int32
-          description: By TLS, if it does.
+          description: The TLS port, if there is one.
           minimum: 0
         udp:
           type: integer
           format: int32
-          description: By UDP.
+          description: The UDP port.
           example: 3478
           minimum: 0
     SyncView:
       type: object
-      description: What a node has to report, in a range of hashes.
+      description: The differences between a node's blocks and the directory's record of them, in a range of hashes.
       required:
       - known
       - announce
@@ -7783,16 +7804,16 @@ components:
           type: array
           items:
             type: string
-          description: The hashes of blocks that the directory does not know of the node.
+          description: The hashes of the node's blocks that the directory lacks.
         known:
           type: integer
-          description: How many blocks the directory knows of the node in the range. If none, the node has to report all.
+          description: The number of the node's blocks that the directory has in the range. If it is 0, the node has to report all.
           minimum: 0
         tooMany:
           type:
           - integer
           - 'null'
-          description: 'There are more differences than the sketch has room for: about so many. The two lists are empty then.'
+          description: The estimated number of differences, if they exceed the sketch's capacity. Both lists are empty then.
           minimum: 0
         withdraw:
           type: array
@@ -7801,7 +7822,7 @@ components:
           description: The ids of blocks that the node no longer has.
     TemperatureSyncBody:
       type: object
-      description: Which temperatures a program has.
+      description: The state of a program's copy of the temperatures.
       properties:
         after:
           type:
@@ -7819,7 +7840,7 @@ components:
       additionalProperties: false
     TemperatureSyncView:
       type: object
-      description: Which blocks were used. All others have only cooled.
+      description: The blocks that were used. All other blocks have only cooled down.
       required:
       - items
       - next
@@ -7829,7 +7850,7 @@ components:
         halfLifeMs:
           type: integer
           format: int64
-          description: After so many milliseconds without use a block is half as hot.
+          description: The time in which an unused block's temperature halves, in milliseconds.
           minimum: 0
         items:
           type: array
@@ -7838,13 +7859,13 @@ components:
           description: The blocks that were used.
         more:
           type: boolean
-          description: There is more now.
+          description: Whether more blocks are available now.
         next:
           type: string
           description: Give it as `after` the next time.
     Ticket:
       type: object
-      description: The right to open one WebSocket.
+      description: A ticket that opens one WebSocket.
       required:
       - ticket
       - expires_unix_ms
@@ -7852,7 +7873,7 @@ components:
         expires_unix_ms:
           type: integer
           format: int64
-          description: When it expires, in half a minute.
+          description: When the ticket expires, half a minute after its creation.
         ticket:
           type: string
           description: Give it as `ticket` in the query. It can be used once.
@@ -7866,7 +7887,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/TokenView'
-          description: By id.
+          description: Ordered by id.
         next:
           type:
           - string
@@ -7874,7 +7895,7 @@ components:
           description: Give it as `after` for the next page. Absent on the last one.
     TokenReplacement:
       type: object
-      description: A request for another token.
+      description: A request to replace a token.
       properties:
         overlap_s:
           type:
@@ -7900,40 +7921,40 @@ components:
         created_unix_ms:
           type: integer
           format: int64
-          description: When it was made.
+          description: When the token was made.
         expires_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When it ends.
+          description: When the token expires.
         id:
           type: string
           description: Names the token without revealing it.
         label:
           type: string
-          description: For people.
+          description: A label for people.
         max_uses:
           type:
           - integer
           - 'null'
           format: int64
-          description: How many nodes can join with it; any number if absent.
+          description: How many nodes can join with the token; any number if absent.
         name_pattern:
           type:
           - string
           - 'null'
-          description: The names that it allows; all if absent.
+          description: The names that the token allows; all if absent.
           example: web-*
         revoked_unix_ms:
           type:
           - integer
           - 'null'
           format: int64
-          description: When it was revoked.
+          description: When the token was revoked.
         scope:
           type: string
-          description: 'Who can join with it: `node` or `seed`.'
+          description: 'The kind of client that can join with the token: `node` or `seed`.'
           example: node
         state:
           type: string
@@ -7942,7 +7963,7 @@ components:
         uses:
           type: integer
           format: int64
-          description: Nodes that have joined with it.
+          description: Nodes that have joined with the token.
     ToldRevocations:
       type: object
       description: Revocations, signed by the home of a foreign cluster.
@@ -7953,12 +7974,12 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/SignedRevocation'
-          description: At most sixteen.
+          description: The revocations, at most sixteen.
           maxItems: 16
       additionalProperties: false
     TrafficView:
       type: object
-      description: What was relayed in one direction.
+      description: The relayed traffic in one direction.
       required:
       - packets
       - bytes
@@ -7966,7 +7987,7 @@ components:
         bytes:
           type: integer
           format: int64
-          description: Their payload in bytes.
+          description: Payload bytes.
           minimum: 0
         packets:
           type: integer
@@ -7983,7 +8004,7 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/UserView'
-          description: By name.
+          description: Ordered by name.
         next:
           type:
           - string
@@ -8000,11 +8021,11 @@ components:
         changed_unix_ms:
           type: integer
           format: int64
-          description: When its password was last set.
+          description: When the password was last set.
         created_unix_ms:
           type: integer
           format: int64
-          description: When it was made.
+          description: When the user was created.
         name:
           type: string
           description: The username of the TURN client.
@@ -8028,11 +8049,11 @@ components:
         metadata:
           oneOf:
           - $ref: '#/components/schemas/MetadataView'
-            description: What is known of it; `null` if it is forgotten.
+            description: The block's metadata; `null` if the block is forgotten.
           - type: 'null'
         version:
           type: string
-          description: Changes with the metadata.
+          description: A version that changes whenever the metadata does.
   responses:
     bad_cursor-or-bad_limit-or-bad_query:
       description: Bad Request
