@@ -11,7 +11,7 @@ use std::process::Command;
 use serde_json::Value;
 
 /// Each crate's modules, from the lowest layer to the highest.
-const CRATES: [(&str, &[&str]); 6] = [
+const CRATES: [(&str, &[&str]); 7] = [
     (
         "server/src",
         &[
@@ -29,6 +29,24 @@ const CRATES: [(&str, &[&str]); 6] = [
             "http",
             "server",
             "embedded replication",
+        ],
+    ),
+    (
+        "server/raft/src",
+        &[
+            "codec handover image release tasks",
+            "accept channel restart types",
+            "registry rpc",
+            "confirmations released",
+            "log",
+            "state_machine",
+            "handle recover",
+            "followers proposer takeover",
+            "peer",
+            "duplicate_id testing",
+            "consensus",
+            "leadership membership rollback",
+            "join rpc_server",
         ],
     ),
     (

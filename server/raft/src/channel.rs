@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-use crate::log::{failed, from_bytes, to_bytes};
+use crate::codec::{failed, from_bytes, to_bytes};
 use crate::release::{ALPN, Release};
 
 /// The time limit for connecting, the TLS handshake and the proofs together.

@@ -12,15 +12,17 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 
 use crate::channel::{Channel, Credentials};
-use crate::log::{Log, failed};
-use crate::membership::Restart;
+use crate::codec::failed;
+use crate::handle::{Raft, until};
+use crate::log::Log;
 use crate::peer::Network;
 use crate::proposer::Proposer;
 use crate::registry::{Registry, RegistryLock};
+use crate::restart::Restart;
 use crate::rpc::{Request, SiteAddresses};
 use crate::state_machine::{Draft, StateMachine};
 use crate::tasks::Tasks;
-use crate::types::{Address, Raft, until};
+use crate::types::Address;
 use crate::{ID, LOG_FILE, duplicate_id};
 
 /// The interval of the leader's heartbeats. Far more than a disk usually needs for a sync.

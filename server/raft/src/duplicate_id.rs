@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use crate::ID;
-use crate::log::to_bytes;
+use crate::codec::to_bytes;
 use crate::peer::Network;
 use crate::state_machine::StateMachine;
 

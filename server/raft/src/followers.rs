@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::types::{Metrics, Raft, state};
+use crate::handle::{Raft, state};
+use crate::types::Metrics;
 
 /// A majority that was silent for longer may have elected another server.
 const LEADER_LEASE: Duration = Duration::from_secs(2);

@@ -19,9 +19,10 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::channel::Channel;
-use crate::log::failed;
+use crate::codec::failed;
+use crate::handle::state;
 use crate::rpc::{Request, Response};
-use crate::types::{Address, Metrics, Types, state};
+use crate::types::{Address, Metrics, Types};
 use crate::{Consensus, RETRY_INTERVAL, membership};
 
 /// The time limit for resolving a name, and for probing whether an address speaks HTTP.

@@ -9,9 +9,10 @@ use openraft::ReadPolicy;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::log::failed;
+use crate::codec::failed;
+use crate::handle::{state, until};
 use crate::rpc::Request;
-use crate::types::{Address, Metrics, leader, state, until};
+use crate::types::{Address, Metrics, leader};
 use crate::{Consensus, RETRY_INTERVAL};
 
 /// How long a new leader waits for the entries in its log to be applied.

@@ -9,11 +9,12 @@
 //!
 //! * `consensus`: start and end. `join`: founding or joining a service. `duplicate_id`: two servers started from one data directory.
 //! * `types`: the replicated entries. `log`: entries and votes on disk. `state_machine`, `registry`: applying entries, and snapshots.
-//! * `proposer`: the leader's own changes. `leadership`: waiting for, confirming and transferring leadership. `followers`: the leader
-//!   lease.
+//! * `handle`: the running openraft instance. `codec`: serialisation.
+//! * `proposer`, `handover`: the leader's own changes. `leadership`: waiting for, confirming and transferring leadership. `followers`: the
+//!   leader lease.
 //! * `takeover`: the early election after the leader's process has exited.
-//! * `confirmations`: protection against a server whose disk was rolled back.
-//! * `membership`: listing, adding, removing and restarting servers. `recover`: continuing without a majority.
+//! * `confirmations`, `rollback`: protection against a server whose disk was rolled back.
+//! * `membership`, `restart`: listing, adding, removing and restarting servers. `recover`: continuing without a majority.
 //! * `channel`, `release`, `rpc`: connections and messages between servers. `peer`, `rpc_server`: their client and server side.
 //! * `tasks`, `accept`: the owner of all spawned tasks, and the accept loop.
 //!
@@ -21,10 +22,13 @@
 
 mod accept;
 mod channel;
+mod codec;
 mod confirmations;
 mod consensus;
 mod duplicate_id;
 mod followers;
+mod handle;
+mod handover;
 mod image;
 mod join;
 mod leadership;
@@ -37,6 +41,8 @@ mod registry;
 mod release;
 #[cfg(test)]
 mod released;
+mod restart;
+mod rollback;
 mod rpc;
 mod rpc_server;
 mod state_machine;
@@ -53,10 +59,11 @@ use std::time::Duration;
 pub use accept::{MAX_CONNECTIONS, accept_each};
 pub use channel::{Channel, Transport};
 pub use consensus::{Consensus, Ended, Settings, StartError};
+pub use handover::Agreed;
 pub use image::{Image, TableImage, Value};
 pub use leadership::LEADER_LOST_TIMEOUT;
 pub use membership::{RemoveError, ServerState};
-pub use proposer::{Agreed, NotLeading, Proposer};
+pub use proposer::{NotLeading, Proposer};
 pub use recover::Recovery;
 pub use registry::{Downgrade, Registry, RegistryLock, RegistryWriter};
 pub use release::{ALPN, FIRST_SCHEMA};

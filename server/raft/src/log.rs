@@ -22,6 +22,7 @@ use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, S
 use sqlx::{ConnectOptions as _, SqliteConnection, SqlitePool};
 
 use crate::ID;
+use crate::codec::{failed, from_bytes, to_bytes};
 use crate::confirmations::Confirmations;
 use crate::types::{LogId, Types};
 
@@ -47,18 +48,6 @@ pub(crate) struct Log {
 
 /// A row of the table `notes`: a name and its serialised value.
 pub(crate) type Note = (&'static str, Vec<u8>);
-
-pub(crate) fn failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
-    io::Error::other(error)
-}
-
-pub(crate) fn to_bytes<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
-    postcard::to_allocvec(value).map_err(failed)
-}
-
-pub(crate) fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    postcard::from_bytes(bytes).map_err(failed)
-}
 
 impl Log {
     pub(crate) async fn open(path: &Path) -> io::Result<Self> {

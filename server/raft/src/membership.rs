@@ -7,20 +7,17 @@ use std::time::Duration;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ReadPolicy};
 use thiserror::Error;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use crate::codec::failed;
 use crate::consensus::Consensus;
-use crate::log::failed;
+use crate::handle::{Raft, state};
 use crate::rpc::{ProcessResponse, Request};
-use crate::tasks::Tasks;
-use crate::types::{Address, Metrics, Raft, Types, state};
+use crate::types::{Address, Metrics, Types};
 
 /// How long an operator's request waits for other servers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The delay before a restart, in which the response to its request is sent.
-const RESTART_DELAY: Duration = Duration::from_millis(200);
 
 /// One server, as the server that was asked sees it.
 #[derive(Debug)]
@@ -49,29 +46,6 @@ pub enum RemoveError {
     /// The consensus or the other server refused, for this reason.
     #[error("{0}")]
     Refused(String),
-}
-
-/// The request to restart this process, and the time of its start. Clones share their state.
-#[derive(Debug, Clone)]
-pub(crate) struct Restart {
-    pub(crate) started_ms: i64,
-    wanted: CancellationToken,
-    tasks: Tasks,
-}
-
-impl Restart {
-    pub(crate) fn new(started_ms: i64, tasks: Tasks) -> Self {
-        Self { started_ms, wanted: CancellationToken::new(), tasks }
-    }
-
-    /// Requests the restart after [`RESTART_DELAY`].
-    pub(crate) fn begin(&self) {
-        let wanted = self.wanted.clone();
-        self.tasks.spawn("restart timer", async move {
-            sleep(RESTART_DELAY).await;
-            wanted.cancel();
-        });
-    }
 }
 
 impl Consensus {

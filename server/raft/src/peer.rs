@@ -24,12 +24,13 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
 use crate::channel::{Channel, Credentials};
-use crate::confirmations::{Confirmations, Confirmed};
+use crate::codec::failed;
+use crate::confirmations::Confirmations;
 use crate::followers::Followers;
-use crate::log::failed;
+use crate::handle::{Raft, state};
 use crate::registry::{Downgrade, Registry};
 use crate::rpc::{ProcessResponse, Request, Response};
-use crate::types::{Address, Membership, Raft, Types, state};
+use crate::types::{Address, Confirmed, Membership, Types};
 
 /// The time limit for an answer, for example that a batch of entries is on disk. Some disks need most of a second now and then.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);

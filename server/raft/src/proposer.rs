@@ -6,26 +6,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use thiserror::Error;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;
 
+use crate::codec::failed;
+use crate::handle::Raft;
+use crate::handover::{Agreed, Handover};
 use crate::image::Image;
-use crate::log::failed;
-use crate::state_machine::Handover;
-use crate::types::{Change, Raft};
+use crate::types::Change;
 
 /// How long a majority may take to store a change.
 const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A change that a majority has stored, so it can't be undone. The leader now has to commit its open transaction.
-#[derive(Debug)]
-pub struct Agreed {
-    /// The change's position, to be stored in that transaction.
-    pub position: Vec<u8>,
-    /// Receives whether the commit succeeded. `false` ends the consensus; if it is dropped, the state machine applies the image itself.
-    pub committed: oneshot::Sender<bool>,
-}
 
 /// No majority has confirmed a change. The change may still take effect later.
 #[derive(Debug, Error)]
@@ -99,9 +91,10 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::handle::until;
     use crate::log::Log;
     use crate::state_machine::StateMachine;
-    use crate::types::{Address, until};
+    use crate::types::Address;
     use crate::{LOG_FILE, testing};
 
     /// A failed change may still be agreed upon, and the next one would be made without it: no server could apply both.

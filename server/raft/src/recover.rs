@@ -12,8 +12,9 @@ use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _, RaftStateMachine as _};
 use openraft::type_config::alias::{EntryOf, VoteOf};
 
+use crate::codec::failed;
 use crate::image::Image;
-use crate::log::{Log, failed};
+use crate::log::Log;
 use crate::registry::Registry;
 use crate::state_machine::StateMachine;
 use crate::types::{Address, LogId, Members, Types};

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use tokio::sync::OwnedMutexGuard;
 
+use crate::codec::{from_bytes, to_bytes};
 use crate::image::Image;
-use crate::log::{from_bytes, to_bytes};
 use crate::types::LogId;
 
 /// The replicated database file. These functions are also called while the leader's own writer has the file open.

@@ -66,7 +66,7 @@ impl fmt::Display for Release {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::{from_bytes, to_bytes};
+    use crate::codec::{from_bytes, to_bytes};
 
     fn speaking(oldest: u32, newest: u32) -> Release {
         Release { version: format!("0.{newest}.0"), oldest, newest, schema: 10 }

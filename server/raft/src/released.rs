@@ -13,8 +13,8 @@ use openraft::{EntryPayload, Membership as Members};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::codec::{from_bytes, to_bytes};
 use crate::image::{Image, TableImage, Value};
-use crate::log::{from_bytes, to_bytes};
 use crate::rpc::{Request, Response};
 use crate::types::{Address, Change, Types};
 

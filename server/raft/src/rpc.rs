@@ -9,8 +9,7 @@ use openraft::raft::{
 use openraft::type_config::alias::VoteOf;
 use serde::{Deserialize, Serialize};
 
-use crate::confirmations::Confirmed;
-use crate::types::{Address, LogId, Membership, Types};
+use crate::types::{Address, Confirmed, LogId, Membership, Types};
 
 /// A request. Each gets one response, except [`Request::Clients`], [`Request::Stun`] and [`Request::Blocks`], which take over the
 /// connection.

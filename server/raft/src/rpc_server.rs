@@ -15,11 +15,12 @@ use tracing::{debug, info, warn};
 
 use crate::accept::accept_each;
 use crate::channel::Channel;
+use crate::codec::failed;
 use crate::confirmations::Confirmations;
 use crate::consensus::Consensus;
-use crate::log::failed;
+use crate::handle::{state, until};
 use crate::rpc::{ProcessResponse, Request, Response, SiteAddresses};
-use crate::types::{Address, LogId, Membership, Types, leader, state, until};
+use crate::types::{Address, LogId, Membership, Types, leader};
 use crate::{membership, takeover};
 
 /// The time limit for making the first snapshot, and for purging the log that it covers.
@@ -107,7 +108,7 @@ impl RpcServer {
                     if !self.confirmations().is_met_by(rpc.last_log_id) =>
                 {
                     let newest = machine.log.newest().await;
-                    newest.map(|own| Response::Voted(self.confirmations().refuse(raft, own)))
+                    newest.map(|own| Response::Voted(self.confirmations().refuse(state(raft).vote, own)))
                 }
                 Request::Vote(rpc) => raft.vote(rpc).await.map(Response::Voted).map_err(failed),
                 Request::PreVote(rpc) => raft.pre_vote(rpc).await.map(Response::Voted).map_err(failed),

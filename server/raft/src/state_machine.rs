@@ -23,11 +23,11 @@ use tokio::sync::{Mutex, oneshot};
 use tracing::warn;
 
 use crate::HAD;
-use crate::confirmations::Confirmed;
-use crate::log::{Log, Note, failed, from_bytes, to_bytes};
-use crate::proposer::Agreed;
+use crate::codec::{failed, from_bytes, to_bytes};
+use crate::handover::{Agreed, Handover};
+use crate::log::{Log, Note};
 use crate::registry::{Registry, Writer};
-use crate::types::{Change, LogId, Members, Membership, Types};
+use crate::types::{Change, Confirmed, LogId, Members, Membership, Types};
 
 const SNAPSHOT: &str = "snapshot";
 const UNRECORDED: &str = "outside";
@@ -69,32 +69,6 @@ impl Drop for Draft {
     fn drop(&mut self) {
         // A draft that has become a snapshot has another name.
         let _ = std::fs::remove_file(&self.0);
-    }
-}
-
-/// The number of a proposal, and the channel to its proposer.
-type Waiting = Option<(u64, oneshot::Sender<Agreed>)>;
-
-/// Tells the proposer when the leader's own change is agreed upon. Clones share their state.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Handover(Arc<SyncMutex<Waiting>>);
-
-impl Handover {
-    /// Resolves when the change with this number is agreed upon.
-    pub(crate) fn wait_for(&self, proposal: u64) -> oneshot::Receiver<Agreed> {
-        let (sender, agreed) = oneshot::channel();
-        *self.0.lock() = Some((proposal, sender));
-        agreed
-    }
-
-    fn take(&self, proposal: u64) -> Option<oneshot::Sender<Agreed>> {
-        let mut waiting = self.0.lock();
-        waiting.take_if(|(number, _)| *number == proposal).map(|(_, sender)| sender)
-    }
-
-    /// Withdraws the waiting proposal, whose image is then applied like that of another server.
-    pub(crate) fn forget(&self) {
-        self.0.lock().take();
     }
 }
 

@@ -12,7 +12,8 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info};
 
-use crate::types::{Metrics, Raft, Types, leader, state};
+use crate::handle::{Raft, state};
+use crate::types::{Metrics, Types, leader};
 
 /// The number of connections to the leader's port. A process that ends may close its connections before its port.
 const CONNECT_ATTEMPTS: usize = 5;

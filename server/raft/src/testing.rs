@@ -17,9 +17,9 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::FIRST_SCHEMA;
 use crate::channel::Credentials;
+use crate::codec::{failed, from_bytes, to_bytes};
 use crate::confirmations::Confirmations;
 use crate::image::{Image, Value};
-use crate::log::{failed, from_bytes, to_bytes};
 use crate::peer::Network;
 use crate::registry::{Downgrade, Registry, RegistryWriter};
 

@@ -16,10 +16,9 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::sync::DropGuard;
 
-use crate::confirmations::Confirmed;
 use crate::log::Log;
 use crate::rpc::{Request, Response};
-use crate::types::{LogId, Members, Membership, Types};
+use crate::types::{Confirmed, LogId, Members, Membership, Types};
 use crate::{ALPN, Address, Channel, Consensus, ID, LOG_FILE, Settings, Tasks, accept_each, testing};
 
 /// Longer than anything may take here.

@@ -1,16 +1,13 @@
-//! The types of log entries and members, and their aliases for openraft.
+//! The types of log entries, members and confirmations, and their aliases for openraft.
 
+use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
-use std::{fmt, io};
 
-use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::type_config::alias::{LogIdOf, StoredMembershipOf};
+use openraft::raft::AppendEntriesRequest;
+use openraft::type_config::alias::{LeaderIdOf, LogIdOf, StoredMembershipOf};
 use serde::{Deserialize, Serialize};
 
 use crate::image::Image;
-use crate::log::failed;
-use crate::state_machine::StateMachine;
 
 openraft::declare_raft_types!(
     /// The types of the consensus library.
@@ -21,8 +18,6 @@ openraft::declare_raft_types!(
         Node = Address,
 );
 
-/// This server's part in the consensus.
-pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
 /// A snapshot of openraft's state.
 pub(crate) type Metrics = openraft::RaftMetrics<Types>;
 /// The term and the index of an entry in the log.
@@ -31,20 +26,6 @@ pub(crate) type LogId = LogIdOf<Types>;
 pub(crate) type Members = openraft::Membership<u64, Address>;
 /// The set of servers, with the id of the entry that made it.
 pub(crate) type Membership = StoredMembershipOf<Types>;
-
-/// The present state of the consensus.
-pub(crate) fn state(raft: &Raft) -> Metrics {
-    raft.metrics().borrow_watched().clone()
-}
-
-/// Waits until the state meets a condition, for at most `within` if that is given.
-pub(crate) async fn until(
-    raft: &Raft,
-    within: Option<Duration>,
-    wanted: impl Fn(&Metrics) -> bool + Send,
-) -> io::Result<Metrics> {
-    raft.wait(within).metrics(wanted, "the state that is wanted").await.map_err(failed)
-}
 
 /// The leader's address.
 pub(crate) fn leader(now: &Metrics) -> Option<Address> {
@@ -75,4 +56,29 @@ pub struct Address {
     pub raft: String,
     /// The server does not vote.
     pub is_edge: bool,
+}
+
+/// The newest vote and the newest entry that a server has confirmed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Confirmed {
+    /// The leader that the server has voted for, or followed.
+    pub(crate) leader: Option<LeaderIdOf<Types>>,
+    /// The newest entry that was on the server's disk.
+    pub(crate) last: Option<LogId>,
+}
+
+impl Confirmed {
+    /// The state that an append request shows of the leader's disk. A follower that accepts the request confirms the same.
+    pub(crate) fn by(rpc: &AppendEntriesRequest<Types>) -> Self {
+        let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
+        Self { leader: Some(rpc.vote.leader_id), last }
+    }
+
+    /// Raises both fields to those of `to`. False if nothing changed.
+    pub(crate) fn raise(&mut self, to: &Self) -> bool {
+        let before = self.clone();
+        self.leader = self.leader.max(to.leader);
+        self.last = self.last.max(to.last);
+        *self != before
+    }
 }

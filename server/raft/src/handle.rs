@@ -1,0 +1,27 @@
+//! The handle of the running openraft instance, and access to its state.
+
+use std::io;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+
+use crate::codec::failed;
+use crate::state_machine::StateMachine;
+use crate::types::{Metrics, Types};
+
+/// This server's part in the consensus.
+pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
+
+/// The present state of the consensus.
+pub(crate) fn state(raft: &Raft) -> Metrics {
+    raft.metrics().borrow_watched().clone()
+}
+
+/// Waits until the state meets a condition, for at most `within` if that is given.
+pub(crate) async fn until(
+    raft: &Raft,
+    within: Option<Duration>,
+    wanted: impl Fn(&Metrics) -> bool + Send,
+) -> io::Result<Metrics> {
+    raft.wait(within).metrics(wanted, "the state that is wanted").await.map_err(failed)
+}
