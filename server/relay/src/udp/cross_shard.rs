@@ -8,38 +8,11 @@ use std::net::SocketAddr;
 use meetpoint_turn::{Holder, ShardId};
 use tracing::trace;
 
+use super::batch::Batch;
 use super::inbox::{Inboxes, Message};
 
 /// When this many bytes wait for one shard, they are sent before the round is over.
 const MAX_WAITING_BYTES: usize = 256 * 1024;
-
-/// A packet whose bytes are in the batch.
-#[derive(Debug)]
-struct Packet {
-    from: SocketAddr,
-    holder: Holder,
-    to: SocketAddr,
-    len: usize,
-}
-
-/// Packets for the clients of one shard.
-#[derive(Debug, Default)]
-pub(crate) struct Batch {
-    bytes: Vec<u8>,
-    packets: Vec<Packet>,
-}
-
-impl Batch {
-    /// Calls `take` for each packet, with the sender's relayed address, its holder, the receiver's relayed address, and the payload.
-    pub(super) fn unpack(&self, mut take: impl FnMut(SocketAddr, Holder, SocketAddr, &[u8])) {
-        let mut rest = self.bytes.as_slice();
-        for packet in &self.packets {
-            let Some((payload, others)) = rest.split_at_checked(packet.len) else { return };
-            take(packet.from, packet.holder, packet.to, payload);
-            rest = others;
-        }
-    }
-}
 
 /// The links to all shards: their inboxes, and the packets that go there at the end of a round.
 pub(super) struct ShardLinks {
@@ -64,16 +37,15 @@ impl ShardLinks {
         payload: &[u8],
     ) {
         let Some(batch) = self.batches.get_mut(usize::from(shard.0)) else { return };
-        batch.bytes.extend_from_slice(payload);
-        batch.packets.push(Packet { from, holder, to, len: payload.len() });
-        if batch.bytes.len() >= MAX_WAITING_BYTES {
+        batch.push(from, holder, to, payload);
+        if batch.payload_bytes() >= MAX_WAITING_BYTES {
             self.flush();
         }
     }
 
     pub(super) fn flush(&mut self) {
         for (batch, inbox) in self.batches.iter_mut().zip(self.inboxes.iter()) {
-            if !batch.packets.is_empty() && !inbox.try_send(Message::Inside(std::mem::take(batch))) {
+            if !batch.is_empty() && !inbox.try_send(Message::Inside(std::mem::take(batch))) {
                 trace!("a shard is busy; relayed datagrams were dropped");
             }
         }

@@ -1,115 +1,11 @@
 //! The handle by which the rest of the program lists and ends allocations, reads counters and changes quotas. Each query goes through the
 //! inboxes, and is answered by the shards' threads.
 
-use std::net::SocketAddr;
-use std::time::{Duration, Instant};
-
-use meetpoint_turn::{
-    AllocationId, AllocationInfo, Counters, FailedLogin, Input, QuotaRefusal, RelayPolicy, StunServer,
-    Traffic, Transport,
-};
+use meetpoint_turn::{AllocationId, RelayPolicy};
 use tokio::sync::oneshot;
 
 use super::inbox::{Inbox, Inboxes, Message};
-
-/// The counters of a shard, and its newest refusals.
-#[derive(Debug, Clone)]
-pub struct ShardState {
-    /// The counters since the start.
-    pub counters: Counters,
-    /// The current number of allocations.
-    pub allocations: usize,
-    /// The newest request that a quota did not allow.
-    pub last_refusal: Option<QuotaRefusal>,
-    /// The newest request whose credentials were bad.
-    pub last_failed_login: Option<FailedLogin>,
-}
-
-/// A snapshot of an allocation.
-#[derive(Debug)]
-pub struct AllocationSnapshot {
-    /// The allocation's number, which is unique among all shards.
-    pub id: u64,
-    /// The user that its credentials name.
-    pub user: String,
-    /// The client's address.
-    pub client: SocketAddr,
-    /// The transport between client and server.
-    pub transport: Transport,
-    /// The relayed addresses, at most one of each family.
-    pub relayed: Vec<SocketAddr>,
-    /// The time until the allocation expires, unless it is refreshed.
-    pub lifetime_left: Duration,
-    /// The traffic from the client to its peers.
-    pub to_peer: Traffic,
-    /// The traffic from peers to the client.
-    pub to_client: Traffic,
-}
-
-impl From<AllocationInfo<'_>> for AllocationSnapshot {
-    fn from(allocation: AllocationInfo<'_>) -> Self {
-        Self {
-            id: allocation.id.number(),
-            user: allocation.user.to_owned(),
-            client: allocation.client,
-            transport: allocation.transport,
-            relayed: allocation.relayed.into_iter().flatten().collect(),
-            lifetime_left: allocation.lifetime_left,
-            to_peer: allocation.to_peer,
-            to_client: allocation.to_client,
-        }
-    }
-}
-
-/// A query to a shard, with the channel for its answer.
-#[derive(Debug)]
-pub(crate) enum Query {
-    /// List at most `limit` allocations whose numbers are greater than `after`.
-    Allocations { after: Option<u64>, limit: usize, reply: oneshot::Sender<Vec<AllocationSnapshot>> },
-    /// End an allocation. The answer says whether it existed.
-    End { id: u64, reply: oneshot::Sender<bool> },
-    /// Read the counters.
-    State { reply: oneshot::Sender<ShardState> },
-}
-
-impl Query {
-    /// Answers the query. If nobody waits for the answer any more, it is dropped.
-    pub(super) fn answer(self, machine: &mut StunServer) {
-        let now = Instant::now();
-        match self {
-            Self::Allocations { after, limit, reply } => {
-                let is_behind = |allocation: &AllocationInfo<'_>| {
-                    after.is_none_or(|after| allocation.id.number() > after)
-                };
-                let mut ids: Vec<_> =
-                    machine.allocations(now).filter(is_behind).map(|allocation| allocation.id).collect();
-                ids.sort_unstable_by_key(|id| id.number());
-                ids.truncate(limit);
-                let is_listed = |allocation: &AllocationInfo<'_>| {
-                    ids.binary_search_by_key(&allocation.id.number(), |id| id.number()).is_ok()
-                };
-                let mut page: Vec<_> =
-                    machine.allocations(now).filter(is_listed).map(AllocationSnapshot::from).collect();
-                page.sort_unstable_by_key(|allocation| allocation.id);
-                let _ = reply.send(page);
-            }
-            Self::End { id, reply } => {
-                let before = machine.counters().relay.ended;
-                machine.handle(now, Input::EndAllocation(AllocationId::from_number(id)));
-                let _ = reply.send(machine.counters().relay.ended > before);
-            }
-            Self::State { reply } => {
-                let [allocations, ..] = machine.relay_sizes();
-                let _ = reply.send(ShardState {
-                    counters: *machine.counters(),
-                    allocations,
-                    last_refusal: machine.last_refusal().cloned(),
-                    last_failed_login: machine.last_failed_login().cloned(),
-                });
-            }
-        }
-    }
-}
+use super::query::{AllocationSnapshot, Query, ShardState};
 
 /// Sends queries and commands to the shards of a running server. Clones refer to the same server.
 #[derive(Debug, Clone)]

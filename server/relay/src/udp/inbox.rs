@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 
 use crate::stun_channel::StunRequest;
 
-use super::cross_shard::Batch;
-use super::handle::Query;
+use super::batch::Batch;
+use super::query::Query;
 
 /// The most messages that wait for a shard. When there are more, the readers of TCP connections wait, and so TCP slows the
 /// clients down.

@@ -4,10 +4,12 @@
 //! Observations go to the broker by a bounded channel, and are dropped if that is full: a node repeats its Bindings anyway, and a flood of
 //! them must not fill memory.
 
+mod batch;
 mod cross_shard;
 mod handle;
 mod icmp;
 mod inbox;
+mod query;
 mod receive;
 mod relay_sockets;
 mod send;
@@ -31,10 +33,11 @@ use crate::keys::RelayKeys;
 use crate::sockets::StunSocket;
 use crate::stun_channel::{StunObservation, StunRequest};
 
-pub use handle::{AllocationSnapshot, RelayHandle, ShardState};
+pub use handle::RelayHandle;
 #[cfg(test)]
 pub(crate) use inbox::InboxReceiver;
 pub(crate) use inbox::{Inbox, Inboxes, Message, ShardGone, StreamInput};
+pub use query::{AllocationSnapshot, ShardState};
 use receive::SocketKind;
 use shard::{ListenerSocket, Shard, ShardChannels};
 
