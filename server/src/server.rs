@@ -49,11 +49,11 @@ use background::Background;
 pub use error::{RunError, StartError};
 pub use info::Info;
 pub(crate) use info::probe_address;
-use info::{own_seed, stun_ports};
+use info::stun_ports;
 pub(crate) use leader_context::LeaderContext;
 use sockets::{Sockets, start_turn};
 use start::{
-    check_data, decide, establish, note_start, open_service, seed_identity, service_context,
+    check_data, decide, establish, note_start, open_service, own_seed, seed_identity, service_context,
     usable_join_token,
 };
 use tasks::{Supervisor, Tasks};

@@ -17,7 +17,6 @@ use utoipa::OpenApi;
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa_swagger_ui::{Config, SwaggerUi};
 
-pub(super) use self::complete::operations;
 use super::App;
 use super::gzip::decompress_unless_accepted;
 use super::problem::Problem;

@@ -2,7 +2,7 @@
 
 use tokio::sync::{mpsc, watch};
 
-use super::serve::Arrival;
+use super::arrival::Arrival;
 
 /// The length of the queue.
 const MAX_WAITING_CONNECTIONS: usize = 1_024;

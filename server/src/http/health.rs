@@ -20,6 +20,7 @@ use utoipa::ToSchema;
 
 use super::App;
 use super::problem::{Problem, ProblemCode};
+use super::readiness_check::Check;
 use crate::clock::{UnixMs, millis};
 use crate::metrics::process::free_bytes;
 use crate::random;
@@ -41,22 +42,6 @@ const TRANSACTION: std::ops::Range<usize> = 8..20;
 /// The cached result of the last readiness checks.
 #[derive(Default)]
 pub(super) struct Readiness(Mutex<Option<(Instant, Vec<Check>)>>);
-
-/// A check and its result.
-#[derive(Debug, Clone, Serialize, ToSchema)]
-pub(super) struct Check {
-    /// The part: `registry`, `broker`, `stun`, `disk`, and `relay` if the server relays.
-    #[schema(example = "registry")]
-    name: &'static str,
-    /// Whether the check passed.
-    ok: bool,
-    /// The check's duration in milliseconds.
-    #[schema(example = 3)]
-    ms: u64,
-    /// Advice, if the check failed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    hint: Option<&'static str>,
-}
 
 /// The answer of the liveness probe.
 #[derive(Serialize, ToSchema)]

@@ -4,6 +4,7 @@
 //! makes both the router and the OpenAPI contract.
 
 mod api_tokens;
+pub(crate) mod arrival;
 mod audit;
 mod backup;
 mod blocks;
@@ -28,6 +29,7 @@ mod node_message;
 mod nodes;
 mod operations;
 mod path_alias;
+mod path_item;
 mod paths;
 mod peers;
 mod plain;
@@ -35,6 +37,7 @@ mod probes;
 mod problem;
 pub(crate) mod process;
 pub(crate) mod raft_group;
+mod readiness_check;
 mod refusals;
 mod relay;
 mod retry_after;

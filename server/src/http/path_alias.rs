@@ -8,7 +8,7 @@ use utoipa::openapi::path::{Parameter, PathItem};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 
 use super::App;
-use super::docs::operations;
+use super::path_item::operations;
 use crate::service::DEFAULT_CLUSTER;
 
 /// The prefix that a short path omits.

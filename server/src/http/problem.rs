@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::health::Check;
+use super::readiness_check::Check;
 use crate::broker_channel::Gone;
 pub(super) use crate::problem_code::ProblemCode;
 use crate::service::ServiceError;

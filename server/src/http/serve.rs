@@ -18,8 +18,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use meetpoint_proto::secret::channel::{ChannelBinding, EXPORTER_LABEL};
 use meetpoint_relay::TLS_HANDSHAKE;
 use rustls::ProtocolVersion;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -30,11 +29,11 @@ use tower::ServiceExt;
 use tracing::{debug, trace, warn};
 
 use super::App;
+use super::arrival::{Arrival, Wire};
 use super::handoff::ConnectionHandoff;
 use super::plain::PlainHttp;
 use super::probes;
 use super::write_timeout::TimeoutWriter;
-use crate::broker_channel::Via;
 use crate::trusted_proxies::TrustedProxies;
 
 /// Concurrent HTTP connections: all nodes that the broker admits may reconnect together, and the operator still gets through.
@@ -56,32 +55,7 @@ pub(crate) const PROTOCOLS: [&[u8]; 1] = [b"http/1.1"];
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ArrivedAt(pub(super) SocketAddr);
 
-/// A connection that is no socket of its own, such as a TLS stream or a stream of a multiplexed connection.
-pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + Sync> ByteStream for S {}
-
-/// A connection straight from the client, or forwarded by another server.
-pub(crate) type Wire = Either<TcpStream, Box<dyn ByteStream>>;
 type Stream = Either<Wire, Box<TlsStream<Wire>>>;
-
-/// A client's connection.
-pub(crate) struct Arrival {
-    pub(crate) wire: Wire,
-    /// Whether the connection begins with a TLS handshake; `None` if the first byte has not been examined yet.
-    pub(crate) is_tls: Option<bool>,
-    pub(crate) source: SocketAddr,
-    /// The forwarding server's address that the client connected to, if that server reports it.
-    pub(crate) at: Option<SocketAddr>,
-    /// The server that has forwarded the connection.
-    pub(crate) via: Option<Via>,
-}
-
-impl From<(TcpStream, SocketAddr)> for Arrival {
-    fn from((stream, source): (TcpStream, SocketAddr)) -> Self {
-        Self { wire: Either::Left(stream), is_tls: None, source, at: None, via: None }
-    }
-}
 
 /// A listening socket with its router. All listeners share the limit on connections in [`App`].
 pub(crate) struct Listener {

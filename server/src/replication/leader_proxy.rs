@@ -21,9 +21,9 @@ use tracing::debug;
 
 use super::mux::{self, StreamOpener};
 use crate::broker_channel::Via;
+use crate::http::arrival::{Arrival, Wire};
 use crate::http::handoff::ConnectionHandoff;
 use crate::http::process::Process;
-use crate::http::serve::{Arrival, Wire};
 use crate::relay::RunningTurn;
 use crate::trusted_proxies::TrustedProxies;
 

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use super::address_notifier::AddressNotifier;
-use super::info::own_seed;
-use super::start::registrar;
+use super::start::{own_seed, registrar};
 use super::tasks::Supervisor;
 use super::upkeep::Upkeep;
 use crate::clock::UnixMs;

@@ -4,13 +4,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::StunServer;
-use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, SeedAddr};
+use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken};
 use meetpoint_relay::machine_ips;
 use meetpoint_turn::ListenerRole;
 use tracing::{info, warn};
 
 use super::sockets::Sockets;
-use super::start::NetworkDecision;
+use super::start::{NetworkDecision, own_seed};
 use crate::config::{Secret, ServeConfig};
 use crate::http::status::StunPorts;
 use crate::identity::Identity;
@@ -125,11 +125,6 @@ fn warnings(
 /// The addresses under which this machine answers, the most public first.
 fn reachable_ips(sockets: &Sockets) -> Vec<IpAddr> {
     listening_ips(sockets.http_addr, &machine_ips())
-}
-
-/// The given seed that is this server.
-pub(super) fn own_seed<'a>(config: &'a ServeConfig, verdict: &Verdict) -> Option<&'a SeedAddr> {
-    config.seeds.iter().find(|seed| Some(&seed.name) == verdict.own.as_ref())
 }
 
 /// The best URL for nodes to reach the server: its own seed, its external address, or the most public of its addresses. Unless IPv6 was

@@ -4,14 +4,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, TokenScope};
+use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, SeedAddr, TokenScope};
 use meetpoint_relay::machine_ips;
 use serde_json::json;
 use tokio_util::task::TaskTracker;
 use tracing::info;
 
 use super::StartError;
-use super::info::own_seed;
 use super::sockets::Sockets;
 use crate::broker_channel::BrokerHandle;
 use crate::clock::UnixMs;
@@ -38,6 +37,11 @@ const DAMAGE_ADVICE: &str = "restore a backup, which `meetpoint backup` makes fr
 pub(super) struct NetworkDecision {
     pub(super) kind: ClusterNetwork,
     pub(super) verdict: Verdict,
+}
+
+/// The given seed that is this server.
+pub(super) fn own_seed<'a>(config: &'a ServeConfig, verdict: &Verdict) -> Option<&'a SeedAddr> {
+    config.seeds.iter().find(|seed| Some(&seed.name) == verdict.own.as_ref())
 }
 
 /// Checks that the data directory is intact, and does not belong to one of several servers.

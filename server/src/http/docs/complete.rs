@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use utoipa::openapi::example::{Example, ExampleBuilder};
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder};
-use utoipa::openapi::{ContentBuilder, OpenApi, PathItem, Ref, RefOr, Response, ResponseBuilder};
+use utoipa::openapi::{ContentBuilder, OpenApi, Ref, RefOr, Response, ResponseBuilder};
 
 use super::path_parameters;
 use crate::http::path_alias::SUFFIX;
+use crate::http::path_item::operations;
 use crate::http::problem::{MEDIA_TYPE, Problem, ProblemCode};
 use crate::http::servers::is_registry;
 
@@ -71,12 +72,6 @@ pub(super) fn complete(contract: &mut OpenApi) {
             examples.fill(operation);
         }
     }
-}
-
-pub(in crate::http) fn operations(item: &mut PathItem) -> impl Iterator<Item = (bool, &mut Operation)> {
-    let PathItem { get, put, post, delete, patch, .. } = item;
-    let all = [(false, get), (true, put), (true, post), (true, delete), (true, patch)];
-    all.into_iter().filter_map(|(is_change, operation)| Some((is_change, operation.as_mut()?)))
 }
 
 fn give_example(path: &str, parameter: &mut Parameter) {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use utoipa::openapi::{OpenApi, Ref, RefOr, Response};
 
-use super::complete::operations;
+use crate::http::path_item::operations;
 use crate::http::problem::MEDIA_TYPE;
 
 /// The component name of a refusal without specific problem codes.

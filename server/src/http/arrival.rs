@@ -1,0 +1,35 @@
+//! A client's connection before it is served: accepted by this server, or forwarded by another one.
+
+use std::net::SocketAddr;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_util::either::Either;
+
+use crate::broker_channel::Via;
+
+/// A connection that is no socket of its own, such as a TLS stream or a stream of a multiplexed connection.
+pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + Sync> ByteStream for S {}
+
+/// A connection straight from the client, or forwarded by another server.
+pub(crate) type Wire = Either<TcpStream, Box<dyn ByteStream>>;
+
+/// A client's connection.
+pub(crate) struct Arrival {
+    pub(crate) wire: Wire,
+    /// Whether the connection begins with a TLS handshake; `None` if the first byte has not been examined yet.
+    pub(crate) is_tls: Option<bool>,
+    pub(crate) source: SocketAddr,
+    /// The forwarding server's address that the client connected to, if that server reports it.
+    pub(crate) at: Option<SocketAddr>,
+    /// The server that has forwarded the connection.
+    pub(crate) via: Option<Via>,
+}
+
+impl From<(TcpStream, SocketAddr)> for Arrival {
+    fn from((stream, source): (TcpStream, SocketAddr)) -> Self {
+        Self { wire: Either::Left(stream), is_tls: None, source, at: None, via: None }
+    }
+}

@@ -1,0 +1,10 @@
+//! Iteration over the operations of one path in the OpenAPI contract.
+
+use utoipa::openapi::path::{Operation, PathItem};
+
+/// The operations of a path, each with whether its method changes something.
+pub(super) fn operations(item: &mut PathItem) -> impl Iterator<Item = (bool, &mut Operation)> {
+    let PathItem { get, put, post, delete, patch, .. } = item;
+    let all = [(false, get), (true, put), (true, post), (true, delete), (true, patch)];
+    all.into_iter().filter_map(|(is_change, operation)| Some((is_change, operation.as_mut()?)))
+}
