@@ -1,6 +1,6 @@
 //! The command line. Its help texts are the reference, from which `docs/configuration.md` is generated.
 
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{Parser, Subcommand};
 
 mod backup;
 mod ca;
@@ -19,6 +19,7 @@ mod serve;
 mod servers;
 mod watch;
 
+use crate::log::LogFormat;
 pub(crate) use backup::{BackupArgs, BundleArgs, RestoreArgs};
 pub(crate) use ca::{CaArgs, CaCommand};
 pub(crate) use cluster::{
@@ -65,15 +66,6 @@ pub(crate) struct Cli {
     pub(crate) log_level: String,
     #[command(subcommand)]
     pub(crate) command: Command,
-}
-
-/// Format of the log.
-#[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum LogFormat {
-    /// Readable lines.
-    Text,
-    /// One JSON object per line.
-    Json,
 }
 
 #[derive(Debug, Subcommand)]

@@ -9,8 +9,9 @@ use meetpoint_proto::text::unquote;
 use meetpoint_server::{Invocation, LayerError, Layered, Origin, Setting};
 use serde_json::{Value, json};
 
-use crate::args::{Cli, CompletionsArgs, ConfigArgs, ConfigCommand, ExplainedCommand, LogFormat, ManArgs};
+use crate::args::{Cli, CompletionsArgs, ConfigArgs, ConfigCommand, ExplainedCommand, ManArgs};
 use crate::exit::Failure;
+use crate::log::LogFormat;
 use crate::node;
 use crate::operator::table::Table;
 use crate::output;

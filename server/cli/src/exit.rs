@@ -6,9 +6,8 @@ use std::process::ExitCode;
 use meetpoint::Refusal;
 use tracing::{Level, enabled, error};
 
-use crate::args::LogFormat;
-use crate::output;
-use crate::signals::StopSignal;
+use crate::log::LogFormat;
+use crate::stderr;
 
 /// No server answered.
 const NO_SERVER: u8 = 4;
@@ -16,6 +15,15 @@ const NO_SERVER: u8 = 4;
 const USAGE: u8 = 2;
 /// The cluster rejected the node.
 const REJECTED: u8 = 3;
+
+/// The signal that stops a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StopSignal {
+    /// SIGINT, from a terminal.
+    Interrupt,
+    /// SIGTERM, from a service manager.
+    Terminate,
+}
 
 /// A failure with its exit code. The message says what to do next.
 #[derive(Debug)]
@@ -101,7 +109,7 @@ impl Failure {
         match log {
             _ if message.is_empty() => {}
             LogFormat::Json if enabled!(Level::ERROR) => error!("{message}"),
-            LogFormat::Json | LogFormat::Text => output::complain_at(Level::ERROR, message),
+            LogFormat::Json | LogFormat::Text => stderr::complain_at(Level::ERROR, message),
         }
         ExitCode::from(self.code)
     }

@@ -5,7 +5,6 @@
 //! has the invitation: no other node can obtain a token or hand out a false one.
 
 use std::io;
-use std::str::FromStr;
 use std::time::Duration;
 
 use ed25519_dalek::{Signer as _, SigningKey};
@@ -14,7 +13,6 @@ use meetpoint::{
     ServerUrl, StartError, open_stream,
 };
 use meetpoint_proto::name::NodeName;
-use meetpoint_proto::token::ShortToken;
 use meetpoint_proto::{Code, JoinToken, PublicKey, Signature};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -23,33 +21,12 @@ use crate::args::JoinArgs;
 use crate::exit::Failure;
 use crate::join;
 use crate::reach::wire;
+use crate::typed_invitation::TypedInvitation;
 
 /// The protocol (ALPN) of these connections.
 pub(crate) const PROTOCOL: &str = "invitation/1";
 /// Timeout for each step: joining, finding a path, and an answer.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// An invitation, as people type it.
-#[derive(Debug, Clone)]
-pub(crate) enum TypedInvitation {
-    /// The short form, of 32 characters.
-    Short(ShortToken),
-    /// The whole token, which earlier releases print.
-    Whole(JoinToken),
-}
-
-impl FromStr for TypedInvitation {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let whole = text.parse::<JoinToken>().ok().filter(|token| token.fingerprint().is_some());
-        let typed = whole.map(Self::Whole).or_else(|| text.parse().ok().map(Self::Short));
-        typed.ok_or_else(|| {
-            "it is incomplete or has a typing error; copy the whole line of `meetpoint invite` again"
-                .to_owned()
-        })
-    }
-}
 
 impl TypedInvitation {
     /// The token, which the server's certificate completes.

@@ -11,8 +11,8 @@ use meetpoint_server::read_secret;
 
 use crate::args::JoinArgs;
 use crate::exit::Failure;
-use crate::login::{self, Login};
 use crate::secret_file;
+use crate::stored_login::{self, Login};
 
 /// Random characters in the name of a temporary node.
 const NAME_LEN: usize = 8;
@@ -58,7 +58,7 @@ pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
 /// # Errors
 /// At once, if no server is known and none listens on this machine.
 pub(crate) fn known(args: &JoinArgs) -> Result<Login, Failure> {
-    let is_known = !args.rendezvous.is_empty() || login::remembered()?.is_some();
+    let is_known = !args.rendezvous.is_empty() || stored_login::remembered()?.is_some();
     if !is_known && TcpStream::connect_timeout(&SocketAddr::from(LOCAL_ADDR), LOCAL_TIMEOUT).is_err() {
         return Err(Failure::no_server(format!(
             "this machine is not logged in: type the line here that `meetpoint invite` prints where the server runs, or name the server by \
@@ -70,7 +70,7 @@ pub(crate) fn known(args: &JoinArgs) -> Result<Login, Failure> {
 
 /// The settings for joining: from the flags, or else as `meetpoint login` has stored them.
 pub(crate) fn resolve(args: &JoinArgs) -> Result<Login, Failure> {
-    let known = if args.rendezvous.is_empty() { login::remembered()? } else { None };
+    let known = if args.rendezvous.is_empty() { stored_login::remembered()? } else { None };
     let mut login = known.unwrap_or_else(|| Login {
         rendezvous: if args.rendezvous.is_empty() {
             vec![LOCAL_URL.to_owned()]

@@ -36,6 +36,9 @@ mod reach;
 mod secret_file;
 mod serve;
 mod signals;
+mod stderr;
+mod stored_login;
+mod typed_invitation;
 
 use std::process::ExitCode;
 

@@ -5,6 +5,7 @@ mod repeats;
 use std::convert::Infallible;
 use std::io::IsTerminal;
 
+use clap::ValueEnum;
 use tracing::warn;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt;
@@ -12,9 +13,17 @@ use tracing_subscriber::reload::Handle;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
-use crate::args::LogFormat;
-use crate::{journal, output};
+use crate::{journal, stderr};
 use repeats::Repeats;
+
+/// Format of the log.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum LogFormat {
+    /// Readable lines.
+    Text,
+    /// One JSON object per line.
+    Json,
+}
 
 /// Checks the value of `--log-level`: a level or directives.
 pub(crate) fn level(text: &str) -> Result<String, String> {
@@ -53,7 +62,7 @@ impl Log {
     pub(crate) fn start(format: LogFormat, level: &str) -> Self {
         let (filter, handle) = reload::Layer::new(EnvFilter::new(directives(level)));
         let repeats = Repeats::default();
-        let lines = fmt::layer().with_ansi(std::io::stderr().is_terminal()).with_writer(output::LogWriters);
+        let lines = fmt::layer().with_ansi(std::io::stderr().is_terminal()).with_writer(stderr::LogWriters);
         let lines = match format {
             LogFormat::Text if journal::reads_stderr() => lines.without_time().boxed(),
             LogFormat::Text => lines.boxed(),
@@ -83,7 +92,7 @@ impl Log {
     /// Logs how many lines were repeated or lost since the last call.
     pub(crate) fn summarize(&self) {
         self.repeats.summarize();
-        let lost = output::lost_lines();
+        let lost = stderr::lost_lines();
         if lost > 0 {
             warn!(lost, "lines of the log were lost, because stderr could not be written");
         }

@@ -1,14 +1,10 @@
 //! `meetpoint login`: remembers the cluster and this machine's name in it, so that other commands need no flags.
 
-use std::io::{self, BufRead, Write as _};
-use std::path::{Path, PathBuf};
+use std::io::{self, BufRead};
 use std::time::Duration;
 
-use meetpoint_io::file::{AtomicFile, Mode};
-use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::token::{JoinToken, MAX_GIVEN_LEN, MINTED_TEXT_LEN, PREFIX};
-use serde::{Deserialize, Serialize};
 
 use crate::args::{JoinArgs, LoginArgs};
 use crate::exit::Failure;
@@ -18,52 +14,10 @@ use crate::invitation;
 use crate::join;
 use crate::output;
 use crate::signals::Stop;
+use crate::stored_login::{self, Login};
 
 /// Timeout for the server to admit the node that tries the login.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The stored settings for joining a cluster.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Login {
-    pub(crate) rendezvous: Vec<String>,
-    pub(crate) cluster: Option<String>,
-    pub(crate) join_token: Option<String>,
-    pub(crate) fingerprints: Vec<Fingerprint>,
-    pub(crate) insecure_http: bool,
-    /// The name of this machine in the cluster.
-    #[serde(default)]
-    pub(crate) name: Option<String>,
-}
-
-impl Login {
-    /// The fingerprints of the cluster's servers.
-    pub(crate) fn pins(&self) -> Vec<Fingerprint> {
-        let token = self.join_token.as_deref().and_then(|token| token.parse::<JoinToken>().ok());
-        let of_token = token.and_then(|token| token.fingerprint());
-        of_token.into_iter().chain(self.fingerprints.iter().copied()).collect()
-    }
-}
-
-fn file() -> Option<PathBuf> {
-    home::folder().map(|folder| folder.join("login.json"))
-}
-
-/// The login that was remembered, if there is one.
-pub(crate) fn remembered() -> Result<Option<Login>, Failure> {
-    let Some(file) = file() else { return Ok(None) };
-    match std::fs::read(&file) {
-        // The parser's message may have the token.
-        Ok(text) => serde_json::from_slice(&text).map(Some).map_err(|error| {
-            Failure::usage(format!(
-                "{}: line {} is not as this command has written it; run `meetpoint login` again",
-                file.display(),
-                error.line()
-            ))
-        }),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Failure::usage(home::unusable(&file, &error))),
-    }
-}
 
 /// Joins once, and stores the settings if that succeeds.
 pub(crate) async fn login(args: LoginArgs) -> Result<(), Failure> {
@@ -75,7 +29,7 @@ pub(crate) async fn login(args: LoginArgs) -> Result<(), Failure> {
 }
 
 async fn run(args: LoginArgs) -> Result<(), Failure> {
-    let file = file().ok_or_else(home::missing)?;
+    let file = stored_login::file().ok_or_else(home::missing)?;
     let LoginArgs { right, server, invitation, flag, name } = args;
     let name = name.unwrap_or_else(machine_name);
     let mut args = JoinArgs { rendezvous: vec![server], right };
@@ -104,31 +58,11 @@ async fn run(args: LoginArgs) -> Result<(), Failure> {
         insecure_http: right.insecure_http,
         name: Some(name.clone()),
     };
-    keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))?;
+    stored_login::keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))?;
     output::print(format_args!(
         "commands join the cluster {cluster} from now on, as {} says; this machine is called {name}",
         file.display()
     ))
-}
-
-fn keep(file: &Path, login: &Login) -> io::Result<()> {
-    if let Some(folder) = file.parent() {
-        home::create(folder)?;
-    }
-    let mut part = AtomicFile::create(file, "part", Mode::Private)?;
-    part.write_all(&serde_json::to_vec_pretty(login)?)?;
-    home::give(part.path())?;
-    part.commit()
-}
-
-/// Remembers another name for this machine, if it is logged in.
-pub(crate) fn rename(name: &str) -> Result<(), Failure> {
-    let (Some(file), Some(login)) = (file(), remembered()?) else { return Ok(()) };
-    if login.name.as_deref() == Some(name) {
-        return Ok(());
-    }
-    let login = Login { name: Some(name.to_owned()), ..login };
-    keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))
 }
 
 /// The host's name without its domain, if that is a valid node name.
@@ -174,6 +108,8 @@ fn read_token(mut from: impl BufRead, goes_on: impl Fn()) -> io::Result<String> 
 
 #[cfg(test)]
 mod tests {
+    use meetpoint_proto::id::Fingerprint;
+
     use super::*;
 
     #[test]

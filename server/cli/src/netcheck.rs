@@ -20,9 +20,9 @@ use tokio::time::timeout;
 use crate::args::{CredentialArgs, JoinArgs, NetcheckArgs, ServerArgs};
 use crate::exit::Failure;
 use crate::join;
-use crate::login::Login;
 use crate::operator::client::{Access, Client};
 use crate::output;
+use crate::stored_login::Login;
 use report::{Findings, Reached, ServerFindings};
 use stun::Answer;
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use meetpoint::{Event, Events, OpenError, Refusal, ServerUrl, open_stream};
 use tokio::time::sleep_until;
 
-use crate::login::Login;
+use crate::stored_login::Login;
 
 /// Shorter outages, such as a restart of the server, are not logged.
 const REPORT_AFTER: Duration = Duration::from_secs(5);

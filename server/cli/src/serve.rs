@@ -6,10 +6,11 @@ use meetpoint_server::{
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::args::{LogFormat, ServeCommand};
-use crate::exit::Failure;
+use crate::args::ServeCommand;
+use crate::exit::{Failure, StopSignal};
+use crate::log::LogFormat;
 use crate::output;
-use crate::signals::{Hangup, Hangups, Stop, StopSignal};
+use crate::signals::{Hangup, Hangups, Stop};
 use printed::TokenFiles;
 
 mod announce;

@@ -5,16 +5,7 @@ use std::io::IsTerminal;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::exit::Failure;
-
-/// The signal that stops a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StopSignal {
-    /// SIGINT, from a terminal.
-    Interrupt,
-    /// SIGTERM, from a service manager.
-    Terminate,
-}
+use crate::exit::{Failure, StopSignal};
 
 /// Waits for SIGINT or SIGTERM. Create it before any work, so that no signal is lost.
 pub(crate) struct Stop {

@@ -10,7 +10,7 @@ use meetpoint_proto::name::NodeName;
 use serde::{Deserialize, Serialize};
 
 use crate::home::home;
-use crate::invitation::TypedInvitation;
+use crate::typed_invitation::TypedInvitation;
 
 /// The server that a command joins at, with the credentials.
 #[derive(Debug, Clone, Args)]

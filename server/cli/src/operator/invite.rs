@@ -13,12 +13,12 @@ use tokio::time::sleep;
 use super::client::{Access, Client};
 use super::{show, text, tokens_path};
 use crate::args::InviteArgs;
-use crate::exit::Failure;
+use crate::exit::{Failure, StopSignal};
 use crate::invitation::{self, Guest};
 use crate::join;
 use crate::output;
 use crate::qr;
-use crate::signals::{Hangups, Stop, StopSignal};
+use crate::signals::{Hangups, Stop};
 
 mod address;
 

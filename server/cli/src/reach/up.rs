@@ -23,11 +23,12 @@ use crate::args::UpArgs;
 use crate::exit::Failure;
 use crate::home;
 use crate::join;
-use crate::login::{self, Login};
+use crate::login;
 use crate::outage;
 use crate::output;
 use crate::serve::allow_many_connections;
 use crate::signals::Stop;
+use crate::stored_login::{self, Login};
 
 /// With `--keep-trying`: the delay after the first refusal. It doubles after each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(60);
@@ -37,7 +38,7 @@ const LONGEST_RETRY: Duration = Duration::from_secs(60 * 60);
 /// Serves the offers that the flags name, and shares the node with the user's other commands, until it is stopped.
 pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
     if args.name.is_none() {
-        let remembered = login::remembered()?.and_then(|login| login.name);
+        let remembered = stored_login::remembered()?.and_then(|login| login.name);
         args.name = Some(remembered.unwrap_or_else(login::machine_name));
     }
     let table = Arc::new(OfferTable::new(&args)?);
@@ -129,7 +130,7 @@ async fn check_alone(login: &Login, name: &str) -> Result<(), Failure> {
 
 /// Keeps the machine's name for commands that run without this one.
 fn remember(name: &str, key: Option<&Path>) {
-    if let Err(failure) = login::rename(name) {
+    if let Err(failure) = stored_login::rename(name) {
         tracing::warn!(error = failure.message(), "the machine's name can't be remembered");
     }
     if let Some(Err(error)) = key.map(home::give) {

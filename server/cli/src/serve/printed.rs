@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use meetpoint_server::{Info, ServeConfig};
 
-use crate::args::LogFormat;
+use crate::log::LogFormat;
 use crate::output;
 
 /// The defaults with which the operator's commands find a server and its admin token.

@@ -20,7 +20,7 @@ use super::{Greeting, Reply, Request, descriptor, socket};
 use crate::args::GuestArgs;
 use crate::exit::Failure;
 use crate::join;
-use crate::login::Login;
+use crate::stored_login::Login;
 
 /// A client of the node of `meetpoint up`.
 pub(in crate::reach) struct Client {

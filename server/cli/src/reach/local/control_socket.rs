@@ -25,7 +25,7 @@ use super::super::splice::{Ended, Side, splice};
 use super::super::{ACCEPT_RETRY_DELAY, wire};
 use super::{Greeting, Reply, Request, descriptor, socket};
 use crate::home;
-use crate::login::Login;
+use crate::stored_login::Login;
 
 /// Most warnings that are queued for a command. Further ones are dropped.
 const MAX_WARNINGS: usize = 16;

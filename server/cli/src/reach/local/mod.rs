@@ -18,7 +18,7 @@ use sha2::{Digest as _, Sha256};
 use super::listen::Destination;
 use super::manage::Question;
 use crate::home;
-use crate::login::Login;
+use crate::stored_login::Login;
 
 pub(super) use client::{Client, StreamOutcome};
 pub(super) use control_socket::ControlSocket;
