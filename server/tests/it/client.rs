@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 use crate::running::Running;
 
-/// What came back.
+/// An HTTP response, with its whole body read as text.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,
