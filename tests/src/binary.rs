@@ -151,7 +151,10 @@ pub fn request(
 }
 
 /// Like [`request`], with these header lines instead of a token.
-fn request_with(
+///
+/// # Errors
+/// As for [`request`].
+pub fn request_with(
     stream: TcpStream,
     headers: &str,
     method: &str,

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use meetpoint_tests::binary::request;
+use meetpoint_tests::binary::request_with;
 use meetpoint_tests::sim::rng::SeededRng;
 use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
 use serde_json::{Value as Json, json};
@@ -231,7 +231,9 @@ fn connect(server: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
 }
 
 fn ask(stream: TcpStream, token: &str, method: &str, path: &str, body: &str) -> io::Result<(u16, Json)> {
-    let (status, body) = request(stream, token, method, path, body)?;
+    // Without `no-cache`, a server that has no leader answers reads from its own copy, which may be old.
+    let headers = format!("authorization: Bearer {token}\r\ncache-control: no-cache\r\n");
+    let (status, body) = request_with(stream, &headers, method, path, body)?;
     let body = if body.is_empty() { Json::Null } else { serde_json::from_str(&body)? };
     Ok((status, body))
 }

@@ -179,7 +179,8 @@ impl Flood {
 
     fn run(mut self, per_s: u32, over: &AtomicBool) -> Result<[TrafficCounts; KINDS], BenchError> {
         let begun = Instant::now();
-        while !over.load(Ordering::Relaxed) {
+        // On a busy machine this thread may first run when the time is over.
+        while !over.load(Ordering::Relaxed) || self.number < KINDS as u64 {
             let due = (begun.elapsed().as_secs_f64() * f64::from(per_s)) as u64;
             while self.number < due {
                 self.send()?;
