@@ -9,8 +9,8 @@ use httparse::Status;
 
 use super::Error;
 
-/// Longest status line with headers.
-pub(super) const MAX_HEAD_BYTES: usize = 16 << 10;
+/// Longest status line with headers. A proxy for single sign-on may add several cookies of 4 KiB.
+pub(super) const MAX_HEAD_BYTES: usize = 64 << 10;
 const MAX_HEADERS: usize = 100;
 /// Longest line with the size of a chunk, including its extensions.
 const MAX_CHUNK_LINE_BYTES: usize = 1 << 10;
@@ -93,9 +93,7 @@ impl Decoder {
         match (headers.get(TRANSFER_ENCODING), headers.get(CONTENT_LENGTH)) {
             (Some(coding), _) if coding.as_bytes().eq_ignore_ascii_case(b"chunked") => Ok(State::ChunkSize),
             (Some(_), _) => Err(Error::Malformed),
-            (None, Some(len)) => {
-                len.to_str().ok().and_then(|len| len.parse().ok()).map(State::Sized).ok_or(Error::Malformed)
-            }
+            (None, Some(_)) => content_length(headers).map(State::Sized).ok_or(Error::Malformed),
             (None, None) => Ok(State::UntilClose),
         }
     }
@@ -148,6 +146,15 @@ impl Decoder {
             Ok(Status::Partial) | Err(_) => Err(Error::Malformed),
         }
     }
+}
+
+/// The body's length. A proxy may have repeated it, in further headers or as a list, but all must agree (RFC 9110, section 8.6).
+fn content_length(headers: &HeaderMap) -> Option<u64> {
+    let values =
+        headers.get_all(CONTENT_LENGTH).iter().flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
+    let mut lengths = values.map(|value| str::from_utf8(value).ok()?.trim().parse().ok());
+    let first = lengths.next()??;
+    lengths.all(|length| length == Some(first)).then_some(first)
 }
 
 /// The head at the start of the input, with its length; `None` if it is incomplete.

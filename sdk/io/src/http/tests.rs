@@ -39,6 +39,8 @@ fn body_ends_where_the_head_says() {
     for (input, expect) in [
         ("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n[]", "200 []"),
         ("HTTP/1.1 200 OK\r\ncontent-length:  2 \r\n\r\n[]and more", "200 []"),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 2, 2\r\nContent-Length: 2\r\n\r\n[]", "200 []"),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n[]", "Malformed"),
         ("HTTP/1.0 200 OK\r\n\r\n[]\n", "200 []\n"),
         ("HTTP/1.1 404 Not Found\r\n\r\n[]", "404 []"),
         ("\r\nHTTP/1.1 200 OK\n\n[]", "200 []"),
@@ -61,6 +63,12 @@ fn body_ends_where_the_head_says() {
         check(&Method::GET, input, expect);
     }
     check(&Method::HEAD, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n", "200 ");
+}
+
+#[test]
+fn large_cookies_of_a_proxy_are_accepted() {
+    let cookies = format!("Set-Cookie: a={}\r\n", "x".repeat(4_000)).repeat(8);
+    check(&Method::GET, &format!("HTTP/1.1 200 OK\r\n{cookies}\r\n[]"), "200 []");
 }
 
 #[test]
