@@ -1,4 +1,4 @@
-//! Applies the admission table to nodes that join, and to members when something changes.
+//! Decides by the admission table whether the network of a joining node, or of a member, fits its cluster.
 //!
 //! The table is applied when a node joins, when its cluster's effective network changes, and when its observed address
 //! changes. A joining node that does not pass is refused at once. A member stays connected, with its paths and requests, and

@@ -1,4 +1,4 @@
-//! Leases: names that at most one node of a cluster holds at a time.
+//! Grants, renews and releases leases, and ends those that have expired. A lease is a name that at most one node holds at a time.
 //!
 //! The registry says which node holds a lease, and this machine for how long: it has the registry free a lease whose holder has not
 //! renewed it within its TTL, and gives it to the next node only when the registry says that it is free. No wall clock takes part.

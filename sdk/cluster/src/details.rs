@@ -1,4 +1,4 @@
-//! The description of a member, which all others have.
+//! The details that a member tells the others: data center, rack, capacity, load and metadata.
 
 use std::collections::BTreeMap;
 

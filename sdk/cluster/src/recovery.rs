@@ -1,4 +1,4 @@
-//! Recovery from the loss of a member, and how long it takes.
+//! Times and counts failovers, and emits an event when a lost member's sessions have moved.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

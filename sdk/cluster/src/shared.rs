@@ -1,4 +1,4 @@
-//! The state that the tasks of a member share.
+//! The membership machine behind a mutex: the driver feeds it, and the other tasks read it.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Brings copies of what the directory knows up to date.
+//! Updates a program's copy of block metadata or temperatures with the server's changes.
 
 use meetpoint_proto::directory::copy::{MetadataCopy, TemperatureCopy};
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! Paths to peers whose last connection is closed.
+//! Keeps the path to a peer for a short time after its last connection has closed.
 //!
 //! Such a path stays for a while: QUIC has to tell the peer that the connection is closed, if need be again, and a program
 //! that connects again at once needs no new introduction, of which the server grants a limited number.

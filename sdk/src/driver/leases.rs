@@ -1,4 +1,4 @@
-//! The application's ends of its leases.
+//! Passes lease requests and their results between application and agent, and releases dropped leases.
 
 use std::collections::HashMap;
 

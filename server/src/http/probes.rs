@@ -1,4 +1,4 @@
-//! The paths that monitoring programs ask for.
+//! Accepts `/healthz`, `/readyz` and `/metrics` with a trailing slash.
 
 use axum::http::{Request, Uri};
 

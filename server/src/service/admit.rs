@@ -1,4 +1,4 @@
-//! Admission of nodes: first joins, rejoins, and renewal of membership certificates.
+//! Decides whether a node has the right to join under its name, and stores it: first joins, rejoins, and renewal of certificates.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Leases and decisions in the registry. When a lease ends is for the broker to decide.
+//! Stores the broker's changes of leases and the nodes' decisions, lists leases, and breaks one for an operator.
 //!
 //! The registry stays bounded whatever names nodes invent: a free lease is forgotten unless it has a stored state. Of those with a
 //! state, the one that was taken longest ago is forgotten when a new lease finds no room.

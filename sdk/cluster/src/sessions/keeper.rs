@@ -1,4 +1,4 @@
-//! The task that feeds the machine: messages of other members, timers, and who is there.
+//! The task that feeds the sessions machine with messages of other members, timers and changes of membership.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};

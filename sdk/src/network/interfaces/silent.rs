@@ -1,4 +1,4 @@
-//! For systems that are not asked to report changes.
+//! The substitute for netlink on systems other than Linux: no changes of addresses are reported, so they are polled.
 
 use std::io;
 
