@@ -16,7 +16,7 @@
 //! * `confirmations`, `rollback`: protection against a server whose disk was rolled back.
 //! * `membership`, `restart`: listing, adding, removing and restarting servers. `recover`: continuing without a majority.
 //! * `channel`, `release`, `rpc`: connections and messages between servers. `peer`, `rpc_server`: their client and server side.
-//! * `tasks`, `accept`: the owner of all spawned tasks, and the accept loop.
+//! * `tasks`, `accept`: the owner of listeners' and connections' tasks, and the accept loop. A request to another server belongs to its `peer`.
 //!
 //! Deliberately absent: the registry's schema, HTTP, and the content of the connections that a [`Handler`] serves.
 

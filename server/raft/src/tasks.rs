@@ -10,7 +10,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use tracing::error;
 
-/// How long tasks may continue after the stop, for example to finish writing a response.
+/// How long tasks may continue after the stop, for example to finish a response. Connections forwarded between servers end at once.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A group of tasks that may outlive the code that spawned them, but not the server. Clones are the same group.
