@@ -84,6 +84,16 @@ impl AtomicFile {
         self.commit_by(|from, to| fs::rename(from, to))
     }
 
+    /// Creates or replaces the target without waiting for the disk. That is atomic if the program crashes, but not if the machine does.
+    ///
+    /// # Errors
+    /// The target is unchanged. The temporary file is removed.
+    pub fn commit_unsynced(mut self) -> io::Result<()> {
+        fs::rename(&self.temporary.path, &self.target)?;
+        self.temporary.exists = false;
+        Ok(())
+    }
+
     /// Creates the target and never replaces it. Needs a file system with hard links.
     ///
     /// # Errors

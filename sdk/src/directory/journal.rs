@@ -1,7 +1,7 @@
 //! The journal of a queue of updates, which survives a restart: one note per line.
 //!
-//! Notes are appended without waiting for the disk, so they survive a crash of the program, but not always one of the machine. A rewrite of
-//! the file is atomic and synced. The file is locked by one program at a time.
+//! The file is written on a thread of the runtime, without waiting for the disk. So notes survive a crash of the program, but not always one
+//! of the machine. The file is locked by one program at a time.
 
 use std::fs::{File, TryLockError};
 use std::io::{self, Read, Write};
@@ -73,7 +73,7 @@ impl Journal {
         let file = new.as_file().try_clone()?;
         lock(&file)?;
         new.write_all(text.as_bytes())?;
-        new.commit()?;
+        new.commit_unsynced()?;
         (self.file, self.len) = (file, text.len());
         self.limit_len = MIN_LIMIT_LEN.max(4 * text.len());
         Ok(())
