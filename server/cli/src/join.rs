@@ -129,8 +129,10 @@ pub(crate) fn late(node: &Node, peer: &str, after: Duration) -> String {
 pub(crate) async fn ended(mut events: Events, heard: impl Fn(&Event)) -> Failure {
     while let Some(event) = events.next().await {
         heard(&event);
-        if let Event::Rejected(refusal) = event {
-            return Failure::refused(&refusal);
+        match event {
+            Event::Rejected(refusal) => return Failure::refused(&refusal),
+            Event::TaskFailed(failure) => return Failure::failed(format!("the node has ended: {failure}")),
+            _ => {}
         }
     }
     Failure::failed("the node has ended unexpectedly")
