@@ -4,6 +4,7 @@
 //! 15 seconds, so servers that have left are not tried again.
 
 use std::net::IpAddr;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -259,7 +260,8 @@ pub struct Etcd {
 struct Login {
     user: String,
     password: String,
-    token: Arc<Mutex<Option<String>>>,
+    /// Wrapped so that `Etcd` is `RefUnwindSafe`, which is part of its released interface.
+    token: Arc<AssertUnwindSafe<Mutex<Option<String>>>>,
 }
 
 impl std::fmt::Debug for Login {

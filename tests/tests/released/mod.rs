@@ -2,6 +2,7 @@
 //! of that release and is never regenerated. The SDK's part is `tests/released/sdk`.
 
 mod api;
+mod auto_traits;
 mod flags;
 mod registry;
 mod wire;

@@ -6,6 +6,7 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::{Context, Poll};
@@ -188,6 +189,10 @@ pub(super) struct Queue<T> {
     items: Items<T>,
     names: Arc<Names<T>>,
 }
+
+// `Mailbox` and `Streams` were released with these traits. No code of the application runs while a queue is changed.
+impl<T> UnwindSafe for Queue<T> {}
+impl<T> RefUnwindSafe for Queue<T> {}
 
 impl<T> Queue<T> {
     /// `None` once the member has left. Cancelling loses nothing.
