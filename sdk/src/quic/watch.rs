@@ -106,17 +106,26 @@ async fn follow(paths: &PathTable, peer: &NodeId, connection: &Connection, mut r
 async fn unanswered_goodbye(paths: &PathTable, peer: &NodeId, connection: &Connection) {
     loop {
         paths.left(peer).await;
-        let heard = connection.stats().udp_rx.datagrams;
-        // A peer that takes none has nothing to answer.
-        let is_asked = connection.send_datagram(Bytes::from_static(&NUDGE)).is_ok();
+        // The first probe may seem answered by packets that the peer sent before its goodbye.
+        let is_silent =
+            async { is_probe_unanswered(connection).await || is_probe_unanswered(connection).await };
         // Without a path nobody can answer, and the peer may be on its way to another network.
         tokio::select! {
-            () = sleep(GOODBYE_ANSWER_TIMEOUT) => if is_asked && connection.stats().udp_rx.datagrams == heard { return },
+            is_silent = is_silent => if is_silent { return },
             () = paths.unrouted(peer) => {}
             () = paths.returned(peer) => {}
         }
         paths.returned(peer).await;
     }
+}
+
+/// Sends a datagram, and returns whether nothing has arrived within [`GOODBYE_ANSWER_TIMEOUT`].
+async fn is_probe_unanswered(connection: &Connection) -> bool {
+    let heard = connection.stats().udp_rx.datagrams;
+    // A peer that takes no datagrams has nothing to answer.
+    let is_asked = connection.send_datagram(Bytes::from_static(&NUDGE)).is_ok();
+    sleep(GOODBYE_ANSWER_TIMEOUT).await;
+    is_asked && connection.stats().udp_rx.datagrams == heard
 }
 
 /// Waits until there has been a path for long, and nothing of the connection has come by it.

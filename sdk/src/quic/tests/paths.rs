@@ -147,12 +147,16 @@ async fn silent_connection_ends_after_the_peers_goodbye() {
     let (a, mut b, mut c) = (Node::new(1), Node::new(2), Node::new(3));
     introduce(&a, &b);
     introduce(&a, &c);
-    let ((ab, _ba), (ac, _ca)) = (connect(&a, &mut b).await, connect(&a, &mut c).await);
+    let ((ab, ba), (ac, _ca)) = (connect(&a, &mut b).await, connect(&a, &mut c).await);
     let _watches = (a.quic.watch(b.id, &ab), a.quic.watch(c.id, &ac));
-    b.mux.paths().remove(&a.id);
     for peer in [b.id, c.id] {
         a.mux.paths().set_departure(&peer, Some(Departure::Left));
     }
+    // The peer's last packet arrives after its goodbye.
+    wait_until("the peer is probed", || ba.stats().frame_rx.datagram > 0).await;
+    ba.send_datagram(vec![0].into()).unwrap();
+    wait_until("the last packet arrives", || ab.stats().frame_rx.datagram > 0).await;
+    b.mux.paths().remove(&a.id);
     assert_eq!(timeout(TEST_TIMEOUT, ab.closed()).await.unwrap(), ConnectionError::LocallyClosed);
     sleep(Duration::from_millis(500)).await;
     assert_eq!(ac.close_reason(), None);
