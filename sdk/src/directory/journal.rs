@@ -90,6 +90,13 @@ impl Journal {
     }
 }
 
+impl Drop for Journal {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process that is just being started shares the lock until its `exec`.
+        let _ = self.file.unlock();
+    }
+}
+
 fn lock(file: &File) -> io::Result<()> {
     match file.try_lock() {
         Err(TryLockError::WouldBlock) => Err(io::Error::other("another node uses this file")),
