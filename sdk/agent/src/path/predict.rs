@@ -109,10 +109,13 @@ fn open_nats(cx: &Context<'_>, punch: &mut Punch, start: Instant, introduced: &I
         [&introduced.own, &introduced.peer].map(|behavior| is_confused(behavior.as_ref()));
     let pairs = nat_pairs(punch, &introduced.candidates);
     if !is_peer {
+        // The peer takes any sign of this side for a sign that its NAT is open, and checks by a relay do not wait for the start.
         if is_own && start >= punch.introduced + CHECK_DELAY {
-            // The peer takes any sign of this side for a sign that its NAT is open.
             punch.open_first(&pairs, punch.introduced, start);
             punch.hold_none();
+        } else if is_own {
+            // An opener would delay the check, because packets to one address are paced.
+            punch.add_late(punch.introduced, &pairs);
         }
         return;
     }

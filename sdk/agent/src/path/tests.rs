@@ -1,7 +1,7 @@
 //! Two paths that find each other through small NATs, without a server and without the rest of the node.
 
-use meetpoint_proto::TicketKey;
 use meetpoint_proto::wire::CandidateKind;
+use meetpoint_proto::{Filtering, Mapping, NatBehavior, TicketKey};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
 
@@ -144,6 +144,11 @@ impl World {
 
     /// Gives both a ticket, as a server would.
     fn introduce(&mut self) {
+        self.introduce_with(|_, _| ());
+    }
+
+    /// `adjust` changes the introduction of each node.
+    fn introduce_with(&mut self, adjust: impl Fn(usize, &mut Introduced)) {
         self.tickets += 1;
         let ticket = TicketId::from_bytes([self.tickets; 16]);
         let first = 2 * self.tickets;
@@ -153,7 +158,7 @@ impl World {
             let candidate = Candidate { kind: CandidateKind::Srflx, addr: peer.observed() };
             let remotes = [peer.relayed_addr()];
             let has_relay = !peer.allocations.granted.is_empty();
-            let introduced = Introduced {
+            let mut introduced = Introduced {
                 keys: TicketKeys { ticket, send: key(at as u8), recv: key(1 - at as u8) },
                 candidates: vec![candidate],
                 own: None,
@@ -166,6 +171,7 @@ impl World {
                 is_asked: true,
                 since: self.now,
             };
+            adjust(at, &mut introduced);
             self.tell(at, Input::Introduced(Box::new(introduced)));
             if has_relay {
                 self.tell(at, Input::Relayed { ticket, remotes: &remotes });
@@ -337,4 +343,32 @@ fn nothing_is_sent_without_a_ticket() {
     world.run_for(Duration::from_secs(60));
     assert_eq!(world.nodes[0].counters.checks_sent, 0);
     assert!(world.packets.is_empty());
+}
+
+/// The peer takes a check that comes by its relay for a sign that this NAT is open, and sends there at once. The start may be due later
+/// than that, because a busy server measures round trips wrongly.
+#[test]
+fn a_nat_that_early_packets_confuse_is_opened_before_any_relayed_check() {
+    let confused = NatBehavior {
+        mapping: Some(Mapping::EndpointIndependent),
+        filtering: Some(Filtering::AddressAndPortDependent),
+        allocator: None,
+        hairpin: None,
+        early_inbound: Some(true),
+        port_reuse: None,
+        lifetime_s: None,
+        double_nat: None,
+        depth: None,
+        udp_blocked: false,
+    };
+    for start_in_ms in [0, 1, 10, 19, 20, 100] {
+        let mut world = World::new([Nat::PortRestricted; 2], true);
+        world.introduce_with(|at, introduced| {
+            if at == 0 {
+                (introduced.own, introduced.start_in) = (Some(confused), Duration::from_millis(start_in_ms));
+            }
+        });
+        let first = world.packets.first().map(|packet| packet.to);
+        assert_eq!(first, Some(world.nodes[1].observed()), "with a start in {start_in_ms} ms");
+    }
 }
