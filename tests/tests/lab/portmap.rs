@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use meetpoint_lab::{Host, Lab, NatKind};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::{lab_or_skip, skip};
+use meetpoint_tests::poll::poll;
 
 /// The router's rules that forward a port to a host.
 fn mappings(router: &Host) -> Vec<String> {
@@ -78,6 +79,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const LEASE_DURATION: Duration = Duration::from_secs(6);
 /// A router removes expired leases only periodically, at most this much later.
 const MAX_SWEEP_DELAY: Duration = Duration::from_secs(15);
+/// To renew a lease of PCP, miniupnpd removes its rule and adds it again. A lease that has expired is missing for much longer.
+const MAX_RENEWAL_GAP: Duration = Duration::from_secs(2);
 
 /// A router that maps ports, and two nodes behind it.
 struct Home {
@@ -138,7 +141,10 @@ fn leases_are_renewed() {
         || [&upnp, &pcp].iter().any(|home| home.is_mapped(&home.dying.0))
     {
         for home in [&upnp, &pcp] {
-            assert!(home.is_mapped(&home.living.0), "{:?}: lost after {:?}", home.kind, killed.elapsed());
+            let lost = || format!("{:?}: lost after {:?}", home.kind, killed.elapsed());
+            poll(MAX_RENEWAL_GAP, POLL_INTERVAL, || {
+                home.is_mapped(&home.living.0).then_some(()).ok_or_else(lost)
+            });
         }
         assert!(killed.elapsed() < LEASE_DURATION + MAX_SWEEP_DELAY, "a lease without an end");
         thread::sleep(POLL_INTERVAL);
