@@ -190,7 +190,7 @@ fn check_private(path: &Path, file: &File) -> Result<(), KeyError> {
     Ok(())
 }
 
-/// Outside Unix, access lists decide, and a user's own folder is private by default.
+/// On Windows a new file gets a private access list. That of an existing file is its owner's choice.
 #[cfg(not(unix))]
 fn check_private(_path: &Path, _file: &File) -> Result<(), KeyError> {
     Ok(())

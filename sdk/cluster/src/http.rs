@@ -11,6 +11,7 @@ mod status;
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use meetpoint::tasks::Tasks;
+use meetpoint_io::local;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::Semaphore;
@@ -56,21 +58,10 @@ impl Cluster {
     ///
     /// # Errors
     /// If the file can't be made, or another process answers there.
-    #[cfg(unix)]
-    pub async fn serve_control(&self, file: impl Into<std::path::PathBuf>) -> io::Result<()> {
-        use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
-
-        let file = file.into();
-        if tokio::net::UnixStream::connect(&file).await.is_ok() {
-            return Err(io::Error::new(io::ErrorKind::AddrInUse, "another member answers there"));
-        }
-        if std::fs::symlink_metadata(&file).is_ok_and(|found| found.file_type().is_socket()) {
-            std::fs::remove_file(&file)?;
-        }
-        let listener = tokio::net::UnixListener::bind(&file)?;
-        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600))?;
+    pub async fn serve_control(&self, file: impl Into<PathBuf>) -> io::Result<()> {
+        let listener = local::Listener::bind(file.into()).await?;
         let routes = status::for_anyone().merge(status::for_operator()).merge(send::routes());
-        self.listen("control socket", Listener::Operator(listener, file), routes);
+        self.listen("control socket", Listener::Operator(listener), routes);
         Ok(())
     }
 
@@ -83,8 +74,7 @@ impl Cluster {
 
 enum Listener {
     Anyone(TcpListener),
-    #[cfg(unix)]
-    Operator(tokio::net::UnixListener, std::path::PathBuf),
+    Operator(local::Listener),
 }
 
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -95,8 +85,7 @@ impl Listener {
     async fn accept(&self) -> io::Result<Box<dyn Stream>> {
         Ok(match self {
             Self::Anyone(listener) => Box::new(listener.accept().await?.0),
-            #[cfg(unix)]
-            Self::Operator(listener, _) => Box::new(listener.accept().await?.0),
+            Self::Operator(listener) => Box::new(listener.accept().await?),
         })
     }
 
@@ -104,17 +93,7 @@ impl Listener {
     const fn limits(&self) -> (usize, Duration) {
         match self {
             Self::Anyone(_) => (MAX_REQUESTS, REQUEST_TIMEOUT),
-            #[cfg(unix)]
-            Self::Operator(..) => (MAX_OPERATOR_REQUESTS, Duration::MAX),
-        }
-    }
-
-    /// Accepts nothing more, and removes the socket file.
-    fn close(self) {
-        #[cfg(unix)]
-        if let Self::Operator(_, file) = self {
-            // The file may have been removed by hand.
-            let _ = std::fs::remove_file(file);
+            Self::Operator(_) => (MAX_OPERATOR_REQUESTS, Duration::MAX),
         }
     }
 }
@@ -144,7 +123,7 @@ async fn serve(member: Weak<Inner>, listener: Listener, routes: Router<Weak<Inne
             Err(_) => {}
         }
     }
-    listener.close();
+    drop(listener);
     requests.wait().await;
 }
 

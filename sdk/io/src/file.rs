@@ -2,30 +2,70 @@
 //!
 //! The content goes to a temporary file beside the target. A commit syncs that file, gives it the target's name, and syncs the folder.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-/// The permissions of a new file. Only Unix distinguishes them; elsewhere the folder's access list applies.
+#[cfg_attr(unix, path = "file/unix.rs")]
+#[cfg_attr(windows, path = "file/windows.rs")]
+mod system;
+
+/// The permissions of a new file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// 0600: only the owner has access.
+    /// Only the owner has access: mode 0600, or on Windows an access list with the user and the system.
     Private,
-    /// 0666 less the umask, as with [`File::create`].
+    /// As with [`File::create`]: 0666 less the umask, or on Windows the access list of the folder.
     Default,
 }
 
 impl Mode {
-    /// Options that create a file with this mode for writing, and fail if it exists.
-    #[must_use]
-    pub fn create_new(self) -> OpenOptions {
-        let mut options = OpenOptions::new();
-        options.write(true).create_new(true);
-        #[cfg(unix)]
-        if self == Self::Private {
-            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    /// Creates a file with this mode, for reading and writing.
+    ///
+    /// # Errors
+    /// [`ErrorKind::AlreadyExists`] if the name is taken, or the error of the file system.
+    pub fn create_new(self, path: &Path) -> io::Result<File> {
+        match self {
+            Self::Private => system::create_private(path),
+            Self::Default => File::create_new(path),
         }
-        options
+    }
+}
+
+/// Opens a file for reading and appending. If there is none, it is created with [`Mode::Private`].
+///
+/// # Errors
+/// The error of the file system.
+pub fn open_private(path: &Path) -> io::Result<File> {
+    system::open_private(path)
+}
+
+/// Creates a folder and its missing parents, to which only the owner has access. An existing folder stays as it is.
+///
+/// # Errors
+/// The error of the file system.
+pub fn create_private_folder(path: &Path) -> io::Result<()> {
+    system::create_private_folder(path)
+}
+
+/// The metadata of a file that changes when the file is written or replaced; on Unix also when it gets another owner or mode.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stamp {
+    len: u64,
+    version: system::Version,
+}
+
+impl Stamp {
+    /// The stamp of a file; `None` if it can't be inspected.
+    #[must_use]
+    pub fn of(path: &Path) -> Option<Self> {
+        fs::metadata(path).ok().as_ref().map(Self::from)
+    }
+}
+
+impl From<&Metadata> for Stamp {
+    fn from(metadata: &Metadata) -> Self {
+        Self { len: metadata.len(), version: system::version(metadata) }
     }
 }
 
@@ -60,7 +100,7 @@ impl AtomicFile {
     }
 
     fn open(target: &Path, path: PathBuf, mode: Mode) -> io::Result<Self> {
-        let file = mode.create_new().open(&path)?;
+        let file = mode.create_new(&path)?;
         Ok(Self { file, temporary: TemporaryPath { path, exists: true }, target: target.to_owned() })
     }
 
@@ -184,6 +224,15 @@ pub fn remove_if_exists(path: &Path) -> io::Result<()> {
 #[must_use]
 pub fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Writes a file's content to the disk.
+///
+/// # Errors
+/// The error of the file system.
+pub fn sync_file(path: &Path) -> io::Result<()> {
+    // Windows syncs only files that are open for writing.
+    File::options().read(true).write(cfg!(windows)).open(path)?.sync_all()
 }
 
 /// Writes a folder's entries to the disk, so that new names survive a power failure.

@@ -7,7 +7,7 @@ use std::fs::{File, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use meetpoint_io::file::{AtomicFile, Mode};
+use meetpoint_io::file::{AtomicFile, Mode, open_private};
 
 use super::queue::Note;
 
@@ -31,12 +31,7 @@ pub(super) struct Journal {
 impl Journal {
     /// Opens or creates the file, and returns the notes in it.
     pub(super) fn open(path: &Path) -> io::Result<(Self, Vec<Note>)> {
-        let mut file = match File::options().read(true).append(true).open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Mode::Private.create_new().read(true).open(path)?
-            }
-            outcome => outcome?,
-        };
+        let mut file = open_private(path)?;
         lock(&file)?;
         let mut text = String::new();
         file.read_to_string(&mut text)?;

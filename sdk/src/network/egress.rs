@@ -27,7 +27,7 @@ use thiserror::Error;
 use tokio::net::{TcpStream, UdpSocket, lookup_host};
 
 /// The names that this machine knows without a name server.
-const HOSTS_FILE: &str = "/etc/hosts";
+const HOSTS_FILE: &str = if cfg!(windows) { r"C:\Windows\System32\drivers\etc\hosts" } else { "/etc/hosts" };
 /// The first file names the servers that the system's resolver asks. If that is systemd's stub, the second one names those
 /// that the stub asks.
 const RESOLVER_FILES: [&str; 2] = ["/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"];
@@ -138,10 +138,10 @@ impl Egress {
         socket.send_to(bytes, &to.into()).map(|_| ())
     }
 
-    /// Sends a datagram with a time to live of its own: an option of the socket would race with QUIC's.
+    /// Sends a datagram with a time to live of its own.
     ///
     /// # Errors
-    /// As [`Egress::send_to`]; `Unsupported`, and nothing is sent, where the system has no such thing.
+    /// As [`Egress::send_to`].
     pub(crate) fn send_with_ttl(
         &self,
         socket: &Socket,
@@ -236,9 +236,17 @@ fn send_with_ttl(socket: &Socket, to: SocketAddr, bytes: &[u8], ttl: u8) -> io::
     sent.map(|_| ()).map_err(io::Error::from)
 }
 
+/// Other systems have this option for a socket, and not for a datagram. A packet that QUIC sends in the same moment gets the short time
+/// to live too, and is repeated like any lost one.
 #[cfg(not(target_os = "linux"))]
-fn send_with_ttl(_: &Socket, _: SocketAddr, _: &[u8], _: u8) -> io::Result<()> {
-    Err(io::ErrorKind::Unsupported.into())
+#[allow(clippy::disallowed_methods, reason = "this is the gate")]
+fn send_with_ttl(socket: &Socket, to: SocketAddr, bytes: &[u8], ttl: u8) -> io::Result<()> {
+    let usual = if to.is_ipv4() { socket.ttl_v4() } else { socket.unicast_hops_v6() }?;
+    let set = |ttl| if to.is_ipv4() { socket.set_ttl_v4(ttl) } else { socket.set_unicast_hops_v6(ttl) };
+    set(ttl.into())?;
+    let sent = socket.send_to(bytes, &to.into());
+    set(usual)?;
+    sent.map(drop)
 }
 
 /// A short file of the system; `None` if there is none to be read.

@@ -20,6 +20,9 @@ mod kernel;
 #[path = "interfaces/silent.rs"]
 mod kernel;
 
+mod gateway;
+
+pub(crate) use gateway::Gateway;
 use kernel::Changes;
 
 /// How often addresses and routes are read without a report.
@@ -84,33 +87,7 @@ pub(crate) fn is_own(ip: IpAddr) -> bool {
 
 /// The default router for IPv4, and its interface; `None` if there is none or the system does not tell.
 pub(crate) fn default_gateway() -> Option<Gateway> {
-    #[cfg(target_os = "linux")]
-    return parse_routes(&std::fs::read_to_string("/proc/net/route").ok()?);
-    #[cfg(not(target_os = "linux"))]
-    None
-}
-
-/// A default router for IPv4, and its interface.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Gateway {
-    pub(crate) ip: Ipv4Addr,
-    interface: String,
-}
-
-/// Columns of the kernel's table: interface, destination, gateway, flags, ..., metric at 6, mask at 7; addresses as
-/// hexadecimal numbers in the machine's byte order.
-#[cfg(target_os = "linux")]
-fn parse_routes(table: &str) -> Option<Gateway> {
-    let defaults = table.lines().skip(1).filter_map(|line| {
-        let columns: Vec<&str> = line.split_whitespace().collect();
-        let number = |at: usize| u32::from_str_radix(columns.get(at)?, 16).ok();
-        let address = |at: usize| Some(Ipv4Addr::from(number(at)?.to_ne_bytes()));
-        let is_default = number(1)? == 0 && number(7)? == 0;
-        let metric: u32 = columns.get(6)?.parse().ok()?;
-        let ip = address(2).filter(|ip| is_default && !ip.is_unspecified())?;
-        Some((metric, Gateway { ip, interface: (*columns.first()?).to_owned() }))
-    });
-    defaults.min_by_key(|(metric, _)| *metric).map(|(_, gateway)| gateway)
+    gateway::find(|| source_towards(SocketAddr::new(DEFAULT_ROUTE_ADDRS[0], 1)))
 }
 
 /// Waits for changes of the machine's addresses and routes.
@@ -169,34 +146,5 @@ mod tests {
     #[test]
     fn source_towards_loopback_is_loopback() {
         assert_eq!(source_towards("127.0.0.1:9".parse().unwrap()), Some(Ipv4Addr::LOCALHOST.into()));
-    }
-
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn default_gateway_with_the_lowest_metric_wins() {
-        let head = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n";
-        let hex = |ip: [u8; 4]| format!("{:08X}", u32::from_ne_bytes(ip));
-        let route = |interface: &str, to: [u8; 4], via: [u8; 4], metric: u32, mask: [u8; 4]| {
-            format!("{interface}\t{}\t{}\t0003\t0\t0\t{metric}\t{}\t0\t0\t0\n", hex(to), hex(via), hex(mask))
-        };
-        let lan = route("eth0", [10, 0, 0, 0], [0; 4], 0, [255, 255, 255, 0]);
-        let (first, second) = (
-            route("eth0", [0; 4], [10, 0, 0, 1], 200, [0; 4]),
-            route("wlan0", [0; 4], [10, 1, 0, 1], 100, [0; 4]),
-        );
-        let point_to_point = route("ppp0", [0; 4], [0; 4], 0, [0; 4]);
-        for (routes, expect) in [
-            (vec![], None),
-            (vec![&lan], None),
-            (vec![&lan, &first], Some("10.0.0.1")),
-            (vec![&first, &lan, &second], Some("10.1.0.1")),
-            (vec![&point_to_point, &first], Some("10.0.0.1")),
-        ] {
-            let table: String =
-                std::iter::once(head).chain(routes.iter().map(|route| route.as_str())).collect();
-            let found = parse_routes(&table).map(|gateway| gateway.ip.to_string());
-            assert_eq!(found.as_deref(), expect, "{table}");
-        }
-        assert_eq!(parse_routes("garbage\n\n1 2 3\nx y z 1 2 3 4 5 6 7 8"), None);
     }
 }

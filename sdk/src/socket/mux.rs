@@ -29,7 +29,6 @@ use parking_lot::Mutex;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
 use socket2::SockRef;
-use tokio::io::Interest;
 use tokio::sync::mpsc;
 
 use super::demux::{self, StunDatagram, Tally};
@@ -222,7 +221,7 @@ impl Mux {
             return Ok(());
         }
         let transmit = Transmit { destination: remote, src_ip: None, ..transmit.clone() };
-        match family.io.try_io(Interest::WRITABLE, || family.state.try_send((&family.io).into(), &transmit)) {
+        match family.try_send(&transmit) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(error),
             Err(error) => {
                 count(&self.counters.send_failed, 1);
@@ -266,8 +265,7 @@ impl Mux {
     ) -> Poll<io::Result<usize>> {
         for _ in 0..MAX_FAILED_READS {
             ready!(family.io.poll_recv_ready(cx))?;
-            let read = || family.state.recv((&family.io).into(), buffers, metas);
-            match family.io.try_io(Interest::READABLE, read) {
+            match family.try_receive(buffers, metas) {
                 Ok(messages) => {
                     self.sort_batch(&mut buffers[..messages], &mut metas[..messages]);
                     return Poll::Ready(Ok(messages));
@@ -412,16 +410,16 @@ impl AsyncUdpSocket for Mux {
 
     /// The least of both sockets, since either may send a batch.
     fn max_transmit_segments(&self) -> usize {
-        self.families().map(|family| family.state.max_gso_segments()).min().unwrap_or(1)
+        self.families().map(Family::max_transmit_segments).min().unwrap_or(1)
     }
 
     /// The most of both sockets, since a batch may arrive at either.
     fn max_receive_segments(&self) -> usize {
-        self.families().map(|family| family.state.gro_segments()).max().unwrap_or(1)
+        self.families().map(Family::max_receive_segments).max().unwrap_or(1)
     }
 
     fn may_fragment(&self) -> bool {
-        self.families().any(|family| family.state.may_fragment())
+        self.families().any(Family::may_fragment)
     }
 }
 

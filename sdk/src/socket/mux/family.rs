@@ -1,12 +1,16 @@
 //! The sockets below the node's one: one for each address family.
+//!
+//! `quinn-udp` sends and receives several datagrams in one call, and with ECN. Where the system refuses an option that it needs, as
+//! emulators, sandboxes and old kernels do, the socket is used plainly: one datagram in each call.
 
 use std::fmt;
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 
-use quinn::udp::UdpSocketState;
+use quinn::udp::{RecvMeta, Transmit, UdpSocketState};
 use socket2::{Domain, Protocol, Socket, Type};
 use thiserror::Error;
+use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
 /// Kernel buffers asked for, in bytes: 10 ms at 1.6 Gbit/s. The system may grant less.
@@ -23,7 +27,8 @@ pub(crate) struct BindError {
 /// One address family's socket.
 pub(super) struct Family {
     pub(super) io: UdpSocket,
-    pub(super) state: UdpSocketState,
+    /// `None` for a plain socket.
+    state: Option<UdpSocketState>,
     pub(super) local: SocketAddr,
 }
 
@@ -39,13 +44,52 @@ impl Family {
         }
         socket.set_nonblocking(true)?;
         socket.bind(&addr.into())?;
-        let io = UdpSocket::from_std(socket.into())?;
-        let state = UdpSocketState::new((&io).into())?;
         // If the system refuses larger buffers, only throughput suffers.
-        let _ = state.set_recv_buffer_size((&io).into(), SOCKET_BUFFER_LEN);
-        let _ = state.set_send_buffer_size((&io).into(), SOCKET_BUFFER_LEN);
+        let _ = socket.set_recv_buffer_size(SOCKET_BUFFER_LEN);
+        let _ = socket.set_send_buffer_size(SOCKET_BUFFER_LEN);
+        let state = UdpSocketState::new((&socket).into());
+        let state = state
+            .inspect_err(|error| tracing::debug!(%error, %addr, "the socket is used without offloads"))
+            .ok();
+        let io = UdpSocket::from_std(socket.into())?;
         let local = io.local_addr()?;
         Ok(Self { io, state, local })
+    }
+
+    /// Sends without waiting. The caller has asked the gate.
+    pub(super) fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        let Some(state) = &self.state else {
+            // QUIC makes no batches, because `max_transmit_segments` is 1.
+            return self.io.try_send_to(transmit.contents, transmit.destination).map(drop);
+        };
+        self.io.try_io(Interest::WRITABLE, || state.try_send((&self.io).into(), transmit))
+    }
+
+    /// Receives without waiting, and returns the number of buffers that were filled.
+    pub(super) fn try_receive(
+        &self,
+        buffers: &mut [IoSliceMut<'_>],
+        metas: &mut [RecvMeta],
+    ) -> io::Result<usize> {
+        if let Some(state) = &self.state {
+            return self.io.try_io(Interest::READABLE, || state.recv((&self.io).into(), buffers, metas));
+        }
+        let (Some(buffer), Some(meta)) = (buffers.first_mut(), metas.first_mut()) else { return Ok(0) };
+        let (len, addr) = self.io.try_recv_from(buffer)?;
+        *meta = RecvMeta { addr, len, stride: len, ..RecvMeta::default() };
+        Ok(1)
+    }
+
+    pub(super) fn max_transmit_segments(&self) -> usize {
+        self.state.as_ref().map_or(1, UdpSocketState::max_gso_segments)
+    }
+
+    pub(super) fn max_receive_segments(&self) -> usize {
+        self.state.as_ref().map_or(1, UdpSocketState::gro_segments)
+    }
+
+    pub(super) fn may_fragment(&self) -> bool {
+        self.state.as_ref().is_none_or(UdpSocketState::may_fragment)
     }
 }
 
