@@ -17,6 +17,9 @@
 
 mod host;
 mod ipv6;
+#[cfg_attr(target_os = "linux", path = "kernel/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "kernel/other.rs")]
+mod kernel;
 mod namespace;
 mod nat;
 mod port_mapping;
@@ -62,6 +65,9 @@ const FIRST_LAN_HOST: u8 = 2;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LabError {
+    /// This system has no network namespaces.
+    #[error("the NAT lab needs Linux")]
+    NotLinux,
     /// The process may not create network namespaces because it is not root.
     #[error("the NAT lab needs root to create network namespaces: run it with sudo")]
     NotRoot,
@@ -116,7 +122,7 @@ impl LabError {
     /// that went wrong (a test must then fail).
     #[must_use]
     pub const fn is_unavailable(&self) -> bool {
-        matches!(self, Self::NotRoot | Self::MissingTool { .. } | Self::Refused { .. })
+        matches!(self, Self::NotLinux | Self::NotRoot | Self::MissingTool { .. } | Self::Refused { .. })
     }
 }
 
@@ -194,9 +200,7 @@ impl Lab {
     /// [`LabError::NotRoot`], [`LabError::MissingTool`] and [`LabError::Refused`] say what the machine lacks; every
     /// other error is a lab that went wrong. Nothing is left behind.
     pub fn new() -> Result<Self, LabError> {
-        if !nix::unistd::geteuid().is_root() {
-            return Err(LabError::NotRoot);
-        }
+        kernel::check_privileges()?;
         let tools = Arc::new(Tools::find()?);
         let claim = Claim::new()?;
         let switch = Namespace::create(&tools, &claim, "switch")?;

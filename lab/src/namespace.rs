@@ -1,21 +1,14 @@
 //! Creates, enters and removes network namespaces, also those whose owner was killed.
 
 use std::fmt::Display;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
-use std::os::linux::fs::MetadataExt as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::panic;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use nix::mount::{MntFlags, umount2};
-use nix::sched::{CloneFlags, setns};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-
-use super::LabError;
 use super::tools::Tools;
+use super::{LabError, kernel};
 
 /// Where `ip netns` keeps its names.
 const NAMESPACE_DIR: &str = "/run/netns";
@@ -62,15 +55,7 @@ impl Claim {
         let mut random = [0; ID_LEN / 2];
         getrandom::fill(&mut random).map_err(io::Error::other)?;
         let id = format!("{:08x}", u32::from_be_bytes(random));
-        let path = claim_path(&id);
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
-        file.lock()?;
-        // Another lab may have removed the file between the two calls, because it was not locked yet.
-        if fs::metadata(&path)?.st_ino() == file.metadata()?.st_ino() {
-            Ok(Self { id, _file: file })
-        } else {
-            Err(io::ErrorKind::AlreadyExists.into())
-        }
+        Ok(Self { _file: kernel::create_locked(&claim_path(&id))?, id })
     }
 
     pub(super) fn id(&self) -> &str {
@@ -154,7 +139,7 @@ fn owner(name: &str) -> Option<&str> {
 pub(super) fn enter<R: Send>(name: &str, inside: impl FnOnce() -> R + Send) -> Result<R, LabError> {
     let failed = |what: &str, error: &dyn Display| LabError::namespace(name, what, error);
     let namespace = File::open(path(name)).map_err(|error| failed("opening it", &error))?;
-    let run = || setns(&namespace, CloneFlags::CLONE_NEWNET).map(|()| inside());
+    let run = || kernel::enter(&namespace).map(|()| inside());
     thread::scope(|scope| {
         let thread = thread::Builder::new()
             .name(name.to_owned())
@@ -175,27 +160,11 @@ fn path(name: &str) -> PathBuf {
 /// gone is no failure, and any other failure leaves the name to the next sweep.
 fn remove(name: &str) {
     let path = path(name);
-    kill_inhabitants(&path);
-    let _ = umount2(&path, MntFlags::MNT_DETACH);
+    kernel::release(&path);
     if let Err(error) = fs::remove_file(&path)
         && path.exists()
     {
         tracing::warn!(namespace = name, %error, "could not remove a namespace of the lab");
-    }
-}
-
-/// Kills every process whose namespace this is: a namespace lives, unnamed, as long as a process in it does.
-fn kill_inhabitants(namespace: &Path) {
-    let Ok(doomed) = fs::metadata(namespace) else { return };
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    for process in processes {
-        let pid = process.file_name().to_str().and_then(|name| name.parse::<i32>().ok());
-        let inhabited = fs::metadata(process.path().join("ns/net"));
-        if let (Some(pid), Ok(inhabited)) = (pid, inhabited)
-            && (inhabited.st_dev(), inhabited.st_ino()) == (doomed.st_dev(), doomed.st_ino())
-        {
-            let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
-        }
     }
 }
 

@@ -9,8 +9,6 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use parking_lot::Mutex;
 
 /// Lines of standard output that may wait to be asked for. Beyond that the child waits, as on any full pipe.
@@ -266,7 +264,7 @@ impl Process {
     ///
     /// [`ProcessError::StillRunning`] if it does not obey within ten seconds; it is then killed.
     pub fn terminate(&mut self) -> Result<ExitStatus, ProcessError> {
-        self.signal(Signal::SIGTERM)?;
+        self.ask_to_end()?;
         let outcome = self.wait(TERMINATION_TIMEOUT);
         if outcome.is_err() {
             self.kill()?;
@@ -285,15 +283,25 @@ impl Process {
         self.child.wait().map_err(io)
     }
 
-    /// Sends a signal, unless the child was already reaped: its id may by then belong to another process.
-    fn signal(&mut self, signal: Signal) -> Result<(), ProcessError> {
+    /// Windows has no SIGTERM, so the child is killed.
+    #[cfg(windows)]
+    fn ask_to_end(&mut self) -> Result<(), ProcessError> {
+        self.kill().map(drop)
+    }
+
+    /// Sends SIGTERM, unless the child was already reaped: its id may by then belong to another process.
+    #[cfg(unix)]
+    fn ask_to_end(&mut self) -> Result<(), ProcessError> {
+        use nix::sys::signal::{Signal, kill};
+        use nix::unistd::Pid;
+
         let io = |source| ProcessError::Io { name: self.name.clone(), source };
         if self.child.try_wait().map_err(io)?.is_some() {
             return Ok(());
         }
         let pid = i32::try_from(self.child.id())
             .map_err(|_| io(io::Error::other("the process id is too large")))?;
-        kill(Pid::from_raw(pid), signal).map_err(|errno| io(errno.into()))
+        kill(Pid::from_raw(pid), Signal::SIGTERM).map_err(|errno| io(errno.into()))
     }
 
     /// Gives the reader of standard error the moment it needs to take in what an ended child left in the pipe. A

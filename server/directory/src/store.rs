@@ -156,9 +156,7 @@ impl Store {
     /// # Errors
     /// If the disk has less free space than `needed`.
     pub(crate) fn check_free_space(&self, needed: u64) -> Result<(), DirectoryError> {
-        let disk =
-            rustix::fs::statvfs(&self.folder).map_err(|error| DirectoryError::Io(Arc::new(error.into())))?;
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let free = fs4::available_space(&self.folder).map_err(|error| DirectoryError::Io(Arc::new(error)))?;
         if free >= needed {
             return Ok(());
         }

@@ -236,7 +236,7 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
             // The copy may have changes that came after another membership.
         };
         // The log may lose all that the snapshot covers.
-        File::open(draft.path()).await?.sync_all().await?;
+        File::options().write(true).open(draft.path()).await?.sync_all().await?;
         self.registry.sync().await?;
         let last = copied.map(|log_id| from_bytes(&log_id)).transpose()?.max(unrecorded.last);
         let taken = self.take(last, unrecorded.membership, draft.path())?;

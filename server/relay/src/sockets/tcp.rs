@@ -31,8 +31,9 @@ fn bind(addr: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
         // Each family has its own socket, as for UDP.
         socket.set_only_v6(true)?;
     }
-    // Otherwise a restarted server could not bind while old connections are in TIME-WAIT.
-    socket.set_reuse_address(true)?;
+    // Otherwise a restarted server could not bind while old connections are in TIME-WAIT. Windows allows that anyway, and there
+    // the option would let two servers bind one port.
+    socket.set_reuse_address(cfg!(unix))?;
     socket.set_nonblocking(true)?;
     socket.bind(&addr.into())?;
     socket.listen(BACKLOG)?;

@@ -5,9 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::num::NonZeroU8;
 
 use meetpoint_turn::ListenerRole;
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::sockopt::{Ipv4PacketInfo, Ipv6RecvPacketInfo};
-use socket2::{Domain, Protocol, SockRef, Socket, Type};
+use socket2::{Domain, Protocol, Socket, Type};
 
 use super::{BindError, ListenerKind};
 
@@ -72,22 +70,12 @@ fn try_bind_stun(
 
 fn bind_listener(addr: SocketAddr, role: ListenerRole, shards: NonZeroU8) -> Result<StunSocket, BindError> {
     let bind = || -> io::Result<(Vec<UdpSocket>, SocketAddr)> {
-        // The first socket is bound alone, so that this fails if another program has the port. Then the others are bound to the
-        // same address, and the kernel spreads the clients over all of them.
+        // The first socket is bound alone, so that this fails if another program has the port.
         let first = stun_socket(addr)?;
         first.bind(&addr.into())?;
-        let mut sockets = vec![UdpSocket::from(first)];
-        let bound = sockets[0].local_addr()?;
-        if shards.get() > 1 {
-            SockRef::from(&sockets[0]).set_reuse_port(true)?;
-        }
-        for _ in 1..shards.get() {
-            let next = stun_socket(bound)?;
-            next.set_reuse_port(true)?;
-            next.bind(&bound.into())?;
-            sockets.push(next.into());
-        }
-        Ok((sockets, bound))
+        let first = UdpSocket::from(first);
+        let bound = first.local_addr()?;
+        Ok((one_for_each_shard(first, shards)?, bound))
     };
     let kind = match role {
         ListenerRole::PrimaryMain | ListenerRole::AlternateMain => ListenerKind::Udp,
@@ -97,17 +85,40 @@ fn bind_listener(addr: SocketAddr, role: ListenerRole, shards: NonZeroU8) -> Res
     Ok(StunSocket { sockets, role, addr: bound })
 }
 
+/// Binds further sockets to the address of the first. The kernel spreads the clients over all of them.
+#[cfg(target_os = "linux")]
+fn one_for_each_shard(first: UdpSocket, shards: NonZeroU8) -> io::Result<Vec<UdpSocket>> {
+    let bound = first.local_addr()?;
+    socket2::SockRef::from(&first).set_reuse_port(shards.get() > 1)?;
+    let mut sockets = vec![first];
+    for _ in 1..shards.get() {
+        let next = stun_socket(bound)?;
+        next.set_reuse_port(true)?;
+        next.bind(&bound.into())?;
+        sockets.push(next.into());
+    }
+    Ok(sockets)
+}
+
+/// Other systems do not spread clients over several sockets, so they have one shard.
+#[cfg(not(target_os = "linux"))]
+fn one_for_each_shard(first: UdpSocket, _shards: NonZeroU8) -> io::Result<Vec<UdpSocket>> {
+    Ok(vec![first])
+}
+
 fn stun_socket(addr: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP))?;
     if addr.is_ipv6() {
         // Each family has its own sockets. One for both would occupy the other family's port.
         socket.set_only_v6(true)?;
     }
+    #[cfg(target_os = "linux")]
     if addr.ip().is_unspecified() {
+        use nix::sys::socket::{setsockopt, sockopt};
         // The response has to leave from the address that the request was sent to.
         match addr {
-            SocketAddr::V4(_) => setsockopt(&socket, Ipv4PacketInfo, &true)?,
-            SocketAddr::V6(_) => setsockopt(&socket, Ipv6RecvPacketInfo, &true)?,
+            SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?,
+            SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?,
         }
     }
     // The kernel may give less. Then only large bursts are lost.

@@ -1,19 +1,17 @@
-//! Messages to a shard's thread: a bounded channel, and an eventfd that wakes the thread, which waits in `epoll` and not in the async
-//! runtime.
+//! Messages to a shard's thread: a bounded channel, and a wake-up for the thread, which waits for its sockets and not in the async runtime.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
-use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 
 use meetpoint_turn::{Addresses, ListenerId, RelayPolicy, ShardId, ShardMessage};
-use nix::sys::eventfd::{EfdFlags, EventFd};
 use tokio::sync::mpsc;
 
 use crate::stun_channel::StunRequest;
 
 use super::batch::Batch;
 use super::query::Query;
+use super::system::Wakeup;
 
 /// The most messages that wait for a shard. When there are more, the readers of TCP connections wait, and so TCP slows the
 /// clients down.
@@ -60,14 +58,13 @@ pub(crate) struct ShardGone;
 #[derive(Debug, Clone)]
 pub(crate) struct Inbox {
     sender: mpsc::Sender<Message>,
-    wake: Arc<EventFd>,
+    wake: Arc<Wakeup>,
 }
 
 impl Inbox {
     /// Makes a channel, and returns both ends.
     pub(crate) fn new() -> io::Result<(Self, InboxReceiver)> {
-        let flags = EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK;
-        let wake = Arc::new(EventFd::from_flags(flags)?);
+        let wake = Arc::new(Wakeup::new()?);
         let (sender, receiver) = mpsc::channel(MAX_WAITING_MESSAGES);
         Ok((Self { sender, wake: Arc::clone(&wake) }, InboxReceiver { receiver, wake }))
     }
@@ -88,10 +85,9 @@ impl Inbox {
         is_sent
     }
 
-    /// Wakes the thread, even if there is no message. Writing to an eventfd fails only if its counter would overflow, and then
-    /// the thread is awake.
+    /// Wakes the thread, even if there is no message.
     pub(super) fn wake(&self) {
-        let _ = self.wake.write(1);
+        self.wake.wake();
     }
 }
 
@@ -99,23 +95,21 @@ impl Inbox {
 #[derive(Debug)]
 pub(crate) struct InboxReceiver {
     receiver: mpsc::Receiver<Message>,
-    wake: Arc<EventFd>,
+    wake: Arc<Wakeup>,
 }
 
 impl InboxReceiver {
-    /// The next message, if there is one. When there is none, the eventfd is reset and the channel is checked once more, so
+    /// The next message, if there is one. When there is none, the wake-up is reset and the channel is checked once more, so
     /// that a later message wakes the thread again.
     pub(crate) fn next(&mut self) -> Option<Message> {
         self.receiver.try_recv().ok().or_else(|| {
-            let _ = self.wake.read();
+            self.wake.reset();
             self.receiver.try_recv().ok()
         })
     }
-}
 
-impl AsFd for InboxReceiver {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.wake.as_fd()
+    pub(super) fn wakeup(&self) -> &Wakeup {
+        &self.wake
     }
 }
 

@@ -1,19 +1,23 @@
 //! The shards: one thread for each core, each with its own STUN machine and sockets ([`shard`]). The rest of the server sends messages to
 //! the threads through their inboxes ([`inbox`]).
 //!
+//! The system calls are in [`system`]: those of Linux, which move many datagrams at once, or portable ones.
+//!
 //! Observations go to the broker by a bounded channel, and are dropped if that is full: a node repeats its Bindings anyway, and a flood of
 //! them must not fill memory.
 
 mod batch;
 mod cross_shard;
 mod handle;
-mod icmp;
 mod inbox;
+mod outbox;
 mod query;
-mod receive;
 mod relay_sockets;
-mod send;
 mod shard;
+mod socket_types;
+#[cfg_attr(target_os = "linux", path = "linux/mod.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "portable.rs")]
+mod system;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -38,8 +42,8 @@ pub use handle::RelayHandle;
 pub(crate) use inbox::InboxReceiver;
 pub(crate) use inbox::{Inbox, Inboxes, Message, ShardGone, StreamInput};
 pub use query::{AllocationSnapshot, ShardState};
-use receive::SocketKind;
 use shard::{ListenerSocket, Shard, ShardChannels};
+use socket_types::SocketKind;
 
 /// All shards, before their threads are started.
 pub(crate) struct Shards {
@@ -80,7 +84,7 @@ pub enum StunError {
     /// The STUN machine refuses the configuration.
     #[error("the STUN server: {0}")]
     Config(#[from] meetpoint_turn::ConfigError),
-    /// The system gives no `epoll` or eventfd.
+    /// The system can't wait for sockets.
     #[error("the STUN server's sockets: {0}")]
     Socket(#[from] io::Error),
 }

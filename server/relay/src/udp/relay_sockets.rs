@@ -1,20 +1,17 @@
 //! The relay's sockets, one for each relayed address.
 
 use std::net::UdpSocket;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 
 use meetpoint_turn::RelayId;
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::sockopt::{Ipv4RecvErr, Ipv6RecvErr};
-use rustix::net::sockopt::{self, Ipv4PathMtuDiscovery, Ipv6PathMtuDiscovery};
 use tracing::debug;
 
-use super::receive::SocketKind;
+use super::socket_types::SocketKind;
+use super::system;
 
 /// A relay socket.
 pub(super) struct RelaySocket {
     id: RelayId,
-    socket: UdpSocket,
+    pub(super) socket: UdpSocket,
     is_ipv6: bool,
     /// The socket's current setting. Linux has this option for a socket, not for a datagram.
     dont_fragment: bool,
@@ -25,40 +22,15 @@ impl RelaySocket {
         SocketKind { is_ipv6: self.is_ipv6, has_local: false }
     }
 
-    /// Makes the kernel queue ICMP errors about sent datagrams (RFC 8656, section 11.5).
-    fn ask_for_errors(&self) {
-        let set = if self.is_ipv6 {
-            setsockopt(&self.socket, Ipv6RecvErr, &true)
-        } else {
-            setsockopt(&self.socket, Ipv4RecvErr, &true)
-        };
-        if let Err(error) = set {
-            debug!(%error, "a relay socket does not report errors");
-        }
-    }
-
     /// Sets whether datagrams may be fragmented (RFC 8656, sections 12 and 15).
     fn set_dont_fragment(&mut self, dont_fragment: bool) {
         if self.dont_fragment == dont_fragment {
             return;
         }
-        let set = if self.is_ipv6 {
-            let mode = if dont_fragment { Ipv6PathMtuDiscovery::DO } else { Ipv6PathMtuDiscovery::DONT };
-            sockopt::set_ipv6_mtu_discover(&self.socket, mode)
-        } else {
-            let mode = if dont_fragment { Ipv4PathMtuDiscovery::DO } else { Ipv4PathMtuDiscovery::DONT };
-            sockopt::set_ip_mtu_discover(&self.socket, mode)
-        };
-        match set {
+        match system::set_dont_fragment(&self.socket, self.is_ipv6, dont_fragment) {
             Ok(()) => self.dont_fragment = dont_fragment,
             Err(error) => debug!(%error, "a relay socket does not take how to fragment"),
         }
-    }
-}
-
-impl AsFd for RelaySocket {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.socket.as_fd()
     }
 }
 
@@ -73,7 +45,9 @@ impl RelaySockets {
         // Linux begins with path MTU discovery, which sets DF on small datagrams only.
         let mut relay = RelaySocket { id, socket, is_ipv6, dont_fragment: true };
         relay.set_dont_fragment(false);
-        relay.ask_for_errors();
+        if let Err(error) = system::ask_for_errors(&relay.socket, is_ipv6) {
+            debug!(%error, "a relay socket does not report errors");
+        }
         let index = id.index();
         if self.0.len() <= index {
             self.0.resize_with(index + 1, || None);
@@ -93,9 +67,9 @@ impl RelaySockets {
     }
 
     /// The socket, set to send with or without fragmentation.
-    pub(super) fn ready_to_send(&mut self, index: u32, dont_fragment: bool) -> Option<RawFd> {
+    pub(super) fn ready_to_send(&mut self, index: u32, dont_fragment: bool) -> Option<&UdpSocket> {
         let relay = self.0.get_mut(index as usize)?.as_mut()?;
         relay.set_dont_fragment(dont_fragment);
-        Some(relay.socket.as_raw_fd())
+        Some(&relay.socket)
     }
 }

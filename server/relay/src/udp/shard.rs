@@ -1,43 +1,38 @@
 //! One shard: a thread with a STUN server and sockets of its own. No packet waits for another thread.
 //!
 //! The kernel spreads the clients over the shards by their address and port, so a client always reaches the same one. In each
-//! round the thread receives a batch from each socket that `epoll` reports, and then sends everything that follows from it.
+//! round the thread receives a batch from each socket that is ready, and then sends everything that follows from it.
 
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::os::fd::{AsFd, AsRawFd};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use meetpoint_turn::{Input, ListenerId, Output, Relay, RelayId, ShardMessage, StunServer};
-use nix::errno::Errno;
-use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, trace};
 
 use super::cross_shard::ShardLinks;
-use super::icmp::{self, IcmpError};
 use super::inbox::{InboxReceiver, Inboxes, Message, StreamInput};
-use super::receive::{Receiver, SocketKind};
+use super::outbox::Outbox;
 use super::relay_sockets::RelaySockets;
-use super::send::{Outbox, Via};
+use super::socket_types::{IcmpError, Ready, SocketKind, Via};
+use super::system::{self, Poller, Receiver};
 use crate::keys::RelayKeys;
 use crate::sockets::bind_relay;
 use crate::stun_channel::{StunObservation, StunRequest};
 
-/// The most sockets that one `epoll` call reports.
-const MAX_EVENTS_PER_POLL: usize = 256;
 /// The most messages handled in one round, so that many of them do not delay packets.
 const MAX_MESSAGES_PER_ROUND: usize = 256;
 /// The most errors read from a relay socket in one round.
 const MAX_ERRORS_PER_ROUND: usize = 16;
 /// How often the machine is told the wall time, by which credentials expire.
 const WALL_INTERVAL: Duration = Duration::from_secs(1);
-/// A pause after an error of `epoll`, which could return at once again and again.
+/// A pause after an error of the poller, which could return at once again and again.
 const ERROR_PAUSE: Duration = Duration::from_millis(10);
 
-/// An `epoll` token is a listener's index, `INBOX_TOKEN`, or a relay socket's index with `RELAY_TOKEN_BIT` set.
+/// A token of the poller is a listener's index, `INBOX_TOKEN`, or a relay socket's index with `RELAY_TOKEN_BIT` set.
 const INBOX_TOKEN: u64 = 1 << 32;
 const RELAY_TOKEN_BIT: u64 = 1 << 33;
 
@@ -50,7 +45,7 @@ pub(super) struct ListenerSocket {
 /// A shard whose thread does not run yet.
 pub(super) struct Shard {
     machine: StunServer,
-    epoll: Epoll,
+    poller: Poller,
     listeners: Vec<ListenerSocket>,
     channels: ShardChannels,
 }
@@ -68,7 +63,7 @@ pub(super) struct ShardChannels {
 /// The state of a running shard.
 struct RunningShard {
     machine: StunServer,
-    epoll: Epoll,
+    poller: Poller,
     messages: InboxReceiver,
     receiver: Receiver,
     sockets: Sockets,
@@ -102,17 +97,16 @@ impl Shard {
         listeners: Vec<ListenerSocket>,
         channels: ShardChannels,
     ) -> io::Result<Self> {
-        let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?;
+        let mut poller = Poller::new(channels.messages.wakeup(), INBOX_TOKEN)?;
         for (listener, index) in listeners.iter().zip(0..) {
-            epoll.add(&listener.socket, EpollEvent::new(EpollFlags::EPOLLIN, index))?;
+            poller.watch(&listener.socket, index)?;
         }
-        epoll.add(&channels.messages, EpollEvent::new(EpollFlags::EPOLLIN, INBOX_TOKEN))?;
-        Ok(Self { machine, epoll, listeners, channels })
+        Ok(Self { machine, poller, listeners, channels })
     }
 
     /// Serves until it is told to stop.
     pub(super) fn run(self) {
-        let Self { machine, epoll, listeners, channels } = self;
+        let Self { machine, poller, listeners, channels } = self;
         let ShardChannels { messages, inboxes, observations, keys, stop } = channels;
         let first_stream = listeners.len() as u8;
         let out = Egress {
@@ -123,7 +117,7 @@ impl Shard {
         };
         let running = RunningShard {
             machine,
-            epoll,
+            poller,
             messages,
             receiver: Receiver::new(),
             sockets: Sockets { listeners, relays: RelaySockets::default(), out },
@@ -141,26 +135,24 @@ impl RunningShard {
         // Before the first datagram, because credentials can't be checked without the time.
         self.tell_wall_time(Instant::now());
         apply_keys(&mut self.keys, &mut self.machine, Instant::now());
-        let mut events = [EpollEvent::empty(); MAX_EVENTS_PER_POLL];
+        let mut ready = Vec::new();
         while !self.stop.is_cancelled() {
-            let ready = match self.epoll.wait(&mut events, self.timeout()) {
-                Ok(count) => &events[..count],
-                Err(Errno::EINTR) => &[],
-                Err(error) => {
-                    debug!(%error, "waiting for the STUN sockets failed");
-                    std::thread::sleep(ERROR_PAUSE);
-                    &[]
-                }
-            };
-            self.round(ready);
+            ready.clear();
+            if let Err(error) = self.poller.wait(&mut ready, self.timeout())
+                && error.kind() != io::ErrorKind::Interrupted
+            {
+                debug!(%error, "waiting for the STUN sockets failed");
+                std::thread::sleep(ERROR_PAUSE);
+            }
+            self.round(&ready);
         }
     }
 
     /// Handles everything that is ready or due, and sends what follows from it.
-    fn round(&mut self, ready: &[EpollEvent]) {
+    fn round(&mut self, ready: &[Ready]) {
         let now = Instant::now();
         for event in ready {
-            self.handle_event(now, event.data(), event.events());
+            self.handle_event(now, *event);
         }
         if self.next_wall <= now {
             self.tell_wall_time(now);
@@ -172,13 +164,10 @@ impl RunningShard {
         self.sockets.flush();
     }
 
-    /// The time until something is due. Rounded up, because a timer that is too early would be checked again at once.
-    fn timeout(&self) -> EpollTimeout {
+    /// The time until something is due.
+    fn timeout(&self) -> Duration {
         let due = self.machine.poll_timeout().map_or(self.next_wall, |due| due.min(self.next_wall));
-        let wait = due.saturating_duration_since(Instant::now());
-        let wait_ms = wait.as_nanos().div_ceil(1_000_000);
-        // The wait is never longer than `WALL_INTERVAL`, so it fits.
-        EpollTimeout::try_from(wait_ms as u32).unwrap_or(EpollTimeout::ZERO)
+        due.saturating_duration_since(Instant::now())
     }
 
     fn tell_wall_time(&mut self, now: Instant) {
@@ -188,13 +177,13 @@ impl RunningShard {
         self.next_wall = now + WALL_INTERVAL;
     }
 
-    fn handle_event(&mut self, now: Instant, token: u64, flags: EpollFlags) {
+    fn handle_event(&mut self, now: Instant, Ready { token, has_errors }: Ready) {
         match (token, u8::try_from(token)) {
             (INBOX_TOKEN, _) => self.read_inbox(now),
             (_, Ok(listener)) => self.receive(now, ListenerId(listener)),
             _ => {
                 let index = (token & u64::from(u32::MAX)) as usize;
-                if flags.contains(EpollFlags::EPOLLERR) {
+                if has_errors {
                     self.receive_errors(now, index);
                 }
                 self.receive_relayed(now, index);
@@ -209,7 +198,7 @@ impl RunningShard {
         let Self { machine, receiver, sockets, keys, .. } = self;
         let Some(listener) = sockets.listeners.get(usize::from(id.0)) else { return };
         let out = &mut sockets.out;
-        let received = receiver.receive(listener.socket.as_fd(), listener.kind, |local, source, payload| {
+        let received = receiver.receive(&listener.socket, listener.kind, |local, source, payload| {
             // After receiving, so that a client that already knows of a changed key can use it.
             apply_changed_keys(keys, machine, now);
             if let Some(relay) = machine.datagram(now, id, local, source, payload) {
@@ -224,9 +213,9 @@ impl RunningShard {
 
     fn receive_relayed(&mut self, now: Instant, index: usize) {
         let Self { machine, receiver, sockets, .. } = self;
-        let Some((id, socket)) = sockets.relays.at(index) else { return };
+        let Some((id, relay)) = sockets.relays.at(index) else { return };
         let out = &mut sockets.out;
-        let received = receiver.receive(socket.as_fd(), socket.kind(), |_, peer, payload| {
+        let received = receiver.receive(&relay.socket, relay.kind(), |_, peer, payload| {
             if let Some(relay) = machine.relayed(now, id, peer, payload) {
                 out.relay(&relay);
             }
@@ -239,13 +228,13 @@ impl RunningShard {
     /// Reads ICMP errors about datagrams that were sent from a relay socket.
     fn receive_errors(&mut self, now: Instant, index: usize) {
         for _ in 0..MAX_ERRORS_PER_ROUND {
-            let Some((id, socket)) = self.sockets.relays.at(index) else { return };
-            match icmp::next(socket.as_fd()) {
+            let Some((id, relay)) = self.sockets.relays.at(index) else { return };
+            match system::next_error(&relay.socket) {
                 Ok(Some(IcmpError { peer, kind, code, data })) => {
                     self.machine.handle(now, Input::Icmp { at: id, peer, kind, code, data });
                 }
                 Ok(None) => {}
-                Err(Errno::EAGAIN) => return,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) => {
                     trace!(%error, "reading a relay socket's errors failed");
                     return;
@@ -324,7 +313,6 @@ impl RunningShard {
                 }
                 Output::HandOver { id, shard, message } => {
                     if let Some(socket) = self.take_relay(id) {
-                        let _ = self.epoll.delete(&socket);
                         self.sockets.out.links.send(shard, Message::Adopt(socket, message));
                     }
                 }
@@ -371,7 +359,9 @@ impl RunningShard {
     fn take_relay(&mut self, id: RelayId) -> Option<UdpSocket> {
         // Packets that are queued for this socket are sent first.
         self.sockets.flush();
-        self.sockets.relays.take(id)
+        let socket = self.sockets.relays.take(id)?;
+        self.poller.unwatch(&socket, relay_token(id));
+        Some(socket)
     }
 
     /// Takes a relay socket of another shard.
@@ -383,8 +373,7 @@ impl RunningShard {
     }
 
     fn watch(&mut self, id: RelayId, socket: UdpSocket) -> io::Result<()> {
-        let event = EpollEvent::new(EpollFlags::EPOLLIN, RELAY_TOKEN_BIT | id.index() as u64);
-        self.epoll.add(&socket, event)?;
+        self.poller.watch(&socket, relay_token(id))?;
         self.sockets.relays.insert(id, socket);
         Ok(())
     }
@@ -393,9 +382,16 @@ impl RunningShard {
 impl Sockets {
     fn flush(&mut self) {
         let Self { listeners, relays, out } = self;
-        out.outbox.flush(|via| match via {
-            Via::Listener { index, .. } => Some(listeners.get(usize::from(index))?.socket.as_raw_fd()),
-            Via::Relay { index, dont_fragment } => relays.ready_to_send(index, dont_fragment),
+        out.outbox.flush(|via, group| {
+            let socket = match via {
+                Via::Listener { index, .. } => {
+                    listeners.get(usize::from(index)).map(|listener| &listener.socket)
+                }
+                Via::Relay { index, dont_fragment } => relays.ready_to_send(index, dont_fragment),
+            };
+            if let Some(socket) = socket {
+                group.send(socket);
+            }
         });
         out.links.flush();
     }
@@ -426,6 +422,10 @@ impl Egress {
             let _ = replies.try_send(parts.concat());
         }
     }
+}
+
+fn relay_token(id: RelayId) -> u64 {
+    RELAY_TOKEN_BIT | id.index() as u64
 }
 
 /// Gives the machine the current keys for credentials.

@@ -1,14 +1,15 @@
 //! ICMP errors about datagrams that did not arrive, from a socket's error queue. The kernel has checked that each of them quotes
 //! a datagram that this socket sent.
 
-use std::io::IoSliceMut;
-use std::net::SocketAddr;
-use std::os::fd::{AsRawFd, BorrowedFd};
+use std::io::{self, IoSliceMut};
+use std::net::UdpSocket;
+use std::os::fd::AsRawFd;
 
 use nix::errno::Errno;
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg};
 
 use super::receive::socket_addr;
+use crate::udp::socket_types::IcmpError;
 
 /// The origin of an entry (linux/errqueue.h).
 const ORIGIN_LOCAL: u8 = 1;
@@ -21,22 +22,11 @@ const PACKET_TOO_BIG: (u8, u8) = (2, 0);
 /// Room for the error and the address of the host that reports it.
 const CONTROL_BYTES: usize = 64;
 
-/// The ICMP error for a datagram that did not arrive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct IcmpError {
-    /// The datagram's destination.
-    pub(super) peer: SocketAddr,
-    pub(super) kind: u8,
-    pub(super) code: u8,
-    /// The next hop's MTU, in network order.
-    pub(super) data: [u8; 4],
-}
-
 /// Takes one entry from a socket's error queue. `None` if the entry is not an ICMP error.
 ///
 /// # Errors
-/// `EAGAIN` if the queue is empty, or another error of the socket.
-pub(super) fn next(socket: BorrowedFd<'_>) -> Result<Option<IcmpError>, Errno> {
+/// `WouldBlock` if the queue is empty, or another error of the socket.
+pub(in crate::udp) fn next_error(socket: &UdpSocket) -> io::Result<Option<IcmpError>> {
     let mut control = nix::cmsg_space!([u8; CONTROL_BYTES]);
     // The datagram itself is not needed.
     let mut none: [u8; 0] = [];
@@ -66,8 +56,6 @@ pub(super) fn next(socket: BorrowedFd<'_>) -> Result<Option<IcmpError>, Errno> {
 
 #[cfg(test)]
 mod tests {
-    use std::net::UdpSocket;
-    use std::os::fd::AsFd;
     use std::time::{Duration, Instant};
 
     use nix::sys::socket::setsockopt;
@@ -83,12 +71,14 @@ mod tests {
         if closed.is_ipv6() {
             setsockopt(&socket, Ipv6RecvErr, &true).unwrap();
         }
-        assert_eq!(next(socket.as_fd()), Err(Errno::EAGAIN));
+        assert_eq!(next_error(&socket).unwrap_err().kind(), io::ErrorKind::WouldBlock);
         socket.send_to(b"knock", closed).unwrap();
         let deadline = Instant::now() + Duration::from_secs(10);
         let icmp = loop {
-            match next(socket.as_fd()) {
-                Err(Errno::EAGAIN) => assert!(Instant::now() < deadline, "no answer"),
+            match next_error(&socket) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    assert!(Instant::now() < deadline, "no answer")
+                }
                 icmp => break icmp.unwrap().unwrap(),
             }
         };

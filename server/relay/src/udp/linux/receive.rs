@@ -3,18 +3,16 @@
 //! A listener can be bound to all addresses of the machine. Then the control message IP_PKTINFO (or IPV6_PKTINFO) says to which address a
 //! datagram was sent, so that the response can leave from there.
 
-use std::io::IoSliceMut;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
-use std::os::fd::{AsRawFd, BorrowedFd};
+use std::io::{self, IoSliceMut};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6, UdpSocket};
+use std::os::fd::AsRawFd;
 
 use nix::errno::Errno;
 use nix::libc::{in_pktinfo, in6_pktinfo};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, MultiHeaders, RecvMsg, SockaddrStorage, recvmmsg};
 
-/// The most datagrams that one call receives. A higher number had no measurable effect, and the other sockets would wait longer.
-pub(super) const MAX_DATAGRAMS_PER_CALL: usize = 64;
-/// Room for the longest datagram, since a relayed one must not be cut off.
-const MAX_DATAGRAM_BYTES: usize = 65_536;
+use crate::udp::socket_types::{MAX_DATAGRAM_BYTES, MAX_DATAGRAMS_PER_CALL, SocketKind};
+
 /// The distance from one buffer to the next. Without the extra cache lines all buffers would start in the same set of the
 /// processor's cache.
 const BUFFER_STRIDE_BYTES: usize = MAX_DATAGRAM_BYTES + 3 * 64;
@@ -23,14 +21,6 @@ const ETHERNET_MTU_BYTES: usize = 1500;
 /// The fewest datagrams for which a call prepares headers. The number follows the load, because preparing a header takes about as long as
 /// looking up an allocation.
 const MIN_DATAGRAMS_PER_CALL: usize = 8;
-
-/// The properties of a socket that determine the lengths of its addresses and control messages.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct SocketKind {
-    pub(super) is_ipv6: bool,
-    /// The socket is bound to all addresses of the machine, and reports to which one a datagram was sent.
-    pub(super) has_local: bool,
-}
 
 impl SocketKind {
     /// All kinds, in the order of [`Self::index`].
@@ -57,7 +47,7 @@ impl SocketKind {
 
 /// The buffers for received datagrams. Beyond the usual length of a datagram their memory is used only if a longer one
 /// comes.
-pub(super) struct Receiver {
+pub(in crate::udp) struct Receiver {
     buffers: Box<[u8]>,
     /// One set of headers for each [`SocketKind`]. The kernel writes the lengths of address and control message into a header, and would
     /// truncate the next datagram's to these lengths. Within one kind the lengths are always the same.
@@ -66,7 +56,7 @@ pub(super) struct Receiver {
 }
 
 impl Receiver {
-    pub(super) fn new() -> Self {
+    pub(in crate::udp) fn new() -> Self {
         let headers =
             |kind: SocketKind| MultiHeaders::preallocate(MAX_DATAGRAMS_PER_CALL, kind.control_space());
         let mut buffers = vec![0; MAX_DATAGRAMS_PER_CALL * BUFFER_STRIDE_BYTES].into_boxed_slice();
@@ -82,12 +72,12 @@ impl Receiver {
     ///
     /// # Errors
     /// The socket's pending error, for example a peer's "port unreachable". The socket does not report it again.
-    pub(super) fn receive(
+    pub(in crate::udp) fn receive(
         &mut self,
-        socket: BorrowedFd<'_>,
+        socket: &UdpSocket,
         kind: SocketKind,
         mut take: impl FnMut(Option<IpAddr>, SocketAddr, &[u8]),
-    ) -> Result<usize, Errno> {
+    ) -> io::Result<usize> {
         let mut slices: Vec<_> = self
             .buffers
             .chunks_exact_mut(BUFFER_STRIDE_BYTES)
@@ -99,7 +89,7 @@ impl Receiver {
             match recvmmsg(socket.as_raw_fd(), headers, slices.iter_mut(), MsgFlags::MSG_DONTWAIT, None) {
                 Ok(received) => received,
                 Err(Errno::EAGAIN) => return Ok(0),
-                Err(error) => return Err(error),
+                Err(error) => return Err(error.into()),
             };
         let mut count = 0;
         for message in received {
@@ -137,9 +127,6 @@ fn local_address(message: &RecvMsg<'_, '_, SockaddrStorage>) -> Option<IpAddr> {
 
 #[cfg(test)]
 mod tests {
-    use std::net::UdpSocket;
-    use std::os::fd::AsFd;
-
     use super::*;
 
     #[test]
@@ -152,7 +139,7 @@ mod tests {
             from.send_to(b"x", target.local_addr().unwrap()).unwrap();
             let mut sources = Vec::new();
             let kind = SocketKind { is_ipv6, has_local: false };
-            receiver.receive(target.as_fd(), kind, |_, source, _| sources.push(source)).unwrap();
+            receiver.receive(&target, kind, |_, source, _| sources.push(source)).unwrap();
             assert_eq!(sources, [from.local_addr().unwrap()]);
         }
     }

@@ -10,20 +10,17 @@
 //! it does for TCP and for a socket that is bound to one address.
 
 use std::io::IoSlice;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, UdpSocket};
 use std::ops::Range;
-use std::os::fd::RawFd;
+use std::os::fd::{AsRawFd, RawFd};
 
 use nix::errno::Errno;
 use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo};
 use nix::sys::socket::{ControlMessage, MsgFlags, MultiHeaders, SockaddrStorage, sendmmsg, sendmsg};
 use tracing::{debug, trace};
 
-use super::receive::MAX_DATAGRAMS_PER_CALL;
+use crate::udp::socket_types::Packet;
 
-/// When this many packets or bytes wait, they are sent before more are received.
-const MAX_WAITING_PACKETS: usize = 4 * MAX_DATAGRAMS_PER_CALL;
-const MAX_WAITING_BYTES: usize = 1 << 20;
 /// The most datagrams that the kernel accepts as one buffer (its UDP_MAX_SEGMENTS before version 6.9).
 const MAX_SEGMENTS: usize = 64;
 /// The most bytes in one buffer, which goes through the IP stack as one datagram.
@@ -32,74 +29,6 @@ const MAX_SEGMENTED_BYTES: usize = 65_507;
 const MAX_SEGMENT_BYTES: usize = 1452;
 /// The most messages of one `sendmmsg` call.
 const MAX_MESSAGES_PER_CALL: usize = 64;
-
-/// The socket that a packet leaves from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Via {
-    /// A listener, by its index.
-    Listener {
-        index: u8,
-        /// The source address, if the listener is bound to all addresses of the machine.
-        local: Option<IpAddr>,
-    },
-    /// A relay socket, by its index.
-    Relay { index: u32, dont_fragment: bool },
-}
-
-struct Packet {
-    via: Via,
-    to: SocketAddr,
-    start: usize,
-    len: usize,
-}
-
-/// Packets that wait to be sent.
-pub(super) struct Outbox {
-    arena: Vec<u8>,
-    packets: Vec<Packet>,
-    sender: Sender,
-}
-
-impl Outbox {
-    pub(super) fn new() -> Self {
-        Self { arena: Vec::new(), packets: Vec::with_capacity(MAX_WAITING_PACKETS), sender: Sender::new() }
-    }
-
-    /// Adds a datagram that consists of these parts.
-    pub(super) fn push(&mut self, via: Via, to: SocketAddr, parts: [&[u8]; 3]) {
-        let start = self.arena.len();
-        for part in parts {
-            self.arena.extend_from_slice(part);
-        }
-        self.packets.push(Packet { via, to, start, len: self.arena.len() - start });
-    }
-
-    /// Whether so much waits that it should be sent now.
-    pub(super) fn is_full(&self) -> bool {
-        self.packets.len() >= MAX_WAITING_PACKETS || self.arena.len() >= MAX_WAITING_BYTES
-    }
-
-    /// Sends all packets. Packets that the kernel does not accept now are lost, as they could be anywhere in the network.
-    pub(super) fn flush(&mut self, mut socket: impl FnMut(Via) -> Option<RawFd>) {
-        if self.packets.is_empty() {
-            return;
-        }
-        // Sorts by socket and destination, and then by the position in the arena, which is the order of arrival.
-        self.packets.sort_unstable_by_key(|packet| (packet.via, packet.to, packet.start));
-        for group in self.packets.chunk_by(|a, b| a.via == b.via) {
-            let Some(via) = group.first().map(|packet| packet.via) else { continue };
-            let local = match via {
-                Via::Listener { local, .. } => local,
-                Via::Relay { .. } => None,
-            };
-            if let Some(socket) = socket(via) {
-                self.sender.send(Origin { socket, local }, &self.arena, group);
-            }
-        }
-        self.packets.clear();
-        self.arena.clear();
-    }
-}
 
 /// The socket and the address that a group of packets leaves from.
 #[derive(Clone, Copy)]
@@ -119,7 +48,7 @@ struct Outgoing {
     len: usize,
 }
 
-struct Sender {
+pub(in crate::udp) struct Sender {
     /// One set for each combination of control messages, see [`Self::headers`].
     headers: [Option<MultiHeaders<SockaddrStorage>>; 6],
     /// True until the kernel refuses segmentation offload.
@@ -127,7 +56,7 @@ struct Sender {
 }
 
 impl Sender {
-    fn new() -> Self {
+    pub(in crate::udp) fn new() -> Self {
         Self { headers: Default::default(), can_segment: true }
     }
 
@@ -149,7 +78,14 @@ impl Sender {
     }
 
     /// Sends the packets of one socket.
-    fn send(&mut self, origin: Origin, arena: &[u8], group: &[Packet]) {
+    pub(in crate::udp) fn send(
+        &mut self,
+        socket: &UdpSocket,
+        local: Option<IpAddr>,
+        arena: &[u8],
+        group: &[Packet],
+    ) {
+        let origin = Origin { socket: socket.as_raw_fd(), local };
         let slice = |packet: &Packet| IoSlice::new(&arena[packet.start..packet.start + packet.len]);
         let slices: Vec<_> = group.iter().map(slice).collect();
         let outgoing = self.merge(group);
@@ -309,14 +245,15 @@ fn next_batch(messages: &[Outgoing]) -> (usize, Option<u16>) {
 
 #[cfg(test)]
 mod tests {
-    use std::net::UdpSocket;
-    use std::os::fd::{AsFd, AsRawFd};
+    use std::net::SocketAddr;
 
     use nix::sys::socket::setsockopt;
     use nix::sys::socket::sockopt::{Ipv4PacketInfo, Ipv4RecvErr, Ipv6RecvPacketInfo};
 
     use super::*;
-    use crate::udp::receive::{Receiver, SocketKind};
+    use crate::udp::outbox::Outbox;
+    use crate::udp::socket_types::{SocketKind, Via};
+    use crate::udp::system::Receiver;
 
     const PLAIN: SocketKind = SocketKind { is_ipv6: false, has_local: false };
     const LISTENER: Via = Via::Listener { index: 0, local: None };
@@ -330,9 +267,7 @@ mod tests {
     /// The datagrams that wait at a socket. On loopback everything has arrived when the sending call returns.
     fn arrived(receiver: &mut Receiver, socket: &UdpSocket) -> Vec<Vec<u8>> {
         let mut all = Vec::new();
-        while receiver.receive(socket.as_fd(), PLAIN, |_, _, payload| all.push(payload.to_vec())).unwrap() > 0
-        {
-        }
+        while receiver.receive(socket, PLAIN, |_, _, payload| all.push(payload.to_vec())).unwrap() > 0 {}
         all
     }
 
@@ -348,7 +283,7 @@ mod tests {
                 outbox.push(LISTENER, *to, [&payload(at, len), b"", b""]);
             }
         }
-        outbox.flush(|_| Some(from.as_raw_fd()));
+        outbox.flush(|_, group| group.send(&from));
         let mut receiver = Receiver::new();
         let expected: Vec<_> = lens.iter().enumerate().map(|(at, &len)| payload(at, len)).collect();
         for (target, _) in &targets {
@@ -392,18 +327,18 @@ mod tests {
                     client.send_to(b"request", (*ip, port)).unwrap();
                 }
                 let kind = SocketKind { is_ipv6, has_local: true };
-                let received = receiver.receive(server.as_fd(), kind, |local, source, payload| {
+                let received = receiver.receive(&server, kind, |local, source, payload| {
                     assert_eq!(payload, b"request");
                     for part in [b"one", b"two"] {
                         outbox.push(Via::Listener { index: 0, local }, source, [part, b"", b""]);
                     }
                 });
-                assert_eq!(received, Ok(asked.len()));
-                outbox.flush(|_| Some(server.as_raw_fd()));
+                assert_eq!(received.unwrap(), asked.len());
+                outbox.flush(|_, group| group.send(&server));
                 let mut responses = Vec::new();
                 let kind = SocketKind { is_ipv6, has_local: false };
                 while receiver
-                    .receive(client.as_fd(), kind, |_, from, payload| {
+                    .receive(&client, kind, |_, from, payload| {
                         responses.push((from, payload.to_vec()));
                     })
                     .unwrap()
@@ -431,9 +366,13 @@ mod tests {
             outbox.push(LISTENER, to, [&[at], b"", b""]);
             outbox.push(Via::Relay { index: 1, dont_fragment: false }, to, [b"closed", b"", b""]);
         }
-        outbox.flush(|via| (via == LISTENER).then(|| from.as_raw_fd()));
+        outbox.flush(|via, group| {
+            if via == LISTENER {
+                group.send(&from);
+            }
+        });
         assert_eq!(arrived(&mut Receiver::new(), &target), [[0], [1], [2]]);
-        assert!(!outbox.is_full() && outbox.packets.is_empty());
+        outbox.flush(|via, _| panic!("packets for {via:?} are left"));
     }
 
     /// The ICMP error about an earlier datagram is returned by the call that sends the next one.
@@ -446,10 +385,10 @@ mod tests {
         drop(closed);
         let mut outbox = Outbox::new();
         outbox.push(LISTENER, nobody, [b"knock", b"", b""]);
-        outbox.flush(|_| Some(from.as_raw_fd()));
+        outbox.flush(|_, group| group.send(&from));
         // On loopback the error is there when the call returns.
         outbox.push(LISTENER, to, [b"hello", b"", b""]);
-        outbox.flush(|_| Some(from.as_raw_fd()));
+        outbox.flush(|_, group| group.send(&from));
         assert_eq!(arrived(&mut Receiver::new(), &target), [b"hello"]);
     }
 
@@ -459,7 +398,7 @@ mod tests {
         let (target, to) = socket();
         let mut outbox = Outbox::new();
         outbox.push(LISTENER, to, [b"head", b"payload", b"tail"]);
-        outbox.flush(|_| Some(from.as_raw_fd()));
+        outbox.flush(|_, group| group.send(&from));
         assert_eq!(arrived(&mut Receiver::new(), &target), [b"headpayloadtail"]);
     }
 }
