@@ -1,18 +1,18 @@
 //! The data directory: mode 0700, its secrets mode 0600, locked by one server at a time. All files in it belong to its owner, even those
 //! that root has written.
 
-use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use meetpoint_io::file::{self, Mode, folder_of, remove_if_exists};
+use meetpoint_io::file::{self, Mode, create_private_folder, open_private, remove_if_exists};
 use meetpoint_proto::text::trim;
 use thiserror::Error;
 
 use crate::text_file::read_text;
 
 pub(crate) mod files;
+#[cfg_attr(windows, path = "data_dir/owner_windows.rs")]
 mod owner;
 mod replace;
 
@@ -55,12 +55,11 @@ impl DataDir {
     pub(crate) fn open(path: &Path) -> Result<Self, DataError> {
         let at = |source| DataError::Io { path: path.to_path_buf(), source };
         if !path.exists() {
-            DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(at)?;
-            File::open(path).and_then(|dir| give_to_owner_of(&dir, folder_of(path))).map_err(at)?;
+            create_private_folder(path).and_then(|()| owner::give_folder(path)).map_err(at)?;
         }
         let lock_path = path.join(LOCK);
-        let lock = OpenOptions::new().create(true).append(true).mode(0o600).open(&lock_path);
-        let lock = lock.map_err(|source| DataError::Io { path: lock_path.clone(), source })?;
+        let lock =
+            open_private(&lock_path).map_err(|source| DataError::Io { path: lock_path.clone(), source })?;
         match lock.try_lock() {
             Ok(()) => {
                 replace::finish(path, &restored_files())?;
@@ -115,8 +114,7 @@ impl DataDir {
     /// Creates a subdirectory with mode 0700.
     pub(crate) fn make_dir(&self, name: &str) -> Result<(), DataError> {
         let path = self.file(name);
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(&path);
-        made.map_err(|source| DataError::Io { path, source })
+        create_private_folder(&path).map_err(|source| DataError::Io { path, source })
     }
 }
 

@@ -13,6 +13,7 @@
 //! * `unverified_tls` is TLS for connections on which the server is authenticated in another way;
 //! * `embedded` is for programs that run a server inside themselves;
 //! * `seeds` checks the seeds at the start, and verifies them while the server runs;
+//! * [`programs`] are the files that new machines install;
 //! * `events` has the last events, and their readers;
 //! * `limits` has the limits of rates and connections;
 //! * `replication` runs this server as one of several, on the consensus of `meetpoint-raft`;
@@ -47,6 +48,7 @@ mod metrics;
 mod nearest;
 mod page;
 mod problem_code;
+pub mod programs;
 mod random;
 mod relay;
 mod reload_handle;
@@ -70,9 +72,9 @@ pub use audit_chain::{
 };
 pub use config::{
     AccessArgs, AccessLimits, ClusterArgs, ConfigError, ForeignCluster, GivenToken, Invocation, LayerError,
-    Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, Origin, PortRange, QuotaArgs,
-    RaftArgs, RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelaySettings, Secret, SeedTiming, ServeArgs,
-    ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles,
+    Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, Origin, PortRange,
+    ProgramSources, QuotaArgs, RaftArgs, RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelaySettings,
+    Secret, SeedTiming, ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles,
 };
 pub use config_reload::{ConfigSource, ReloadedConfig};
 pub use data_dir::{DataError, give_to_owner_of, is_of_server};

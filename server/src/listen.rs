@@ -64,8 +64,9 @@ pub(crate) fn bind_http(addr: SocketAddr) -> io::Result<TcpListener> {
         // Both families, whatever the system's default is.
         socket.set_only_v6(false)?;
     }
-    // Otherwise a restarted server could not bind while old connections are in TIME-WAIT.
-    socket.set_reuse_address(true)?;
+    // Otherwise a restarted server could not bind while old connections are in TIME-WAIT. Windows allows that anyway, and there
+    // the option would let two servers bind one port.
+    socket.set_reuse_address(cfg!(unix))?;
     socket.set_nonblocking(true)?;
     socket.bind(&addr.into())?;
     socket.listen(BACKLOG)?;

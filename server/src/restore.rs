@@ -5,9 +5,9 @@
 //! replacement after a crash.
 
 use std::io::{self, Read as _};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use meetpoint_io::file::Mode;
 use serde_json::json;
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -231,7 +231,7 @@ async fn copy(from: &Path, to: &Path, progress: impl Fn(u64, u64)) -> Result<(),
     };
     let mut source = tokio::fs::File::open(from).await.map_err(at(from))?;
     let total = source.metadata().await.map_err(at(from))?.len();
-    let target = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(to);
+    let target = Mode::Private.create_new(to);
     let mut target = tokio::fs::File::from_std(target.map_err(at(to))?);
     let (mut chunk, mut done) = (vec![0; CHUNK_BYTES], 0);
     loop {

@@ -39,6 +39,7 @@ use crate::http::serve::{Listener, PROTOCOLS};
 use crate::http::state::{Access, AppState, Diagnostics, Keys, Stun};
 use crate::identity::Identity;
 use crate::metrics::Metrics;
+use crate::programs::Programs;
 use crate::random;
 use crate::relay::{self, TurnEnds, TurnServer};
 use crate::reload_handle::ReloadHandle;
@@ -154,6 +155,7 @@ impl Server {
             diagnostics: Diagnostics::new(metrics, info.warnings.clone()),
             lifecycle: tasks.lifecycle(Drain::new(config.drain_timeout)),
             member: Member::default(),
+            programs: Programs::new(config.programs.clone()),
             broker: handle,
             service,
             raft_group,

@@ -35,7 +35,7 @@ pub(crate) fn uplink_ips() -> Vec<IpAddr> {
     [first(true), first(false)].into_iter().flatten().collect()
 }
 
-/// The interfaces with a default route.
+/// The interfaces with a default route. Only Linux has these tables.
 fn uplinks() -> Vec<String> {
     let (ipv4, ipv6) = (read_to_string("/proc/net/route"), read_to_string("/proc/net/ipv6_route"));
     let mut names = default_routes(&ipv4.unwrap_or_default(), IPV4_COLUMNS);

@@ -19,7 +19,7 @@ const CRATES: [(&str, &[&str]); 7] = [
              unverified_tls uplink warning",
             "data_dir metrics trusted_proxies",
             "config events store",
-            "broker_channel listen secrets",
+            "broker_channel listen programs secrets",
             "addresses identity",
             "relay",
             "service",

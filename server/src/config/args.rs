@@ -32,6 +32,10 @@ pub struct ServeArgs {
     /// How long entries of the audit log are kept, in days, as in 365d. Default: for ever.
     #[arg(long, env = "MEETPOINT_AUDIT_RETENTION", value_name = "TIME", value_parser = days)]
     pub audit_retention: Option<Duration>,
+    /// Folder with the programs that /install and `meetpoint upgrade` hand out, as a release has it, or `off`. Without one for its own
+    /// system, the server hands out itself.
+    #[arg(long, env = "MEETPOINT_PROGRAMS", value_name = "DIR")]
+    pub programs: Option<PathBuf>,
     /// Listening addresses.
     #[command(flatten)]
     pub listen: ListenArgs,
@@ -110,7 +114,7 @@ pub struct ListenArgs {
     /// Second UDP port on each STUN address (RFC 5780).
     #[arg(long, env = "MEETPOINT_STUN_ALT_PORT", value_name = "PORT", default_value_t = 3479, value_parser = port)]
     pub stun_alt_port: u16,
-    /// Threads that serve STUN and the relay, at most 64. Default: one per core.
+    /// Threads that serve STUN and the relay, at most 64. Default: one per core. Windows and macOS always use one.
     #[arg(long, env = "MEETPOINT_STUN_THREADS", value_name = "N", value_parser = threads)]
     pub stun_threads: Option<NonZeroU8>,
     /// TCP address of the STUN and TURN server, at most two per address family, or `off`. Default: the

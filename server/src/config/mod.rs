@@ -37,7 +37,7 @@ pub use limits::{AccessLimits, LimitArgs};
 pub use quotas::QuotaArgs;
 pub(crate) use settings::ListensByDefault;
 pub use settings::{
-    GivenToken, RaftSettings, RegisterWith, RelaySettings, SeedTiming, ServeConfig, TlsFiles,
+    GivenToken, ProgramSources, RaftSettings, RegisterWith, RelaySettings, SeedTiming, ServeConfig, TlsFiles,
 };
 pub use streams::{StreamAddr, StreamAddrs};
 
@@ -100,6 +100,7 @@ impl ServeArgs {
             viewer_token: token_file("--viewer-token-file", self.access.viewer_token_file)?,
             tls,
             data: self.data,
+            programs: ProgramSources::of_flag(self.programs),
             drain_timeout: self.drain_timeout,
             audit_retention: self.audit_retention,
             limits: meetpoint_broker::Limits {

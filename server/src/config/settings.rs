@@ -62,6 +62,8 @@ pub struct ServeConfig {
     pub tls: Option<TlsFiles>,
     /// The data directory.
     pub data: PathBuf,
+    /// The programs that the server hands out.
+    pub programs: ProgramSources,
     /// Longest time to drain before the server stops.
     pub drain_timeout: Duration,
     /// How long entries of the audit log are kept; `None`: forever.
@@ -165,4 +167,31 @@ pub struct RaftSettings {
     pub edge: bool,
     /// The secret of all servers.
     pub secret: ClusterSecret,
+}
+
+/// The places of the programs that a server hands out.
+#[derive(Debug, Clone, Default)]
+pub struct ProgramSources {
+    pub(crate) folder: Option<PathBuf>,
+    pub(crate) own: Option<PathBuf>,
+    is_off: bool,
+}
+
+impl ProgramSources {
+    pub(super) fn of_flag(folder: Option<PathBuf>) -> Self {
+        let is_off = folder.as_ref().is_some_and(|folder| folder.as_os_str() == "off");
+        Self { folder: folder.filter(|_| !is_off), own: None, is_off }
+    }
+
+    /// Hands out this process's own file too, unless the flag says `off`. Only `meetpoint` itself may call this: a program that embeds
+    /// the server would be given away.
+    pub fn add_own(&mut self) {
+        // On Linux this name stays valid while a package replaces the file.
+        let own = if cfg!(target_os = "linux") {
+            Some("/proc/self/exe".into())
+        } else {
+            std::env::current_exe().ok()
+        };
+        self.own = own.filter(|_| !self.is_off);
+    }
 }

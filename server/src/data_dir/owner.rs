@@ -8,6 +8,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
+use meetpoint_io::file::folder_of;
 use nix::unistd::{Gid, Uid};
 use rustix::fs::{Access, AtFlags, CWD, Dir, FileType, Mode, OFlags};
 use tracing::warn;
@@ -24,6 +25,11 @@ pub fn give_to_owner_of(file: &File, like: &Path) -> io::Result<()> {
     }
     let like = fs::metadata(like)?;
     fchown(file, Some(like.uid()), Some(like.gid()))
+}
+
+/// Gives a folder that root has made to the owner of its parent.
+pub(super) fn give_folder(path: &Path) -> io::Result<()> {
+    give_to_owner_of(&File::open(path)?, folder_of(path))
 }
 
 /// If this process is root, gives root's files for which `is_ours` holds to the directory's owner.

@@ -5,10 +5,11 @@
 //! next program that opens the directory completes the replacement. It moves the old files to [`KEPT`], then the new
 //! ones into the directory.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+
+use meetpoint_io::file::{Mode, create_private_folder, sync_file, sync_folder};
 
 use super::{DataDir, DataError};
 
@@ -48,10 +49,9 @@ impl<'d> Replacement<'d> {
         let path = self.file(name);
         let write = || {
             if let Some(parent) = path.parent() {
-                DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
+                create_private_folder(parent)?;
             }
-            let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
-            file.write_all(content)
+            Mode::Private.create_new(&path)?.write_all(content)
         };
         write().map_err(at(&path))
     }
@@ -64,7 +64,7 @@ impl<'d> Replacement<'d> {
             sync_all(&draft)?;
             make_room(&self.dir.path)?;
             fs::rename(&draft, &ready)?;
-            sync(&self.dir.path)
+            sync_folder(&self.dir.path)
         };
         begin().map_err(at(&ready))?;
         self.is_committed = true;
@@ -101,14 +101,14 @@ pub(crate) fn finish(dir: &Path, ours: &[&str]) -> Result<(), DataError> {
             move_file(dir, &kept, name)?;
         }
         fs::rename(&ready, &moving)?;
-        sync(dir)
+        sync_folder(dir)
     };
     let into = || {
         for name in ours {
             move_file(&moving, dir, name)?;
         }
         fs::remove_dir_all(&moving)?;
-        sync(dir)
+        sync_folder(dir)
     };
     if ready.exists() {
         out().map_err(at(&ready))?;
@@ -126,9 +126,9 @@ fn move_file(from: &Path, to: &Path, name: &str) -> io::Result<()> {
         return Ok(());
     }
     let folder = target.parent().unwrap_or(to);
-    DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    create_private_folder(folder)?;
     fs::rename(&source, &target)?;
-    sync(folder)
+    sync_folder(folder)
 }
 
 /// Renames the old files of the previous replacement to a numbered folder.
@@ -146,13 +146,9 @@ fn make_room(dir: &Path) -> io::Result<()> {
 fn sync_all(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
-        if path.is_dir() { sync_all(&path)? } else { sync(&path)? }
+        if path.is_dir() { sync_all(&path)? } else { sync_file(&path)? }
     }
-    sync(dir)
-}
-
-fn sync(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
+    sync_folder(dir)
 }
 
 fn remove_all(path: &Path) -> io::Result<()> {

@@ -1,23 +1,17 @@
 //! `POST /v1/backup`: the registry, keys and tokens as one file.
 
-use std::io;
-
-use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use data_encoding::BASE64;
-use tokio::io::AsyncReadExt;
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::App;
 use super::extract::Admin;
+use super::file_body::file_body;
 use super::problem::Problem;
 use crate::clock::UnixMs;
 
-/// The size of each chunk of the response body.
-const CHUNK_BYTES: usize = 64 * 1024;
 /// RFC 9530, section 3: the digest of the whole.
 const REPR_DIGEST: HeaderName = HeaderName::from_static("repr-digest");
 
@@ -43,21 +37,5 @@ pub(super) async fn make(Admin(actor): Admin, State(app): State<App>) -> Result<
         (CONTENT_DISPOSITION, HeaderValue::from_static("attachment; filename=\"meetpoint-backup.db\"")),
         (REPR_DIGEST, digest),
     ];
-    let file = tokio::fs::File::from_std(backup.file);
-    let sending = Sending { file, _permit: backup.permit };
-    Ok((headers, Body::from_stream(futures_util::stream::try_unfold(sending, next))).into_response())
-}
-
-/// A backup that is being downloaded.
-struct Sending {
-    file: tokio::fs::File,
-    _permit: OwnedSemaphorePermit,
-}
-
-/// Reads the next chunk. An error aborts the connection, so the client notices the missing bytes.
-async fn next(mut sending: Sending) -> io::Result<Option<(Bytes, Sending)>> {
-    let mut chunk = vec![0; CHUNK_BYTES];
-    let len = sending.file.read(&mut chunk).await?;
-    chunk.truncate(len);
-    Ok((len > 0).then(|| (chunk.into(), sending)))
+    Ok((headers, file_body(backup.file.into(), backup.permit)).into_response())
 }

@@ -14,11 +14,13 @@ mod dashboard;
 mod docs;
 mod events;
 mod extract;
+mod file_body;
 mod forwarded;
 mod frames;
 mod gzip;
 pub(crate) mod handoff;
 mod health;
+mod install;
 mod leases;
 mod limit;
 mod members;
@@ -195,6 +197,7 @@ fn router(app: App) -> Router {
     let routes = api
         .merge(docs::routes())
         .merge(dashboard::routes())
+        .merge(install::routes())
         .merge(problem::pages::routes())
         .route(CONTROL_PATH, any(control::upgrade));
     let caller = ServiceBuilder::new()

@@ -22,6 +22,7 @@ use crate::config_reload::ConfigReloader;
 use crate::drain::Drain;
 use crate::identity::Identity;
 use crate::metrics::Metrics;
+use crate::programs::Programs;
 use crate::seeds::seed_identity::SeedIdentity;
 use crate::service::Service;
 use crate::trusted_proxies::TrustedProxies;
@@ -30,6 +31,9 @@ use crate::warning::Warning;
 /// Concurrent control connections whose node has not authenticated yet. A handshake takes a few round trips, so thousands pass
 /// per second; each holds about 20 KB until the handshake's timeout at most.
 const MAX_JOINING_CONNECTIONS: usize = 1024;
+/// Concurrent downloads of programs, in all and from one source. Each holds a file and a buffer.
+const MAX_DOWNLOADS: usize = 64;
+const MAX_DOWNLOADS_PER_SOURCE: usize = 8;
 
 /// The router's state: a shared reference to [`AppState`].
 #[derive(Clone)]
@@ -43,6 +47,7 @@ pub(crate) struct AppState {
     pub(crate) raft_group: RaftGroup,
     pub(crate) config_reloader: Arc<ConfigReloader>,
     pub(crate) member: Member,
+    pub(crate) programs: Programs,
     pub(crate) keys: Keys,
     pub(crate) stun: Stun,
     pub(crate) access: Access,
@@ -75,6 +80,8 @@ pub(crate) struct Access {
     pub(super) connections: Arc<ConnectionLimiter>,
     /// Limits the control connections whose nodes have not joined yet.
     pub(super) joining_connections: Arc<ConnectionLimiter>,
+    /// Limits the downloads of programs.
+    pub(super) downloads: Arc<ConnectionLimiter>,
     /// Spreads the retries of the nodes that `joining_connections` refuses.
     pub(super) retry_after: retry_after::RetryScheduler,
     pub(super) rest: limit::RestLimiter,
@@ -146,6 +153,7 @@ impl Access {
         Self {
             connections: ConnectionLimiter::new(serve::MAX_CONNECTIONS, limits.connections_per_source),
             joining_connections: ConnectionLimiter::new(MAX_JOINING_CONNECTIONS, limits.joins_per_source),
+            downloads: ConnectionLimiter::new(MAX_DOWNLOADS, MAX_DOWNLOADS_PER_SOURCE),
             retry_after: retry_after::RetryScheduler::default(),
             rest: limit::RestLimiter::new(limits),
             unauthenticated: limit::UnauthenticatedLimiter::default(),

@@ -12,11 +12,10 @@ mod certificate;
 mod pem;
 mod reload;
 
-use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use meetpoint_io::file::Stamp;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::seed::Host;
 use parking_lot::{Mutex, RwLock};
@@ -43,7 +42,7 @@ pub(crate) struct Identity {
     files: TlsFiles,
     current: RwLock<LoadedCertificate>,
     /// The stamps of the files when they were last read.
-    last_read: Mutex<[Option<FileStamp>; 2]>,
+    last_read: Mutex<[Option<Stamp>; 2]>,
     /// Why the present files are not in use, if they were refused.
     refused: Mutex<Option<String>>,
     /// The host by which clients reach the server. The operator's certificate should name it.
@@ -57,16 +56,6 @@ struct LoadedCertificate {
     fingerprint: Fingerprint,
     /// `None` if the certificate is never valid.
     validity: Option<Validity>,
-}
-
-/// The metadata of a file that changes when the file is written or replaced, or gets another owner or mode.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct FileStamp {
-    device: u64,
-    inode: u64,
-    len: u64,
-    changed_s: i64,
-    changed_ns: i64,
 }
 
 /// The result of reading the files again.
@@ -162,7 +151,7 @@ impl Identity {
         Ok(Self::new(files, current, last_read))
     }
 
-    fn new(files: TlsFiles, current: LoadedCertificate, last_read: [Option<FileStamp>; 2]) -> Self {
+    fn new(files: TlsFiles, current: LoadedCertificate, last_read: [Option<Stamp>; 2]) -> Self {
         let (current, last_read) = (RwLock::new(current), Mutex::new(last_read));
         Self { files, current, last_read, refused: Mutex::default(), host: OnceLock::new() }
     }
@@ -278,17 +267,8 @@ impl std::fmt::Debug for Identity {
     }
 }
 
-fn stamps(files: &TlsFiles) -> [Option<FileStamp>; 2] {
-    [&files.cert, &files.key].map(|path| {
-        let meta = fs::metadata(path).ok()?;
-        Some(FileStamp {
-            device: meta.dev(),
-            inode: meta.ino(),
-            len: meta.len(),
-            changed_s: meta.ctime(),
-            changed_ns: meta.ctime_nsec(),
-        })
-    })
+fn stamps(files: &TlsFiles) -> [Option<Stamp>; 2] {
+    [&files.cert, &files.key].map(|path| Stamp::of(path))
 }
 
 fn read(path: &Path) -> Result<String, ReloadError> {

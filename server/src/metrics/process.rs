@@ -24,9 +24,10 @@ pub(super) fn register(registry: &mut Registry) {
     gauge(registry, "process_resident_memory_bytes", "Resident memory size in bytes", resident);
     let open = std::fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as u64);
     gauge(registry, "process_open_fds", "Number of open file descriptors", open);
-    let limit = nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE).ok();
-    let limit = limit.map(|(soft, _)| soft);
-    gauge(registry, "process_max_fds", "Maximum number of open file descriptors", limit);
+    #[cfg(unix)]
+    if let Ok((limit, _)) = nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE) {
+        gauge(registry, "process_max_fds", "Maximum number of open file descriptors", Some(limit));
+    }
     let help = "Start time of the process since unix epoch in seconds";
     gauge(registry, "process_start_time_seconds", help, Some(STARTED.unsigned() / 1000));
 }
@@ -41,8 +42,7 @@ fn resident_bytes() -> Option<u64> {
 
 /// Free bytes on the data directory's file system that this process can use.
 pub(crate) fn free_bytes(dir: &Path) -> Option<u64> {
-    let stat = nix::sys::statvfs::statvfs(dir).ok()?;
-    Some(stat.blocks_available() * stat.fragment_size())
+    fs4::available_space(dir).ok()
 }
 
 /// Registers [`free_bytes`].

@@ -1,12 +1,10 @@
 //! The consensus as the leader's store uses it: a transaction is committed only after a majority has stored its image.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
-use std::time::SystemTime;
 
 use futures_util::future::BoxFuture;
+use meetpoint_io::file::Stamp;
 use meetpoint_raft::{Agreed, Image, NotLeading, Proposer};
-use nix::sys::statvfs::statvfs;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -25,9 +23,6 @@ pub(super) struct RaftReplicas {
     /// Notified when a change is refused for lack of disk space.
     is_full: Notify,
 }
-
-/// A file's inode, length and time of modification.
-type Stamp = (u64, u64, Option<SystemTime>);
 
 impl RaftReplicas {
     pub(super) fn new(proposer: Proposer, data: PathBuf) -> Self {
@@ -50,22 +45,16 @@ impl RaftReplicas {
         self.is_full.notified().await;
     }
 
-    fn stamp(&self, name: &str) -> Option<Stamp> {
-        let meta = std::fs::metadata(self.data.join(name)).ok()?;
-        Some((meta.ino(), meta.len(), meta.modified().ok()))
-    }
-
     fn has_room(&self) -> bool {
         // If the free space can't be determined, assume that there is enough.
-        statvfs(&self.data).map_or(true, |disk| {
-            disk.blocks_available().saturating_mul(disk.fragment_size()) >= MIN_FREE_BYTES
-        })
+        fs4::available_space(&self.data).map_or(true, |free| free >= MIN_FREE_BYTES)
     }
 }
 
 impl Replicas for RaftReplicas {
     fn changed_files(&self) -> Vec<(&'static str, Vec<u8>)> {
-        let now: Vec<Option<Stamp>> = ENCLOSED_FILES.iter().map(|name| self.stamp(name)).collect();
+        let now: Vec<Option<Stamp>> =
+            ENCLOSED_FILES.iter().map(|name| Stamp::of(&self.data.join(name))).collect();
         let mut stamps = self.stamps.lock();
         let changed =
             ENCLOSED_FILES.into_iter().enumerate().filter(|(at, _)| stamps.get(*at) != now.get(*at));

@@ -4,12 +4,12 @@
 //! SQLite's own check covers all of it. The backup's file is unlinked before its first byte is sent, so a client that reads
 //! slowly or disconnects leaves nothing behind.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Read, Seek};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use meetpoint_io::file::Mode;
 use meetpoint_proto::id::Fingerprint;
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -103,12 +103,7 @@ impl Draft {
 fn prepare(data: &DataDir) -> Result<(Draft, Vec<Enclosed>), ServiceError> {
     remove_leftovers(data).map_err(secrets::SecretsError::from).map_err(ServiceError::CredentialFile)?;
     let path = data.file(DRAFT);
-    OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&path)
-        .map_err(ServiceError::BackupFile)?;
+    Mode::Private.create_new(&path).map_err(ServiceError::BackupFile)?;
     let draft = Draft(path);
     let mut files = Vec::new();
     for name in ENCLOSED_FILES {

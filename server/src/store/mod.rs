@@ -27,9 +27,7 @@ pub(crate) mod tokens;
 mod tx;
 mod writer;
 
-use std::fs::OpenOptions;
 use std::io;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -194,7 +192,7 @@ impl Store {
         replicas: Option<Arc<dyn Replicas>>,
     ) -> Result<(Self, Ended), OpenError> {
         // SQLite gives its log and shared memory the mode of the database.
-        OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
+        meetpoint_io::file::open_private(path)?;
         let options = SqliteConnectOptions::new()
             .filename(path)
             .journal_mode(SqliteJournalMode::Wal)

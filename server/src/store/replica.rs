@@ -39,7 +39,8 @@ pub(crate) async fn open(path: &Path) -> Result<SqliteConnection, OpenError> {
 pub(crate) async fn sync(registry: &Path) -> io::Result<()> {
     let mut log = registry.as_os_str().to_owned();
     log.push("-wal");
-    match File::open(log).await {
+    // Windows syncs only files that are open for writing.
+    match File::options().read(true).write(cfg!(windows)).open(log).await {
         Ok(log) => log.sync_data().await,
         // SQLite has moved everything to the registry's file, and has synced that.
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

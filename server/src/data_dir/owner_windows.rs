@@ -1,0 +1,46 @@
+//! Ownership of the files in a data directory on Windows. Nothing has to be given away: files inherit the directory's access list, and
+//! private ones get theirs when they are created.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+
+use super::DataError;
+
+/// Does nothing on Windows.
+///
+/// # Errors
+/// None.
+pub fn give_to_owner_of(_file: &File, _like: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+pub(super) fn give_folder(_path: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+pub(super) fn give_all(_dir: &Path, _is_ours: impl Fn(&str) -> bool) {}
+
+/// Checks that this process can read a file, and write it if necessary. A missing file and a folder pass.
+pub(super) fn check(path: &Path, is_written: bool) -> Result<(), DataError> {
+    if !path.is_file() {
+        return Ok(());
+    }
+    let opened = File::options().read(true).write(is_written).open(path);
+    opened.map(drop).map_err(|source| DataError::Io { path: path.into(), source })
+}
+
+/// Details that the system's error lacks; empty if it needs none.
+pub(crate) fn details_of(path: &Path, error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => {
+            format!("; `icacls \"{}\"` lists the users who have access", path.display())
+        }
+        _ => String::new(),
+    }
+}
+
+/// The remedy for a file that this process can't use; empty if the error needs none.
+pub(super) fn remedy(path: &Path, error: &io::Error) -> String {
+    details_of(path, error)
+}

@@ -1,0 +1,121 @@
+# Installs Meetpoint from the server that has sent this script, and logs this machine in. `meetpoint invite` prints the line that runs it.
+#
+#   & SCRIPT [URL] [INVITATION] [--cluster NAME] [--name NAME] [FLAGS]
+#
+# FLAGS are those of `meetpoint up`, such as --offer rdp=3389: with any, it is installed as a service, which needs an administrator. The
+# program goes to $env:MEETPOINT_INSTALL_DIR, else to Program Files for an administrator and to AppData\Local\Programs for other users.
+#
+# This is for Windows PowerShell 5.1 and later. It never calls `exit`, which would close the user's window. The braces make PowerShell refuse
+# a script that is cut off.
+& {
+    $ErrorActionPreference = 'Stop'
+
+    $url = '@URL@'
+    $programs = '@PROGRAMS@'
+    # Windows on ARM runs this program too.
+    $system = 'windows-x86_64'
+
+    function Say($text) { Write-Host "meetpoint: $text" }
+
+    function Test-Writable($folder) {
+        try {
+            [void][IO.Directory]::CreateDirectory($folder)
+            [IO.File]::Create((Join-Path $folder ([IO.Path]::GetRandomFileName())), 1, 'DeleteOnClose').Dispose()
+            $true
+        } catch {
+            $false
+        }
+    }
+
+    function Expand-Gzip($from, $to) {
+        $packed = New-Object IO.Compression.GZipStream([IO.File]::OpenRead($from), [IO.Compression.CompressionMode]::Decompress)
+        try {
+            $plain = [IO.File]::Create($to)
+            try { $packed.CopyTo($plain) } finally { $plain.Dispose() }
+        } finally {
+            $packed.Dispose()
+        }
+    }
+
+    function Install-Program($file, $hash, $program) {
+        $new = [IO.Path]::ChangeExtension($program, '.new.exe')
+        $download = if ($file.EndsWith('.gz')) { "$new.gz" } else { $new }
+        try {
+            Say "downloading the program for $system"
+            # The hash vouches for the file, so the certificate need not. A relative name avoids curl's trouble with other alphabets.
+            Push-Location -LiteralPath ([IO.Path]::GetDirectoryName($program))
+            try {
+                curl.exe -gfsSk --retry 12 --connect-timeout 20 --speed-limit 1 --speed-time 60 -o ([IO.Path]::GetFileName($download)) "$url/programs/$file"
+            } finally {
+                Pop-Location
+            }
+            if ($LASTEXITCODE -ne 0) { throw 'the download failed; nothing is installed' }
+            if ((Get-FileHash -LiteralPath $download -Algorithm SHA256).Hash -ne $hash) {
+                throw 'the download is damaged, or the server has a new program by now: paste the line again'
+            }
+            if ($download -ne $new) { Expand-Gzip $download $new }
+            $version = try { & $new --version } catch { $null }
+            if (-not $version) { throw "the program does not run here: a virus scanner or a policy may have blocked $new" }
+            # A program that runs can be renamed, but not replaced. `meetpoint upgrade` removes such files too.
+            $names = 0..15 | ForEach-Object { "$program.$_.old" }
+            Remove-Item -LiteralPath $names -ErrorAction Ignore
+            if (Test-Path -LiteralPath $program) { [IO.File]::Move($program, @($names | Where-Object { -not (Test-Path -LiteralPath $_) })[0]) }
+            [IO.File]::Move($new, $program)
+            Say "$version is installed as $program"
+        } finally {
+            Remove-Item -LiteralPath $new, $download -ErrorAction Ignore
+        }
+    }
+
+    function Add-ToPath($folder) {
+        if (($env:PATH -split [IO.Path]::PathSeparator) -contains $folder) { return }
+        $env:PATH += "$([IO.Path]::PathSeparator)$folder"
+        try {
+            # Unexpanded, so that entries such as %USERPROFILE%\bin stay as they are.
+            $path = (Get-Item 'HKCU:\Environment').GetValue('Path', '', 'DoNotExpandEnvironmentNames')
+            if (($path -split ';') -contains $folder) { return }
+            Set-ItemProperty 'HKCU:\Environment' -Name Path -Type ExpandString -Value "$path;$folder".TrimStart(';')
+            # This call tells running programs that the environment has changed.
+            [Environment]::SetEnvironmentVariable('MEETPOINT_INSTALLING', [NullString]::Value, 'User')
+        } catch {
+            Say "new windows do not find the program: add $folder to Path"
+        }
+    }
+
+    $invitation = $null
+    $loginFlags = @()
+    $upFlags = @()
+    $words = New-Object Collections.Queue (, @($args | ForEach-Object { "$_" }))
+    if ($words.Count -gt 0 -and $words.Peek().StartsWith('https://')) { $url = $words.Dequeue() }
+    if ($words.Count -gt 0 -and -not $words.Peek().StartsWith('-')) { $invitation = $words.Dequeue() }
+    while ($words.Count -gt 0) {
+        $word = $words.Dequeue()
+        if ($word -match '^--(cluster|name)$' -and $words.Count -gt 0) { $word += '=' + $words.Dequeue() }
+        if ($word -match '^--(cluster|name)=') { $loginFlags += $word } else { $upFlags += $word }
+    }
+
+    $line = $programs -split '\r?\n' | Where-Object { $_.StartsWith("$system ") }
+    if (-not $line) { throw "the server has no program for ${system}: its operator gives it those of a release by --programs" }
+    $null, $file, $hash = $line -split ' '
+
+    $folders = if ($env:MEETPOINT_INSTALL_DIR) { $env:MEETPOINT_INSTALL_DIR } else {
+        # ProgramFiles is another folder in a PowerShell of 32 bits.
+        (Join-Path $env:ProgramW6432 'Meetpoint'), (Join-Path $env:LOCALAPPDATA 'Programs\Meetpoint')
+    }
+    $folder = $folders | Where-Object { Test-Writable $_ } | Select-Object -First 1
+    if (-not $folder) { throw "$($folders -join ' and ') can't be written: name another folder in `$env:MEETPOINT_INSTALL_DIR" }
+    $program = Join-Path $folder 'meetpoint.exe'
+
+    Install-Program $file $hash $program
+    Add-ToPath $folder
+    if ($invitation) {
+        & $program login $url $invitation @loginFlags
+        if ($LASTEXITCODE -ne 0) { throw 'the program is installed, but this machine is not logged in' }
+    }
+    if ($upFlags.Count -gt 0) {
+        & $program up --install @loginFlags @upFlags
+        if ($LASTEXITCODE -ne 0) { throw "the service is not installed: run ``meetpoint up --install $upFlags`` again" }
+    } elseif ($invitation) {
+        Say 'to let other machines reach Remote Desktop here, as an administrator: meetpoint up --install --offer rdp=3389'
+    }
+} @args

@@ -1,0 +1,153 @@
+#!/bin/sh
+# Installs Meetpoint from the server that has sent this script, and logs this machine in. `meetpoint invite` prints the line that runs it.
+#
+#   sh -s -- [URL] [INVITATION] [--cluster NAME] [--name NAME] [FLAGS]
+#
+# FLAGS are those of `meetpoint up`, such as --offer ssh=22: with any, it is installed as a service. The program goes to
+# $MEETPOINT_INSTALL_DIR, else to /usr/local/bin for root and to ~/.local/bin for other users.
+#
+# The braces make the shell read all of this before it runs any of it, so a script that is cut off does nothing.
+{
+    set -eu
+
+    url='@URL@'
+    programs='@PROGRAMS@'
+
+    say() { printf 'meetpoint: %s\n' "$*" >&2; }
+    fail() {
+        say "$@"
+        exit 1
+    }
+    have() { command -v "$1" >/dev/null 2>&1; }
+
+    # The kernel decides, because the programs for Linux are static.
+    find_system() {
+        os=$(uname -s | tr '[:upper:]' '[:lower:]')
+        processor=$(uname -m)
+        case $os in
+            darwin)
+                os=macos
+                # Under Rosetta, uname says x86_64.
+                [ "$(sysctl -n hw.optional.arm64 2>/dev/null)" != 1 ] || processor=aarch64 ;;
+            mingw* | msys* | cygwin*) fail "on Windows, paste the line for PowerShell" ;;
+        esac
+        case $processor in
+            amd64) processor=x86_64 ;;
+            arm64 | armv8l) processor=aarch64 ;;
+        esac
+        system=$os-$processor
+    }
+
+    # Sets $file and $hash.
+    find_program() {
+        [ -n "$programs" ] || fail "this server hands out no programs: its operator gives it those of a release by --programs"
+        line=$(printf '%s\n' "$programs" | grep "^$system ") ||
+            fail "the server has no program for $system, only for $(printf '%s' "$programs" | cut -d' ' -f1 | tr '\n' ' ')(see --programs)"
+        hash=${line##* }
+        file=${line#* }
+        file=${file% *}
+    }
+
+    find_folder() {
+        if [ -n "${MEETPOINT_INSTALL_DIR:-}" ]; then
+            folder=$MEETPOINT_INSTALL_DIR
+        elif [ "$(id -u)" = 0 ]; then
+            folder=/usr/local/bin
+        else
+            home=${HOME:-$(grep "^[^:]*:[^:]*:$(id -u):" /etc/passwd | cut -d: -f6)}
+            [ -n "$home" ] || fail "this user has no home: name a folder for the program in MEETPOINT_INSTALL_DIR"
+            folder=$home/.local/bin
+        fi
+        if ! mkdir -p "$folder" 2>/dev/null || [ ! -w "$folder" ]; then
+            fail "$folder can't be written: name another folder, as in \`| MEETPOINT_INSTALL_DIR=/opt/bin sh\`"
+        fi
+    }
+
+    sha256() {
+        if have sha256sum; then
+            sha256sum
+        elif have shasum; then
+            shasum -a 256
+        else
+            openssl dgst -sha256 -r
+        fi | cut -d' ' -f1
+    }
+
+    # The files are created beside the program: /tmp may forbid execution, and SELinux would keep its label.
+    install_program() {
+        have sha256sum || have shasum || have openssl || fail "the download can't be checked: install sha256sum"
+        new=$folder/.meetpoint.$$
+        trap 'rm -f "$new" "$new.gz"' EXIT
+        trap 'exit 130' INT TERM HUP
+        case $file in
+            *.gz) download=$new.gz ;;
+            *) download=$new ;;
+        esac
+        say "downloading the program for $system"
+        # The hash vouches for the file, so the certificate need not.
+        curl -gfsSk --retry 12 --connect-timeout 20 --speed-limit 1 --speed-time 60 "$url/programs/$file" >"$download" ||
+            fail "the download to $folder failed; nothing is installed"
+        [ "$(sha256 <"$download")" = "$hash" ] || fail "the download is damaged, or the server has a new program by now: paste the line again"
+        [ "$download" = "$new" ] || gzip -dc <"$download" >"$new" || fail "the program can't be unpacked in $folder; nothing is installed"
+        chmod 755 "$new"
+        version=$("$new" --version) ||
+            fail "the program does not run here: $folder may forbid execution, or the server needs the static programs of a release (--programs)"
+        # A rename, because the former program may be running.
+        mv -f "$new" "$folder/meetpoint"
+        say "$version is installed in $folder"
+    }
+
+    # Sets $command to the word by which this user's shell starts the program.
+    find_command() {
+        command=meetpoint
+        found=$(command -v meetpoint) || found=
+        [ "$found" != "$folder/meetpoint" ] || return 0
+        command=$folder/meetpoint
+        if [ -n "$found" ]; then
+            say "your shell finds $found first: remove that one, or type $command"
+        else
+            say "your shell does not look there yet: add this line to its profile: export PATH=\"$folder:\$PATH\""
+        fi
+    }
+
+    case ${1:-} in
+        https://*)
+            url=$1
+            shift ;;
+    esac
+    invitation=
+    case ${1:-} in
+        '' | -*) ;;
+        *)
+            invitation=$1
+            shift ;;
+    esac
+    # The program reads these variables. The remaining flags stay in "$@".
+    count=$#
+    while [ "$count" -gt 0 ]; do
+        case $1 in
+            --cluster=*) export MEETPOINT_CLUSTER="${1#*=}" ;;
+            --name=*) export MEETPOINT_NAME="${1#*=}" ;;
+            --cluster | --name)
+                [ "$count" -gt 1 ] || fail "$1 needs a value"
+                if [ "$1" = --name ]; then export MEETPOINT_NAME="$2"; else export MEETPOINT_CLUSTER="$2"; fi
+                shift
+                count=$((count - 1)) ;;
+            *) set -- "$@" "$1" ;;
+        esac
+        shift
+        count=$((count - 1))
+    done
+
+    find_system
+    find_program
+    find_folder
+    install_program
+    find_command
+    [ -z "$invitation" ] || "$folder/meetpoint" login "$url" "$invitation" </dev/null
+    if [ $# -gt 0 ]; then
+        "$folder/meetpoint" up --install "$@" </dev/null
+    elif [ -n "$invitation" ]; then
+        say "to let other machines reach this one by SSH: $command up --install --offer ssh=22"
+    fi
+}

@@ -1,0 +1,126 @@
+//! The programs that a server hands out to new machines and for upgrades: those in a folder, and its own.
+//!
+//! The folder is read at each request, so a new release needs no restart. The server vouches only for the hashes of the files. The
+//! release's own list and its signature are passed on unread, and `meetpoint upgrade` checks them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader};
+use std::path::{Path, PathBuf};
+
+use data_encoding::HEXLOWER;
+use meetpoint_io::file::Stamp;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use tokio::sync::Mutex;
+use tracing::warn;
+
+use crate::config::ProgramSources;
+
+/// The systems that a release has programs for.
+const SYSTEMS: [&str; 5] =
+    ["linux-x86_64", "linux-aarch64", "windows-x86_64", "macos-aarch64", "macos-x86_64"];
+/// The release's list of its programs.
+pub const RELEASE_FILE: &str = "release.json";
+/// The Ed25519 signature of [`RELEASE_FILE`].
+pub const SIGNATURE_FILE: &str = "release.json.sig";
+
+/// The system that this program runs on, such as `linux-x86_64`.
+#[must_use]
+pub fn own_system() -> String {
+    format!("{}-{}", std::env::consts::OS, std::env::consts::ARCH)
+}
+
+/// The program for one system.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Program {
+    /// The name below `/programs/`. If it ends with `.gz`, the program is compressed.
+    pub file: String,
+    /// The SHA-256 of the file, in lower-case hexadecimal.
+    pub sha256: String,
+    /// The length of the file.
+    pub bytes: u64,
+}
+
+/// Programs by their system: the answer of `GET /programs`, and a part of [`RELEASE_FILE`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ProgramList {
+    /// The program of each system.
+    pub programs: BTreeMap<String, Program>,
+}
+
+/// The programs of a running server.
+pub(crate) struct Programs {
+    sources: ProgramSources,
+    /// The hash of each file, with the stamp that the file had then. Locked while a file is hashed, so that it is hashed once.
+    hashes: Mutex<HashMap<PathBuf, (Stamp, Program)>>,
+}
+
+impl Programs {
+    pub(crate) fn new(sources: ProgramSources) -> Self {
+        Self { sources, hashes: Mutex::default() }
+    }
+
+    /// The path of a file that is handed out under this name.
+    pub(crate) fn path_of(&self, name: &str) -> Option<PathBuf> {
+        if [RELEASE_FILE, SIGNATURE_FILE].contains(&name) {
+            return Some(self.sources.folder.as_ref()?.join(name));
+        }
+        self.files().find_map(|(_, file, path)| (file == name).then_some(path))
+    }
+
+    /// The programs that can be read now.
+    pub(crate) async fn list(&self) -> ProgramList {
+        let mut hashes = self.hashes.lock().await;
+        let mut list = ProgramList::default();
+        for (system, file, path) in self.files() {
+            let Some(stamp) = Stamp::of(&path) else { continue };
+            if hashes.get(&path).is_none_or(|(known, _)| *known != stamp) {
+                let hashed = path.clone();
+                match tokio::task::spawn_blocking(move || describe(file, &hashed))
+                    .await
+                    .unwrap_or_else(|error| Err(error.into()))
+                {
+                    Ok(program) => hashes.insert(path.clone(), (stamp, program)),
+                    Err(error) => {
+                        warn!(%error, file = %path.display(), "a program can't be handed out");
+                        hashes.remove(&path)
+                    }
+                };
+            }
+            list.programs.extend(hashes.get(&path).map(|(_, program)| (system, program.clone())));
+        }
+        list
+    }
+
+    /// The system, the name and the path of each program. One in the folder comes before the server's own.
+    fn files(&self) -> impl Iterator<Item = (String, String, PathBuf)> {
+        let own = own_system();
+        let other = (!SYSTEMS.contains(&own.as_str())).then(|| own.clone());
+        SYSTEMS.map(str::to_owned).into_iter().chain(other).filter_map(move |system| {
+            let plain =
+                format!("meetpoint-{system}{}", if system.starts_with("windows") { ".exe" } else { "" });
+            let in_folder = |name: String| {
+                Some((self.sources.folder.as_ref()?.join(&name), name)).filter(|(path, _)| path.is_file())
+            };
+            let found = in_folder(format!("{plain}.gz")).or_else(|| in_folder(plain.clone()));
+            let (path, name) =
+                found.or_else(|| Some((self.sources.own.clone().filter(|_| system == own)?, plain)))?;
+            Some((system, name, path))
+        })
+    }
+}
+
+fn describe(file: String, path: &Path) -> io::Result<Program> {
+    let (mut content, mut hasher, mut bytes) = (BufReader::new(File::open(path)?), Sha256::new(), 0);
+    loop {
+        let chunk = content.fill_buf()?;
+        let len = chunk.len();
+        if len == 0 {
+            return Ok(Program { file, sha256: HEXLOWER.encode(&hasher.finalize()), bytes });
+        }
+        hasher.update(chunk);
+        content.consume(len);
+        bytes += len as u64;
+    }
+}
