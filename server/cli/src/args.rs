@@ -17,6 +17,7 @@ mod relay;
 mod seeds;
 mod serve;
 mod servers;
+mod upgrade;
 mod watch;
 
 use crate::log::LogFormat;
@@ -32,7 +33,7 @@ pub(crate) use identity::{
     ApiRole, ClusterSecretsArgs, ClusterSecretsCommand, OverlapArgs, RevocationsArgs, RevocationsCommand,
     TokensArgs, TokensCommand,
 };
-pub(crate) use invite::InviteArgs;
+pub(crate) use invite::{InviteArgs, Shell};
 pub(crate) use leases::{LeasesArgs, LeasesCommand};
 pub(crate) use local::{DemoArgs, NetcheckArgs};
 pub(crate) use node::{Discover, NodeArgs, SeedOrUrl};
@@ -47,6 +48,7 @@ pub(crate) use relay::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand,
 pub(crate) use seeds::{SeedsArgs, SeedsCommand};
 pub(crate) use serve::{AnnounceArgs, AnnounceBy, ServeCommand};
 pub(crate) use servers::{ServersArgs, ServersCommand};
+pub(crate) use upgrade::UpgradeArgs;
 pub(crate) use watch::{EventsArgs, HealthcheckArgs, PingArgs};
 
 /// Connects nodes that can't reach each other directly: rendezvous server, node, and tools for the operator.
@@ -72,12 +74,14 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Run the rendezvous server.
     Serve(Box<ServeCommand>),
-    /// Invite another machine: prints a command to run there, so that no join token has to be copied.
+    /// Invite another machine: prints a command that installs the program there and logs it in, without copying a join token.
     Invite(InviteArgs),
     /// Remember a cluster, so that `up`, `pipe`, `forward`, `offers` and `ping` need no flags to join it.
     Login(LoginArgs),
     /// Offer local services, such as an SSH server, to the other nodes of a cluster.
     Up(Box<UpArgs>),
+    /// Replace this program by the newer one that the server hands out, and restart the service of `up --install`.
+    Upgrade(UpgradeArgs),
     /// Add or withdraw an offer while `up` runs on this machine. Open connections continue.
     Offer(OfferArgs),
     /// Connect standard input and output to a node's offer, as for ssh -o ProxyCommand='meetpoint pipe %h:ssh'.

@@ -3,9 +3,7 @@
 //! The authority's only state is its key. Its name is derived from the key, so its certificate can be recreated at any time, and no
 //! certificate is ever parsed.
 
-use std::fs::DirBuilder;
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -45,7 +43,7 @@ pub(crate) fn run(args: CaArgs) -> Result<(), Failure> {
 }
 
 fn init(dir: &Path, force: bool) -> Result<(), Failure> {
-    DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(at(dir))?;
+    meetpoint_io::file::create_private_folder(dir).map_err(at(dir))?;
     let [key_file, cert_file] = [KEY, CERT].map(|name| dir.join(name));
     keep(&key_file, force)?;
     let key = generate()?;

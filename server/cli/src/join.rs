@@ -11,6 +11,7 @@ use meetpoint_server::read_secret;
 
 use crate::args::JoinArgs;
 use crate::exit::Failure;
+use crate::home;
 use crate::secret_file;
 use crate::stored_login::{self, Login};
 
@@ -60,6 +61,9 @@ pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
 pub(crate) fn known(args: &JoinArgs) -> Result<Login, Failure> {
     let is_known = !args.rendezvous.is_empty() || stored_login::remembered()?.is_some();
     if !is_known && TcpStream::connect_timeout(&SocketAddr::from(LOCAL_ADDR), LOCAL_TIMEOUT).is_err() {
+        if let Some(remedy) = home::sudo_remedy() {
+            return Err(Failure::no_server(remedy));
+        }
         return Err(Failure::no_server(format!(
             "this machine is not logged in: type the line here that `meetpoint invite` prints where the server runs, or name the server by \
              --rendezvous URL (none answers at {LOCAL_URL})"

@@ -2,21 +2,25 @@
 //! timestamps, because the journal adds its own.
 
 use std::borrow::Cow;
-use std::fs::File;
-use std::os::fd::AsFd;
-use std::os::unix::fs::MetadataExt;
 use std::sync::LazyLock;
 
 use tracing::Level;
 
 /// Whether the journal reads stderr. `JOURNAL_STREAM` has the device and inode of its stream (systemd.exec(5)). Processes that a service
 /// starts inherit the variable, and may have another stderr.
-static READS_STDERR: LazyLock<bool> = LazyLock::new(|| {
-    let Ok(stream) = std::env::var("JOURNAL_STREAM") else { return false };
-    let stderr =
-        std::io::stderr().as_fd().try_clone_to_owned().and_then(|stderr| File::from(stderr).metadata());
-    stderr.is_ok_and(|stderr| stream == format!("{}:{}", stderr.dev(), stderr.ino()))
-});
+static READS_STDERR: LazyLock<bool> =
+    LazyLock::new(|| std::env::var("JOURNAL_STREAM").is_ok_and(|stream| is_stderr(&stream)));
+
+#[cfg(unix)]
+fn is_stderr(stream: &str) -> bool {
+    rustix::fs::fstat(std::io::stderr())
+        .is_ok_and(|stderr| stream == format!("{}:{}", stderr.st_dev, stderr.st_ino))
+}
+
+#[cfg(windows)]
+fn is_stderr(_stream: &str) -> bool {
+    false
+}
 
 /// Whether the journal reads stderr.
 pub(crate) fn reads_stderr() -> bool {

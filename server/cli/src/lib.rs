@@ -17,12 +17,12 @@ mod demo;
 mod documents;
 mod duration;
 mod exit;
-mod hidden_input;
 mod home;
 mod invitation;
 mod join;
 mod journal;
 mod log;
+mod log_file;
 mod login;
 mod netcheck;
 mod node;
@@ -30,16 +30,21 @@ mod operator;
 mod outage;
 mod output;
 mod ping;
+mod program;
 mod progress;
 mod qr;
 mod reach;
 mod secret_file;
 mod serve;
+mod shell;
 mod signals;
 mod stderr;
 mod stored_login;
+mod terminal;
 mod typed_invitation;
+mod upgrade;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
@@ -51,7 +56,15 @@ use log::Log;
 
 /// Runs the command that the process's arguments name.
 pub fn main() -> ExitCode {
-    let invocation = Invocation::new(Cli::command(), std::env::args_os());
+    let args: Vec<OsString> = std::env::args_os().collect();
+    match args.as_slice() {
+        [_, flag, file] if flag == reach::service::FLAG => reach::service::host(file.as_ref(), run),
+        _ => run(args),
+    }
+}
+
+fn run(args: Vec<OsString>) -> ExitCode {
+    let invocation = Invocation::new(Cli::command(), args);
     let (cli, layered) = match parse(&invocation) {
         Ok(parsed) => parsed,
         Err(error) => return config::complain(error),
@@ -71,6 +84,7 @@ pub fn main() -> ExitCode {
             Command::Invite(args) => operator::invite::invite(args).await,
             Command::Login(args) => login::login(args).await,
             Command::Up(args) => reach::up(*args).await,
+            Command::Upgrade(args) => upgrade::upgrade(args).await,
             Command::Offer(args) => reach::offer(args).await,
             Command::Pipe(args) => reach::pipe(args).await,
             Command::Forward(args) => reach::forward(args).await,

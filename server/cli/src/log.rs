@@ -13,7 +13,7 @@ use tracing_subscriber::reload::Handle;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
-use crate::{journal, stderr};
+use crate::{journal, stderr, terminal};
 use repeats::Repeats;
 
 /// Format of the log.
@@ -62,7 +62,8 @@ impl Log {
     pub(crate) fn start(format: LogFormat, level: &str) -> Self {
         let (filter, handle) = reload::Layer::new(EnvFilter::new(directives(level)));
         let repeats = Repeats::default();
-        let lines = fmt::layer().with_ansi(std::io::stderr().is_terminal()).with_writer(stderr::LogWriters);
+        let has_colours = std::io::stderr().is_terminal() && terminal::has_escape_codes();
+        let lines = fmt::layer().with_ansi(has_colours).with_writer(stderr::LogWriters);
         let lines = match format {
             LogFormat::Text if journal::reads_stderr() => lines.without_time().boxed(),
             LogFormat::Text => lines.boxed(),

@@ -8,13 +8,13 @@ use meetpoint_proto::token::{JoinToken, MAX_GIVEN_LEN, MINTED_TEXT_LEN, PREFIX};
 
 use crate::args::{JoinArgs, LoginArgs};
 use crate::exit::Failure;
-use crate::hidden_input::NoEchoGuard;
 use crate::home;
 use crate::invitation;
 use crate::join;
 use crate::output;
 use crate::signals::Stop;
 use crate::stored_login::{self, Login};
+use crate::terminal::NoEchoGuard;
 
 /// Timeout for the server to admit the node that tries the login.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -67,7 +67,11 @@ async fn run(args: LoginArgs) -> Result<(), Failure> {
 
 /// The host's name without its domain, if that is a valid node name.
 pub(crate) fn machine_name() -> String {
-    let name = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
+    #[cfg(unix)]
+    let name = nix::unistd::gethostname();
+    #[cfg(windows)]
+    let name = winapi_util::sysinfo::get_computer_name(winapi_util::sysinfo::ComputerNameKind::DnsHostname);
+    let name = name.ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
     let name = name.split('.').next().unwrap_or_default();
     name.parse::<meetpoint_proto::NodeName>().map_or_else(|_| "machine".to_owned(), |name| name.to_string())
 }

@@ -41,17 +41,6 @@ pub(crate) fn print_payload(payload: &[u8]) -> Result<(), Failure> {
     written.and_then(|()| out.write_all(end)).and_then(|()| out.flush()).map_err(|error| unwritten(&error))
 }
 
-/// Whether the terminal supports escape codes, for colours and for redrawing a line. That of Emacs, for example, does not.
-pub(crate) fn has_escape_codes() -> bool {
-    std::env::var_os("TERM").is_some_and(|kind| !kind.is_empty() && kind != "dumb")
-}
-
-/// Rows and columns of the terminal at stdout; `None` if there is none, or it reports no size.
-pub(crate) fn terminal_size() -> Option<(usize, usize)> {
-    let size = rustix::termios::tcgetwinsize(io::stdout()).ok()?;
-    Some((size.ws_row.into(), size.ws_col.into())).filter(|(rows, columns)| *rows > 0 && *columns > 0)
-}
-
 /// Prints a message to stderr. Errors are ignored.
 pub(crate) fn complain(message: impl Display) {
     stderr::complain_at(Level::WARN, message);

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use crate::output;
+use crate::terminal;
 
 /// Shortest time between two updates of the line.
 const MIN_REDRAW_INTERVAL: Duration = Duration::from_millis(100);
@@ -21,7 +21,7 @@ pub(crate) struct Progress {
 impl Progress {
     /// Draws nothing yet.
     pub(crate) fn new() -> Self {
-        let is_shown = std::io::stderr().is_terminal() && output::has_escape_codes();
+        let is_shown = std::io::stderr().is_terminal() && terminal::has_escape_codes();
         Self { is_shown, drawn: Cell::new(None), stage: Cell::new("") }
     }
 

@@ -21,7 +21,8 @@ pub(crate) async fn run(args: ServeCommand, source: ConfigSource, log: LogFormat
     let ServeCommand { serve: args, announce } = args;
     let mut stop = Stop::new()?;
     let mut hangups = Hangups::new()?;
-    let config = args.validate().map_err(|error| refused(error.into()))?;
+    let mut config = args.validate().map_err(|error| refused(error.into()))?;
+    config.programs.add_own();
     let drain_timeout = config.drain_timeout;
     allow_many_connections();
     if let Some(settings) = config.raft.clone() {
@@ -116,12 +117,21 @@ async fn told_to_stop(
 }
 
 /// Raises the limit of open files: each connection uses one, and the usual soft limit is 1,024.
+#[cfg(unix)]
 pub(crate) fn allow_many_connections() {
     use nix::sys::resource::{Resource, getrlimit, setrlimit};
-    let raised = getrlimit(Resource::RLIMIT_NOFILE)
-        .and_then(|(soft, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard).map(|()| (soft, hard)));
+    // macOS reports no hard limit, but refuses a soft one above `OPEN_MAX` (setrlimit(2)).
+    const MACOS_OPEN_MAX: u64 = 10_240;
+    let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(soft, hard)| {
+        let wanted = if cfg!(target_os = "macos") { MACOS_OPEN_MAX.clamp(soft, hard) } else { hard };
+        setrlimit(Resource::RLIMIT_NOFILE, wanted, hard).map(|()| (soft, hard))
+    });
     match raised {
         Ok((soft, hard)) => tracing::debug!(soft, hard, "raised the limit of open files"),
         Err(error) => tracing::warn!(%error, "could not raise the limit of open files"),
     }
 }
+
+/// Windows has no such limit.
+#[cfg(windows)]
+pub(crate) fn allow_many_connections() {}

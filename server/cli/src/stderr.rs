@@ -1,20 +1,19 @@
-//! Writing to stderr: messages for the user, and the lines of the log.
+//! Writing to stderr: messages for the user, and the lines of the log. A service may have a file in its place.
 //!
 //! A line of the log that can't be written is lost, and the program goes on: a server must outlive the reader of its log, and a full disk.
 
 use std::fmt::Display;
 use std::io::{self, Write};
-use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
-use crate::journal;
+use crate::{journal, log_file, terminal};
 
 /// How long a line of the log waits for a blocked reader. After that, lines are dropped without waiting until the reader resumes.
-const READER_TIMEOUT_MS: u16 = 1000;
+const READER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Lines of the log that could not be written since [`lost_lines`] was last called.
 static LOST: AtomicU64 = AtomicU64::new(0);
@@ -24,7 +23,8 @@ static IS_STUCK: AtomicBool = AtomicBool::new(false);
 /// Prints a message to stderr, with this priority in the journal. Errors are ignored.
 pub(crate) fn complain_at(level: Level, message: impl Display) {
     let line = format!("meetpoint: {message}\n");
-    let _ = io::stderr().lock().write_all(&journal::prioritized(level, line.as_bytes()));
+    let _ = log_file::write(line.as_bytes())
+        .unwrap_or_else(|| io::stderr().lock().write_all(&journal::prioritized(level, line.as_bytes())));
 }
 
 /// Makes the writer for each event of the log.
@@ -45,13 +45,23 @@ impl MakeWriter<'_> for LogWriters {
 /// Writes an event of this level to the log.
 pub(crate) struct LogWriter(Level);
 
+impl LogWriter {
+    fn write_to_stderr(&self, line: &[u8]) -> io::Result<()> {
+        let mut out = io::stderr().lock();
+        let timeout = if IS_STUCK.load(Ordering::Relaxed) { Duration::ZERO } else { READER_TIMEOUT };
+        let is_ready = terminal::is_stderr_ready(timeout);
+        IS_STUCK.store(!is_ready, Ordering::Relaxed);
+        if is_ready {
+            out.write_all(&journal::prioritized(self.0, line))
+        } else {
+            Err(io::ErrorKind::TimedOut.into())
+        }
+    }
+}
+
 impl Write for LogWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let mut out = io::stderr().lock();
-        let timeout_ms = if IS_STUCK.load(Ordering::Relaxed) { 0 } else { READER_TIMEOUT_MS };
-        let is_ready = is_ready(&out, timeout_ms);
-        IS_STUCK.store(!is_ready, Ordering::Relaxed);
-        if !is_ready || out.write_all(&journal::prioritized(self.0, line)).is_err() {
+        if log_file::write(line).unwrap_or_else(|| self.write_to_stderr(line)).is_err() {
             LOST.fetch_add(1, Ordering::Relaxed);
         }
         Ok(line.len())
@@ -60,12 +70,6 @@ impl Write for LogWriter {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
-}
-
-/// True if a write returns at once, also if it returns an error.
-fn is_ready(out: &impl AsFd, timeout_ms: u16) -> bool {
-    let mut out = [PollFd::new(out.as_fd(), PollFlags::POLLOUT)];
-    poll(&mut out, PollTimeout::from(timeout_ms)) != Ok(0)
 }
 
 /// The number of log lines that were lost since the last call.

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use super::operator::ClusterArgs;
+use super::reach::Offer;
 use crate::duration;
 
 /// `meetpoint invite`.
@@ -22,4 +23,19 @@ pub(crate) struct InviteArgs {
     /// Print the QR code even if standard output is not a terminal.
     #[arg(long)]
     pub(crate) qr: bool,
+    /// Print only the line that installs the program, for this shell.
+    #[arg(long, value_name = "SHELL")]
+    pub(crate) install: Option<Shell>,
+    /// Service that the machine offers once the program is installed, as for `meetpoint up --install`. May be repeated.
+    #[arg(long = "offer", value_name = "NAME=ADDRESS", value_delimiter = ',')]
+    pub(crate) offers: Vec<Offer>,
+}
+
+/// The shell into which a line is pasted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Shell {
+    /// Linux and macOS.
+    Sh,
+    /// Windows.
+    Powershell,
 }

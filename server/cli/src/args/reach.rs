@@ -150,9 +150,13 @@ pub(crate) struct UpArgs {
     /// service of --install uses this flag.
     #[arg(long, env = "MEETPOINT_KEEP_TRYING")]
     pub(crate) keep_trying: bool,
-    /// Run this command as a systemd service from now on, also after a reboot: a system service for root, else a user service.
+    /// Run this command as a service from now on, also after a reboot: with systemd, OpenRC, launchd or Windows. Root gets a service of the
+    /// system, other users one of their own; OpenRC and Windows need an administrator.
     #[arg(long)]
     pub(crate) install: bool,
+    /// Stop and remove the service of --install. The login and the machine's key stay.
+    #[arg(long, conflicts_with = "install")]
+    pub(crate) uninstall: bool,
 }
 
 impl UpArgs {

@@ -3,16 +3,17 @@
 //! The sender gets its acknowledgement when the message is printed here, or when the handling program has read it. Until then the member
 //! keeps the message for the next receiver.
 
-use std::fs::File;
-use std::io::{self, Read as _};
-use std::os::fd::OwnedFd;
+#[cfg_attr(unix, path = "receive/unix.rs")]
+#[cfg_attr(windows, path = "receive/windows.rs")]
+mod system;
+
+use std::io;
 use std::process::{ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 
 use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::unix::pipe;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -106,17 +107,18 @@ async fn answer(
 
 async fn write(input: Option<ChildStdin>, payload: Vec<u8>) -> io::Result<()> {
     let Some(input) = input else { return Ok(()) };
-    let mut input = pipe::Sender::from_owned_fd(input.into())?;
-    input.write_all(&payload).await
+    let mut input = system::writer(input)?;
+    input.write_all(&payload).await?;
+    input.flush().await
 }
 
 /// Reads a program's output until it has ended. Also returns the pipe if one of its children keeps that open.
 async fn read_until(
     ended: CancellationToken,
     printed: Option<ChildStdout>,
-) -> io::Result<(Vec<u8>, Option<pipe::Receiver>)> {
+) -> io::Result<(Vec<u8>, Option<system::Reader>)> {
     let Some(printed) = printed else { return Ok((Vec::new(), None)) };
-    let (mut pipe, mut text) = (pipe::Receiver::from_owned_fd(printed.into())?, Vec::new());
+    let (mut pipe, mut text) = (system::reader(printed)?, Vec::new());
     let all = async {
         text.reserve(CHUNK_LEN);
         while pipe.read_buf(&mut text).await? > 0 {
@@ -128,12 +130,6 @@ async fn read_until(
         all?;
         return Ok((text, None));
     }
-    let rest = File::from(pipe.into_nonblocking_fd()?);
-    match (&rest).read_to_end(&mut text) {
-        Ok(_) => return Ok((text, None)),
-        // The pipe is empty but still open.
-        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-        Err(error) => return Err(error),
-    }
-    Ok((text, Some(pipe::Receiver::from_owned_fd(OwnedFd::from(rest))?)))
+    let open_pipe = system::read_rest(pipe, &mut text).await?;
+    Ok((text, open_pipe))
 }

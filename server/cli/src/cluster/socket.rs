@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use meetpoint_io::http::{self, Bytes, Method, Request, StreamedResponse};
+use meetpoint_io::local;
 use serde_json::Value;
-use tokio::net::UnixStream;
 
 use crate::args::SocketArgs;
 use crate::delimited::Records;
@@ -41,8 +41,8 @@ impl Socket {
         method: Method,
         path: &str,
         body: impl Into<Bytes>,
-    ) -> Result<StreamedResponse<UnixStream>, Failure> {
-        let stream = UnixStream::connect(&self.0).await.map_err(|error| {
+    ) -> Result<StreamedResponse<local::Stream>, Failure> {
+        let stream = local::connect(&self.0).await.map_err(|error| {
             Failure::no_server(format!("no member answers at {}: {error}", self.0.display()))
         })?;
         let request = Request::new(method, "member", path).body(body);
@@ -91,7 +91,7 @@ fn failure(error: &http::Error) -> Failure {
 }
 
 /// A response that consists of JSON values, one per line.
-pub(super) struct Lines(Records<UnixStream>);
+pub(super) struct Lines(Records<local::Stream>);
 
 impl Lines {
     /// `None` if the member has ended.

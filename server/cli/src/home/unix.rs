@@ -1,11 +1,11 @@
-//! The user's configuration folder, and the ownership of the files in it.
+//! The user's folders on Unix, and the ownership of the files in them.
 //!
 //! Root may use another user's folder, because `sudo` leaves HOME unchanged on many systems. Files that root creates there are given to the
 //! folder's owner, who could not use them otherwise.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, chown};
+use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
 use meetpoint_io::file::folder_of;
@@ -13,42 +13,34 @@ use meetpoint_server::give_to_owner_of;
 use nix::unistd::{Uid, User};
 use rustix::fs::{Access, access};
 
-use crate::exit::Failure;
+use super::set;
 
 /// The user's home: HOME, or else the entry in the user database. Services and cron have no HOME.
 pub(crate) fn home() -> Option<PathBuf> {
     set("HOME").or_else(|| Some(User::from_uid(Uid::effective()).ok()??.dir))
 }
 
-/// The user's configuration folder; `None` if the user has no home.
-pub(crate) fn folder() -> Option<PathBuf> {
-    let config = set("XDG_CONFIG_HOME").or_else(|| Some(home()?.join(".config")));
-    config.map(|config| config.join("meetpoint"))
+/// The folder for the settings of all programs.
+pub(super) fn config() -> Option<PathBuf> {
+    Some(home()?.join(".config"))
 }
 
-/// A folder that a variable names. A relative one does not count (XDG Base Directory Specification).
-fn set(variable: &str) -> Option<PathBuf> {
-    std::env::var_os(variable).map(PathBuf::from).filter(|folder| folder.is_absolute())
+/// The home in which OpenSSH looks for its files, regardless of HOME.
+pub(crate) fn of_openssh() -> Option<PathBuf> {
+    User::from_uid(Uid::effective()).ok().flatten().map(|user| user.dir).or_else(home)
 }
 
-/// The error for a user without a home.
-pub(crate) fn missing() -> Failure {
-    Failure::usage("this user has no home directory: set HOME or XDG_CONFIG_HOME to a folder that lasts")
-}
-
-/// Creates a folder and its missing parents, readable only by their owner (XDG Base Directory Specification). Each is given to the owner of
-/// its parent.
-pub(crate) fn create(folder: &Path) -> io::Result<()> {
-    if folder.is_dir() {
-        return Ok(());
-    }
-    let Some(above) = folder.parent() else { return Ok(()) };
-    create(above)?;
-    match DirBuilder::new().mode(0o700).create(folder) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-        Err(error) => Err(error),
-        Ok(()) => give(folder),
-    }
+/// The remedy for a missing login, if `sudo` has changed HOME and the calling user has one.
+pub(crate) fn sudo_remedy() -> Option<String> {
+    let user = User::from_name(&std::env::var("SUDO_USER").ok()?).ok()??;
+    let config = user.dir.join(".config");
+    config.join("meetpoint/login.json").exists().then(|| {
+        format!(
+            "{} is logged in, but sudo has changed HOME: begin the command with `sudo XDG_CONFIG_HOME={}`",
+            user.name,
+            config.display()
+        )
+    })
 }
 
 /// Whether files can be created in a folder.

@@ -1,4 +1,4 @@
-//! `meetpoint invite`: prints a command that logs another machine in.
+//! `meetpoint invite`: prints commands that install the program on another machine, and log it in.
 //!
 //! The command contains a join token that is valid for one machine and a few minutes. `meetpoint invite` joins the cluster with that token
 //! first, so that one use is left, and waits for the machine. The module `invitation` has the exchange between the two.
@@ -12,15 +12,19 @@ use tokio::time::sleep;
 
 use super::client::{Access, Client};
 use super::{show, text, tokens_path};
-use crate::args::InviteArgs;
+use crate::args::{InviteArgs, Shell};
 use crate::exit::{Failure, StopSignal};
 use crate::invitation::{self, Guest};
 use crate::join;
 use crate::output;
 use crate::qr;
 use crate::signals::{Hangups, Stop};
+use crate::terminal;
 
 mod address;
+mod lines;
+
+use lines::Lines;
 
 /// Timeout for the server to admit this command.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,7 +32,6 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const OUTSIDE_JOIN_TIMEOUT: Duration = Duration::from_secs(4);
 /// Uses of the invitation's token: this command, and the invited machine.
 const INVITATION_USES: u32 = 2;
-const DEFAULT_CLUSTER: &str = "default";
 
 /// Invites one machine.
 pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
@@ -111,7 +114,7 @@ impl Inviter {
     async fn show_and_wait(&self, invitation: &JoinToken) -> Result<(Node, Guest), Failure> {
         let node = self.join(invitation).await?;
         let protocol = node.protocol(invitation::PROTOCOL).map_err(Failure::failed)?;
-        self.print(invitation)?;
+        self.print(&Lines::new(&self.args, &self.url, invitation).await?)?;
         tokio::select! {
             guest = invitation::next_guest(&node, &protocol, invitation) => match guest {
                 Some(guest) => Ok((node, guest)),
@@ -143,32 +146,31 @@ impl Inviter {
     }
 
     /// Prints the invitation. The line to type comes last, because it has to be on the screen while this command waits.
-    fn print(&self, invitation: &JoinToken) -> Result<(), Failure> {
-        let cluster = match self.args.at.cluster.as_str() {
-            DEFAULT_CLUSTER => String::new(),
-            cluster => format!(" --cluster {cluster}"),
-        };
-        let command = format!("meetpoint login {}{cluster}", self.url);
-        let server = &self.args.at.server;
-        if server.json {
-            // Programs may pass the whole token to a machine with an earlier release.
-            let line = format!("{command} --invitation {}", invitation.reveal());
-            return output::print(json!({ "command": line }));
+    fn print(&self, lines: &Lines) -> Result<(), Failure> {
+        if self.args.at.server.json {
+            return output::print(lines.json());
         }
-        let short = invitation.short().map_or_else(|| invitation.reveal().to_owned(), |short| short.reveal());
-        let line = format!("{command} {short}");
-        let shown = match output::terminal_size() {
-            // A terminal would wrap the invitation, and a copy would then have it in two parts. The shell joins these lines.
-            Some((_, columns)) if line.len() > columns => format!("{command} \\\n  {short}"),
-            _ => line.clone(),
-        };
-        if let Some(code) = qr::draw(&line).filter(|code| self.args.qr || fits(code, &shown)) {
+        let columns = terminal::size().map_or(usize::MAX, |(_, columns)| columns);
+        let line = self.args.install.map_or_else(|| lines.login(), |shell| lines.install(shell));
+        let until = spoken(self.args.expires_in);
+        let mut explanation =
+            format!("type this on the other machine. It works once, for {until}, while this command runs:");
+        if self.args.install.is_none() {
+            let [sh, powershell] =
+                [Shell::Sh, Shell::Powershell].map(|shell| lines.install(shell).wrapped(columns));
+            explanation = format!(
+                "paste one of these on the other machine. It works once, for {until}, while this command runs.\n\n\
+                 Linux and macOS:\n{sh}\n\nWindows, in PowerShell:\n{powershell}\n\nA machine that has the program:"
+            );
+        }
+        let shown = line.wrapped(columns);
+        let below_code = format!("meetpoint: {explanation}\n{shown}");
+        if let Some(code) =
+            qr::draw(&line.wrapped(usize::MAX)).filter(|code| self.args.qr || fits(code, &below_code))
+        {
             output::print(code.trim_end())?;
         }
-        let until = spoken(self.args.expires_in);
-        output::complain(format_args!(
-            "type this on the other machine. It works once, for {until}, while this command runs:"
-        ));
+        output::complain(explanation);
         output::print(shown)
     }
 
@@ -189,12 +191,12 @@ impl Inviter {
     }
 }
 
-/// Whether the terminal has room for the code, and below it for two lines of explanation, the text to type, and the cursor.
+/// Whether the terminal has room for the code, and below it for the text and the cursor.
 fn fits(code: &str, text: &str) -> bool {
-    let Some((rows, columns)) = output::terminal_size() else { return false };
+    let Some((rows, columns)) = terminal::size() else { return false };
     let (height, width) = qr::size(code);
-    let lines: usize = text.lines().map(|line| line.len().div_ceil(columns)).sum();
-    output::has_escape_codes() && width <= columns && height + 3 + lines <= rows
+    let lines: usize = text.lines().map(|line| line.len().div_ceil(columns).max(1)).sum();
+    terminal::has_escape_codes() && width <= columns && height + lines < rows
 }
 
 fn spoken(time: Duration) -> String {

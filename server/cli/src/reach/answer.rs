@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint::Connection;
+use meetpoint_io::local;
 use tokio::io::AsyncWrite;
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_util::either::Either;
 use tokio_util::io::SyncIoBridge;
@@ -99,7 +100,7 @@ pub(super) async fn refuse(send: &mut (impl AsyncWrite + Unpin), reason: String)
 }
 
 /// A connection to an offered service.
-pub(super) type Local = Either<TcpStream, UnixStream>;
+pub(super) type Local = Either<TcpStream, local::Stream>;
 
 async fn connect(address: &Address) -> io::Result<Local> {
     match address {
@@ -108,7 +109,10 @@ async fn connect(address: &Address) -> io::Result<Local> {
             stream.set_nodelay(true)?;
             Ok(Local::Left(stream))
         }
-        Address::Unix(path) => UnixStream::connect(path).await.map(Local::Right),
+        Address::Unix(_) if cfg!(windows) => {
+            Err(io::Error::other("Windows can offer ports only, and no socket files"))
+        }
+        Address::Unix(path) => local::connect(path).await.map(Local::Right),
         Address::Udp(_) => {
             Err(io::Error::other("it is a UDP port: `meetpoint forward` leads there from udp:PORT"))
         }

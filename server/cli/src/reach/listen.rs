@@ -3,11 +3,9 @@
 use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 
-use futures_util::future::try_join_all;
-use nix::sys::socket::{SockType, getsockopt, sockopt};
+use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::{JoinSet, yield_now};
@@ -16,7 +14,7 @@ use tokio::time::sleep;
 use super::access::guest;
 use super::connections::Connections;
 use super::in_order::InOrder;
-use super::local::Client;
+use super::local::{Client, LentListener};
 use super::{ACCEPT_RETRY_DELAY, forward, proxy, udp};
 use crate::args::{GuestArgs, Target};
 use crate::exit::Failure;
@@ -46,27 +44,6 @@ impl Listener {
             Self::Tcp(listener) => listener.local_addr()?.to_string(),
             Self::Udp(socket) => format!("udp:{}", socket.local_addr()?),
         })
-    }
-
-    /// A listener from a socket that another process has passed.
-    pub(super) fn from_socket(socket: OwnedFd) -> io::Result<Self> {
-        if getsockopt(&socket, sockopt::SockType)? == SockType::Datagram {
-            let socket = std::net::UdpSocket::from(socket);
-            socket.set_nonblocking(true)?;
-            return UdpSocket::from_std(socket).map(Self::Udp);
-        }
-        let listener = std::net::TcpListener::from(socket);
-        listener.set_nonblocking(true)?;
-        TcpListener::from_std(listener).map(Self::Tcp)
-    }
-}
-
-impl AsFd for Listener {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        match self {
-            Self::Tcp(listener) => listener.as_fd(),
-            Self::Udp(socket) => socket.as_fd(),
-        }
     }
 }
 
@@ -155,25 +132,23 @@ pub(super) async fn listen(
     args: &GuestArgs,
     command: &str,
     told: &str,
-    leads: Vec<(Destination, Listener)>,
+    mut leads: Vec<(Destination, Listener)>,
 ) -> Result<(), Failure> {
     let mut stop = Stop::with_terminal()?;
     // The node of this machine also forwards to its own offers, but not to UDP ports.
     let nodes: Vec<&str> = leads.iter().filter_map(|lead| datagrams_to(lead)).collect();
-    let client = Client::find(args, &nodes).await?;
-    if let Some(client) = &client {
-        output::print(told)?;
-        let served = leads.iter().map(|(lead, listener)| client.listen(lead, listener));
-        tokio::select! {
-            _ = try_join_all(served) => tracing::info!("`meetpoint up` has ended on this machine, so this command joins by itself"),
+    let mut told = Some(told);
+    if let Some(client) = Client::find(args, &nodes).await? {
+        leads = tokio::select! {
+            leads = lend(&client, leads, &mut told) => leads?,
             _ = stop.wait() => return Ok(()),
-        }
+        };
     }
     let node = tokio::select! {
         joined = guest(args, command) => joined?,
         _ = stop.wait() => return Ok(()),
     };
-    if client.is_none() {
+    if let Some(told) = told {
         output::print(told)?;
     }
     let connections = Arc::new(Connections::new(&node).map_err(Failure::failed)?);
@@ -193,4 +168,22 @@ pub(super) async fn listen(
     };
     node.leave().await;
     outcome
+}
+
+/// Lets `meetpoint up` serve the listeners, and returns them when it has ended. `told` is printed and taken once they are served.
+async fn lend(
+    client: &Client,
+    leads: Vec<(Destination, Listener)>,
+    told: &mut Option<&str>,
+) -> Result<Vec<(Destination, Listener)>, Failure> {
+    let lent = leads.into_iter().map(|(lead, listener)| Ok((lead, LentListener::new(listener)?)));
+    let lent: Vec<_> = lent.collect::<io::Result<_>>().map_err(Failure::failed)?;
+    if let Ok(served) = try_join_all(lent.iter().map(|(lead, listener)| client.listen(lead, listener))).await
+    {
+        told.take().map_or(Ok(()), output::print)?;
+        join_all(served).await;
+    }
+    tracing::info!("`meetpoint up` has ended on this machine, so this command joins by itself");
+    let taken = lent.into_iter().map(async |(lead, listener)| Ok((lead, listener.take_back().await?)));
+    try_join_all(taken).await.map_err(|error: io::Error| unavailable("a port of this command", &error))
 }

@@ -1,21 +1,22 @@
-//! Requests of local commands to `meetpoint up` itself: list the machines, or change the offers.
+//! Requests of local commands to `meetpoint up` itself: list the machines, change the offers, or restart.
 
 use std::io;
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use meetpoint::{Node, Offer};
+use meetpoint_io::local;
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::UnixStream;
+use tokio::sync::Notify;
 
-use super::install;
 use super::local::Client;
 use super::offer_table::OfferTable;
+use super::service;
 use crate::args::{OfferArgs, UpArgs};
 use crate::exit::Failure;
 use crate::join;
 use crate::output;
+use crate::stored_login::Login;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -24,6 +25,8 @@ pub(super) enum Question {
     Machines,
     /// Answered by [`Changed`], or by the reason for a refusal.
     Change(Change),
+    /// Answered by whether `up` is a service. If so it ends, and its service manager starts it again.
+    Restart,
 }
 
 /// The machines that are present.
@@ -69,23 +72,36 @@ pub(crate) async fn offer(args: OfferArgs) -> Result<(), Failure> {
     output::print(format_args!("{summary}{}", if is_kept { "" } else { ", until `meetpoint up` ends" }))
 }
 
+/// Lets this machine's `meetpoint up` restart. `None` if it does not run, `false` if it is no service and so goes on.
+///
+/// The service manager starts it again, so the machine also comes back if the restart cuts the connection of this command.
+pub(crate) async fn restart(login: &Login) -> Option<bool> {
+    Some(Client::running(login).await?.ask(Question::Restart).await.unwrap_or(false))
+}
+
 /// Answers these requests inside `meetpoint up`.
 pub(super) struct Manager {
     pub(super) args: UpArgs,
     pub(super) table: Arc<OfferTable>,
     pub(super) node: Arc<Node>,
+    /// Notified when `up` is to end for a restart.
+    pub(super) restart: Notify,
 }
 
 impl Manager {
     /// Writes the answer to the socket that came with the question.
-    pub(super) async fn answer(&self, question: Question, socket: OwnedFd) -> io::Result<()> {
-        let socket = std::os::unix::net::UnixStream::from(socket);
-        socket.set_nonblocking(true)?;
+    pub(super) async fn answer(&self, question: Question, mut socket: local::Stream) -> io::Result<()> {
+        let restarts = matches!(question, Question::Restart) && service::has_flags(&self.flags());
         let text = match question {
+            Question::Restart => serde_json::to_vec(&restarts)?,
             Question::Machines => serde_json::to_vec(&self.machines())?,
             Question::Change(change) => serde_json::to_vec(&self.change(&change))?,
         };
-        UnixStream::from_std(socket)?.write_all(&text).await
+        socket.write_all(&text).await?;
+        if restarts {
+            self.restart.notify_one();
+        }
+        Ok(())
     }
 
     fn machines(&self) -> Machines {
@@ -101,7 +117,7 @@ impl Manager {
         let allowed = change.allowed.iter().map(|text| text.parse()).collect::<Result<Vec<_>, _>>()?;
         let before = self.flags();
         self.table.change(&change.removed, &added, &allowed)?;
-        let is_kept = install::update(&before, &self.flags()).unwrap_or_else(|failure| {
+        let is_kept = service::update(&before, &self.flags()).unwrap_or_else(|failure| {
             tracing::warn!(
                 error = failure.message(),
                 "the service does not keep its offers for the next start"

@@ -4,7 +4,7 @@
 //! * `wire`: the messages between nodes. `stream`: the framing of data. `splice`: copies between a stream and a local socket.
 //! * `in_order`: serves many connections in one task.
 //! * `up`: the offering side. `offer_table`: offers and access rules. `answer`: serves other nodes, `own`: serves its own machine.
-//! * `install`: the systemd service. `manage`: requests of local commands to `up`. `ssh_config`: entries for OpenSSH.
+//! * `service`: `up` as a service. `manage`: requests of local commands to `up`. `ssh_config`: entries for OpenSSH.
 //! * `pipe`, `forward`, `proxy`, `list`: the commands that use offers. `socks`, `requests`: the protocols of the proxy.
 //! * `files`: file transfer to an inbox. `udp`: UDP ports. `listen`: ports for local programs.
 //! * `access`, `connections`: how commands reach other nodes, through a temporary node or that of `up` (`local`).
@@ -15,7 +15,6 @@ mod connections;
 mod files;
 mod forward;
 mod in_order;
-mod install;
 mod list;
 mod listen;
 mod local;
@@ -25,6 +24,7 @@ mod own;
 mod pipe;
 mod proxy;
 mod requests;
+pub(crate) mod service;
 mod socks;
 mod splice;
 mod ssh_config;
@@ -38,7 +38,7 @@ use std::time::Duration;
 pub(crate) use files::send;
 pub(crate) use forward::forward;
 pub(crate) use list::offers;
-pub(crate) use manage::offer;
+pub(crate) use manage::{offer, restart};
 pub(crate) use pipe::pipe;
 pub(crate) use proxy::proxy;
 pub(crate) use ssh_config::ssh_config;

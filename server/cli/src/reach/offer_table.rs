@@ -8,9 +8,10 @@ use meetpoint_proto::name::{is_same_name, means_node};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::files::{Inbox, Sender, prompt};
+use super::files::{Inbox, Sender};
 use crate::args::{self, Address, Allowed, TAG, UpArgs};
 use crate::exit::Failure;
+use crate::terminal;
 
 /// Most streams that are served concurrently, for all nodes together.
 const MAX_USES: usize = 1_024;
@@ -128,7 +129,7 @@ impl OfferTable {
         let mut offers = Offers::new();
         add(&mut offers, &args.offers, &args.allowed).map_err(Failure::usage)?;
         let inbox = args.inbox.clone().map(|folder| Inbox { folder, replaces: args.force });
-        if inbox.is_some() && args.accepted.is_empty() && (args.install || !prompt::is_possible()) {
+        if inbox.is_some() && args.accepted.is_empty() && (args.install || !terminal::can_ask()) {
             return Err(Failure::usage(
                 "--inbox: without a terminal nobody can be asked: say whose files are taken by --accept-from",
             ));
@@ -213,7 +214,7 @@ impl OfferTable {
     pub(super) fn inbox_for(&self, guest: &Guest) -> Result<(Inbox, Sender), String> {
         let (name, sender) = (&self.name, &guest.name);
         let is_accepted = guest.is_in(&self.accepted);
-        let inbox = self.inbox.clone().filter(|_| is_accepted || prompt::is_possible());
+        let inbox = self.inbox.clone().filter(|_| is_accepted || terminal::can_ask());
         let inbox = inbox.ok_or_else(|| {
             format!("{name} takes no files from {sender}: start `meetpoint up` there with --inbox and --accept-from")
         })?;

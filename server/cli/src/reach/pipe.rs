@@ -1,11 +1,9 @@
 //! `meetpoint pipe`: connects standard input and output to an offer, for `ssh -o ProxyCommand`.
 
-use std::fs::File;
 use std::io::{self, IsTerminal as _};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use nix::unistd::dup2_stdout;
 use tokio::io::{AsyncWrite, Stdout};
 
 use super::access::Access;
@@ -14,6 +12,7 @@ use super::wire::{self, Ask};
 use crate::args::{PipeArgs, Target};
 use crate::exit::Failure;
 use crate::signals::Stop;
+use crate::terminal;
 
 /// Runs until both directions have ended. In a terminal, input ends when the offer's output does.
 pub(crate) async fn pipe(args: PipeArgs) -> Result<(), Failure> {
@@ -71,7 +70,6 @@ impl AsyncWrite for StandardOutput {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(Pin::new(&mut self.0).poll_flush(cx))?;
-        // The descriptor is replaced and not closed, so that no other file gets its number.
-        Poll::Ready(dup2_stdout(File::options().write(true).open("/dev/null")?).map_err(io::Error::from))
+        Poll::Ready(terminal::close_stdout())
     }
 }

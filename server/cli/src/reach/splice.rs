@@ -8,8 +8,9 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use meetpoint_io::local;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
-use tokio::net::{tcp, unix};
+use tokio::net::tcp;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -41,8 +42,9 @@ impl Output for tcp::WriteHalf<'_> {
     }
 }
 
-impl Output for unix::WriteHalf<'_> {}
-impl Output for unix::OwnedWriteHalf {}
+#[cfg(unix)]
+impl Output for tokio::net::unix::WriteHalf<'_> {}
+impl Output for local::OwnedWriteHalf {}
 
 /// The end of a direction that has broken off.
 #[derive(Debug)]

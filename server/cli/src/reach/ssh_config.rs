@@ -6,19 +6,17 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use meetpoint_io::file::{AtomicFile, Mode};
 use meetpoint_proto::name::is_same_name;
-use nix::unistd::{Uid, User};
 
-use super::install::program;
 use super::list::{Machine, machines};
 use crate::args::SshConfigArgs;
 use crate::exit::Failure;
 use crate::home;
 use crate::output;
+use crate::program;
 
 /// The offer that is an SSH server.
 const OFFER: &str = "ssh";
@@ -28,9 +26,13 @@ const END_MARKER: &str = "Host *\n# The lines of `meetpoint ssh-config` end here
 
 /// Writes or removes the entries.
 pub(crate) async fn ssh_config(args: SshConfigArgs) -> Result<(), Failure> {
-    let file = args.file.clone().or_else(default_file).ok_or_else(home::missing)?;
+    let file = args
+        .file
+        .clone()
+        .or_else(|| Some(home::of_openssh()?.join(".ssh").join("config")))
+        .ok_or_else(home::missing)?;
     // A link is followed, so that it is not replaced by a file.
-    let file = file.canonicalize().unwrap_or(file);
+    let file = if file.is_symlink() { file.canonicalize().unwrap_or(file) } else { file };
     let unusable = |error| Failure::failed(home::unusable(&file, &error));
     let text = match fs::read_to_string(&file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
@@ -47,7 +49,7 @@ pub(crate) async fn ssh_config(args: SshConfigArgs) -> Result<(), Failure> {
         (false, true) => &known | &offered(&args).await?,
         (false, false) => &known | &named,
     };
-    let block = if hosts.is_empty() { String::new() } else { block(&program()?, &hosts) };
+    let block = if hosts.is_empty() { String::new() } else { block(&program::path()?, &hosts) };
     write(&file, &format!("{block}{rest}")).map_err(unusable)?;
     let hosts: Vec<String> = hosts.iter().map(|host| format!("`ssh {host}`")).collect();
     output::print(if hosts.is_empty() {
@@ -55,12 +57,6 @@ pub(crate) async fn ssh_config(args: SshConfigArgs) -> Result<(), Failure> {
     } else {
         format!("{} works from now on, by {}", hosts.join(", "), file.display())
     })
-}
-
-/// The file that OpenSSH reads, regardless of HOME.
-fn default_file() -> Option<PathBuf> {
-    let user = User::from_uid(Uid::effective()).ok().flatten();
-    Some(user.map(|user| user.dir).or_else(home::home)?.join(".ssh/config"))
 }
 
 /// The machines that offer SSH now.
@@ -79,36 +75,48 @@ async fn offered(args: &SshConfigArgs) -> Result<BTreeSet<String>, Failure> {
 
 /// The hosts of this command's lines, and the text without these.
 fn split(text: &str) -> (BTreeSet<String>, String) {
-    let parts =
-        text.split_once(BEGIN_MARKER).and_then(|(before, rest)| Some((before, rest.split_once(END_MARKER)?)));
+    // An editor on Windows may have changed the ends of all lines.
+    let parts = ["\n", "\r\n"].into_iter().find_map(|line_end| {
+        let (before, rest) = text.split_once(&BEGIN_MARKER.replace('\n', line_end))?;
+        Some((before, rest.split_once(&END_MARKER.replace('\n', line_end))?))
+    });
     let Some((before, (lines, behind))) = parts else { return (BTreeSet::new(), text.to_owned()) };
     let hosts = lines.lines().filter_map(|line| line.strip_prefix("Host ")?.split(' ').next());
     (hosts.map(str::to_owned).collect(), format!("{before}{behind}"))
 }
 
 fn block(program: &Path, hosts: &BTreeSet<String>) -> String {
-    // A shell runs the command, after OpenSSH has replaced what begins with `%`.
-    let program = program.display().to_string().replace('\'', "'\\''").replace('%', "%%");
+    // OpenSSH replaces what begins with `%`.
+    let program = quoted(&program.display().to_string()).replace('%', "%%");
     let mut lines = BEGIN_MARKER.to_owned();
     for host in hosts {
         let small = host.to_ascii_lowercase();
         let also = if small == *host { String::new() } else { format!(" {small}") };
         // Writing to a string does not fail.
-        let _ = writeln!(lines, "Host {host}{also}\n    ProxyCommand '{program}' pipe {host}:{OFFER}");
+        let _ = writeln!(lines, "Host {host}{also}\n    ProxyCommand {program} pipe {host}:{OFFER}");
     }
     lines + END_MARKER
+}
+
+/// A path as the first word of a command. On Unix a shell runs the command. Windows' own OpenSSH passes it to `CreateProcess`, and that
+/// of Git to a shell: both take double quotes and slashes.
+fn quoted(path: &str) -> String {
+    if cfg!(windows) {
+        format!("\"{}\"", path.replace('\\', "/"))
+    } else {
+        format!("'{}'", path.replace('\'', "'\\''"))
+    }
 }
 
 /// Replaces the file, and keeps its mode. A new file gets mode 0600.
 fn write(file: &Path, text: &str) -> io::Result<()> {
     if let Some(folder) = file.parent().filter(|folder| !folder.as_os_str().is_empty() && !folder.exists()) {
-        fs::DirBuilder::new().mode(0o700).create(folder)?;
-        home::give(folder)?;
+        home::create(folder)?;
     }
     let mut part = AtomicFile::create(file, "part", Mode::Private)?;
     part.write_all(text.as_bytes())?;
     if let Ok(former) = fs::metadata(file) {
-        fs::set_permissions(part.path(), fs::Permissions::from_mode(former.permissions().mode()))?;
+        fs::set_permissions(part.path(), former.permissions())?;
     }
     home::give(part.path())?;
     part.commit()

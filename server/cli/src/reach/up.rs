@@ -9,16 +9,16 @@ use std::time::{Duration, Instant};
 use meetpoint::{Builder, Connection, Node, Protocol, StartError};
 use meetpoint_proto::Code;
 use meetpoint_proto::name::is_same_name;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use super::connections::Connections;
-use super::install::install;
 use super::local::{Client, ControlSocket};
 use super::manage::Manager;
 use super::offer_table::{Guest, OfferTable};
 use super::own::OwnOffers;
 use super::stream::Framing;
-use super::{SESSION_TIMEOUT, answer, udp};
+use super::{SESSION_TIMEOUT, answer, service, udp};
 use crate::args::UpArgs;
 use crate::exit::Failure;
 use crate::home;
@@ -37,13 +37,16 @@ const LONGEST_RETRY: Duration = Duration::from_secs(60 * 60);
 
 /// Serves the offers that the flags name, and shares the node with the user's other commands, until it is stopped.
 pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
+    if args.uninstall {
+        return service::uninstall();
+    }
     if args.name.is_none() {
         let remembered = stored_login::remembered()?.and_then(|login| login.name);
         args.name = Some(remembered.unwrap_or_else(login::machine_name));
     }
     let table = Arc::new(OfferTable::new(&args)?);
     if args.install {
-        return install(&args, &table.summary()).await;
+        return service::install(&args, &table.summary()).await;
     }
     allow_many_connections();
     let mut stop = Stop::with_terminal()?;
@@ -97,7 +100,12 @@ async fn stay(args: &UpArgs, table: &Arc<OfferTable>, stop: &mut Stop) -> Result
     let connections =
         Connections::new(&node).map_err(Failure::failed)?.with_own(OwnOffers::new(table.clone(), itself));
     let connections = Arc::new(connections);
-    let manager = Arc::new(Manager { args: args.clone(), table: table.clone(), node: node.clone() });
+    let manager = Arc::new(Manager {
+        args: args.clone(),
+        table: table.clone(),
+        node: node.clone(),
+        restart: Notify::new(),
+    });
     let control_socket = ControlSocket::open(&login).await.unwrap_or_else(|error| {
         tracing::warn!(%error, "other commands can't use this node, and join by themselves");
         None
@@ -111,6 +119,7 @@ async fn stay(args: &UpArgs, table: &Arc<OfferTable>, stop: &mut Stop) -> Result
         never = outage::report(node.events(), &login) => match never {},
         never = tell(&node, table) => match never {},
         failure = join::ended(node.events(), |event| connections.heard(event)) => Err(failure),
+        () = manager.restart.notified() => Err(Failure::restart("ending, so that the service starts with the new program")),
         _ = stop.wait() => Ok(()),
     };
     drop(control_socket);

@@ -5,6 +5,7 @@ use std::io::IsTerminal;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use super::Hangup;
 use crate::exit::{Failure, StopSignal};
 
 /// Waits for SIGINT or SIGTERM. Create it before any work, so that no signal is lost.
@@ -40,15 +41,6 @@ impl Stop {
             () = closed => StopSignal::Terminate,
         }
     }
-}
-
-/// The meaning of a SIGHUP.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Hangup {
-    /// An operator or a script requests a reload.
-    Reload,
-    /// The terminal from which this process was started has been closed.
-    TerminalClosed,
 }
 
 /// Waits for SIGHUP.

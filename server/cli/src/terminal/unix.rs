@@ -1,7 +1,13 @@
-//! Turns off the terminal's echo while a secret is typed.
+//! The terminal and the standard streams on Unix.
 
-use std::io::{self, IsTerminal as _};
+use std::fs::File;
+use std::io::{self, BufRead as _, IsTerminal as _};
+use std::os::fd::AsFd;
+use std::time::Duration;
 
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::termios::{FlushArg, tcflush};
+use nix::unistd::{dup2_stdout, getpgrp, tcgetpgrp};
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
 /// Standard input shows only line feeds until this is dropped.
@@ -28,4 +34,44 @@ impl Drop for NoEchoGuard {
         // This fails only if the terminal is gone.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.former);
     }
+}
+
+/// Whether the terminal supports escape codes, for colours and for redrawing a line. That of Emacs, for example, does not.
+pub(crate) fn has_escape_codes() -> bool {
+    std::env::var_os("TERM").is_some_and(|kind| !kind.is_empty() && kind != "dumb")
+}
+
+/// Whether a user can answer. A process in the background would be stopped if it read from its terminal.
+pub(crate) fn can_ask() -> bool {
+    let stdin = io::stdin();
+    stdin.is_terminal() && tcgetpgrp(&stdin).is_ok_and(|group| group == getpgrp())
+}
+
+/// Calls `prompt`, and reads the line that is typed after it; `None` if none comes in time.
+pub(crate) fn ask(prompt: impl FnOnce() -> io::Result<()>, timeout: Duration) -> io::Result<Option<String>> {
+    let stdin = io::stdin();
+    tcflush(&stdin, FlushArg::TCIFLUSH)?;
+    prompt()?;
+    if !is_ready(&stdin, PollFlags::POLLIN, timeout)? {
+        return Ok(None);
+    }
+    let mut line = String::new();
+    stdin.lock().read_line(&mut line)?;
+    Ok(Some(line))
+}
+
+/// Waits until a write to stderr would return at once, also with an error; `false` if that takes longer.
+pub(crate) fn is_stderr_ready(timeout: Duration) -> bool {
+    is_ready(&io::stderr(), PollFlags::POLLOUT, timeout).unwrap_or(true)
+}
+
+fn is_ready(stream: &impl AsFd, wanted: PollFlags, timeout: Duration) -> io::Result<bool> {
+    let timeout = PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX);
+    Ok(poll(&mut [PollFd::new(stream.as_fd(), wanted)], timeout)? > 0)
+}
+
+/// Lets the reader of stdout see its end.
+pub(crate) fn close_stdout() -> io::Result<()> {
+    // The descriptor is replaced and not closed, so that no other file gets its number.
+    Ok(dup2_stdout(File::options().write(true).open("/dev/null")?)?)
 }

@@ -6,10 +6,13 @@
 //! their own.
 
 mod names;
-pub(super) mod prompt;
+mod prompt;
 mod receive;
 mod segments;
 mod send;
+#[cfg_attr(unix, path = "system/unix.rs")]
+#[cfg_attr(windows, path = "system/windows.rs")]
+mod system;
 
 use std::io::{self, Read, Write};
 

@@ -1,11 +1,12 @@
 //! The paths of received files. A sender can choose only names within the inbox.
 
-use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
+
+use super::system;
 
 /// Deepest nesting of folders.
 const MAX_DEPTH: usize = 64;
@@ -34,13 +35,43 @@ fn clean(name: &[u8], is_top: bool) -> Option<OsString> {
     if is_top && name[0] == b'.' {
         name[0] = b'_';
     }
-    Some(OsString::from_vec(name))
+    // On Windows such a name may be the short one of a hidden file: `SSH~1` is `.ssh`.
+    if is_top
+        && cfg!(windows)
+        && let Some(at) = name.windows(2).position(|pair| pair[0] == b'~' && pair[1].is_ascii_digit())
+    {
+        name[at] = b'_';
+    }
+    Some(system::name(name))
+}
+
+/// Changes a name that Windows refuses or misreads: as a path, a stream of another file, a device, or without its last characters.
+#[cfg(any(windows, test))]
+pub(super) fn for_windows(name: &str) -> String {
+    const DEVICES: [&str; 6] = ["CON", "PRN", "AUX", "NUL", "CONIN$", "CONOUT$"];
+    let mut name = name.replace(|c: char| c < ' ' || r#"<>:"/\|?*"#.contains(c), "_");
+    if name.ends_with(['.', ' ']) {
+        name.replace_range(name.len() - 1.., "_");
+    }
+    let stem = name.split('.').next().unwrap_or_default().trim_end().to_ascii_uppercase();
+    let port = stem.strip_prefix("COM").or_else(|| stem.strip_prefix("LPT"));
+    let is_port = port.is_some_and(|number| number.chars().count() == 1 && "0123456789¹²³".contains(number));
+    if is_port || DEVICES.contains(&stem.as_str()) { format!("_{name}") } else { name }
+}
+
+/// Equal for all paths of one file: Windows and macOS ignore case.
+pub(super) fn folded(path: &Path) -> OsString {
+    if cfg!(any(windows, target_os = "macos")) {
+        path.to_string_lossy().to_lowercase().into()
+    } else {
+        path.into()
+    }
 }
 
 /// A name as text, with bytes that are not UTF-8 written as `%FC`.
-pub(super) fn spell(name: &OsStr) -> String {
+pub(super) fn spell(name: &[u8]) -> String {
     let mut text = String::new();
-    for chunk in name.as_bytes().utf8_chunks() {
+    for chunk in name.utf8_chunks() {
         text.push_str(chunk.valid());
         text.extend(chunk.invalid().iter().map(|byte| format!("%{byte:02X}")));
     }
@@ -56,7 +87,7 @@ pub(super) fn printable(name: &str) -> String {
 pub(super) fn partial(place: &Path) -> PathBuf {
     let name = place.file_name().unwrap_or_default();
     let kept = if name.len() > MAX_PARTIAL_STEM_LEN {
-        HEXLOWER.encode(&Sha256::digest(name.as_bytes())).into()
+        HEXLOWER.encode(&Sha256::digest(name.as_encoded_bytes())).into()
     } else {
         name.to_owned()
     };
@@ -66,9 +97,30 @@ pub(super) fn partial(place: &Path) -> PathBuf {
     place.with_file_name(partial)
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
+    use std::ffi::OsStr;
+    use std::os::unix::ffi::OsStrExt as _;
+
     use super::*;
+
+    #[test]
+    fn names_that_windows_misreads_are_changed() {
+        for (sent, stored) in [
+            ("report 10:30.txt", "report 10_30.txt"),
+            (r"..\..\up", ".._.._up"),
+            ("why?", "why_"),
+            ("etc.", "etc_"),
+            (".. ", ".._"),
+            ("nul.txt", "_nul.txt"),
+            ("Com1 .tar.gz", "_Com1 .tar.gz"),
+            ("com10", "com10"),
+            ("console.log", "console.log"),
+            ("Grüße.pdf", "Grüße.pdf"),
+        ] {
+            assert_eq!(for_windows(sent), stored);
+        }
+    }
 
     #[test]
     fn sender_cannot_write_outside_the_inbox() {

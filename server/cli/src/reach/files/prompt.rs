@@ -1,47 +1,33 @@
 //! Asks the user at the terminal whether to accept files.
 
-use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
-use std::os::fd::AsFd as _;
+use std::io::{self, Write as _};
+use std::time::Duration;
 
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::termios::{FlushArg, tcflush};
-use nix::unistd::{getpgrp, tcgetpgrp};
 use parking_lot::Mutex;
 
 use super::Entry;
 use super::names::printable;
+use crate::terminal;
 
 /// Timeout for the answer of the user. The sender waits as long.
-const ANSWER_TIMEOUT_MS: u16 = 60_000;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Most file names in the prompt.
 const MAX_NAMES: usize = 5;
 
 /// Allows one prompt at a time.
 static TERMINAL: Mutex<()> = Mutex::new(());
 
-/// Whether a user can answer. A process in the background would be stopped if it read from its terminal.
-pub(in crate::reach) fn is_possible() -> bool {
-    let stdin = io::stdin();
-    stdin.is_terminal() && tcgetpgrp(&stdin).is_ok_and(|group| group == getpgrp())
-}
-
 /// Prompts the user, and returns whether the answer is yes.
 pub(super) fn ask(sender: &str, entries: &[Entry]) -> io::Result<bool> {
     let _alone = TERMINAL.lock();
-    if !is_possible() {
+    if !terminal::can_ask() {
         return Ok(false);
     }
-    let stdin = io::stdin();
-    // Input that was typed before the prompt is no answer.
-    tcflush(&stdin, FlushArg::TCIFLUSH)?;
-    writeln!(io::stderr().lock(), "{}: take them? [y/N]", describe(sender, entries))?;
-    let mut ready = [PollFd::new(stdin.as_fd(), PollFlags::POLLIN)];
-    if poll(&mut ready, PollTimeout::from(ANSWER_TIMEOUT_MS))? == 0 {
+    let prompt = || writeln!(io::stderr().lock(), "{}: take them? [y/N]", describe(sender, entries));
+    let Some(line) = terminal::ask(prompt, ANSWER_TIMEOUT)? else {
         writeln!(io::stderr().lock(), "no answer, so no")?;
         return Ok(false);
-    }
-    let mut line = String::new();
-    stdin.lock().read_line(&mut line)?;
+    };
     Ok(matches!(line.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 

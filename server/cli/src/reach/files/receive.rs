@@ -1,9 +1,9 @@
 //! The receiving side of a file transfer: the inbox.
 
 use std::collections::BTreeSet;
-use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
+use std::ffi::OsString;
+use std::fs::{self, File, TryLockError};
 use std::io::{self, BufReader, ErrorKind, Read, Seek as _, SeekFrom, Write};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -14,10 +14,12 @@ use rustix::{
     fs::{CWD, RenameFlags},
     io::Errno,
 };
+use same_file::Handle;
 use sha2::{Digest as _, Sha256};
 
-use super::names::{partial, place};
+use super::names::{folded, partial, place};
 use super::segments::Segments;
+use super::system::{self, mode, set_mode};
 use super::{
     BUFFER_LEN, Entry, ExistingPart, Hash, Reply, TransferMode, copy, hash_start, prompt, read_json,
     write_json,
@@ -82,8 +84,7 @@ fn is_free(file: &File, part: &Path) -> io::Result<bool> {
         is_shared = true;
         sleep(LOCK_POLL_INTERVAL);
     }
-    let inode = file.metadata()?.ino();
-    Ok(!is_shared || fs::metadata(part).is_ok_and(|named| named.ino() == inode))
+    Ok(!is_shared || Handle::from_path(part).ok() == Some(Handle::from_file(file.try_clone()?)?))
 }
 
 impl Inbox {
@@ -132,11 +133,11 @@ impl Inbox {
         }
     }
 
-    fn find(&self, entry: Entry, places: &mut BTreeSet<PathBuf>) -> io::Result<Target> {
+    fn find(&self, entry: Entry, places: &mut BTreeSet<OsString>) -> io::Result<Target> {
         let name = entry.label();
         let place = place(&self.folder, &entry.names())
             .ok_or_else(|| io::Error::other(format!("{name:?} can't be the name of a file")))?;
-        if !places.insert(place.clone()) {
+        if !places.insert(folded(&place)) {
             return Err(io::Error::other(format!("two files are called {name:?}")));
         }
         let found = fs::symlink_metadata(&place).ok();
@@ -149,7 +150,7 @@ impl Inbox {
         let copy = if is_there { place.clone() } else { partial(&place) };
         let known = known(&copy, entry.len).map_err(|error| named(&name, error))?;
         // The new file gets no more readers than the original, or the file that it replaces.
-        let replaced = found.map_or(0o777, |found| with_execution(found.permissions().mode()));
+        let replaced = found.map_or(0o777, |found| with_execution(mode(&found)));
         let allowed = entry.allowed(entry.path.len().saturating_sub(1)) & replaced;
         Ok(Target { entry, place, is_there, known, allowed })
     }
@@ -243,7 +244,7 @@ impl Inbox {
             )));
         }
         if entry.executable {
-            set_mode(&file, with_execution(file.metadata()?.permissions().mode()) & allowed);
+            set_mode(&file, with_execution(mode(&file.metadata()?)) & allowed);
         }
         if let Some(modified_s) = entry.modified_s {
             // Not all file systems have such times, and the file is right all the same.
@@ -257,17 +258,16 @@ impl Inbox {
 
     /// Opens the partial file. From its first byte on, it has no wider permissions than the complete file.
     fn open(&self, target: &Target, part: &Path) -> io::Result<File> {
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(false).mode(0o666 & target.allowed);
-        let file = match options.open(part) {
+        let open = || system::open_or_create(part, 0o666 & target.allowed);
+        let file = match open() {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 self.create_folders(target)?;
-                options.open(part)?
+                open()?
             }
             opened => opened?,
         };
         // The file may be left from an earlier attempt.
-        let mode = file.metadata()?.permissions().mode();
+        let mode = mode(&file.metadata()?);
         if mode & !target.allowed & 0o777 != 0 {
             set_mode(&file, mode & target.allowed);
         }
@@ -281,7 +281,7 @@ impl Inbox {
         let mut folder = self.folder.clone();
         for (depth, name) in inside.into_iter().flatten().enumerate() {
             folder.push(name);
-            match DirBuilder::new().mode(target.entry.allowed(depth) | 0o700).create(&folder) {
+            match system::create_folder(&folder, target.entry.allowed(depth) | 0o700) {
                 Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
                 _ => {}
             }
@@ -312,11 +312,6 @@ fn agreed(sender: &Sender, entries: &[Entry]) -> io::Result<()> {
     }
 }
 
-/// Sets a file's permissions. That fails on memory cards and some network drives, where all files have those of the mount.
-fn set_mode(file: &File, mode: u32) {
-    let _ = file.set_permissions(Permissions::from_mode(mode));
-}
-
 fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
@@ -339,12 +334,16 @@ fn exists(name: &str) -> io::Error {
     io::Error::other(format!("{name:?} is there already, and is another file: rename one of them"))
 }
 
-fn known(file: &Path, most: u64) -> io::Result<ExistingPart> {
-    let mut file = match File::open(file) {
+fn known(path: &Path, most: u64) -> io::Result<ExistingPart> {
+    let mut file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(ExistingPart::default()),
         Err(error) => return Err(error),
     };
+    // On Windows a file can't be read while an interrupted transfer has locked it.
+    if cfg!(windows) {
+        is_free(&file, path)?;
+    }
     let len = file.metadata()?.len().min(most);
     Ok(ExistingPart { len, sha256: hash_start(&mut file, len)?.finalize().into(), refused: None })
 }

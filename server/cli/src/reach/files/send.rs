@@ -4,8 +4,6 @@ use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Seek as _, SeekFrom, Write};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Instant, UNIX_EPOCH};
 
@@ -20,7 +18,7 @@ use super::names::spell;
 use super::segments::ContentWriter;
 use super::{
     BUFFER_LEN, Entry, ExistingPart, Hash, MAX_LIST_LEN, Reply, TransferMode, copy, hash_start, read_json,
-    write_json,
+    system, write_json,
 };
 use crate::args::SendFilesArgs;
 use crate::exit::Failure;
@@ -184,7 +182,7 @@ async fn ask(access: &Access, node: &str) -> Result<(Stream, Option<StreamOutcom
 /// All regular files that can be read, with their names at the other side.
 fn list(paths: &[PathBuf]) -> List {
     let mut list = List::default();
-    for path in paths {
+    for path in paths.iter().flat_map(|path| system::expand(path)) {
         let found = path.canonicalize().and_then(|whole| {
             // `.` and `..` have a name too, and a link has its own.
             let name = path.file_name().or(whole.file_name()).map(OsStr::to_owned);
@@ -208,7 +206,7 @@ impl List {
 
     fn try_add(&mut self, path: &Path, folders: &[(OsString, u32)], name: OsString) -> io::Result<()> {
         let found = fs::symlink_metadata(path)?;
-        let names = [folders, &[(name, found.permissions().mode() & 0o777)]].concat();
+        let names = [folders, &[(name, system::mode(&found) & 0o777)]].concat();
         if found.is_dir() {
             let mut inside: Vec<_> = fs::read_dir(path)?.collect::<Result<_, _>>()?;
             inside.sort_by_key(fs::DirEntry::file_name);
@@ -234,8 +232,12 @@ fn entry(names: &[(OsString, u32)], len: u64) -> Entry {
     let (file, folders) = modes.split_last().unwrap_or((&0, &[]));
     let is_open = file & 0o044 == 0o044 && folders.iter().all(|mode| mode & 0o055 == 0o055);
     Entry {
-        path: names.iter().map(|(name, _)| spell(name)).collect(),
-        raw_path: names.iter().filter(|_| !is_text).map(|(name, _)| name.as_bytes().to_owned()).collect(),
+        path: names.iter().map(|(name, _)| spell(name.as_encoded_bytes())).collect(),
+        raw_path: names
+            .iter()
+            .filter(|_| !is_text)
+            .map(|(name, _)| name.as_encoded_bytes().to_owned())
+            .collect(),
         len,
         executable: file & 0o100 != 0,
         modes: if is_open { Vec::new() } else { modes },

@@ -1,22 +1,20 @@
 //! The client of the control socket, which commands use.
 
 use std::io;
-use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use meetpoint_io::local::{self, OwnedReadHalf, OwnedWriteHalf};
 use meetpoint_proto::name::{is_same_name, means_node};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt as _, AsyncWrite};
-use tokio::net::UnixStream;
-use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 
-use super::super::listen::{Destination, Listener};
+use super::super::listen::Destination;
 use super::super::manage::Question;
 use super::super::stream::Stream;
 use super::super::wire;
-use super::{Greeting, Reply, Request, descriptor, socket};
+use super::{Greeting, LentListener, Reply, Request, handover, socket};
 use crate::args::GuestArgs;
 use crate::exit::Failure;
 use crate::join;
@@ -81,10 +79,8 @@ impl Client {
 
     /// Sends a request to `meetpoint up` itself.
     pub(in crate::reach) async fn ask<T: DeserializeOwned>(&self, question: Question) -> io::Result<T> {
-        let (mut ours, theirs) = UnixStream::pair()?;
-        let (asked, _) = connect(&self.socket).await?;
-        descriptor::send(&asked, &Request::Ask(question), theirs.as_fd()).await?;
-        drop(theirs);
+        let (mut asked, _) = connect(&self.socket).await?;
+        let mut ours = handover::send_with_stream(&mut asked, Request::Ask(question)).await?;
         let mut answer = Vec::new();
         ours.read_to_end(&mut answer).await?;
         let unknown =
@@ -94,36 +90,39 @@ impl Client {
 
     /// A stream to a node.
     pub(in crate::reach) async fn stream(&self, node: &str) -> io::Result<(Stream, StreamOutcome)> {
-        let (ours, theirs) = UnixStream::pair()?;
         let (mut asked, _) = connect(&self.socket).await?;
-        descriptor::send(&asked, &Request::Stream(node.to_owned()), theirs.as_fd()).await?;
-        drop(theirs);
+        let ours = handover::send_with_stream(&mut asked, Request::Stream(node.to_owned())).await?;
         begun(&mut asked).await?;
         let ((recv, send), (verdict, end)) = (ours.into_split(), asked.into_split());
         Ok((Stream::local(Input { send, end }, recv), StreamOutcome(verdict)))
     }
 
-    /// Hands a listener to the node, which serves it. Returns when the node has ended.
-    pub(in crate::reach) async fn listen(&self, lead: &Destination, listener: &Listener) -> io::Result<()> {
+    /// Hands a listener to the node. Returns when that serves it, with a future that ends when the node has ended.
+    pub(in crate::reach) async fn listen(
+        &self,
+        lead: &Destination,
+        listener: &LentListener,
+    ) -> io::Result<impl Future<Output = ()> + use<>> {
         let (mut asked, _) = connect(&self.socket).await?;
-        descriptor::send(&asked, &Request::Listen(lead.clone()), listener.as_fd()).await?;
+        listener.send(&mut asked, Request::Listen(lead.clone())).await?;
         begun(&mut asked).await?;
-        while let Ok(reply) = wire::read(&mut asked).await {
-            if let Reply::Warning(warning) = reply {
-                tracing::warn!("{warning}");
+        Ok(async move {
+            while let Ok(reply) = wire::read(&mut asked).await {
+                if let Reply::Warning(warning) = reply {
+                    tracing::warn!("{warning}");
+                }
             }
-        }
-        Ok(())
+        })
     }
 }
 
-async fn connect(socket: &Path) -> io::Result<(UnixStream, Greeting)> {
-    let mut stream = UnixStream::connect(socket).await?;
+async fn connect(socket: &Path) -> io::Result<(local::Stream, Greeting)> {
+    let mut stream = local::connect(socket).await?;
     let greeting = wire::read(&mut stream).await?;
     Ok((stream, greeting))
 }
 
-async fn begun(asked: &mut UnixStream) -> io::Result<()> {
+async fn begun(asked: &mut local::Stream) -> io::Result<()> {
     match wire::read(asked).await? {
         Reply::Begun => Ok(()),
         Reply::Failed(reason) => Err(io::Error::other(reason)),

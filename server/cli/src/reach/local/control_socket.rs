@@ -1,19 +1,13 @@
 //! The server of the control socket, which `meetpoint up` runs.
 
-use std::fs::{self, Permissions};
 use std::io;
-use std::os::fd::OwnedFd;
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
-use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use meetpoint::Node;
-use nix::unistd::Uid;
+use meetpoint_io::local::{self, OwnedReadHalf, OwnedWriteHalf};
 use tokio::io::{AsyncRead, AsyncReadExt as _, ReadBuf};
-use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -23,7 +17,7 @@ use super::super::listen::{Destination, Listener};
 use super::super::manage::Manager;
 use super::super::splice::{Ended, Side, splice};
 use super::super::{ACCEPT_RETRY_DELAY, wire};
-use super::{Greeting, Reply, Request, descriptor, socket};
+use super::{Greeting, Reply, Request, handover, socket};
 use crate::home;
 use crate::stored_login::Login;
 
@@ -32,15 +26,7 @@ const MAX_WARNINGS: usize = 16;
 
 /// The socket at which commands find the node.
 pub(in crate::reach) struct ControlSocket {
-    listener: UnixListener,
-    path: PathBuf,
-}
-
-impl Drop for ControlSocket {
-    fn drop(&mut self) {
-        // If the file stays, the next node replaces it.
-        let _ = fs::remove_file(&self.path);
-    }
+    listener: local::Listener,
 }
 
 impl ControlSocket {
@@ -50,17 +36,12 @@ impl ControlSocket {
         if let Some(folder) = path.parent() {
             home::create(folder)?;
         }
-        if UnixStream::connect(&path).await.is_ok() {
-            return Ok(None);
-        }
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let listener = UnixListener::bind(&path)?;
-        fs::set_permissions(&path, Permissions::from_mode(0o600))?;
-        home::give_socket(&path)?;
-        Ok(Some(Self { listener, path }))
+        let listener = match local::Listener::bind(path).await {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Ok(None),
+            listener => listener?,
+        };
+        home::give_socket(listener.path())?;
+        Ok(Some(Self { listener }))
     }
 
     /// Serves the commands of this user, until this is dropped.
@@ -73,16 +54,11 @@ impl ControlSocket {
         let greeting = Arc::new(Greeting { name: node.name().to_string(), id: node.id().to_string() });
         let mut commands = JoinSet::new();
         loop {
-            let Ok((command, _)) = self.listener.accept().await else {
+            let Ok(command) = self.listener.accept().await else {
                 sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             };
-            // The socket belongs to another user if root runs this in that user's home.
-            let owner = fs::metadata(&self.path).map_or(Uid::effective().as_raw(), |socket| socket.uid());
-            let is_own = command
-                .peer_cred()
-                .is_ok_and(|peer| [owner, Uid::effective().as_raw()].contains(&peer.uid()));
-            if is_own {
+            if handover::is_own(&command, self.listener.path()) {
                 let (connections, greeting, manager) =
                     (connections.clone(), greeting.clone(), manager.clone());
                 commands.spawn(async move {
@@ -97,37 +73,35 @@ impl ControlSocket {
 }
 
 async fn attend(
-    mut command: UnixStream,
+    mut command: local::Stream,
     greeting: &Greeting,
     connections: Arc<Connections>,
     manager: &Manager,
 ) -> io::Result<()> {
     wire::write(&mut command, greeting).await?;
-    let (request, socket) = descriptor::receive(&command).await?;
+    let (request, socket) = handover::receive(&mut command).await?;
     let (recv, mut send) = command.into_split();
     match request {
         Request::Stream(node) => {
-            let last = match stream(&node, &connections, socket, recv, &mut send).await {
+            let last = match stream(&node, &connections, socket.into_stream().await?, recv, &mut send).await {
                 Ok(_) => Reply::Ended,
                 Err(error) => Reply::Failed(error.to_string()),
             };
             wire::write(&mut send, &last).await
         }
-        Request::Listen(lead) => listen(lead, connections, socket, recv, send).await,
-        Request::Ask(question) => manager.answer(question, socket).await,
+        Request::Listen(lead) => listen(lead, connections, socket.into_listener().await?, recv, send).await,
+        Request::Ask(question) => manager.answer(question, socket.into_stream().await?).await,
     }
 }
 
 async fn stream(
     node: &str,
     connections: &Connections,
-    socket: OwnedFd,
+    socket: local::Stream,
     end: OwnedReadHalf,
     command: &mut OwnedWriteHalf,
 ) -> io::Result<Ended> {
-    let socket = std::os::unix::net::UnixStream::from(socket);
-    socket.set_nonblocking(true)?;
-    let (read, write) = UnixStream::from_std(socket)?.into_split();
+    let (read, write) = socket.into_split();
     let stream = connections.stream(node).await?;
     wire::write(command, &Reply::Begun).await?;
     splice(Input { read, end }, write, stream, Side::Pipe).await
@@ -136,11 +110,10 @@ async fn stream(
 async fn listen(
     lead: Destination,
     connections: Arc<Connections>,
-    socket: OwnedFd,
+    listener: Listener,
     mut command: OwnedReadHalf,
     mut to_command: OwnedWriteHalf,
 ) -> io::Result<()> {
-    let listener = Listener::from_socket(socket)?;
     wire::write(&mut to_command, &Reply::Begun).await?;
     let (warnings, mut told) = mpsc::channel(MAX_WARNINGS);
     let serving = lead.serve(listener, connections, move |warning| {

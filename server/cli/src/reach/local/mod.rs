@@ -1,12 +1,14 @@
 //! One node for all commands of a user: commands that reach other machines use the node of `meetpoint up`, if it runs, and its existing
 //! paths.
 //!
-//! `up` listens on a socket that is private to its user (`control_socket`). A command (`client`) passes it the descriptor to connect to
-//! another node: one end of a socket pair, or a listener. The bytes of a connection to that listener never pass through the command.
+//! `up` listens on a socket that is private to its user (`control_socket`). A command (`client`) hands it the socket to connect to
+//! another node (`handover`): one end of a connection, or a listener. The bytes of a connection to that listener never pass through the command.
 
 mod client;
 mod control_socket;
-mod descriptor;
+#[cfg_attr(unix, path = "handover/unix.rs")]
+#[cfg_attr(windows, path = "handover/windows.rs")]
+mod handover;
 
 use std::path::PathBuf;
 
@@ -22,6 +24,7 @@ use crate::stored_login::Login;
 
 pub(super) use client::{Client, StreamOutcome};
 pub(super) use control_socket::ControlSocket;
+pub(super) use handover::LentListener;
 
 /// The node's first message to each command.
 #[derive(Debug, Serialize, Deserialize)]
@@ -30,7 +33,7 @@ struct Greeting {
     id: String,
 }
 
-/// A command's request. The descriptor of a socket comes with it.
+/// A command's request. A socket comes with it.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Request {

@@ -19,7 +19,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use meetpoint::Connection;
-use nix::sys::socket::{setsockopt, sockopt};
 use parking_lot::Mutex;
 use tokio::net::UdpSocket;
 
@@ -39,7 +38,10 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// Binds a socket with the largest buffer that the system grants without privileges: twice the default.
 pub(super) async fn bind(addr: SocketAddr) -> io::Result<UdpSocket> {
     let socket = UdpSocket::bind(addr).await?;
-    setsockopt(&socket, sockopt::RcvBuf, &MAX_QUEUED_BYTES)?;
+    let options = socket2::SockRef::from(&socket);
+    options.set_recv_buffer_size(MAX_QUEUED_BYTES)?;
+    // macOS refuses datagrams that are longer than the buffer, which has 9 KiB there.
+    options.set_send_buffer_size(MAX_QUEUED_BYTES)?;
     Ok(socket)
 }
 

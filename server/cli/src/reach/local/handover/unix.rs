@@ -2,38 +2,103 @@
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 
+use meetpoint_io::local::Stream;
+use nix::unistd::Uid;
+use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
     SendFlags, recvmsg, sendmsg,
 };
 use tokio::io::Interest;
-use tokio::net::UnixStream;
+use tokio::net::{TcpListener, UdpSocket};
 
 use super::Request;
+use crate::reach::listen::Listener;
 
 /// Longest request: several times the names of a node and an offer. A message this short arrives in one piece.
 const MAX_LEN: usize = 4 << 10;
 
-pub(super) async fn send(stream: &UnixStream, request: &Request, socket: BorrowedFd<'_>) -> io::Result<()> {
+/// Whether a command runs as this process's user, or as the socket's owner: they differ if root runs `up` in another user's home.
+pub(super) fn is_own(command: &Stream, socket: &Path) -> bool {
+    let own = Uid::effective().as_raw();
+    let owner = socket.metadata().map_or(own, |socket| socket.uid());
+    command.peer_cred().is_ok_and(|peer| [owner, own].contains(&peer.uid()))
+}
+
+/// Sends a request with one end of a new connection, and returns the other end.
+pub(super) async fn send_with_stream(control: &mut Stream, request: Request) -> io::Result<Stream> {
+    let (ours, theirs) = Stream::pair()?;
+    send(control, &request, theirs.as_fd()).await?;
+    Ok(ours)
+}
+
+/// A port of a command, while `meetpoint up` serves it. Both processes have its socket.
+pub(in crate::reach) struct LentListener(Listener);
+
+impl LentListener {
+    pub(in crate::reach) fn new(listener: Listener) -> io::Result<Self> {
+        Ok(Self(listener))
+    }
+
+    pub(super) async fn send(&self, control: &mut Stream, request: Request) -> io::Result<()> {
+        let socket = match &self.0 {
+            Listener::Tcp(listener) => listener.as_fd(),
+            Listener::Udp(socket) => socket.as_fd(),
+        };
+        send(control, &request, socket).await
+    }
+
+    pub(in crate::reach) async fn take_back(self) -> io::Result<Listener> {
+        Ok(self.0)
+    }
+}
+
+/// The socket that came with a request.
+pub(super) struct Attachment(OwnedFd);
+
+impl Attachment {
+    pub(super) async fn into_stream(self) -> io::Result<Stream> {
+        Stream::from_std(self.into_nonblocking()?.into())
+    }
+
+    pub(super) async fn into_listener(self) -> io::Result<Listener> {
+        let socket = self.into_nonblocking()?;
+        if socket.r#type()? == socket2::Type::DGRAM {
+            UdpSocket::from_std(socket.into()).map(Listener::Udp)
+        } else {
+            TcpListener::from_std(socket.into()).map(Listener::Tcp)
+        }
+    }
+
+    fn into_nonblocking(self) -> io::Result<socket2::Socket> {
+        let socket = socket2::Socket::from(self.0);
+        socket.set_nonblocking(true)?;
+        Ok(socket)
+    }
+}
+
+async fn send(stream: &Stream, request: &Request, socket: BorrowedFd<'_>) -> io::Result<()> {
     let text = serde_json::to_vec(request)?;
     let sent = stream.async_io(Interest::WRITABLE, || {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut rights = SendAncillaryBuffer::new(&mut space);
         let sockets = [socket];
         rights.push(SendAncillaryMessage::ScmRights(&sockets));
-        Ok(sendmsg(stream, &[IoSlice::new(&text)], &mut rights, SendFlags::NOSIGNAL)?)
+        Ok(sendmsg(stream, &[IoSlice::new(&text)], &mut rights, SendFlags::empty())?)
     });
     if sent.await? == text.len() { Ok(()) } else { Err(io::ErrorKind::WriteZero.into()) }
 }
 
-pub(super) async fn receive(stream: &UnixStream) -> io::Result<(Request, OwnedFd)> {
+pub(super) async fn receive(stream: &mut Stream) -> io::Result<(Request, Attachment)> {
     let received = stream.async_io(Interest::READABLE, || {
         let mut text = vec![0; MAX_LEN];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut rights = RecvAncillaryBuffer::new(&mut space);
-        let got = recvmsg(stream, &mut [IoSliceMut::new(&mut text)], &mut rights, RecvFlags::CMSG_CLOEXEC)?;
+        let got = recvmsg(&*stream, &mut [IoSliceMut::new(&mut text)], &mut rights, RecvFlags::empty())?;
         text.truncate(got.bytes);
         let socket = rights.drain().find_map(|message| match message {
             RecvAncillaryMessage::ScmRights(mut sockets) => sockets.next(),
@@ -42,5 +107,8 @@ pub(super) async fn receive(stream: &UnixStream) -> io::Result<(Request, OwnedFd
         Ok((text, socket))
     });
     let (text, socket) = received.await?;
-    Ok((serde_json::from_slice(&text)?, socket.ok_or(io::ErrorKind::InvalidData)?))
+    let socket = socket.ok_or(io::ErrorKind::InvalidData)?;
+    // macOS has no flag for this in `recvmsg`.
+    fcntl_setfd(&socket, FdFlags::CLOEXEC)?;
+    Ok((serde_json::from_slice(&text)?, Attachment(socket)))
 }

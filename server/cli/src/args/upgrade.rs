@@ -1,0 +1,30 @@
+//! Flags of `meetpoint upgrade`.
+
+use clap::Args;
+use data_encoding::HEXLOWER_PERMISSIVE;
+use ed25519_dalek::VerifyingKey;
+
+use super::reach::JoinArgs;
+
+/// `meetpoint upgrade`.
+#[derive(Debug, Args)]
+pub(crate) struct UpgradeArgs {
+    #[command(flatten)]
+    pub(crate) join: JoinArgs,
+    /// Public key with which the release has to be signed, as 64 hexadecimal digits. Default: the key of this program's own release.
+    #[arg(long, env = "MEETPOINT_RELEASE_KEY", value_name = "KEY", default_value = option_env!("MEETPOINT_RELEASE_KEY").filter(|key| !key.is_empty()), hide_default_value = true, value_parser = key)]
+    pub(crate) release_key: Option<Box<VerifyingKey>>,
+    /// Take the server's program without checking a signature. Whoever controls the server then controls this machine.
+    #[arg(long)]
+    pub(crate) unsigned: bool,
+    /// Also take a program that is not newer than this one.
+    #[arg(long)]
+    pub(crate) force: bool,
+}
+
+fn key(text: &str) -> Result<Box<VerifyingKey>, String> {
+    let bytes = HEXLOWER_PERMISSIVE.decode(text.trim().as_bytes()).unwrap_or_default();
+    VerifyingKey::try_from(bytes.as_slice())
+        .map(Box::new)
+        .map_err(|_| "expected an Ed25519 public key as 64 hexadecimal digits".to_owned())
+}

@@ -1,0 +1,84 @@
+//! A request with the address of a socket, because Windows passes no sockets over a connection.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+
+use meetpoint_io::local::{Acceptor, Address, Stream};
+use serde::{Deserialize, Serialize};
+use tokio::io::AsyncReadExt as _;
+
+use super::Request;
+use crate::reach::listen::Listener;
+use crate::reach::wire;
+
+/// A command has proven by the secret of the private file that it runs as this user.
+pub(super) fn is_own(_command: &Stream, _socket: &Path) -> bool {
+    true
+}
+
+/// Sends a request with the address for a new connection, and returns that connection.
+pub(super) async fn send_with_stream(control: &mut Stream, request: Request) -> io::Result<Stream> {
+    let acceptor = Acceptor::new()?;
+    wire::write(control, &(request, Attachment::Stream(acceptor.address().to_string()))).await?;
+    let ended = async {
+        // A reply is left for the caller.
+        if control.peek(&mut [0]).await.is_ok_and(|len| len > 0) {
+            std::future::pending::<()>().await;
+        }
+        control.read_u8().await.err().unwrap_or_else(|| io::ErrorKind::InvalidData.into())
+    };
+    tokio::select! {
+        biased;
+        accepted = acceptor.accept() => accepted,
+        error = ended => Err(error),
+    }
+}
+
+/// A port of a command, while `meetpoint up` serves it. The command has closed its socket, so that `up` can bind the address.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(in crate::reach) struct LentListener {
+    addr: SocketAddr,
+    is_udp: bool,
+}
+
+impl LentListener {
+    pub(in crate::reach) fn new(listener: Listener) -> io::Result<Self> {
+        Ok(match listener {
+            Listener::Tcp(listener) => Self { addr: listener.local_addr()?, is_udp: false },
+            Listener::Udp(socket) => Self { addr: socket.local_addr()?, is_udp: true },
+        })
+    }
+
+    pub(super) async fn send(&self, control: &mut Stream, request: Request) -> io::Result<()> {
+        wire::write(control, &(request, Attachment::Listener(*self))).await
+    }
+
+    pub(in crate::reach) async fn take_back(self) -> io::Result<Listener> {
+        Listener::bind(self.addr, self.is_udp).await
+    }
+}
+
+/// The address that came with a request.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Attachment {
+    Stream(String),
+    Listener(LentListener),
+}
+
+impl Attachment {
+    pub(super) async fn into_stream(self) -> io::Result<Stream> {
+        let Self::Stream(address) = self else { return Err(io::ErrorKind::InvalidData.into()) };
+        address.parse::<Address>()?.connect().await
+    }
+
+    pub(super) async fn into_listener(self) -> io::Result<Listener> {
+        let Self::Listener(listener) = self else { return Err(io::ErrorKind::InvalidData.into()) };
+        listener.take_back().await
+    }
+}
+
+pub(super) async fn receive(control: &mut Stream) -> io::Result<(Request, Attachment)> {
+    wire::read(control).await
+}

@@ -1,0 +1,143 @@
+//! The service with launchd: a daemon for root, else an agent, which runs while its user is logged in at the desktop.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use nix::unistd::Uid;
+
+use super::settings::{self, Settings};
+use super::unix::{remove, run, write};
+use super::{FLAG, Manager, NAME, POLL_INTERVAL};
+use crate::exit::Failure;
+use crate::home;
+use crate::output;
+
+/// Timeout for launchd to forget a job. Until then it refuses another one of the same label.
+const UNLOAD_TIMEOUT: Duration = Duration::from_secs(25);
+
+pub(super) struct Launchd {
+    folder: PathBuf,
+    /// `/Library`, or that of the user.
+    library: PathBuf,
+    is_root: bool,
+}
+
+impl Launchd {
+    pub(super) fn new(folder: PathBuf, is_root: bool) -> Result<Self, Failure> {
+        let top = if is_root { "/".into() } else { home::home().ok_or_else(home::missing)? };
+        Ok(Self { folder, library: top.join("Library"), is_root })
+    }
+
+    fn plist_file(&self) -> PathBuf {
+        self.library
+            .join(if self.is_root { "LaunchDaemons" } else { "LaunchAgents" })
+            .join(format!("{NAME}.plist"))
+    }
+
+    fn settings_file(&self) -> PathBuf {
+        self.library.join("Application Support/Meetpoint/up.json")
+    }
+
+    fn log_file(&self) -> PathBuf {
+        self.library.join(format!("Logs/{NAME}.log"))
+    }
+
+    fn domain(&self) -> String {
+        if self.is_root { "system".to_owned() } else { format!("gui/{}", Uid::effective()) }
+    }
+
+    fn job(&self) -> String {
+        format!("{}/{NAME}", self.domain())
+    }
+
+    fn unload(&self) -> Result<(), Failure> {
+        if !self.is_running() {
+            return Ok(());
+        }
+        // This also reports an error while the job is still ending.
+        let unloaded = launchctl(&["bootout", &self.job()]);
+        let deadline = Instant::now() + UNLOAD_TIMEOUT;
+        while self.is_running() {
+            if Instant::now() > deadline {
+                return unloaded.and(Err(Failure::failed(format!("launchd does not end {}", self.job()))));
+            }
+            sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+}
+
+impl Manager for Launchd {
+    fn is_running(&self) -> bool {
+        launchctl(&["print", &self.job()]).is_ok()
+    }
+
+    fn install(&self, program: &Path, words: Vec<String>) -> Result<(), Failure> {
+        if launchctl(&["print", &self.domain()]).is_err() {
+            return Err(Failure::failed(
+                "this user is not logged in at the desktop, so launchd runs no agent: run this command with sudo",
+            ));
+        }
+        Settings { folder: self.folder.clone(), log: self.log_file(), words }.write(&self.settings_file())?;
+        let (file, text) = (self.plist_file(), plist(program, &self.settings_file()));
+        if self.is_running() && std::fs::read_to_string(&file).is_ok_and(|former| former == text) {
+            // One step, which launchd completes even if it cuts the user's SSH session.
+            return launchctl(&["kickstart", "-k", &self.job()]);
+        }
+        write(&file, &text)?;
+        self.unload()?;
+        launchctl(&["enable", &self.job()])?;
+        launchctl(&["bootstrap", &self.domain(), &file.to_string_lossy()])?;
+        if !self.is_root {
+            output::complain(
+                "the service runs only while you are logged in: with sudo, it runs from the start of the machine",
+            );
+        }
+        Ok(())
+    }
+
+    fn has_words(&self, words: &[String]) -> bool {
+        settings::has_words(&self.settings_file(), words)
+    }
+
+    fn replace_words(&self, _former: &[String], new: Vec<String>) -> Result<(), Failure> {
+        settings::replace_words(&self.settings_file(), new)
+    }
+
+    fn uninstall(&self) -> Result<bool, Failure> {
+        let is_installed = self.plist_file().exists();
+        remove(&self.plist_file())?;
+        remove(&self.settings_file())?;
+        self.unload().map(|()| is_installed)
+    }
+
+    fn log(&self) -> String {
+        self.log_file().display().to_string()
+    }
+}
+
+fn launchctl(words: &[&str]) -> Result<(), Failure> {
+    run(Command::new("launchctl").args(words))
+}
+
+/// The job's definition (launchd.plist(5)). Without `ProcessType`, launchd throttles its processor time and its I/O.
+fn plist(program: &Path, settings: &Path) -> String {
+    let [program, settings] = [program, settings]
+        .map(|path| path.to_string_lossy().replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"));
+    format!(
+        r#"<?xml version="1.0" encoding="UTF-8"?>
+<!DOCTYPE plist PUBLIC "-//Apple//DTD PLIST 1.0//EN" "http://www.apple.com/DTDs/PropertyList-1.0.dtd">
+<plist version="1.0">
+<dict>
+    <key>Label</key><string>{NAME}</string>
+    <key>ProgramArguments</key><array><string>{program}</string><string>{FLAG}</string><string>{settings}</string></array>
+    <key>RunAtLoad</key><true/>
+    <key>KeepAlive</key><dict><key>SuccessfulExit</key><false/></dict>
+    <key>ProcessType</key><string>Interactive</string>
+</dict>
+</plist>
+"#
+    )
+}

@@ -1,0 +1,168 @@
+//! `meetpoint up --install`: a service that runs the same command from now on, also after a reboot.
+//!
+//! A unit of systemd has the flags itself. The other managers start `meetpoint --service FILE`, and the flags are in that file
+//! (`settings`): these managers can't change a loaded service without stopping it, and keep no log.
+
+#[cfg(unix)]
+mod launchd;
+#[cfg(unix)]
+mod openrc;
+mod settings;
+#[cfg(unix)]
+mod systemd;
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+mod windows;
+
+use std::ffi::OsString;
+use std::path::{Path, absolute};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::local::Client;
+use crate::args::UpArgs;
+use crate::exit::Failure;
+use crate::home;
+use crate::join;
+use crate::log::LogFormat;
+use crate::log_file;
+use crate::output;
+use crate::program;
+use settings::Settings;
+#[cfg(unix)]
+use unix as system;
+#[cfg(windows)]
+use windows as system;
+
+pub(crate) use system::own_copy;
+
+/// The name of the service.
+const NAME: &str = "meetpoint-up";
+const DESCRIPTION: &str = "What this machine offers to its Meetpoint cluster";
+/// The first argument of a process that a service manager starts with a file of settings.
+pub(crate) const FLAG: &str = "--service";
+/// Timeout for the service to join the cluster.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time between two checks of the service's state.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The program of a system that starts services. `words` are the arguments of `meetpoint up`.
+trait Manager {
+    fn is_running(&self) -> bool;
+    /// Creates or replaces the service, and starts it anew.
+    fn install(&self, program: &Path, words: Vec<String>) -> Result<(), Failure>;
+    /// Whether the service is installed with these words.
+    fn has_words(&self, words: &[String]) -> bool;
+    /// Changes the words for the next start.
+    fn replace_words(&self, former: &[String], new: Vec<String>) -> Result<(), Failure>;
+    /// Stops and removes the service; `false` if there is none.
+    fn uninstall(&self) -> Result<bool, Failure>;
+    /// The command or the file that shows the service's log.
+    fn log(&self) -> String;
+}
+
+fn manager() -> Result<Box<dyn Manager + Send>, Failure> {
+    system::manager(home::folder().ok_or_else(home::missing)?)
+}
+
+/// Installs and starts the service.
+pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure> {
+    if args.join.right.join_token.is_some() {
+        return Err(Failure::usage(
+            "--install: the files of a service are no place for a join token: remember it by `meetpoint login URL`, and leave it out here",
+        ));
+    }
+    // A service that knows no server would be restarted forever.
+    let login = join::known(&args.join)?;
+    let name = args.name();
+    let manager = manager()?;
+    if Client::id_of(&login, name).await.is_some() && !manager.is_running() {
+        return Err(Failure::usage(format!(
+            "`meetpoint up` runs on this machine as {name} already: end it first"
+        )));
+    }
+    manager.install(&program::path()?, words(args)?)?;
+    let joined = async {
+        while Client::id_of(&login, name).await.is_none() {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let log = manager.log();
+    if timeout(JOIN_TIMEOUT, joined).await.is_err() {
+        output::complain(format_args!(
+            "the service runs, but has not joined the cluster yet: `{log}` says why"
+        ));
+    }
+    output::print(format_args!("{summary}, also after a restart of this machine: see {log}"))
+}
+
+/// Stops and removes the service.
+pub(super) fn uninstall() -> Result<(), Failure> {
+    if manager()?.uninstall()? {
+        output::print("the service is stopped and removed")
+    } else {
+        output::print("this user has installed no service. That of the system is removed by an administrator")
+    }
+}
+
+/// Whether the process with these flags is the service.
+pub(super) fn has_flags(args: &UpArgs) -> bool {
+    args.keep_trying
+        && manager().is_ok_and(|manager| words(args).is_ok_and(|words| manager.has_words(&words)))
+}
+
+/// Makes the service use these flags from its next start on. `false` if the process with the former flags is not the service.
+pub(super) fn update(former: &UpArgs, args: &UpArgs) -> Result<bool, Failure> {
+    if !has_flags(former) {
+        return Ok(false);
+    }
+    manager()?.replace_words(&words(former)?, words(args)?).map(|()| true)
+}
+
+/// The process of the service: calls `run` with the command line in a file of settings.
+pub(crate) fn host(file: &Path, run: fn(Vec<OsString>) -> ExitCode) -> ExitCode {
+    let Settings { folder, log, words } = match Settings::read(file) {
+        Ok(settings) => settings,
+        Err(error) => return Failure::usage(home::unusable(file, &error)).report(LogFormat::Text),
+    };
+    home::set_folder(folder);
+    log_file::set(log);
+    let args = ["meetpoint".to_owned()].into_iter().chain(words).map(OsString::from).collect();
+    system::host(Box::new(move || run(args)))
+}
+
+/// Reconstructs the command's flags, whether they came from the command line or from the environment.
+fn words(args: &UpArgs) -> Result<Vec<String>, Failure> {
+    let path = |path: &Path| absolute(path).map(|path| path.display().to_string()).map_err(Failure::failed);
+    let right = &args.join.right;
+    let mut words = vec!["up".to_owned(), format!("--name={}", args.name())];
+    let mut add = |flag: &str, values: &mut dyn Iterator<Item = String>| {
+        words.extend(values.map(|value| format!("--{flag}={value}")));
+    };
+    add("rendezvous", &mut args.join.rendezvous.iter().cloned());
+    add("cluster", &mut right.cluster.iter().cloned());
+    // The service has another working directory, which lacks the default file.
+    let token_file = Some(&*right.join_token_file).filter(|file| file.is_absolute() || file.exists());
+    add("join-token-file", &mut token_file.map(path).transpose()?.into_iter());
+    add("fingerprint", &mut right.fingerprints.iter().map(ToString::to_string));
+    // In the order of their names, as `meetpoint up` keeps them.
+    let mut offers: Vec<String> = args.offers.iter().map(ToString::to_string).collect();
+    offers.sort_unstable();
+    let mut allowed: Vec<String> = args.allowed.iter().map(ToString::to_string).collect();
+    allowed.sort_unstable();
+    allowed.dedup();
+    add("offer", &mut offers.into_iter());
+    add("tag", &mut args.tags.iter().cloned());
+    add("allow", &mut allowed.into_iter());
+    add("accept-from", &mut args.accepted.iter().cloned());
+    add("key", &mut args.key.as_deref().map(path).transpose()?.into_iter());
+    add("inbox", &mut args.inbox.as_deref().map(path).transpose()?.into_iter());
+    // The service manager would start a refused machine again every few seconds, for years.
+    let switches =
+        [("--insecure-http", right.insecure_http), ("--force", args.force), ("--keep-trying", true)];
+    words.extend(switches.iter().filter(|(_, is_on)| *is_on).map(|(flag, _)| (*flag).to_owned()));
+    Ok(words)
+}

@@ -1,0 +1,79 @@
+//! The choice of a service manager on Unix, and what all of them need.
+
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+
+use meetpoint_io::file::{folder_of, remove_if_exists};
+use nix::unistd::Uid;
+
+use super::Manager;
+use super::launchd::Launchd;
+use super::openrc::OpenRc;
+use super::systemd::Systemd;
+use crate::exit::Failure;
+use crate::home;
+use crate::program;
+
+/// The manager of this machine, for the user with this configuration folder.
+pub(super) fn manager(folder: PathBuf) -> Result<Box<dyn Manager + Send>, Failure> {
+    let is_root = Uid::effective().is_root();
+    // A distribution may have the programs of both. This folder exists while systemd runs (sd_booted(3)).
+    let has_systemd = Path::new("/run/systemd/system").exists();
+    if is_installed("launchctl") {
+        Ok(Box::new(Launchd::new(folder, is_root)?))
+    } else if is_installed("rc-service") && !has_systemd {
+        Ok(Box::new(OpenRc::new(folder, is_root)?))
+    } else if is_installed("systemctl") {
+        Ok(Box::new(Systemd { folder, is_root }))
+    } else {
+        Err(Failure::failed(format!(
+            "this machine has neither systemd, OpenRC nor launchd: let it run `{} up --keep-trying` with your other flags at its start, \
+             for example by a line with @reboot in `crontab -e`",
+            program::path()?.display()
+        )))
+    }
+}
+
+fn is_installed(name: &str) -> bool {
+    program::in_search_path(name.as_ref()).any(|file| file.is_file())
+}
+
+/// These services run the user's own program.
+pub(crate) fn own_copy() -> Option<PathBuf> {
+    None
+}
+
+pub(super) fn host(run: Box<dyn FnOnce() -> ExitCode + Send>) -> ExitCode {
+    run()
+}
+
+/// Runs a command of the manager. It has a process group of its own, so that it goes on if it cuts the user's SSH session.
+pub(super) fn run(command: &mut Command) -> Result<(), Failure> {
+    let words: Vec<_> = [command.get_program()]
+        .into_iter()
+        .chain(command.get_args())
+        .map(|word| word.to_string_lossy())
+        .collect();
+    let line = words.join(" ");
+    let output = command
+        .process_group(0)
+        .stdin(Stdio::null())
+        .output()
+        .map_err(|error| Failure::failed(format!("{line}: {error}")))?;
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(Failure::failed(format!("{line}: {}", String::from_utf8_lossy(&output.stderr).trim())))
+    }
+}
+
+/// Writes the file that defines a service.
+pub(super) fn write(file: &Path, text: &str) -> Result<(), Failure> {
+    let written = home::create(folder_of(file)).and_then(|()| std::fs::write(file, text));
+    written.map_err(|error| Failure::failed(home::unusable(file, &error)))
+}
+
+pub(super) fn remove(file: &Path) -> Result<(), Failure> {
+    remove_if_exists(file).map_err(|error| Failure::failed(home::unusable(file, &error)))
+}

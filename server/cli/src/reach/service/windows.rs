@@ -1,0 +1,211 @@
+//! The service on Windows. It runs as the system, so its program and its settings are in `Program Files`, where only administrators write.
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use meetpoint_io::file::remove_if_exists;
+use parking_lot::Mutex;
+use windows_service::service::{
+    Service, ServiceAccess, ServiceAction, ServiceActionType, ServiceControl, ServiceControlAccept,
+    ServiceErrorControl, ServiceExitCode, ServiceFailureActions, ServiceFailureResetPeriod, ServiceInfo,
+    ServiceStartType, ServiceState, ServiceStatus, ServiceType,
+};
+use windows_service::service_control_handler::{self, ServiceControlHandlerResult};
+use windows_service::service_manager::{ServiceManager, ServiceManagerAccess};
+use windows_service::{Error, define_windows_service, service_dispatcher};
+
+use super::settings::{self, Settings};
+use super::{DESCRIPTION, FLAG, Manager, NAME, POLL_INTERVAL};
+use crate::exit::Failure;
+use crate::log::LogFormat;
+use crate::program;
+use crate::signals;
+
+const ERROR_ACCESS_DENIED: i32 = 5;
+const ERROR_SERVICE_DOES_NOT_EXIST: i32 = 1060;
+/// Timeout for the service to stop.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+/// Delay before Windows starts a failed service again.
+const RESTART_DELAY: Duration = Duration::from_secs(2);
+
+/// The command of this process, until the service's thread takes it.
+static COMMAND: Mutex<Option<Box<dyn FnOnce() -> ExitCode + Send>>> = Mutex::new(None);
+
+struct Services {
+    folder: PathBuf,
+}
+
+pub(super) fn manager(folder: PathBuf) -> Result<Box<dyn Manager + Send>, Failure> {
+    Ok(Box::new(Services { folder }))
+}
+
+/// A file of the service.
+fn file(name: &str) -> PathBuf {
+    let programs = std::env::var_os("ProgramFiles").unwrap_or_else(|| r"C:\Program Files".into());
+    Path::new(&programs).join("Meetpoint").join(name)
+}
+
+fn settings_file() -> PathBuf {
+    file("up.json")
+}
+
+fn program_file() -> PathBuf {
+    file("meetpoint.exe")
+}
+
+/// The service's copy of the program, if there is a service.
+pub(crate) fn own_copy() -> Option<PathBuf> {
+    settings_file().exists().then(program_file)
+}
+
+impl Manager for Services {
+    fn is_running(&self) -> bool {
+        let status =
+            open(ServiceAccess::QUERY_STATUS).ok().flatten().and_then(|service| service.query_status().ok());
+        status.is_some_and(|status| status.current_state != ServiceState::Stopped)
+    }
+
+    fn install(&self, program: &Path, words: Vec<String>) -> Result<(), Failure> {
+        let access = ServiceManagerAccess::CONNECT | ServiceManagerAccess::CREATE_SERVICE;
+        let manager = ServiceManager::local_computer(None::<&str>, access).map_err(failure)?;
+        Settings { folder: self.folder.clone(), log: file("up.log"), words }.write(&settings_file())?;
+        if !same_file::is_same_file(program, program_file()).unwrap_or(false) {
+            let source = fs::File::open(program).map_err(Failure::failed)?;
+            program::Replacement::write(&program_file(), source)?.commit()?;
+        }
+        start(&manager).map_err(failure)
+    }
+
+    fn has_words(&self, words: &[String]) -> bool {
+        settings::has_words(&settings_file(), words)
+    }
+
+    fn replace_words(&self, _former: &[String], new: Vec<String>) -> Result<(), Failure> {
+        settings::replace_words(&settings_file(), new)
+    }
+
+    fn uninstall(&self) -> Result<bool, Failure> {
+        let Some(service) = open(ServiceAccess::ALL_ACCESS).map_err(failure)? else { return Ok(false) };
+        stop(&service).and_then(|()| service.delete()).map_err(failure)?;
+        remove_if_exists(&settings_file()).map(|()| true).map_err(Failure::failed)
+    }
+
+    fn log(&self) -> String {
+        file("up.log").display().to_string()
+    }
+}
+
+/// The service; `None` if there is none.
+fn open(access: ServiceAccess) -> Result<Option<Service>, Error> {
+    match ServiceManager::local_computer(None::<&str>, ServiceManagerAccess::CONNECT)?
+        .open_service(NAME, access)
+    {
+        Err(Error::Winapi(error)) if error.raw_os_error() == Some(ERROR_SERVICE_DOES_NOT_EXIST) => Ok(None),
+        service => service.map(Some),
+    }
+}
+
+/// Creates the service or changes it, and starts it anew. A service that was deleted could not be created again at once.
+fn start(manager: &ServiceManager) -> Result<(), Error> {
+    let info = ServiceInfo {
+        name: NAME.into(),
+        display_name: "Meetpoint".into(),
+        service_type: ServiceType::OWN_PROCESS,
+        start_type: ServiceStartType::AutoStart,
+        error_control: ServiceErrorControl::Normal,
+        executable_path: program_file(),
+        launch_arguments: vec![FLAG.into(), settings_file().into()],
+        dependencies: Vec::new(),
+        account_name: None,
+        account_password: None,
+    };
+    let service = match open(ServiceAccess::ALL_ACCESS)? {
+        Some(service) => service.change_config(&info).map(|()| service)?,
+        None => manager.create_service(&info, ServiceAccess::ALL_ACCESS)?,
+    };
+    service.set_description(DESCRIPTION)?;
+    // The last action applies to all further failures.
+    let restart = ServiceAction { action_type: ServiceActionType::Restart, delay: RESTART_DELAY };
+    let reset_period = ServiceFailureResetPeriod::Never;
+    service.update_failure_actions(ServiceFailureActions {
+        reset_period,
+        reboot_msg: None,
+        command: None,
+        actions: Some(vec![restart]),
+    })?;
+    stop(&service)?;
+    service.start::<&str>(&[])
+}
+
+fn stop(service: &Service) -> Result<(), Error> {
+    if service.query_status()?.current_state == ServiceState::Running {
+        service.stop()?;
+    }
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    while service.query_status()?.current_state != ServiceState::Stopped {
+        if Instant::now() > deadline {
+            return Err(Error::Winapi(std::io::ErrorKind::TimedOut.into()));
+        }
+        sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
+
+fn failure(error: Error) -> Failure {
+    match error {
+        Error::Winapi(error) if error.raw_os_error() == Some(ERROR_ACCESS_DENIED) => Failure::failed(
+            "only administrators change services: run this command in a terminal that was started with \"Run as administrator\"",
+        ),
+        Error::Winapi(error) => Failure::failed(format!("the service {NAME}: {error}")),
+        error => Failure::failed(format!("the service {NAME}: {error}")),
+    }
+}
+
+/// Connects this process to the service manager, which runs the command on a thread of its own.
+pub(super) fn host(run: Box<dyn FnOnce() -> ExitCode + Send>) -> ExitCode {
+    *COMMAND.lock() = Some(run);
+    match service_dispatcher::start(NAME, service_entry) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => failure(error).report(LogFormat::Text),
+    }
+}
+
+define_windows_service!(service_entry, service_main);
+
+fn service_main(_arguments: Vec<OsString>) {
+    let handler = |control| match control {
+        ServiceControl::Stop | ServiceControl::Shutdown => {
+            signals::stop_service();
+            ServiceControlHandlerResult::NoError
+        }
+        ServiceControl::Interrogate => ServiceControlHandlerResult::NoError,
+        _ => ServiceControlHandlerResult::NotImplemented,
+    };
+    let (Ok(manager), Some(run)) = (service_control_handler::register(NAME, handler), COMMAND.lock().take())
+    else {
+        std::process::exit(1)
+    };
+    let report = |current_state, controls_accepted| {
+        let status = ServiceStatus {
+            service_type: ServiceType::OWN_PROCESS,
+            current_state,
+            controls_accepted,
+            exit_code: ServiceExitCode::NO_ERROR,
+            checkpoint: 0,
+            wait_hint: Duration::ZERO,
+            process_id: None,
+        };
+        // If the manager can't be told, it ends this process.
+        let _ = manager.set_service_status(status);
+    };
+    report(ServiceState::Running, ServiceControlAccept::STOP | ServiceControlAccept::SHUTDOWN);
+    if run() != ExitCode::SUCCESS {
+        // Windows restarts a service whose process ends without reporting that it has stopped.
+        std::process::exit(1);
+    }
+    report(ServiceState::Stopped, ServiceControlAccept::empty());
+}
