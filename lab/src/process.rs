@@ -344,6 +344,9 @@ fn read_lines(
 
 #[cfg(test)]
 mod tests {
+    use nix::sys::signal::kill;
+    use nix::unistd::Pid;
+
     use super::*;
 
     const STEP_TIMEOUT: Duration = Duration::from_secs(10);

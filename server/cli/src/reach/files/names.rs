@@ -157,6 +157,6 @@ mod tests {
 
     #[test]
     fn bytes_that_are_not_utf8_are_percent_encoded() {
-        assert_eq!(spell(OsStr::from_bytes(b"Gr\xfcn \xc3\xbc")), "Gr%FCn ü");
+        assert_eq!(spell(b"Gr\xfcn \xc3\xbc"), "Gr%FCn ü");
     }
 }

@@ -77,7 +77,7 @@ mod tests {
         let icmp = loop {
             match next_error(&socket) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    assert!(Instant::now() < deadline, "no answer")
+                    assert!(Instant::now() < deadline, "no answer");
                 }
                 icmp => break icmp.unwrap().unwrap(),
             }
