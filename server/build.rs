@@ -1,5 +1,24 @@
-//! The migrations are compiled in: a change of one of them must rebuild the crate.
+//! Finds the files from outside of this folder that are compiled in: the migrations, `asyncapi.yaml` and the descriptions of queries.
+//!
+//! `cargo package` follows this folder's symbolic links, so a packaged crate has copies of them. A checkout uses the originals
+//! and not the links, because git makes none on Windows.
+
+use std::path::Path;
 
 fn main() {
-    println!("cargo:rerun-if-changed=../migrations");
+    let is_packaged = !Path::new("../asyncapi.yaml").is_file();
+    println!("cargo:rustc-check-cfg=cfg(packaged)");
+    if is_packaged {
+        println!("cargo:rustc-cfg=packaged");
+        println!("cargo:rerun-if-changed=migrations");
+    } else {
+        println!("cargo:rerun-if-changed=../migrations");
+    }
+
+    // SQLx would check our queries against the DATABASE_URL of the program that depends on this crate. Only the refresh of
+    // `.sqlx`, which names that folder, needs a database.
+    println!("cargo:rerun-if-env-changed=SQLX_OFFLINE_DIR");
+    if is_packaged || std::env::var_os("SQLX_OFFLINE_DIR").is_none() {
+        println!("cargo:rustc-env=SQLX_OFFLINE=true");
+    }
 }

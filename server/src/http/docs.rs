@@ -25,7 +25,10 @@ const CONTRACT_PATH: &str = "/openapi.yaml";
 /// [`CONTRACT_PATH`] as seen from `/docs/`.
 const CONTRACT_FROM_UI: &str = "../openapi.yaml";
 /// The events' contract. It is written by hand, and a test compares it with the server.
+#[cfg(not(packaged))]
 const EVENTS_CONTRACT: &str = include_str!("../../../asyncapi.yaml");
+#[cfg(packaged)]
+const EVENTS_CONTRACT: &str = include_str!("../../asyncapi.yaml");
 /// Swagger UI sets styles from its scripts and has images in them.
 const UI_POLICY: &str =
     "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; frame-ancestors 'none'";

@@ -61,7 +61,10 @@ const CODES_FULL: [&str; 2] = ["13", "4874"];
 /// `SQLITE_CONSTRAINT`.
 const CODE_CONSTRAINT: u32 = 19;
 
+#[cfg(not(packaged))]
 static MIGRATIONS: sqlx::migrate::Migrator = sqlx::migrate!("../migrations");
+#[cfg(packaged)]
+static MIGRATIONS: sqlx::migrate::Migrator = sqlx::migrate!("./migrations");
 
 /// The number of the newest change of the schema that this program knows.
 #[must_use]
