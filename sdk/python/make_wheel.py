@@ -57,11 +57,13 @@ def platform(library: bytes) -> str:
     return name.replace("linux", f"manylinux_2_{max(versions)}", 1) if versions else name
 
 
-def build(directory: Path, library: Path) -> str:
-    """Writes the wheel, and returns its name."""
+def build(directory: Path, library: Path, platform_tag: Optional[str] = None) -> str:
+    """Writes the wheel, and returns its name. Without a tag the library is one for this machine."""
     native = library.read_bytes()
     version = re.search(r'^version = "(.+)"', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[1]
-    tag = f"cp39-abi3-{platform(native)}"
+    # Python writes 1.0.0-rc.1 as 1.0.0rc1 (PEP 440). A hyphen would also split the wheel's name in the wrong place.
+    version = re.sub(r"-(?:(a)lpha|(b)eta|(rc))\.?", r"\1\2\3", version)
+    tag = f"cp39-abi3-{platform_tag or platform(native)}"
     about = f"meetpoint-{version}.dist-info"
     files: dict[str, bytes] = {
         f"meetpoint/{path.name}": path.read_bytes() for path in sorted((HERE / "meetpoint").glob("*.*")) if path.is_file()
@@ -104,9 +106,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("directory", type=Path, help="where the wheel is written")
     parser.add_argument("--library", type=Path, help="the native part, if it is built already")
+    parser.add_argument("--platform", metavar="TAG", help="the platform tag of a --library for another system, such as win_amd64")
     arguments = parser.parse_args()
+    if arguments.platform and not arguments.library:
+        parser.error("--platform needs --library")
     arguments.directory.mkdir(parents=True, exist_ok=True)
-    print(arguments.directory / build(arguments.directory, arguments.library or build_library()))
+    print(arguments.directory / build(arguments.directory, arguments.library or build_library(), arguments.platform))
 
 
 if __name__ == "__main__":
