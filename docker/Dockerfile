@@ -4,6 +4,8 @@
 #   docker run --rm meetpoint demo --loopback --once
 #
 # docker/compose.yaml and docs/deployment.md explain ports, volumes and networks. The build does not need BuildKit.
+#
+# packages/build makes the image of a release without an engine, and reads its settings from the last stage of this file.
 
 # Any image with Rust 1.95 or newer, a C compiler, make and CA certificates.
 ARG BUILDER=rust:1.95-bookworm
@@ -55,6 +57,8 @@ USER 65532:65532
 # All files are written here, also temporary ones; the rest of the file system can be read-only. The data directory has its
 # default name ./meetpoint-data, so `docker exec NAME meetpoint nodes` finds the tokens.
 ENV PATH=/usr/local/bin TMPDIR=/data
+# The programs that the server hands out. The image of a release has them; without the folder the server hands out only itself.
+ENV MEETPOINT_PROGRAMS=/usr/share/meetpoint/programs
 WORKDIR /data
 VOLUME /data
 

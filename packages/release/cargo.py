@@ -1,0 +1,119 @@
+"""Compiles for other systems: with Zig as C compiler and linker for Linux and macOS, with MinGW-w64 for Windows.
+
+The dev profile gets no flags at all, so that it shares build scripts and procedural macros with a native build.
+"""
+
+import functools
+import json
+import os
+import shutil
+import sys
+from pathlib import Path
+from typing import Any
+
+from . import executable, tools
+from .product import Release
+from .shell import ROOT, Failure, MissingTool, run
+from .systems import System
+
+# Variables of the caller that would change what a release contains.
+FOREIGN_SETTINGS = ("RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS", "CARGO_BUILD_RUSTFLAGS", "CARGO_PROFILE_", "CARGO_INCREMENTAL", "CFLAGS")
+
+
+def why_not_linkable(system: System) -> str | None:
+    """The reason why this machine can't link for the system, if there is one."""
+    if system.os == "macos" and sys.platform != "darwin" and not os.environ.get("SDKROOT"):
+        return "linking needs a Mac, or Apple's SDK in SDKROOT"
+    return None
+
+
+def build_program(release: Release, system: System, destination: Path) -> None:
+    """Builds `meetpoint` and writes it, stripped, to the destination."""
+    features = ["--features", "jemalloc"] if system.os == "linux" and not release.is_dev else []
+    build(release, system, system.target, ["--package", "meetpoint-cli", *features], destination)
+    if system.os == "linux" and not executable.is_static(destination.read_bytes()):
+        raise Failure(f"{destination} is not static")
+
+
+def build_library(release: Release, system: System, destination: Path) -> None:
+    """Builds the native part of the Python package and writes it, stripped, to the destination."""
+    build(release, system, system.library_target or system.target, ["--package", "meetpoint-python"], destination)
+
+
+def clippy(system: System) -> None:
+    """Lints the program and all of our crates below it. This links nothing, so it needs no SDK of Apple's."""
+    command = ["cargo", "clippy"] if system.os == "windows" else ["cargo-zigbuild", "clippy"]
+    env = toolchain(system, system.target)
+    run(*command, "--locked", "--package", "meetpoint-cli", "--target", system.target, "--", "-D", "warnings", env=env)
+
+
+@functools.cache
+def workspace() -> Any:
+    """The output of `cargo metadata` for our own crates."""
+    return json.loads(run("cargo", "metadata", "--locked", "--no-deps", "--format-version", "1"))
+
+
+def build(release: Release, system: System, target: str, selection: list[str], destination: Path) -> None:
+    """Builds the file that has the destination's name."""
+    triple = target.split(".")[0]
+    env = toolchain(system, triple)
+    command = ["cargo", "build" if system.os == "windows" else "zigbuild", "--locked", *selection, "--target", target]
+    if not release.is_dev:
+        flags = [f"--remap-path-prefix={path}={name}" for path, name in build_paths().items()]
+        flags += ["-Clink-arg=-Wl,--no-insert-timestamp"] if system.os == "windows" else []
+        command += ["--release", "--config", f"target.{triple}.rustflags={json.dumps(flags, ensure_ascii=False)}"]
+        env = {name: value for name, value in env.items() if not name.startswith(FOREIGN_SETTINGS)} | system.release_env
+        env["CFLAGS"] = " ".join(f"-ffile-prefix-map={path}={name}" for path, name in build_paths().items())
+        env["SOURCE_DATE_EPOCH"] = str(release.time)
+    run(*command, env=env)
+
+    built = Path(workspace()["target_directory"]) / triple / ("debug" if release.is_dev else "release") / destination.name
+    destination.parent.mkdir(parents=True, exist_ok=True)
+    destination.unlink(missing_ok=True)
+    if release.is_dev:
+        # Rust brings this tool of LLVM, which knows the formats of all systems.
+        objcopy = Path(run("rustc", "--print", "target-libdir").decode().strip()).parent / "bin/rust-objcopy"
+        run(objcopy, "--strip-all", built, destination)
+    else:
+        refuse_build_paths(built)
+        shutil.copyfile(built, destination)
+    destination.chmod(0o755)
+
+
+def toolchain(system: System, triple: str) -> dict[str, str]:
+    """Installs what is missing for the target, and returns the environment for cargo."""
+    if not Path(run("rustc", "--print", "target-libdir", "--target", triple).decode().strip()).is_dir():
+        try:
+            run("rustup", "target", "add", triple)
+        except Failure as error:
+            raise MissingTool(f"needs Rust's target {triple}, which rustup could not add") from error
+    if system.os != "windows":
+        return {**os.environ, "PATH": f"{tools.environment('zig')}{os.pathsep}{os.environ['PATH']}"}
+    if not shutil.which(f"{system.processor}-w64-mingw32-gcc"):
+        raise MissingTool(f"{system.name} needs MinGW-w64 (in Debian: gcc-mingw-w64-x86-64)")
+    return dict(os.environ)
+
+
+def build_paths() -> dict[Path, str]:
+    """The folders of this machine that compilers write into programs, and their replacements. The last match counts."""
+    sysroot = Path(run("rustc", "--print", "sysroot").decode().strip())
+    commit = run("rustc", "--version", "--verbose").decode().split("commit-hash: ")[1].split()[0]
+    registries = Path(os.environ.get("CARGO_HOME") or Path.home() / ".cargo").absolute() / "registry/src"
+    # The folder of a registry is named after its address, which differs where a mirror is used. It exists only after a download.
+    run("cargo", "fetch", "--quiet", "--locked")
+    return {
+        ROOT: "/meetpoint",
+        **{registry: "/crates" for registry in sorted(registries.glob("*"))},
+        # With the component rust-src, the standard library's paths are local ones.
+        sysroot / "lib/rustlib/src/rust": f"/rustc/{commit}",
+        Path(workspace()["target_directory"]): "/target",
+    }
+
+
+def refuse_build_paths(built: Path) -> None:
+    """Fails if a path of this machine got past the remapping, as by `env!` in a dependency."""
+    data = built.read_bytes()
+    for path in build_paths():
+        # A path as short as /src is a part of many others.
+        if len(path.parts) > 2 and os.fsencode(f"{path}/") in data:
+            raise Failure(f"{built} contains the path {path}, so another machine would build other bytes")

@@ -1,0 +1,40 @@
+"""The list of systems, from packages/systems.toml."""
+
+import tomllib
+from dataclasses import dataclass, field
+
+from .shell import PACKAGES
+
+
+@dataclass(frozen=True)
+class System:
+    """An operating system on one processor. systems.toml describes the fields."""
+
+    name: str
+    target: str
+    architecture: str
+    library_target: str | None = None
+    release_env: dict[str, str] = field(default_factory=dict, compare=False)
+
+    @property
+    def os(self) -> str:
+        """`linux`, `windows` or `macos`."""
+        return self.name.split("-")[0]
+
+    @property
+    def processor(self) -> str:
+        """`x86_64` or `aarch64`."""
+        return self.name.split("-")[1]
+
+    @property
+    def program(self) -> str:
+        """The file name of the program."""
+        return "meetpoint.exe" if self.os == "windows" else "meetpoint"
+
+    @property
+    def library(self) -> str:
+        """The file name of the native part of the Python package."""
+        return {"linux": "libmeetpoint_python.so", "macos": "libmeetpoint_python.dylib", "windows": "meetpoint_python.dll"}[self.os]
+
+
+SYSTEMS = {name: System(name, **fields) for name, fields in tomllib.loads((PACKAGES / "systems.toml").read_text()).items()}
