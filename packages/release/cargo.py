@@ -71,13 +71,18 @@ def build(release: Release, system: System, target: str, selection: list[str], d
     destination.parent.mkdir(parents=True, exist_ok=True)
     destination.unlink(missing_ok=True)
     if release.is_dev:
-        # Rust brings this tool of LLVM, which knows the formats of all systems.
-        objcopy = Path(run("rustc", "--print", "target-libdir").decode().strip()).parent / "bin/rust-objcopy"
-        run(objcopy, "--strip-all", built, destination)
+        strip(built, destination)
     else:
         refuse_build_paths(built)
         shutil.copyfile(built, destination)
     destination.chmod(0o755)
+
+
+def strip(built: Path, destination: Path) -> None:
+    """Copies a file without its symbols, by the tool of LLVM that Rust brings. It knows the formats of all systems."""
+    sysroot, host_libraries = run("rustc", "--print", "sysroot", "--print", "target-libdir").decode().splitlines()
+    env = {"LD_LIBRARY_PATH": f"{sysroot}/lib", "DYLD_FALLBACK_LIBRARY_PATH": f"{sysroot}/lib"}
+    run(Path(host_libraries).parent / "bin/rust-objcopy", "--strip-all", built, destination, env=env)
 
 
 def toolchain(system: System, triple: str) -> dict[str, str]:

@@ -46,13 +46,15 @@ def write(release: Release, programs: dict[System, bytes], handout: Tree, licens
     """Writes the archive, with an image for each of these programs for Linux."""
     config = dockerfile.configuration({"VERSION": release.version, "REVISION": release.revision})
     layout = Layout(release)
-    shared = layout.add_layer(base_files(config) | below(PROGRAMS_FOLDER, handout) | below("usr/share/doc/meetpoint", licenses))
+    common = base_files(config) | below(PROGRAMS_FOLDER, handout) | below("usr/share/doc/meetpoint", licenses)
+    shared, shared_content = layout.add_layer(common)
     created = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(release.time))
     # A tag can't contain the plus sign of a version's build metadata.
     tag = release.version.replace("+", "_")
     manifests, classic = {}, []
     for system, program in programs.items():
-        layers, contents = zip(shared, layout.add_layer({"usr/local/bin/meetpoint": Entry(program, 0o755)}))
+        own, own_content = layout.add_layer({"usr/local/bin/meetpoint": Entry(program, 0o755)})
+        layers, contents = [shared, own], [shared_content, own_content]
         platform = {"os": "linux", "architecture": system.architecture}
         description = {**platform, "created": created, "config": config, "rootfs": {"type": "layers", "diff_ids": contents}}
         stored = layout.add("config.v1+json", encode(description))

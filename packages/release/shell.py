@@ -8,6 +8,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ROOT / "packages"
+# How the names of all files of a release begin.
+OWN_FILES = ("meetpoint-", "meetpoint_", "meetpoint.rb", "Meetpoint.", "SHA256SUMS", "release.json")
 
 
 class Failure(Exception):
@@ -33,10 +35,14 @@ def run(*command: str | Path, env: Mapping[str, str] | None = None) -> bytes:
 
 
 def empty_folder(folder: Path) -> Path:
-    """Creates the folder, without what an earlier run has left there."""
-    if folder.exists():
-        shutil.rmtree(folder)
-    folder.mkdir(parents=True)
+    """Creates the folder, or deletes what an earlier run has left there. Fails, and deletes nothing, if it has other files."""
+    folder.mkdir(parents=True, exist_ok=True)
+    files = sorted(folder.iterdir())
+    for file in files:
+        if not file.is_file() or not file.name.startswith(OWN_FILES):
+            raise Failure(f"{folder} would be replaced, but {file.name} in it is no file of a release: choose another --out")
+    for file in files:
+        file.unlink()
     return folder
 
 
