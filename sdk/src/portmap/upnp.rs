@@ -111,7 +111,8 @@ impl Router {
             }
             let again = Instant::now() + SEARCH_INTERVAL;
             while let Ok(received) = timeout_at(again, socket.recv_from(&mut buffer)).await {
-                let (len, from) = received?;
+                // Windows reports here that a router has no such port, or that an answer is too long.
+                let Ok((len, from)) = received else { continue };
                 let location = std::str::from_utf8(&buffer[..len]).ok().and_then(location);
                 let is_it = expected.is_none_or(|expected| expected == from.ip());
                 let Some(place) = location.filter(|place| is_it && place.addr.ip() == from.ip()) else {

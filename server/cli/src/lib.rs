@@ -58,8 +58,22 @@ use log::Log;
 pub fn main() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
     match args.as_slice() {
-        [_, flag, file] if flag == reach::service::FLAG => reach::service::host(file.as_ref(), run),
-        _ => run(args),
+        [_, flag, file] if flag == reach::service::FLAG => {
+            reach::service::host(file.as_ref(), run_with_stack)
+        }
+        _ => run_with_stack(args),
+    }
+}
+
+/// The main thread has 8 MiB of stack on Unix. On Windows it has 2 MiB, which a command that embeds a server exceeds.
+fn run_with_stack(args: Vec<OsString>) -> ExitCode {
+    const STACK_BYTES: usize = 8 << 20;
+    if cfg!(unix) {
+        return run(args);
+    }
+    match std::thread::Builder::new().stack_size(STACK_BYTES).spawn(|| run(args)) {
+        Ok(thread) => thread.join().unwrap_or(ExitCode::FAILURE),
+        Err(error) => Failure::failed(format!("no thread: {error}")).report(log::LogFormat::Text),
     }
 }
 

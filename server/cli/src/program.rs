@@ -51,6 +51,10 @@ impl Replacement {
         Ok(replacement)
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.new
+    }
+
     /// Starts the new program, and returns the version that it reports.
     pub(crate) fn version(&self) -> Result<Version, Failure> {
         let output = Command::new(&self.new).arg("--version").stdin(Stdio::null()).output();

@@ -71,20 +71,22 @@ pub(crate) async fn upgrade(args: UpgradeArgs) -> Result<(), Failure> {
     if !is_wanted(&version) {
         return stays(version);
     }
-    replacement.commit()?;
-    output::print(format_args!("{} is meetpoint {version} now; it was {own}", target.display()))?;
+    // First, because this may need an administrator: a second attempt would find nothing newer.
     if let Some(copy) =
         service::own_copy().filter(|copy| !same_file::is_same_file(copy, &target).unwrap_or(false))
     {
-        Replacement::write(&copy, File::open(&target).map_err(Failure::failed)?)?.commit()?;
+        Replacement::write(&copy, File::open(replacement.path()).map_err(Failure::failed)?)?.commit()?;
     }
-    match reach::restart(&login).await {
-        Some(true) => output::print("the service restarts"),
-        Some(false) => {
-            output::print("`meetpoint up` goes on with the former program until it is started again")
-        }
-        None => Ok(()),
-    }
+    replacement.commit()?;
+    // Printed before the restart, which may cut the session that shows it.
+    let printed =
+        output::print(format_args!("{} is meetpoint {version} now; it was {own}", target.display()));
+    let restarts = reach::restart(&login).await;
+    printed.and(output::print(if restarts {
+        "the service restarts"
+    } else {
+        "whatever runs goes on with the former program until it is started again"
+    }))
 }
 
 /// The file to replace. A link stays a link. A package manager would undo the upgrade, or report a damaged package.

@@ -64,8 +64,10 @@ pub(super) async fn by_udp(server: SocketAddr) -> io::Result<Answer> {
         let _ = socket.send_to(&request(id), server).await;
         let until = SEND_TIMES.get(copy + 1).copied().unwrap_or(ANSWER_TIMEOUT);
         debug_assert!(after < until);
-        while let Ok(Ok((len, source))) = timeout_at(started + until, socket.recv_from(&mut buffer)).await {
-            if source == server
+        while let Ok(received) = timeout_at(started + until, socket.recv_from(&mut buffer)).await {
+            // On Windows, an error is a report about an earlier datagram.
+            if let Ok((len, source)) = received
+                && source == server
                 && let Some((mapped, other)) = parse(&buffer[..len], id)
             {
                 return Ok(Answer { mapped, other, rtt: started.elapsed() });

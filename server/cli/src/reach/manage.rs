@@ -72,11 +72,12 @@ pub(crate) async fn offer(args: OfferArgs) -> Result<(), Failure> {
     output::print(format_args!("{summary}{}", if is_kept { "" } else { ", until `meetpoint up` ends" }))
 }
 
-/// Lets this machine's `meetpoint up` restart. `None` if it does not run, `false` if it is no service and so goes on.
+/// Lets this machine's service restart. `false` if `meetpoint up` does not run, or is no service and so goes on.
 ///
 /// The service manager starts it again, so the machine also comes back if the restart cuts the connection of this command.
-pub(crate) async fn restart(login: &Login) -> Option<bool> {
-    Some(Client::running(login).await?.ask(Question::Restart).await.unwrap_or(false))
+pub(crate) async fn restart(login: &Login) -> bool {
+    let Some(client) = Client::running(login).await else { return false };
+    client.ask(Question::Restart).await.unwrap_or(false)
 }
 
 /// Answers these requests inside `meetpoint up`.

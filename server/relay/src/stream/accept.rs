@@ -236,10 +236,9 @@ fn certificate_alert(error: &io::Error) -> Option<AlertDescription> {
 fn set_options(stream: &TcpStream) -> io::Result<()> {
     // Small packets are sent at once.
     stream.set_nodelay(true)?;
-    let keepalive = TcpKeepalive::new()
-        .with_time(KEEPALIVE_TIME)
-        .with_interval(KEEPALIVE_INTERVAL)
-        .with_retries(KEEPALIVE_RETRIES);
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_TIME).with_interval(KEEPALIVE_INTERVAL);
+    // Windows sends ten probes, and its early versions refuse another number.
+    let keepalive = if cfg!(windows) { keepalive } else { keepalive.with_retries(KEEPALIVE_RETRIES) };
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 

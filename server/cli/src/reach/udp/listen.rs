@@ -61,10 +61,12 @@ async fn carry(socket: &UdpSocket, connection: &Connection) -> io::Result<()> {
     let mut payload = vec![0; MAX_LEN];
     loop {
         tokio::select! {
-            received = socket.recv_from(&mut payload) => {
-                let (len, from) = received?;
-                out.send(senders.flow(Instant::now(), from), &payload[..len])?;
-            }
+            received = socket.recv_from(&mut payload) => match received {
+                Ok((len, from)) => out.send(senders.flow(Instant::now(), from), &payload[..len])?,
+                // Windows reports here that an earlier answer found no program.
+                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
+                Err(error) => return Err(error),
+            },
             part = connection.read_datagram() => {
                 if let Some((flow, payload)) = reassembler.take(&part?)
                     && let Some(sender) = senders.flows.heard(Instant::now(), flow)
