@@ -11,6 +11,10 @@ mod loopback;
 #[cfg(target_os = "linux")]
 mod member_process;
 #[cfg(target_os = "linux")]
+mod release_folder;
+#[cfg(target_os = "linux")]
 mod released;
 mod sim;
 mod structure;
+#[cfg(target_os = "linux")]
+mod systems;

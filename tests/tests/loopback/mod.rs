@@ -6,6 +6,7 @@ mod command;
 mod deployments;
 mod formation;
 mod identity;
+mod install;
 mod invite;
 mod leases;
 mod protocols;
