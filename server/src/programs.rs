@@ -13,7 +13,7 @@ use meetpoint_io::file::Stamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Mutex;
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::config::ProgramSources;
 
@@ -58,6 +58,9 @@ pub(crate) struct Programs {
 
 impl Programs {
     pub(crate) fn new(sources: ProgramSources) -> Self {
+        if let Some(folder) = sources.folder.as_ref().filter(|folder| !folder.exists()) {
+            info!(folder = %folder.display(), "--programs names no folder, so only the server's own system gets a program");
+        }
         Self { sources, hashes: Mutex::default() }
     }
 

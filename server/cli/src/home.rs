@@ -29,6 +29,12 @@ pub(crate) fn set_folder(folder: PathBuf) {
     OF_SERVICE.get_or_init(|| folder);
 }
 
+/// Whether this process is a service with the folder of another account.
+#[cfg(windows)]
+pub(crate) fn is_of_service() -> bool {
+    OF_SERVICE.get().is_some()
+}
+
 /// A folder that a variable names. A relative one does not count (XDG Base Directory Specification).
 fn set(variable: &str) -> Option<PathBuf> {
     std::env::var_os(variable).map(PathBuf::from).filter(|folder| folder.is_absolute())

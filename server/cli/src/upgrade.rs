@@ -27,7 +27,7 @@ use download::Source;
 const MANAGED_PATHS: [(&str, &str); 4] = [
     ("/usr/bin/", "the system's package manager"),
     ("/Cellar/", "`brew upgrade meetpoint`"),
-    (r"\WinGet\", "`winget upgrade meetpoint`"),
+    (r"\WinGet\", "`winget upgrade meetpoint`, and repeat `meetpoint up --install` if there is a service"),
     ("/nix/store/", "Nix"),
 ];
 const UNSIGNED_REMEDY: &str = "--unsigned takes the server's program without a signature";

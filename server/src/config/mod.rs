@@ -100,7 +100,7 @@ impl ServeArgs {
             viewer_token: token_file("--viewer-token-file", self.access.viewer_token_file)?,
             tls,
             data: self.data,
-            programs: ProgramSources::of_flag(self.programs),
+            programs: ProgramSources::of_flag(self.programs)?,
             drain_timeout: self.drain_timeout,
             audit_retention: self.audit_retention,
             limits: meetpoint_broker::Limits {

@@ -1,5 +1,6 @@
 //! The valid configuration, as the server uses it.
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU8;
 use std::path::PathBuf;
@@ -9,7 +10,7 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterNetwork, ClusterSecret, JoinToken, NetworkType, SeedAddr};
 use meetpoint_turn::{Cidr, Limits as StunLimits};
 
-use super::{AccessLimits, ForeignCluster, PortRange, Secret, StreamAddrs};
+use super::{AccessLimits, ConfigError, ForeignCluster, PortRange, Secret, StreamAddrs};
 
 /// A valid configuration.
 #[derive(Debug, Clone)]
@@ -178,9 +179,19 @@ pub struct ProgramSources {
 }
 
 impl ProgramSources {
-    pub(super) fn of_flag(folder: Option<PathBuf>) -> Self {
+    /// A missing folder is no error: a package may add it later.
+    pub(super) fn of_flag(folder: Option<PathBuf>) -> Result<Self, ConfigError> {
         let is_off = folder.as_ref().is_some_and(|folder| folder.as_os_str() == "off");
-        Self { folder: folder.filter(|_| !is_off), own: None, is_off }
+        match folder.filter(|_| !is_off) {
+            Some(path) if path.exists() && !path.is_dir() => {
+                let source = io::Error::new(
+                    io::ErrorKind::NotADirectory,
+                    "expected a folder: unpack the archive of programs, and name its folder",
+                );
+                Err(ConfigError::File { flag: "--programs", path, source })
+            }
+            folder => Ok(Self { folder, own: None, is_off }),
+        }
     }
 
     /// Hands out this process's own file too, unless the flag says `off`. Only `meetpoint` itself may call this: a program that embeds

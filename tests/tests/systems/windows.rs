@@ -215,6 +215,11 @@ fn windows_and_linux_send_each_other_files() {
         [true, false]
     );
 
+    fs::rename(&folder, pair.folder.path().join("appdata")).expect("a new name");
+    succeeds(&mut pair.linux(&["send", "appdata", "office"]));
+    assert!(pair.windows.path("In Box/_appdata/key").exists());
+    fs::rename(pair.folder.path().join("appdata"), &folder).expect("a new name");
+
     fs::write(folder.join("KEY"), "another file").expect("a file");
     fails(&mut pair.linux(&["send", "papers", "office"]), "two files are called");
 

@@ -291,6 +291,9 @@ impl FromStr for Offer {
         let name = super::node::name(name.trim()).map_err(|error| format!("NAME: {error}"))?;
         let address = address.trim();
         let found = match address.split_once(':') {
+            Some(("unix", _)) if cfg!(windows) => {
+                return Err("ADDRESS: Windows can offer ports only, and no socket files".to_owned());
+            }
             Some(("unix", path)) => whole_path(path).map(Address::Unix),
             Some(("udp", address)) => host_and_port(address).map(Address::Udp),
             _ => host_and_port(address).map(Address::Tcp),

@@ -109,9 +109,6 @@ async fn connect(address: &Address) -> io::Result<Local> {
             stream.set_nodelay(true)?;
             Ok(Local::Left(stream))
         }
-        Address::Unix(_) if cfg!(windows) => {
-            Err(io::Error::other("Windows can offer ports only, and no socket files"))
-        }
         Address::Unix(path) => local::connect(path).await.map(Local::Right),
         Address::Udp(_) => {
             Err(io::Error::other("it is a UDP port: `meetpoint forward` leads there from udp:PORT"))

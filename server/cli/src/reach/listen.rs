@@ -184,6 +184,12 @@ async fn lend(
         join_all(served).await;
     }
     tracing::info!("`meetpoint up` has ended on this machine, so this command joins by itself");
-    let taken = lent.into_iter().map(async |(lead, listener)| Ok((lead, listener.take_back().await?)));
-    try_join_all(taken).await.map_err(|error: io::Error| unavailable("a port of this command", &error))
+    let mut leads = Vec::new();
+    for (lead, listener) in lent {
+        leads.push((
+            lead,
+            listener.take_back().await.map_err(|error| unavailable("a port of this command", &error))?,
+        ));
+    }
+    Ok(leads)
 }

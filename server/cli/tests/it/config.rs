@@ -50,6 +50,7 @@ const SERVE: &[Row] = &[
     ("--node-network-type", "DYNAMIC", "PRIVATE|PUBLIC"),
     ("--nodes-per-source", "0", NUMBER),
     ("--open-join", "maybe", SWITCH),
+    ("--programs", "/dev/null", "expected a folder"),
     ("--raft-addr", "10.0.0.1", "expected IP:PORT"),
     ("--raft-advertise", "nowhere", "expected HOST:PORT"),
     ("--register-with", "a@b:1", "expected HOST:PORT"),

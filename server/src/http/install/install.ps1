@@ -37,6 +37,20 @@
         }
     }
 
+    # A program that runs can be renamed, but not replaced. `meetpoint upgrade` removes such files too.
+    function Move-Program($new, $program) {
+        $names = 0..15 | ForEach-Object { "$program.$_.old" }
+        Remove-Item -LiteralPath $names -ErrorAction Ignore
+        $aside = if (Test-Path -LiteralPath $program) { @($names | Where-Object { -not (Test-Path -LiteralPath $_) })[0] }
+        if ($aside) { [IO.File]::Move($program, $aside) }
+        # A virus scanner holds a new program open for a moment.
+        foreach ($attempt in 1..50) {
+            try { return [IO.File]::Move($new, $program) } catch { Start-Sleep -Milliseconds 100 }
+        }
+        if ($aside) { [IO.File]::Move($aside, $program) }
+        throw "another program holds $new open; nothing is installed"
+    }
+
     function Install-Program($file, $hash, $program) {
         $new = [IO.Path]::ChangeExtension($program, '.new.exe')
         $download = if ($file.EndsWith('.gz')) { "$new.gz" } else { $new }
@@ -56,11 +70,7 @@
             if ($download -ne $new) { Expand-Gzip $download $new }
             $version = try { & $new --version } catch { $null }
             if (-not $version) { throw "the program does not run here: a virus scanner or a policy may have blocked $new" }
-            # A program that runs can be renamed, but not replaced. `meetpoint upgrade` removes such files too.
-            $names = 0..15 | ForEach-Object { "$program.$_.old" }
-            Remove-Item -LiteralPath $names -ErrorAction Ignore
-            if (Test-Path -LiteralPath $program) { [IO.File]::Move($program, @($names | Where-Object { -not (Test-Path -LiteralPath $_) })[0]) }
-            [IO.File]::Move($new, $program)
+            Move-Program $new $program
             Say "$version is installed as $program"
         } finally {
             Remove-Item -LiteralPath $new, $download -ErrorAction Ignore
@@ -85,7 +95,9 @@
     $invitation = $null
     $loginFlags = @()
     $upFlags = @()
-    $words = New-Object Collections.Queue (, @($args | ForEach-Object { "$_" }))
+    # PowerShell has made an array of a word with commas.
+    $words = New-Object Collections.Queue
+    foreach ($word in $args) { $words.Enqueue($word -join ',') }
     if ($words.Count -gt 0 -and $words.Peek().StartsWith('https://')) { $url = $words.Dequeue() }
     if ($words.Count -gt 0 -and -not $words.Peek().StartsWith('-')) { $invitation = $words.Dequeue() }
     while ($words.Count -gt 0) {

@@ -73,6 +73,16 @@
         fi | cut -d' ' -f1
     }
 
+    # The hash vouches for the file, so the certificate need not. The shell opens the file, because a confined curl may not.
+    fetch_program() {
+        for pause in 5 10 20 last; do
+            ! curl -gfsSk --connect-timeout 20 --speed-limit 1 --speed-time 60 "$url/programs/$file" >"$download" || return 0
+            [ "$pause" != last ] || fail "the download to $folder failed; nothing is installed"
+            say "another attempt follows in $pause s"
+            sleep "$pause"
+        done
+    }
+
     # The files are created beside the program: /tmp may forbid execution, and SELinux would keep its label.
     install_program() {
         have sha256sum || have shasum || have openssl || fail "the download can't be checked: install sha256sum"
@@ -84,9 +94,7 @@
             *) download=$new ;;
         esac
         say "downloading the program for $system"
-        # The hash vouches for the file, so the certificate need not.
-        curl -gfsSk --retry 12 --connect-timeout 20 --speed-limit 1 --speed-time 60 "$url/programs/$file" >"$download" ||
-            fail "the download to $folder failed; nothing is installed"
+        fetch_program
         [ "$(sha256 <"$download")" = "$hash" ] || fail "the download is damaged, or the server has a new program by now: paste the line again"
         [ "$download" = "$new" ] || gzip -dc <"$download" >"$new" || fail "the program can't be unpacked in $folder; nothing is installed"
         chmod 755 "$new"

@@ -78,8 +78,12 @@ fn a_failed_installation_leaves_the_former_program() {
     };
     curl("echo the page of a proxy");
     check("the download is damaged");
+    site.stub("sleep", "");
     curl("echo half; exit 18");
     check("nothing is installed");
+    curl("[ -e tried ] && exec /usr/bin/curl \"$@\"; touch tried; echo half; exit 28");
+    succeeds(&mut site.script());
+    assert_eq!(site.version().trim(), "meetpoint 2.0.0", "a second attempt begins anew");
 }
 
 #[test]
@@ -179,4 +183,13 @@ fn the_line_for_powershell_installs_and_logs_in() {
 
     let said = powershell(&line);
     assert!(said.contains("installed, but this machine is not logged in"), "{said}");
+
+    release_folder::write(
+        &site.path("programs"),
+        "9.0.1",
+        "windows-x86_64",
+        b"#!/bin/sh\nprintf '<%s>' \"$@\"\n",
+    );
+    let said = powershell(&format!("{line} --name Office --offer rdp=3389,web=80"));
+    assert!(said.contains("<up><--install><--name=Office><--offer><rdp=3389,web=80>"), "{said}");
 }

@@ -35,12 +35,8 @@ fn clean(name: &[u8], is_top: bool) -> Option<OsString> {
     if is_top && name[0] == b'.' {
         name[0] = b'_';
     }
-    // On Windows such a name may be the short one of a hidden file: `SSH~1` is `.ssh`.
-    if is_top
-        && cfg!(windows)
-        && let Some(at) = name.windows(2).position(|pair| pair[0] == b'~' && pair[1].is_ascii_digit())
-    {
-        name[at] = b'_';
+    if is_top && system::is_folder_of_settings(&name) {
+        name.insert(0, b'_');
     }
     Some(system::name(name))
 }

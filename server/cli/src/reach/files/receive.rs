@@ -140,6 +140,7 @@ impl Inbox {
         if !places.insert(folded(&place)) {
             return Err(io::Error::other(format!("two files are called {name:?}")));
         }
+        system::check_links(&self.folder, &place)?;
         let found = fs::symlink_metadata(&place).ok();
         let is_there = match &found {
             Some(found) if found.is_file() && found.len() == entry.len => true,

@@ -84,7 +84,10 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
             "`meetpoint up` runs on this machine as {name} already: end it first"
         )));
     }
-    manager.install(&program::path()?, words(args)?)?;
+    let program = program::path()?;
+    #[cfg(unix)]
+    unix::warn_of_owner(&program);
+    manager.install(&program, words(args)?)?;
     let joined = async {
         while Client::id_of(&login, name).await.is_none() {
             sleep(POLL_INTERVAL).await;

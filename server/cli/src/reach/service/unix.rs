@@ -1,5 +1,6 @@
 //! The choice of a service manager on Unix, and what all of them need.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -13,6 +14,7 @@ use super::openrc::OpenRc;
 use super::systemd::Systemd;
 use crate::exit::Failure;
 use crate::home;
+use crate::output;
 use crate::program;
 
 /// The manager of this machine, for the user with this configuration folder.
@@ -37,6 +39,17 @@ pub(super) fn manager(folder: PathBuf) -> Result<Box<dyn Manager + Send>, Failur
 
 fn is_installed(name: &str) -> bool {
     program::in_search_path(name.as_ref()).any(|file| file.is_file())
+}
+
+/// Warns if root is to run a program that another user can replace.
+pub(super) fn warn_of_owner(program: &Path) {
+    let is_foreign = |path: &&Path| path.metadata().is_ok_and(|found| found.uid() != 0);
+    if let Some(path) = program.ancestors().find(is_foreign).filter(|_| Uid::effective().is_root()) {
+        output::complain(format_args!(
+            "the service runs as root, and the owner of {} can replace its program: install the program as root, in /usr/local/bin",
+            path.display()
+        ));
+    }
 }
 
 /// These services run the user's own program.

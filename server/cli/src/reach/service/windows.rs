@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,7 @@ use parking_lot::Mutex;
 use windows_service::service::{
     Service, ServiceAccess, ServiceAction, ServiceActionType, ServiceControl, ServiceControlAccept,
     ServiceErrorControl, ServiceExitCode, ServiceFailureActions, ServiceFailureResetPeriod, ServiceInfo,
-    ServiceStartType, ServiceState, ServiceStatus, ServiceType,
+    ServiceStartType, ServiceState, ServiceStatus, ServiceType, UserEventCode,
 };
 use windows_service::service_control_handler::{self, ServiceControlHandlerResult};
 use windows_service::service_manager::{ServiceManager, ServiceManagerAccess};
@@ -26,7 +27,10 @@ use crate::program;
 use crate::signals;
 
 const ERROR_ACCESS_DENIED: i32 = 5;
+const ERROR_SERVICE_ALREADY_RUNNING: i32 = 1056;
 const ERROR_SERVICE_DOES_NOT_EXIST: i32 = 1060;
+/// The control code that lets the service end as if it had failed. Codes from 128 on are a program's own.
+const RESTART_CONTROL: u32 = 128;
 /// Timeout for the service to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Delay before Windows starts a failed service again.
@@ -129,24 +133,49 @@ fn start(manager: &ServiceManager) -> Result<(), Error> {
     };
     service.set_description(DESCRIPTION)?;
     // The last action applies to all further failures.
-    let restart = ServiceAction { action_type: ServiceActionType::Restart, delay: RESTART_DELAY };
+    let action = ServiceAction { action_type: ServiceActionType::Restart, delay: RESTART_DELAY };
     let reset_period = ServiceFailureResetPeriod::Never;
     service.update_failure_actions(ServiceFailureActions {
         reset_period,
         reboot_msg: None,
         command: None,
-        actions: Some(vec![restart]),
+        actions: Some(vec![action]),
     })?;
-    stop(&service)?;
-    service.start::<&str>(&[])
+    restart(&service)
+}
+
+/// A service that runs is told to fail, and not stopped. Windows then starts it again, even if its end cuts the SSH session of this command.
+fn restart(service: &Service) -> Result<(), Error> {
+    let former = service.query_status()?;
+    if former.current_state == ServiceState::Running {
+        service.notify(
+            UserEventCode::from_raw(RESTART_CONTROL)
+                .map_err(|error| Error::ParseValue("control code", error))?,
+        )?;
+    }
+    wait_for_end(service, former.process_id)?;
+    match service.start::<&str>(&[]) {
+        Err(Error::Winapi(error)) if error.raw_os_error() == Some(ERROR_SERVICE_ALREADY_RUNNING) => Ok(()),
+        started => started,
+    }
 }
 
 fn stop(service: &Service) -> Result<(), Error> {
-    if service.query_status()?.current_state == ServiceState::Running {
+    let former = service.query_status()?;
+    if former.current_state == ServiceState::Running {
         service.stop()?;
     }
+    wait_for_end(service, former.process_id)
+}
+
+/// Waits until the service has stopped, or is another process.
+fn wait_for_end(service: &Service, process: Option<u32>) -> Result<(), Error> {
     let deadline = Instant::now() + STOP_TIMEOUT;
-    while service.query_status()?.current_state != ServiceState::Stopped {
+    let has_ended = |now: ServiceStatus| {
+        now.current_state == ServiceState::Stopped
+            || (now.current_state == ServiceState::Running && now.process_id != process)
+    };
+    while !has_ended(service.query_status()?) {
         if Instant::now() > deadline {
             return Err(Error::Winapi(std::io::ErrorKind::TimedOut.into()));
         }
@@ -177,8 +206,14 @@ pub(super) fn host(run: Box<dyn FnOnce() -> ExitCode + Send>) -> ExitCode {
 define_windows_service!(service_entry, service_main);
 
 fn service_main(_arguments: Vec<OsString>) {
+    static IS_RESTARTING: AtomicBool = AtomicBool::new(false);
     let handler = |control| match control {
         ServiceControl::Stop | ServiceControl::Shutdown => {
+            signals::stop_service();
+            ServiceControlHandlerResult::NoError
+        }
+        ServiceControl::UserEvent(code) if code.to_raw() == RESTART_CONTROL => {
+            IS_RESTARTING.store(true, Ordering::Relaxed);
             signals::stop_service();
             ServiceControlHandlerResult::NoError
         }
@@ -203,7 +238,7 @@ fn service_main(_arguments: Vec<OsString>) {
         let _ = manager.set_service_status(status);
     };
     report(ServiceState::Running, ServiceControlAccept::STOP | ServiceControlAccept::SHUTDOWN);
-    if run() != ExitCode::SUCCESS {
+    if run() != ExitCode::SUCCESS || IS_RESTARTING.load(Ordering::Relaxed) {
         // Windows restarts a service whose process ends without reporting that it has stopped.
         std::process::exit(1);
     }

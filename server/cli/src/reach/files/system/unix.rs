@@ -14,6 +14,16 @@ pub(super) fn name(bytes: Vec<u8>) -> OsString {
     if cfg!(target_os = "macos") { spell(&bytes).into() } else { OsString::from_vec(bytes) }
 }
 
+/// Whether a name in a home directory is that of a folder with settings, although it has no dot.
+pub(super) fn is_folder_of_settings(name: &[u8]) -> bool {
+    cfg!(target_os = "macos") && name.eq_ignore_ascii_case(b"Library")
+}
+
+/// The links in an inbox are its owner's choice.
+pub(super) fn check_links(_inbox: &Path, _place: &Path) -> io::Result<()> {
+    Ok(())
+}
+
 /// The files that a word of the command line stands for. The shell has replaced wildcards.
 pub(super) fn expand(path: &Path) -> Vec<PathBuf> {
     vec![path.to_owned()]

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use meetpoint_io::file::{Mode, create_private_folder};
 
 use super::names::{for_windows, spell};
+use crate::home;
 
 /// The bits of a mode that let others than the owner read.
 const READABLE_BY_OTHERS: u32 = 0o044;
@@ -16,6 +17,28 @@ const READABLE_BY_OTHERS: u32 = 0o044;
 #[expect(clippy::needless_pass_by_value, reason = "Unix keeps the bytes")]
 pub(super) fn name(bytes: Vec<u8>) -> OsString {
     for_windows(&spell(&bytes)).into()
+}
+
+/// Whether a name in a user's profile leads to settings: that of `AppData` or of a junction into it, or a short name such as `SSH~1`.
+pub(super) fn is_folder_of_settings(name: &[u8]) -> bool {
+    const FOLDERS: [&str; 6] =
+        ["AppData", "Application Data", "Local Settings", "Start Menu", "SendTo", "Templates"];
+    let is_short = name.len() <= "LONGNA~1.EXT".len()
+        && name.windows(2).any(|pair| pair[0] == b'~' && pair[1].is_ascii_digit());
+    is_short || FOLDERS.iter().any(|folder| name.eq_ignore_ascii_case(folder.as_bytes()))
+}
+
+/// Refuses a path through a link or a junction. Any user may make a junction, and a service would follow it with the rights of the system.
+pub(super) fn check_links(inbox: &Path, place: &Path) -> io::Result<()> {
+    match place.ancestors().take_while(|path| *path != inbox).find(|path| path.is_symlink()) {
+        Some(_) => Err(io::Error::other("a folder on its path is a link")),
+        None => Ok(()),
+    }
+}
+
+/// A service's private files could be the system's alone, so they take the access list of the inbox.
+fn is_private(mode: u32) -> bool {
+    mode & READABLE_BY_OTHERS == 0 && !home::is_of_service()
 }
 
 /// The files that a word of the command line stands for. No name has `*` or `?`, and the shells leave them to the program.
@@ -36,7 +59,7 @@ pub(super) fn set_mode(_file: &File, _mode: u32) {}
 
 /// Opens a file for reading and writing. If there is none, it is created.
 pub(super) fn open_or_create(path: &Path, mode: u32) -> io::Result<File> {
-    match if mode & READABLE_BY_OTHERS == 0 { Mode::Private } else { Mode::Default }.create_new(path) {
+    match if is_private(mode) { Mode::Private } else { Mode::Default }.create_new(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
             File::options().read(true).write(true).open(path)
         }
@@ -45,5 +68,5 @@ pub(super) fn open_or_create(path: &Path, mode: u32) -> io::Result<File> {
 }
 
 pub(super) fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
-    if mode & READABLE_BY_OTHERS == 0 { create_private_folder(path) } else { fs::create_dir(path) }
+    if is_private(mode) { create_private_folder(path) } else { fs::create_dir(path) }
 }

@@ -22,18 +22,31 @@ use crate::reach::listen::Listener;
 /// Longest request: several times the names of a node and an offer. A message this short arrives in one piece.
 const MAX_LEN: usize = 4 << 10;
 
-/// Whether a command runs as this process's user, or as the socket's owner: they differ if root runs `up` in another user's home.
+/// Whether a command runs as root, as this process's user, or as the socket's owner: they differ if root runs `up` in another user's home.
 pub(super) fn is_own(command: &Stream, socket: &Path) -> bool {
     let own = Uid::effective().as_raw();
     let owner = socket.metadata().map_or(own, |socket| socket.uid());
-    command.peer_cred().is_ok_and(|peer| [owner, own].contains(&peer.uid()))
+    command.peer_cred().is_ok_and(|peer| [0, owner, own].contains(&peer.uid()))
 }
 
 /// Sends a request with one end of a new connection, and returns the other end.
 pub(super) async fn send_with_stream(control: &mut Stream, request: Request) -> io::Result<Stream> {
     let (ours, theirs) = Stream::pair()?;
     send(control, &request, theirs.as_fd()).await?;
+    // macOS may close a socket that is on its way and has no other descriptor. So this one stays until `up` has answered, or ended.
+    tokio::select! {
+        () = has_input(control) => {}
+        () = has_input(&ours) => {}
+    }
     Ok(ours)
+}
+
+/// Waits until a read would return, and reads nothing.
+async fn has_input(stream: &Stream) {
+    // The caller's read reports an error again, or the end.
+    let _ = stream
+        .async_io(Interest::READABLE, || Ok(rustix::net::recv(stream, &mut [0], RecvFlags::PEEK)?))
+        .await;
 }
 
 /// A port of a command, while `meetpoint up` serves it. Both processes have its socket.
