@@ -153,29 +153,24 @@ fn restart(service: &Service) -> Result<(), Error> {
                 .map_err(|error| Error::ParseValue("control code", error))?,
         )?;
     }
-    wait_for_end(service, former.process_id)?;
-    match service.start::<&str>(&[]) {
-        Err(Error::Winapi(error)) if error.raw_os_error() == Some(ERROR_SERVICE_ALREADY_RUNNING) => Ok(()),
-        started => started,
-    }
+    wait_until(|| match service.start::<&str>(&[]) {
+        Err(Error::Winapi(error)) if error.raw_os_error() == Some(ERROR_SERVICE_ALREADY_RUNNING) => {
+            Ok(service.query_status()?.process_id.is_some_and(|process| Some(process) != former.process_id))
+        }
+        started => started.map(|()| true),
+    })
 }
 
 fn stop(service: &Service) -> Result<(), Error> {
-    let former = service.query_status()?;
-    if former.current_state == ServiceState::Running {
+    if service.query_status()?.current_state == ServiceState::Running {
         service.stop()?;
     }
-    wait_for_end(service, former.process_id)
+    wait_until(|| Ok(service.query_status()?.current_state == ServiceState::Stopped))
 }
 
-/// Waits until the service has stopped, or is another process.
-fn wait_for_end(service: &Service, process: Option<u32>) -> Result<(), Error> {
+fn wait_until(mut is_done: impl FnMut() -> Result<bool, Error>) -> Result<(), Error> {
     let deadline = Instant::now() + STOP_TIMEOUT;
-    let has_ended = |now: ServiceStatus| {
-        now.current_state == ServiceState::Stopped
-            || (now.current_state == ServiceState::Running && now.process_id != process)
-    };
-    while !has_ended(service.query_status()?) {
+    while !is_done()? {
         if Instant::now() > deadline {
             return Err(Error::Winapi(std::io::ErrorKind::TimedOut.into()));
         }
