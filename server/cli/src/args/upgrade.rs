@@ -12,7 +12,14 @@ pub(crate) struct UpgradeArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
     /// Public key with which the release has to be signed, as 64 hexadecimal digits. Default: the key of this program's own release.
-    #[arg(long, env = "MEETPOINT_RELEASE_KEY", value_name = "KEY", default_value = option_env!("MEETPOINT_RELEASE_KEY").filter(|key| !key.is_empty()), hide_default_value = true, value_parser = key)]
+    #[arg(
+        long,
+        env = "MEETPOINT_RELEASE_KEY",
+        value_name = "KEY",
+        default_value = option_env!("MEETPOINT_RELEASE_KEY").filter(|key| !key.is_empty()),
+        hide_default_value = true,
+        value_parser = key
+    )]
     pub(crate) release_key: Option<Box<VerifyingKey>>,
     /// Take the server's program without checking a signature. Whoever controls the server then controls this machine.
     #[arg(long)]

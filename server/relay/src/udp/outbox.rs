@@ -35,7 +35,8 @@ impl Outbox {
         self.packets.len() >= MAX_WAITING_PACKETS || self.arena.len() >= MAX_WAITING_BYTES
     }
 
-    /// Passes the packets of each socket to `send`. Packets that the kernel does not accept now are lost, as they could be anywhere in the network.
+    /// Passes the packets of each socket to `send`. Packets that the kernel does not accept now are lost, as they could be anywhere in
+    /// the network.
     pub(super) fn flush(&mut self, mut send: impl FnMut(Via, Group<'_>)) {
         if self.packets.is_empty() {
             return;

@@ -2,7 +2,8 @@
 //! paths.
 //!
 //! `up` listens on a socket that is private to its user (`control_socket`). A command (`client`) hands it the socket to connect to
-//! another node (`handover`): one end of a connection, or a listener. The bytes of a connection to that listener never pass through the command.
+//! another node (`handover`): one end of a connection, or a listener. The bytes of a connection to that listener never pass through the
+//! command.
 
 mod client;
 mod control_socket;

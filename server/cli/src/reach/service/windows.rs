@@ -144,7 +144,7 @@ fn start(manager: &ServiceManager) -> Result<(), Error> {
     restart(&service)
 }
 
-/// A service that runs is told to fail, and not stopped. Windows then starts it again, even if its end cuts the SSH session of this command.
+/// A service that runs is told to fail, and not stopped. Windows then starts it again, even if its end cuts this command's SSH session.
 fn restart(service: &Service) -> Result<(), Error> {
     let former = service.query_status()?;
     if former.current_state == ServiceState::Running {

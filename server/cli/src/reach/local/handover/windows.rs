@@ -3,14 +3,18 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::Duration;
 
 use meetpoint_io::local::{Acceptor, Address, Stream};
 use serde::{Deserialize, Serialize};
-use tokio::io::AsyncReadExt as _;
+use tokio::time::timeout;
 
 use super::Request;
 use crate::reach::listen::Listener;
 use crate::reach::wire;
+
+/// Timeout for `meetpoint up` to connect to a command.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A command has proven by the secret of the private file that it runs as this user.
 pub(super) fn is_own(_command: &Stream, _socket: &Path) -> bool {
@@ -21,18 +25,8 @@ pub(super) fn is_own(_command: &Stream, _socket: &Path) -> bool {
 pub(super) async fn send_with_stream(control: &mut Stream, request: Request) -> io::Result<Stream> {
     let acceptor = Acceptor::new()?;
     wire::write(control, &(request, Attachment::Stream(acceptor.address().to_string()))).await?;
-    let ended = async {
-        // A reply is left for the caller.
-        if control.peek(&mut [0]).await.is_ok_and(|len| len > 0) {
-            std::future::pending::<()>().await;
-        }
-        control.read_u8().await.err().unwrap_or_else(|| io::ErrorKind::InvalidData.into())
-    };
-    tokio::select! {
-        biased;
-        accepted = acceptor.accept() => accepted,
-        error = ended => Err(error),
-    }
+    let accepted = timeout(CONNECT_TIMEOUT, acceptor.accept()).await;
+    accepted.map_err(|_| io::Error::other("`meetpoint up` on this machine does not answer"))?
 }
 
 /// A port of a command, while `meetpoint up` serves it. The command has closed its socket, so that `up` can bind the address.
