@@ -46,6 +46,7 @@ mod upgrade;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches};
 use meetpoint_server::{ConfigSource, Invocation, LayerError, Layered, ReloadedConfig, Setting};
@@ -53,6 +54,10 @@ use meetpoint_server::{ConfigSource, Invocation, LayerError, Layered, ReloadedCo
 use args::{Cli, Command};
 use exit::Failure;
 use log::Log;
+
+/// How long the exit waits for the runtime's threads: a name lookup in a blocking thread must not delay it.
+/// Windows kills the remaining threads before it unloads the libraries, even in the middle of their own cleanup.
+const THREAD_EXIT_TIMEOUT: Duration = if cfg!(windows) { Duration::from_millis(250) } else { Duration::ZERO };
 
 /// Runs the command that the process's arguments name.
 pub fn main() -> ExitCode {
@@ -139,8 +144,7 @@ fn run(args: Vec<OsString>) -> ExitCode {
             Err(error) = summaries => Err(Failure::failed(format!("the task that summarizes the log failed: {error}"))),
         }
     });
-    // Leftover tasks, such as a name lookup in a blocking thread, must not delay the exit.
-    runtime.shutdown_background();
+    runtime.shutdown_timeout(THREAD_EXIT_TIMEOUT);
     log.summarize();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
