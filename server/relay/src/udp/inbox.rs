@@ -5,7 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use meetpoint_turn::{Addresses, ListenerId, RelayPolicy, ShardId, ShardMessage};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::stun_channel::StunRequest;
 
@@ -13,9 +13,14 @@ use super::batch::Batch;
 use super::query::Query;
 use super::system::Wakeup;
 
-/// The most messages that wait for a shard. When there are more, the readers of TCP connections wait, and so TCP slows the
-/// clients down.
-const MAX_WAITING_MESSAGES: usize = 1024;
+/// The most messages that wait for a shard.
+const MAX_WAITING_MESSAGES: usize = 2048;
+/// The most of them from senders that wait for room. When there are more, the readers of TCP connections wait, and so TCP slows
+/// the clients down. The rest is for other shards, which can't wait: one fast connection would otherwise take every free place.
+const MAX_BACKPRESSURED_MESSAGES: usize = 1024;
+
+/// A message in the channel, with its sender's place among [`MAX_BACKPRESSURED_MESSAGES`].
+type Queued = (Message, Option<OwnedSemaphorePermit>);
 
 /// An event of a TCP or TLS connection, for its shard.
 #[derive(Debug)]
@@ -57,7 +62,8 @@ pub(crate) struct ShardGone;
 /// The sending end of a shard's channel.
 #[derive(Debug, Clone)]
 pub(crate) struct Inbox {
-    sender: mpsc::Sender<Message>,
+    sender: mpsc::Sender<Queued>,
+    backpressure: Arc<Semaphore>,
     wake: Arc<Wakeup>,
 }
 
@@ -66,19 +72,21 @@ impl Inbox {
     pub(crate) fn new() -> io::Result<(Self, InboxReceiver)> {
         let wake = Arc::new(Wakeup::new()?);
         let (sender, receiver) = mpsc::channel(MAX_WAITING_MESSAGES);
-        Ok((Self { sender, wake: Arc::clone(&wake) }, InboxReceiver { receiver, wake }))
+        let backpressure = Arc::new(Semaphore::new(MAX_BACKPRESSURED_MESSAGES));
+        Ok((Self { sender, backpressure, wake: Arc::clone(&wake) }, InboxReceiver { receiver, wake }))
     }
 
     /// Sends a message, and waits for room if the channel is full.
     pub(crate) async fn send(&self, message: Message) -> Result<(), ShardGone> {
-        self.sender.send(message).await.map_err(|_| ShardGone)?;
+        let place = Arc::clone(&self.backpressure).acquire_owned().await.map_err(|_| ShardGone)?;
+        self.sender.send((message, Some(place))).await.map_err(|_| ShardGone)?;
         self.wake();
         Ok(())
     }
 
     /// Sends a message without waiting. Returns false if there is no room, or the shard's thread has ended.
     pub(crate) fn try_send(&self, message: Message) -> bool {
-        let is_sent = self.sender.try_send(message).is_ok();
+        let is_sent = self.sender.try_send((message, None)).is_ok();
         if is_sent {
             self.wake();
         }
@@ -94,7 +102,7 @@ impl Inbox {
 /// The receiving end of a shard's channel.
 #[derive(Debug)]
 pub(crate) struct InboxReceiver {
-    receiver: mpsc::Receiver<Message>,
+    receiver: mpsc::Receiver<Queued>,
     wake: Arc<Wakeup>,
 }
 
@@ -102,10 +110,11 @@ impl InboxReceiver {
     /// The next message, if there is one. When there is none, the wake-up is reset and the channel is checked once more, so
     /// that a later message wakes the thread again.
     pub(crate) fn next(&mut self) -> Option<Message> {
-        self.receiver.try_recv().ok().or_else(|| {
+        let (message, _place) = self.receiver.try_recv().ok().or_else(|| {
             self.wake.reset();
             self.receiver.try_recv().ok()
-        })
+        })?;
+        Some(message)
     }
 
     pub(super) fn wakeup(&self) -> &Wakeup {
@@ -135,5 +144,47 @@ impl Inboxes {
     pub(crate) fn of(&self, source: SocketAddr) -> Option<&Inbox> {
         let index = usize::from(source.port()).checked_rem(self.0.len())?;
         self.0.get(index)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::{Pin, pin};
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    fn message() -> Message {
+        Message::Inside(Batch::default())
+    }
+
+    fn is_ready(sending: Pin<&mut impl Future>) -> bool {
+        sending.poll(&mut Context::from_waker(Waker::noop())).is_ready()
+    }
+
+    /// Sends as a fast TCP client does, until the inbox makes it wait.
+    fn fill(inbox: &Inbox) {
+        while is_ready(pin!(inbox.send(message()))) {}
+    }
+
+    #[test]
+    fn fast_connection_leaves_room_for_datagrams_of_other_shards() {
+        let (inbox, mut messages) = Inbox::new().unwrap();
+        fill(&inbox);
+        let mut waiting = pin!(inbox.send(message()));
+        assert!(!is_ready(waiting.as_mut()));
+        assert!(inbox.try_send(message()));
+        assert!(messages.next().is_some());
+        assert!(is_ready(waiting));
+    }
+
+    #[test]
+    fn waiting_connection_is_released_when_the_shard_ends() {
+        let (inbox, messages) = Inbox::new().unwrap();
+        fill(&inbox);
+        let mut waiting = pin!(inbox.send(message()));
+        assert!(!is_ready(waiting.as_mut()));
+        drop(messages);
+        assert!(is_ready(waiting));
     }
 }
