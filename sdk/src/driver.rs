@@ -394,6 +394,8 @@ impl Driver {
             Command::Server(url) => self.heard_of(&SourceEvent::of_seed(url)),
             Command::Members(report) => self.feed(Input::Members(report)),
             Command::Offers(offers) => self.feed(Input::Offers(offers)),
+            // An error means that the application no longer waits.
+            Command::ObservedAddrs(reply) => drop(reply.send(self.parts.agent.observed_addrs())),
             Command::TakeLease { lease, wish, reply } => self.take_lease(lease, wish, reply),
             Command::Decide { lease, wish, reply } => self.decide(lease, wish, reply),
             Command::WriteLease { lease, state, reply } => self.write_lease(lease, state, reply),

@@ -1,11 +1,12 @@
 //! A node: a member of a cluster, as the application sees it.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_proto::wire::{MemberReport, Offer};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, NodeId};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -96,6 +97,15 @@ impl Node {
     #[must_use]
     pub fn class(&self) -> Option<Classification> {
         self.shared().classification()
+    }
+
+    /// The public addresses at which a server has last observed this node by STUN, one for each IP family at most. They outlast the loss of
+    /// the server. There are none in an effectively PRIVATE cluster, in a network without UDP, or if the node has ended.
+    pub async fn observed_addrs(&self) -> Vec<SocketAddr> {
+        let (reply, answer) = oneshot::channel();
+        // If the node has ended, the reply is dropped.
+        let _ = self.commands().send(Command::ObservedAddrs(reply)).await;
+        answer.await.unwrap_or_default()
     }
 
     /// The newest membership certificate and the cluster's key, in one line. With it this node can join at a server that is not the

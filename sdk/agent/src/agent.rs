@@ -163,6 +163,12 @@ impl Agent {
         self.peers.get(peer).map_or(&[], |peer| &peer.capabilities)
     }
 
+    /// The addresses at which a server has last observed this node, one for each family at most. They outlast the loss of the server.
+    #[must_use]
+    pub fn observed_addrs(&self) -> Vec<SocketAddr> {
+        self.nat.observed().into_values().collect()
+    }
+
     /// When the peer last asked for a path to this node, if there still is one or may soon be.
     #[must_use]
     pub fn last_connect_request(&self, peer: &NodeId) -> Option<Instant> {

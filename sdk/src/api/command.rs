@@ -1,5 +1,6 @@
 //! Commands of the application to the driver, and the driver's answers.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use meetpoint_agent::LeaseWish;
@@ -27,6 +28,8 @@ pub(crate) enum Command {
     Members(MemberReport),
     /// The services that other nodes can use here.
     Offers(Vec<Offer>),
+    /// Asks for the node's observed addresses.
+    ObservedAddrs(oneshot::Sender<Vec<SocketAddr>>),
     /// A lease, under this number.
     TakeLease { lease: u32, wish: LeaseWish, reply: LeaseReply },
     /// The first value under a name stays.

@@ -79,6 +79,8 @@ pub(crate) struct Nat {
     servers: Option<Servers>,
     /// By family: IPv6 or not.
     observers: BTreeMap<bool, Observer>,
+    /// What earlier observers saw last, by family.
+    formerly_observed: BTreeMap<bool, SocketAddr>,
     dial_backs: DialBacks,
     discovery: Option<Discovery>,
     /// Discoveries started since the network was last another one.
@@ -115,6 +117,12 @@ impl Nat {
         self.observers.get(&ipv6).is_some_and(|observer| observer.mapped().is_some())
     }
 
+    /// The last mapping of the main socket that a server has seen, by family.
+    pub(crate) fn observed(&self) -> BTreeMap<bool, SocketAddr> {
+        let present = self.observers.iter().filter_map(|(ipv6, observer)| Some((*ipv6, observer.mapped()?)));
+        self.formerly_observed.clone().into_iter().chain(present).collect()
+    }
+
     /// The ports that the router leads to the main socket.
     pub(crate) fn mapped(&self) -> &[SocketAddr] {
         &self.mapped
@@ -147,7 +155,7 @@ impl Nat {
     /// The server gave a fresh credential: the mappings stay observed.
     pub(crate) fn renew(&mut self, network: &Network, now: Instant, servers: Servers) {
         self.servers = Some(servers);
-        self.observers.clear();
+        self.stop_observers();
         self.observe(network, now);
     }
 
@@ -166,11 +174,16 @@ impl Nat {
     /// The credential ends with the presence.
     pub(crate) fn stop(&mut self, env: &mut Env) {
         (self.servers, self.discover_at) = (None, None);
-        self.observers.clear();
+        self.stop_observers();
         if let Some(mut discovery) = self.discovery.take() {
             discovery.stop(env);
         }
         self.stop_lifetime(env);
+    }
+
+    fn stop_observers(&mut self) {
+        self.formerly_observed = self.observed();
+        self.observers.clear();
     }
 
     fn stop_lifetime(&mut self, env: &mut Env) {
