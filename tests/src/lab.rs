@@ -2,9 +2,10 @@
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
+use std::path::PathBuf;
 
 use meetpoint_lab::probe::Dependence;
-use meetpoint_lab::{Gateway, Lab};
+use meetpoint_lab::{Gateway, Host, Lab};
 
 /// `required` turns a lab that this machine cannot run from a skipped test into a failed one; `off` skips all.
 pub const LAB_SWITCH: &str = "MEETPOINT_LAB";
@@ -66,5 +67,28 @@ pub const fn in_coturns_words(dependence: Dependence) -> &'static str {
         Dependence::Nothing => "Endpoint Independent",
         Dependence::Address => "Address Dependent",
         Dependence::AddressAndPort => "Address and Port Dependent",
+    }
+}
+
+/// Files that the programs of one machine see in `/etc` instead of the system's, until this is dropped (ip-netns(8)).
+#[derive(Debug)]
+pub struct EtcFiles(PathBuf);
+
+impl EtcFiles {
+    /// Writes the files, each given by its name and its text.
+    #[must_use]
+    pub fn of(host: &Host, files: &[(&str, &str)]) -> Self {
+        let folder = Self(PathBuf::from("/etc/netns").join(host.namespace()));
+        std::fs::create_dir_all(&folder.0).expect("a folder");
+        for (name, text) in files {
+            std::fs::write(folder.0.join(name), text).expect("a file");
+        }
+        folder
+    }
+}
+
+impl Drop for EtcFiles {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
     }
 }

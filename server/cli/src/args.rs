@@ -41,7 +41,7 @@ pub(crate) use operator::{
     AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, NodesArgs, ServerArgs, StatusArgs,
 };
 pub(crate) use reach::{
-    Address, Allowed, CredentialArgs, ForwardArgs, GuestArgs, JoinArgs, LoginArgs, Offer, OfferArgs,
+    Address, Allowed, CredentialArgs, ForwardArgs, GuestArgs, JoinArgs, LoginArgs, Network, Offer, OfferArgs,
     OffersArgs, PipeArgs, ProxyArgs, SendFilesArgs, SshConfigArgs, TAG, Target, UpArgs,
 };
 pub(crate) use relay::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand};
@@ -88,7 +88,8 @@ pub(crate) enum Command {
     Pipe(PipeArgs),
     /// Forward local ports to the offers of other nodes.
     Forward(ForwardArgs),
-    /// Run a SOCKS5 and HTTP proxy. Programs reach nodes at NODE.meet:PORT, browsers at NODE.meet.internal:PORT.
+    /// Run a SOCKS5 and HTTP proxy. Programs reach nodes at NODE.meet:PORT, browsers at NODE.meet.internal:PORT, and with --via
+    /// the internet by way of another machine.
     Proxy(ProxyArgs),
     /// Send files and folders to the inbox of a node. After an interruption, the same command resumes the transfer.
     Send(SendFilesArgs),

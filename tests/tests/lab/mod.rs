@@ -10,6 +10,7 @@ mod discover;
 mod documents;
 mod explain;
 mod formation;
+mod internet;
 mod invited;
 mod isolation;
 mod lift;

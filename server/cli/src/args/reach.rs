@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::Args;
-use meetpoint_proto::name::NodeName;
+use meetpoint_proto::name::{NodeName, is_same_name};
 use serde::{Deserialize, Serialize};
 
 use crate::home::home;
@@ -118,7 +118,8 @@ pub(crate) struct UpArgs {
     /// folder in which `meetpoint login` stores its settings.
     #[arg(long, env = "MEETPOINT_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// Service to offer to other nodes under a name: a TCP port of this machine, HOST:PORT, unix:PATH, or udp:PORT. May be repeated.
+    /// Service to offer to other nodes under a name: a TCP port of this machine, HOST:PORT, unix:PATH, or udp:PORT. The word
+    /// `internet` alone lets them use this machine's internet connection, and `lan` adds its private networks. May be repeated.
     #[arg(long = "offer", env = "MEETPOINT_OFFERS", value_name = "NAME=ADDRESS", value_delimiter = ',')]
     pub(crate) offers: Vec<Offer>,
     /// Tag of this machine, for --allow on other machines. May be repeated.
@@ -195,6 +196,9 @@ pub(crate) struct ProxyArgs {
     /// Address to listen on.
     #[arg(long, env = "MEETPOINT_PROXY_LISTEN", value_name = "IP:PORT", default_value = "127.0.0.1:1080")]
     pub(crate) listen: SocketAddr,
+    /// Machine through which all other hosts are reached, by its name or id. It has to run `meetpoint up --offer internet`.
+    #[arg(long, env = "MEETPOINT_PROXY_VIA", value_name = "NODE", value_parser = super::node::name)]
+    pub(crate) via: Option<String>,
 }
 
 /// `meetpoint send`.
@@ -281,13 +285,38 @@ pub(crate) enum Address {
     /// A UDP port, as HOST:PORT.
     Udp(String),
     Unix(PathBuf),
+    /// Any host of a network, which the user of the offer names.
+    Network(Network),
+}
+
+/// A network that a machine offers as an exit. The offer has the network's name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Network {
+    Internet,
+    /// The machine's private networks, for nodes that may use its internet too.
+    Lan,
+}
+
+impl Network {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Internet => "internet",
+            Self::Lan => "lan",
+        }
+    }
 }
 
 impl FromStr for Offer {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, address) = text.split_once('=').ok_or("expected NAME=ADDRESS, for example ssh=22")?;
+        let is_meant = |network: &Network| is_same_name(network.name(), text.trim());
+        if let Some(network) = [Network::Internet, Network::Lan].into_iter().find(is_meant) {
+            return Ok(Self { name: network.name().to_owned(), address: Address::Network(network) });
+        }
+        let (name, address) = text
+            .split_once('=')
+            .ok_or("expected NAME=ADDRESS, for example ssh=22, or `internet` or `lan`")?;
         let name = super::node::name(name.trim()).map_err(|error| format!("NAME: {error}"))?;
         let address = address.trim();
         let found = match address.split_once(':') {
@@ -327,6 +356,7 @@ impl fmt::Display for Offer {
             Address::Tcp(address) => write!(f, "{}={address}", self.name),
             Address::Udp(address) => write!(f, "{}=udp:{address}", self.name),
             Address::Unix(path) => write!(f, "{}=unix:{}", self.name, path.display()),
+            Address::Network(network) => f.write_str(network.name()),
         }
     }
 }
@@ -437,6 +467,9 @@ mod tests {
             ("dns=udp:53", Some(Address::Udp("127.0.0.1:53".to_owned()))),
             ("dns=udp:[::1]:53", Some(Address::Udp("[::1]:53".to_owned()))),
             ("dns=udp:", None),
+            (" Internet", Some(Address::Network(Network::Internet))),
+            ("lan", Some(Address::Network(Network::Lan))),
+            ("internet=3128", tcp("127.0.0.1:3128")),
             ("ssh", None),
             ("ssh=", None),
             ("ssh=0", None),

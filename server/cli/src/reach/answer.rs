@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint::Connection;
+use meetpoint::{Connection, Node};
 use meetpoint_io::local;
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
@@ -14,20 +14,26 @@ use tokio_util::io::SyncIoBridge;
 
 use super::files::TransferMode;
 use super::in_order::InOrder;
+use super::internet::exit;
 use super::offer_table::{Guest, OfferTable, UseGuard};
 use super::splice::{Side, splice};
 use super::stream::{Framing, Stream};
-use super::wire::{self, Answer, Ask};
+use super::wire::{self, Answer, Ask, EXIT_PREFIX};
 use crate::args::Address;
 
 /// Timeout for the request on a new stream, and for connecting to the offered service.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves all streams of a connection.
-pub(super) async fn serve_guest(table: Arc<OfferTable>, connection: Connection, framing: Framing) {
+pub(super) async fn serve_guest(
+    table: Arc<OfferTable>,
+    node: Arc<Node>,
+    connection: Connection,
+    framing: Framing,
+) {
     let guest = Guest::from(&connection);
     let serve = async |stream| {
-        if let Err(error) = answer(&table, &guest, Stream::new(framing, stream)).await {
+        if let Err(error) = answer(&table, &node, &guest, Stream::new(framing, stream)).await {
             tracing::debug!(peer = guest.name, %error, "a use of an offer broke off");
         }
     };
@@ -37,9 +43,12 @@ pub(super) async fn serve_guest(table: Arc<OfferTable>, connection: Connection, 
     }
 }
 
-async fn answer(table: &Arc<OfferTable>, guest: &Guest, mut stream: Stream) -> io::Result<()> {
+async fn answer(table: &Arc<OfferTable>, node: &Node, guest: &Guest, mut stream: Stream) -> io::Result<()> {
     match timeout(ANSWER_TIMEOUT, wire::read(&mut stream.recv)).await?? {
         Ask::List => wire::write(&mut stream.send, &Answer::Offers(table.offers_for(guest))).await?,
+        Ask::Open(asked) if asked.starts_with(EXIT_PREFIX) => {
+            return exit::serve(table, node, guest, &asked[EXIT_PREFIX.len()..], stream).await;
+        }
         Ask::Open(offer) => match open(table, guest, &offer).await {
             Ok((_in_use, local)) => {
                 wire::write(&mut stream.send, &Answer::Opened).await?;
@@ -113,6 +122,7 @@ async fn connect(address: &Address) -> io::Result<Local> {
         Address::Udp(_) => {
             Err(io::Error::other("it is a UDP port: `meetpoint forward` leads there from udp:PORT"))
         }
+        Address::Network(_) => Err(io::Error::other("it is no port: use it by `meetpoint proxy --via`")),
     }
 }
 

@@ -75,9 +75,18 @@ impl Connections {
         Self { own: Some(own), ..self }
     }
 
+    /// The offers of this machine, if this is its name or its id.
+    pub(super) fn own(&self, node: &str) -> Option<&OwnOffers> {
+        self.own.as_ref().filter(|own| own.is(node))
+    }
+
+    pub(super) fn node(&self) -> &Node {
+        &self.node
+    }
+
     /// Requests an offer, and waits a while if its node is absent. The node's answer may still be outstanding.
     pub(super) async fn open(&self, target: &Target, wait_for: WaitFor) -> io::Result<Stream> {
-        if let Some(own) = self.own.as_ref().filter(|own| own.is(&target.node)) {
+        if let Some(own) = self.own(&target.node) {
             return own.open(&target.offer).await;
         }
         let mut stream = self.stream_to(&target.node, wait_for).await?;

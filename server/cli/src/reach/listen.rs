@@ -14,7 +14,9 @@ use tokio::time::sleep;
 use super::access::guest;
 use super::connections::Connections;
 use super::in_order::InOrder;
+use super::internet::via;
 use super::local::{Client, LentListener};
+use super::proxy::Routes;
 use super::{ACCEPT_RETRY_DELAY, forward, proxy, udp};
 use crate::args::{GuestArgs, Target};
 use crate::exit::Failure;
@@ -66,6 +68,8 @@ pub(super) enum Destination {
     Offer(Target),
     /// The offer that each connection requests.
     Proxy,
+    /// As `Proxy`, and any other host through this exit. A variant of its own, which an earlier `up` refuses instead of ignoring the exit.
+    ProxyVia(String),
 }
 
 impl Destination {
@@ -80,8 +84,19 @@ impl Destination {
             (Self::Offer(target), Listener::Udp(socket)) => {
                 udp::listen(connections.datagrams.clone(), socket, target, warn).await;
             }
-            (lead, Listener::Tcp(listener)) => lead.serve_each(listener, &connections, warn).await,
-            (Self::Proxy, Listener::Udp(_)) => {}
+            (lead, Listener::Tcp(listener)) => {
+                tokio::join!(lead.check(&connections, &warn), lead.serve_each(listener, &connections, &warn));
+            }
+            (Self::Proxy | Self::ProxyVia(_), Listener::Udp(_)) => {}
+        }
+    }
+
+    /// Warns of an exit that can't be used now. Browsers show no reason for a failure of their proxy.
+    async fn check(&self, connections: &Connections, warn: impl Fn(String)) {
+        if let Self::ProxyVia(exit) = self
+            && let Err(error) = via::check(connections, exit).await
+        {
+            warn(error.to_string());
         }
     }
 
@@ -114,7 +129,8 @@ impl Destination {
         tcp.set_nodelay(true)?;
         match self {
             Self::Offer(target) => forward::lead(connections, tcp, target, warn).await,
-            Self::Proxy => proxy::serve(connections, tcp).await,
+            Self::Proxy => proxy::serve(Routes { connections, exit: None }, tcp).await,
+            Self::ProxyVia(exit) => proxy::serve(Routes { connections, exit: Some(exit) }, tcp).await,
         }
     }
 }
@@ -123,7 +139,9 @@ impl Destination {
 fn datagrams_to((lead, listener): &(Destination, Listener)) -> Option<&str> {
     match (lead, listener) {
         (Destination::Offer(target), Listener::Udp(_)) => Some(&target.node),
-        (Destination::Offer(_), Listener::Tcp(_)) | (Destination::Proxy, _) => None,
+        (Destination::Offer(_), Listener::Tcp(_)) | (Destination::Proxy | Destination::ProxyVia(_), _) => {
+            None
+        }
     }
 }
 
@@ -183,7 +201,9 @@ async fn lend(
         told.take().map_or(Ok(()), output::print)?;
         join_all(served).await;
     }
-    tracing::info!("`meetpoint up` has ended on this machine, so this command joins by itself");
+    tracing::info!(
+        "`meetpoint up` on this machine has ended or is of an earlier release, so this command joins by itself"
+    );
     let mut leads = Vec::new();
     for (lead, listener) in lent {
         leads.push((

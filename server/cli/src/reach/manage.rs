@@ -68,8 +68,18 @@ pub(crate) async fn offer(args: OfferArgs) -> Result<(), Failure> {
     };
     let changed: Result<Changed, String> =
         client.ask(Question::Change(change)).await.map_err(Failure::failed)?;
-    let Changed { summary, is_kept } = changed.map_err(Failure::usage)?;
+    let Changed { summary, is_kept } = changed.map_err(refused)?;
     output::print(format_args!("{summary}{}", if is_kept { "" } else { ", until `meetpoint up` ends" }))
+}
+
+/// The failure for a refused change. This command has parsed the offers, so only an earlier release can fail to.
+fn refused(reason: String) -> Failure {
+    if reason.starts_with("expected NAME=ADDRESS") {
+        return Failure::failed(
+            "`meetpoint up` on this machine is of an earlier release, which lacks this offer: start it again",
+        );
+    }
+    Failure::usage(reason)
 }
 
 /// Lets this machine's service restart. `false` if `meetpoint up` does not run, or is no service and so goes on.

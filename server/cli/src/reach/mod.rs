@@ -7,6 +7,7 @@
 //! * `service`: `up` as a service. `manage`: requests of local commands to `up`. `ssh_config`: entries for OpenSSH.
 //! * `pipe`, `forward`, `proxy`, `list`: the commands that use offers. `socks`, `requests`: the protocols of the proxy.
 //! * `files`: file transfer to an inbox. `udp`: UDP ports. `listen`: ports for local programs.
+//! * `internet`: connections to any host, by way of a machine that offers that.
 //! * `access`, `connections`: how commands reach other nodes, through a temporary node or that of `up` (`local`).
 
 mod access;
@@ -15,6 +16,7 @@ mod connections;
 mod files;
 mod forward;
 mod in_order;
+mod internet;
 mod list;
 mod listen;
 mod local;

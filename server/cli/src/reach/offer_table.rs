@@ -9,12 +9,15 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::files::{Inbox, Sender};
-use crate::args::{self, Address, Allowed, TAG, UpArgs};
+use super::wire::{Cause, ExitError};
+use crate::args::{self, Address, Allowed, Network, TAG, UpArgs};
 use crate::exit::Failure;
 use crate::terminal;
 
 /// Most streams that are served concurrently, for all nodes together.
 const MAX_USES: usize = 1_024;
+/// Most streams to the internet among these, so that browsers leave room for the other offers.
+const MAX_EXIT_USES: usize = 768;
 
 #[derive(Debug, Clone)]
 struct Offered {
@@ -70,7 +73,15 @@ fn add(offers: &mut Offers, added: &[args::Offer], allowed: &[Allowed]) -> Resul
         let unknown = || format!("--allow: there is no offer called {}", allowed.offer);
         offer.ok_or_else(unknown)?.allowed.insert(allowed.node.clone());
     }
+    if network(offers, Network::Lan).is_some() && network(offers, Network::Internet).is_none() {
+        return Err("the offer `lan` adds to the offer `internet`: offer both, or remove both".to_owned());
+    }
     Ok(())
+}
+
+/// The offer of a network. A port that has the network's name is none.
+fn network(offers: &Offers, network: Network) -> Option<&Offered> {
+    offers.get(network.name()).filter(|offered| offered.address == Address::Network(network))
 }
 
 /// The node that uses an offer.
@@ -245,5 +256,40 @@ impl OfferTable {
         };
         tracing::info!(node = user, offer, "in use");
         Ok((in_use, offered.address.clone()))
+    }
+
+    /// The widest network that a node may reach through this machine.
+    pub(super) fn may_exit(&self, guest: &Guest) -> Result<Network, ExitError> {
+        let offers = self.offers.lock();
+        let has = |kind| network(&offers, kind).is_some_and(|offered| offered.is_for(guest));
+        if !has(Network::Internet) {
+            let (name, user) = (&self.name, &guest.name);
+            return Err(Cause::NotAllowed.because(format!(
+                "{name} does not offer {user} the internet: its owner can run `meetpoint offer internet --allow internet=NODE` there"
+            )));
+        }
+        Ok(if has(Network::Lan) { Network::Lan } else { Network::Internet })
+    }
+
+    /// [`Self::may_exit`], for a node that wants a connection now.
+    pub(super) fn take_exit(self: &Arc<Self>, guest: &Guest) -> Result<(UseGuard, Network), ExitError> {
+        let widest = self.may_exit(guest)?;
+        let of = (Network::Internet.name().to_owned(), guest.name.clone());
+        let mut uses = self.uses.lock();
+        if uses.len() >= MAX_USES || uses.iter().filter(|(offer, _)| *offer == of.0).count() >= MAX_EXIT_USES
+        {
+            return Err(Cause::Busy.because(format!(
+                "{} serves {} connections already",
+                self.name,
+                uses.len()
+            )));
+        }
+        // One page may open a hundred connections.
+        if !uses.contains(&of) {
+            tracing::info!(node = of.1, offer = of.0, "in use");
+            self.changed.notify_one();
+        }
+        uses.push(of.clone());
+        Ok((UseGuard { table: self.clone(), of }, widest))
     }
 }

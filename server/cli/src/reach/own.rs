@@ -5,9 +5,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use meetpoint::Node;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf, split};
 
 use super::answer::{Local, open};
+use super::internet::exit;
 use super::offer_table::{Guest, OfferTable, UseGuard};
 use super::stream::Stream;
 
@@ -31,9 +33,19 @@ impl OwnOffers {
     pub(super) async fn open(&self, offer: &str) -> io::Result<Stream> {
         let refused = |reason| io::Error::new(io::ErrorKind::ConnectionRefused, reason);
         let (in_use, local) = open(&self.table, &self.guest, offer).await.map_err(refused)?;
-        let (recv, send) = split(Connection { local, is_finished: false, _in_use: in_use });
-        Ok(Stream::local(send, recv))
+        Ok(stream(in_use, local))
     }
+
+    /// Connects to HOST:PORT, under the rules for other users of this exit.
+    pub(super) async fn open_exit(&self, node: &Node, asked: &str) -> io::Result<Stream> {
+        let (in_use, tcp) = exit::open(&self.table, node, &self.guest, asked).await?;
+        Ok(stream(in_use, Local::Left(tcp)))
+    }
+}
+
+fn stream(in_use: UseGuard, local: Local) -> Stream {
+    let (recv, send) = split(Connection { local, is_finished: false, _in_use: in_use });
+    Stream::local(send, recv)
 }
 
 /// A connection to an offer. It is reset if it is dropped before its regular end.

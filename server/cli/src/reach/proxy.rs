@@ -1,22 +1,26 @@
 //! `meetpoint proxy`: a SOCKS5 and HTTP proxy for `NODE.meet:PORT`, so that browsers and other programs need one setting.
 //!
 //! The port is that of an offer. SOCKS5 is in `socks`. The HTTP method CONNECT (RFC 9110, section 9.3.6) is here, other HTTP requests are
-//! in `requests`. The proxy connects only to offers, so its clients can't use it to reach other hosts.
+//! in `requests`. Other hosts are reached only through the exit of `--via` (`internet`), never from this machine.
 
 use std::io;
 use std::time::Duration;
 
+use hyper::StatusCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 use super::answer::splice_tcp;
 use super::connections::{Connections, WaitFor};
+use super::internet::via;
 use super::listen::{Destination, Listener, listen, unavailable};
 use super::stream::Stream;
 use super::{requests, socks};
 use crate::args::{ProxyArgs, Target};
 use crate::exit::Failure;
+use crate::output;
+use crate::serve::allow_many_connections;
 
 /// The suffix of host names that stand for nodes.
 const HOST_SUFFIX: &str = ".meet";
@@ -38,32 +42,74 @@ pub(crate) async fn proxy(args: ProxyArgs) -> Result<(), Failure> {
     let bound = TcpListener::bind(args.listen).await;
     let listener = bound.map_err(|error| unavailable(format_args!("--listen {}", args.listen), &error))?;
     let addr = listener.local_addr().map_err(Failure::failed)?;
-    let told = format!(
+    let mut told = format!(
         "socks5h://{addr} and http://{addr} lead to NODE{HOST_SUFFIX}:PORT, in browsers NODE{BROWSER_HOST_SUFFIX}:PORT"
     );
-    listen(&args.guest, "proxy", &told, vec![(Destination::Proxy, Listener::Tcp(listener))]).await
+    if let Some(exit) = &args.via {
+        told = format!("{told}, and to the internet by way of {exit}");
+        if !addr.ip().to_canonical().is_loopback() {
+            output::complain(format_args!(
+                "the proxy takes no password, so whoever reaches {addr} can use the address of {exit}"
+            ));
+        }
+    }
+    allow_many_connections();
+    let destination = args.via.map_or(Destination::Proxy, Destination::ProxyVia);
+    listen(&args.guest, "proxy", &told, vec![(destination, Listener::Tcp(listener))]).await
 }
 
-/// Connects a client to the offer that it requests.
-pub(super) async fn serve(connections: &Connections, mut tcp: TcpStream) -> io::Result<()> {
+/// Where the proxy leads.
+#[derive(Clone, Copy)]
+pub(super) struct Routes<'a> {
+    pub(super) connections: &'a Connections,
+    /// The node through which hosts that are no nodes are reached.
+    pub(super) exit: Option<&'a str>,
+}
+
+impl Routes<'_> {
+    /// A stream to HOST:PORT.
+    pub(super) async fn open(self, asked: &str) -> io::Result<Stream> {
+        let target = match (target(asked), self.exit) {
+            (Err(_), Some(exit)) => return via::open(self.connections, exit, asked).await,
+            (target, _) => target?,
+        };
+        let mut stream = self.connections.open(&target, WaitFor::Known).await?;
+        stream.opened().await?;
+        Ok(stream)
+    }
+
+    /// The status that reports an error of [`Self::open`] by HTTP.
+    pub(super) fn status(self, error: &io::Error) -> StatusCode {
+        match error.kind() {
+            io::ErrorKind::InvalidInput => StatusCode::BAD_REQUEST,
+            io::ErrorKind::PermissionDenied if self.exit.is_some() => StatusCode::FORBIDDEN,
+            io::ErrorKind::ResourceBusy => StatusCode::SERVICE_UNAVAILABLE,
+            io::ErrorKind::TimedOut => StatusCode::GATEWAY_TIMEOUT,
+            _ => StatusCode::BAD_GATEWAY,
+        }
+    }
+}
+
+/// Connects a client to the destination that it requests.
+pub(super) async fn serve(routes: Routes<'_>, mut tcp: TcpStream) -> io::Result<()> {
     let mut first = [0];
     let Ok(Ok(1)) = timeout(REQUEST_TIMEOUT, tcp.peek(&mut first)).await else {
         // Browsers open connections that they never use.
         return Ok(());
     };
     match first[0] {
-        socks::VERSION => socks::serve(connections, tcp).await,
+        socks::VERSION => socks::serve(routes, tcp).await,
         socks::FORMER_VERSION => Err(io::Error::other("a program speaks SOCKS4: use socks5h")),
         _ => match http_method(&mut tcp).await? {
-            method if method == CONNECT => connect(connections, tcp).await,
-            method => requests::serve(connections, method, tcp).await,
+            method if method == CONNECT => connect(routes, tcp).await,
+            method => requests::serve(routes, method, tcp).await,
         },
     }
 }
 
 /// Serves a CONNECT request.
-async fn connect(connections: &Connections, mut tcp: TcpStream) -> io::Result<()> {
-    let opened = async { open(connections, &http_target(&mut tcp).await?).await };
+async fn connect(routes: Routes<'_>, mut tcp: TcpStream) -> io::Result<()> {
+    let opened = async { routes.open(&http_target(&mut tcp).await?).await };
     match opened.await {
         Ok(stream) => {
             tcp.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
@@ -71,19 +117,14 @@ async fn connect(connections: &Connections, mut tcp: TcpStream) -> io::Result<()
         }
         Err(error) => {
             let text = format!("{error}\n");
-            let head = "HTTP/1.1 502 Bad Gateway\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\nContent-Length";
-            tcp.write_all(format!("{head}: {}\r\n\r\n{text}", text.len()).as_bytes()).await?;
+            let head = "Content-Type: text/plain; charset=utf-8\r\nConnection: close\r\nContent-Length";
+            let status = routes.status(&error);
+            tcp.write_all(format!("HTTP/1.1 {status}\r\n{head}: {}\r\n\r\n{text}", text.len()).as_bytes())
+                .await?;
             close(tcp).await;
             Err(error)
         }
     }
-}
-
-/// A stream to the offer at HOST:PORT.
-pub(super) async fn open(connections: &Connections, asked: &str) -> io::Result<Stream> {
-    let mut stream = connections.open(&target(asked)?, WaitFor::Known).await?;
-    stream.opened().await?;
-    Ok(stream)
 }
 
 /// Closes a connection after a response. Further input is read and dropped: otherwise the system would reset the connection, and the client
@@ -108,7 +149,8 @@ fn target(asked: &str) -> io::Result<Target> {
         Some((node.filter(|node| !node.is_empty())?, port))
     });
     let (node, port) = parts.ok_or_else(|| {
-        let why = format!("{asked:?}: this proxy leads to NODE{HOST_SUFFIX}:PORT only");
+        let why =
+            format!("{asked:?}: this proxy leads to NODE{HOST_SUFFIX}:PORT only, unless it runs with --via");
         io::Error::new(io::ErrorKind::PermissionDenied, why)
     })?;
     Ok(Target { node: node.to_owned(), offer: port.to_owned() })

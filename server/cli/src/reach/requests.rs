@@ -14,14 +14,13 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::service::service_fn;
-use hyper::{Request, Response, StatusCode, Uri, Version};
+use hyper::{Request, Response, Uri, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, join};
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::connections::Connections;
-use super::proxy::{close, open};
+use super::proxy::{Routes, close};
 use super::stream::Sending;
 
 const HTTP_PORT: u16 = 80;
@@ -46,10 +45,10 @@ const HOP_BY_HOP_HEADERS: [HeaderName; 8] = [
 type Body = BoxBody<Bytes, hyper::Error>;
 
 /// Serves a connection whose first bytes, `read`, have been read already.
-pub(super) async fn serve(connections: &Connections, read: Vec<u8>, mut tcp: TcpStream) -> io::Result<()> {
+pub(super) async fn serve(routes: Routes<'_>, read: Vec<u8>, mut tcp: TcpStream) -> io::Result<()> {
     let (from, to) = tcp.split();
     let io = TokioIo::new(join(read.chain(from), to));
-    let service = service_fn(|request| async { Ok::<_, Infallible>(answer(connections, request).await) });
+    let service = service_fn(|request| async { Ok::<_, Infallible>(answer(routes, request).await) });
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT);
     // Old devices understand `Host`, but not `host`.
@@ -66,19 +65,19 @@ pub(super) async fn serve(connections: &Connections, read: Vec<u8>, mut tcp: Tcp
     }
 }
 
-async fn answer(connections: &Connections, request: Request<Incoming>) -> Response<Body> {
-    pass(connections, request).await.unwrap_or_else(|error| {
+async fn answer(routes: Routes<'_>, request: Request<Incoming>) -> Response<Body> {
+    pass(routes, request).await.unwrap_or_else(|error| {
         let text = Full::from(format!("{error}\n")).map_err(|never| match never {});
         let mut refused = Response::new(text.boxed());
-        *refused.status_mut() = StatusCode::BAD_GATEWAY;
+        *refused.status_mut() = routes.status(&error);
         let kind = HeaderValue::from_static("text/plain; charset=utf-8");
         refused.headers_mut().insert(header::CONTENT_TYPE, kind);
         refused
     })
 }
 
-async fn pass(connections: &Connections, mut request: Request<Incoming>) -> io::Result<Response<Body>> {
-    let stream = open(connections, &asked(request.uri())?).await?;
+async fn pass(routes: Routes<'_>, mut request: Request<Incoming>) -> io::Result<Response<Body>> {
+    let stream = routes.open(&asked(request.uri())?).await?;
     let io = TokioIo::new(join(stream.recv, Upload(Some(stream.send))));
     let mut http = hyper::client::conn::http1::Builder::new();
     http.preserve_header_case(true).title_case_headers(true).max_headers(MAX_HEADERS);
@@ -155,20 +154,27 @@ impl AsyncWrite for Upload {
 /// HOST:PORT of the request's URL.
 fn asked(uri: &Uri) -> io::Result<String> {
     match (uri.scheme_str(), uri.host()) {
-        (Some("http"), Some(host)) => Ok(format!("{host}:{}", uri.port_u16().unwrap_or(HTTP_PORT))),
+        (Some("http"), Some(host)) if host == authority(uri).trim_end_matches(':') => {
+            Ok(format!("{host}:{HTTP_PORT}"))
+        }
+        (Some("http"), Some(_)) => Ok(authority(uri).to_owned()),
         _ => Err(io::Error::other(
             "this is a proxy: expected the method CONNECT, or a URL that begins with http://",
         )),
     }
 }
 
+/// The host and port of a URL as they are written, without a user and password.
+fn authority(uri: &Uri) -> &str {
+    uri.authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default()
+}
+
 /// Rewrites a request to the form that the offered service expects. It is the only request on its connection.
 fn in_origin_form<T>(mut request: Request<T>) -> io::Result<Request<T>> {
     keep_end_to_end(request.headers_mut());
     let uri = request.uri().clone();
-    let host = uri.authority().map_or("", |authority| authority.as_str());
     // The URL takes precedence over the client's `Host` header (RFC 9112, section 3.2.2).
-    let host = HeaderValue::from_str(host).map_err(io::Error::other)?;
+    let host = HeaderValue::from_str(authority(&uri)).map_err(io::Error::other)?;
     request.headers_mut().insert(header::HOST, host);
     request.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
@@ -227,6 +233,8 @@ mod tests {
         for (uri, expect) in [
             ("http://home.meet/", Some("home.meet:80")),
             ("http://[::1]:8080/", Some("[::1]:8080")),
+            ("http://user:secret@example.org:/", Some("example.org:80")),
+            ("http://example.org:99999/", Some("example.org:99999")),
             ("https://home.meet/", None),
             ("/path", None),
         ] {

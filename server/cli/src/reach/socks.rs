@@ -1,14 +1,14 @@
-//! SOCKS5 (RFC 1928) without authentication, as `meetpoint proxy` speaks it: connections by name.
+//! SOCKS5 (RFC 1928) without authentication, as `meetpoint proxy` speaks it: connections by name, and through an exit also by address.
 
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::answer::splice_tcp;
-use super::connections::Connections;
-use super::proxy::{REQUEST_TIMEOUT, close, open};
+use super::proxy::{REQUEST_TIMEOUT, Routes, close};
 
 pub(super) const VERSION: u8 = 5;
 /// SOCKS4, which has neither host names nor specific error codes.
@@ -28,8 +28,10 @@ enum Reply {
     Succeeded = 0,
     GeneralFailure = 1,
     NotAllowed = 2,
+    NetworkUnreachable = 3,
     HostUnreachable = 4,
     ConnectionRefused = 5,
+    TtlExpired = 6,
     CommandNotSupported = 7,
     AddressTypeNotSupported = 8,
 }
@@ -39,6 +41,10 @@ impl Reply {
         match error.kind() {
             io::ErrorKind::PermissionDenied => Self::NotAllowed,
             io::ErrorKind::ConnectionRefused => Self::ConnectionRefused,
+            io::ErrorKind::NetworkUnreachable => Self::NetworkUnreachable,
+            // SOCKS5 has no code for a timeout. Clients take this one for it.
+            io::ErrorKind::TimedOut => Self::TtlExpired,
+            io::ErrorKind::InvalidInput | io::ErrorKind::ResourceBusy => Self::GeneralFailure,
             _ => Self::HostUnreachable,
         }
     }
@@ -49,11 +55,11 @@ impl Reply {
     }
 }
 
-/// Connects a client to the offer that it requests.
-pub(super) async fn serve(connections: &Connections, mut tcp: TcpStream) -> io::Result<()> {
-    let asked = timeout(REQUEST_TIMEOUT, read_request(&mut tcp)).await??;
+/// Connects a client to the destination that it requests.
+pub(super) async fn serve(routes: Routes<'_>, mut tcp: TcpStream) -> io::Result<()> {
+    let asked = timeout(REQUEST_TIMEOUT, read_request(&mut tcp, routes.exit.is_some())).await??;
     let opened = match asked {
-        Ok(asked) => open(connections, &asked).await.map_err(|error| (Reply::to(&error), error)),
+        Ok(asked) => routes.open(&asked).await.map_err(|error| (Reply::to(&error), error)),
         Err(refused) => Err(refused),
     };
     match opened {
@@ -70,7 +76,10 @@ pub(super) async fn serve(connections: &Connections, mut tcp: TcpStream) -> io::
 }
 
 /// Reads the greeting and the request (RFC 1928, sections 3 and 4). Returns HOST:PORT, or the reason why it can't be served.
-async fn read_request(tcp: &mut TcpStream) -> io::Result<Result<String, (Reply, io::Error)>> {
+async fn read_request(
+    tcp: &mut TcpStream,
+    takes_addresses: bool,
+) -> io::Result<Result<String, (Reply, io::Error)>> {
     let [_, methods] = tcp.read_u16().await?.to_be_bytes();
     let mut offered = vec![0; methods.into()];
     tcp.read_exact(&mut offered).await?;
@@ -92,10 +101,19 @@ async fn read_request(tcp: &mut TcpStream) -> io::Result<Result<String, (Reply, 
     let refused = |reply, why| Ok(Err((reply, io::Error::other(why))));
     match (version, command, kind) {
         (VERSION, CONNECT, NAME) => Ok(Ok(format!("{}:{port}", String::from_utf8_lossy(&name)))),
-        (VERSION, CONNECT, _) => {
-            refused(Reply::AddressTypeNotSupported, "expected a name: use socks5h instead of socks5")
-        }
+        (VERSION, CONNECT, _) => match address(&name).filter(|_| takes_addresses) {
+            Some(ip) => Ok(Ok(SocketAddr::new(ip, port).to_string())),
+            None => refused(Reply::AddressTypeNotSupported, "expected a name: use socks5h instead of socks5"),
+        },
         (VERSION, _, _) => refused(Reply::CommandNotSupported, "this proxy only connects"),
         _ => refused(Reply::GeneralFailure, "that is no request of SOCKS5"),
     }
+}
+
+/// An IPv4 or IPv6 address, by the number of its bytes.
+fn address(bytes: &[u8]) -> Option<IpAddr> {
+    <[u8; 4]>::try_from(bytes)
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
+        .ok()
 }

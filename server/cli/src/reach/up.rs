@@ -112,8 +112,8 @@ async fn stay(args: &UpArgs, table: &Arc<OfferTable>, stop: &mut Stop) -> Result
     });
     output::print(table.summary())?;
     let outcome = tokio::select! {
-        outcome = serve(&connections.streams, |guest| answer::serve_guest(table.clone(), guest, Framing::Chunks)) => outcome,
-        outcome = serve(&connections.first_streams, |guest| answer::serve_guest(table.clone(), guest, Framing::Plain)) => outcome,
+        outcome = serve(&connections.streams, |guest| answer::serve_guest(table.clone(), node.clone(), guest, Framing::Chunks)) => outcome,
+        outcome = serve(&connections.first_streams, |guest| answer::serve_guest(table.clone(), node.clone(), guest, Framing::Plain)) => outcome,
         outcome = serve(&connections.datagrams, |guest| udp::serve_guest(table.clone(), guest)) => outcome,
         () = serve_commands(control_socket.as_ref(), &manager, &connections) => Ok(()),
         never = outage::report(node.events(), &login) => match never {},

@@ -14,6 +14,9 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 pub(super) const PROTOCOL: &str = "offers/2";
 /// The protocol of the first releases, which lack [`Ask::EachFile`].
 pub(super) const FIRST_PROTOCOL: &str = "offers/1";
+/// [`Ask::Open`] with this prefix and HOST:PORT asks an exit for a connection. No offer has such a name, so earlier releases answer by
+/// [`Answer::Refused`], which an exit never does. They would drop a request of a new kind without an answer.
+pub(super) const EXIT_PREFIX: &str = "internet/";
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -35,6 +38,64 @@ pub(super) enum Answer {
     /// The stream is not connected, for this reason.
     Refused(String),
     Offers(Vec<Offer>),
+    /// An exit has not connected the stream.
+    Failed(ExitError),
+}
+
+/// Why an exit has made no connection.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ExitError {
+    cause: Cause,
+    reason: String,
+}
+
+/// The causes that SOCKS5 and HTTP have codes for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Cause {
+    NotAllowed,
+    NetworkUnreachable,
+    HostUnreachable,
+    ConnectionRefused,
+    TimedOut,
+    Busy,
+    /// Also any cause that a later release adds.
+    #[serde(other)]
+    Other,
+}
+
+impl Cause {
+    /// The cause of a failed `connect`.
+    pub(super) fn of(error: &io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::PermissionDenied => Self::NotAllowed,
+            // A machine without IPv6 has no source address for it.
+            io::ErrorKind::NetworkUnreachable | io::ErrorKind::AddrNotAvailable => Self::NetworkUnreachable,
+            io::ErrorKind::HostUnreachable => Self::HostUnreachable,
+            io::ErrorKind::ConnectionRefused => Self::ConnectionRefused,
+            io::ErrorKind::TimedOut => Self::TimedOut,
+            _ => Self::Other,
+        }
+    }
+
+    pub(super) fn because(self, reason: String) -> ExitError {
+        ExitError { cause: self, reason }
+    }
+}
+
+impl From<ExitError> for io::Error {
+    fn from(ExitError { cause, reason }: ExitError) -> Self {
+        let kind = match cause {
+            Cause::NotAllowed => io::ErrorKind::PermissionDenied,
+            Cause::NetworkUnreachable => io::ErrorKind::NetworkUnreachable,
+            Cause::HostUnreachable => io::ErrorKind::HostUnreachable,
+            Cause::ConnectionRefused => io::ErrorKind::ConnectionRefused,
+            Cause::TimedOut => io::ErrorKind::TimedOut,
+            Cause::Busy => io::ErrorKind::ResourceBusy,
+            Cause::Other => io::ErrorKind::Other,
+        };
+        Self::new(kind, reason)
+    }
 }
 
 pub(crate) async fn write(send: &mut (impl AsyncWrite + Unpin), value: &impl Serialize) -> io::Result<()> {
@@ -59,6 +120,7 @@ pub(crate) async fn opened(recv: &mut (impl AsyncRead + Unpin)) -> io::Result<()
     match read(recv).await? {
         Answer::Opened => Ok(()),
         Answer::Refused(reason) => Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason)),
+        Answer::Failed(error) => Err(error.into()),
         Answer::Offers(_) => Err(io::ErrorKind::InvalidData.into()),
     }
 }
@@ -81,5 +143,10 @@ mod tests {
         let refused = Answer::Refused("no".to_owned());
         assert_eq!(serde_json::to_string(&refused).expect("JSON"), r#"{"refused":"no"}"#);
         assert_eq!(serde_json::to_string(&Answer::Opened).expect("JSON"), r#""opened""#);
+        for (word, cause) in [("not_allowed", Cause::NotAllowed), ("of_a_later_release", Cause::Other)] {
+            let text = format!(r#"{{"failed":{{"cause":"{word}","reason":"no"}}}}"#);
+            let failed = Answer::Failed(cause.because("no".to_owned()));
+            assert_eq!(serde_json::from_str::<Answer>(&text).expect("an answer"), failed);
+        }
     }
 }

@@ -5,14 +5,13 @@
 //! and none of the sealed one.
 
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
-use std::path::PathBuf;
 
 use meetpoint_lab::{Gateway, Host, Lab, NatKind, SERVER_ADDRS};
 use meetpoint_proto::wire::ServerMessage;
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::capture::Capture;
-use meetpoint_tests::lab::lab_or_skip;
+use meetpoint_tests::lab::{EtcFiles, lab_or_skip};
 
 mod malicious_server;
 
@@ -126,24 +125,9 @@ fn a_lying_server_gets_nothing_out_of_a_sealed_node() {
     }
 }
 
-/// The name server that the programs of a machine ask, until this is dropped.
-struct NameServer(PathBuf);
-
-impl NameServer {
-    /// `ip netns exec` shows each machine its own file.
-    fn of(host: &Host, server: Ipv4Addr) -> Self {
-        let folder = PathBuf::from("/etc/netns").join(host.namespace());
-        std::fs::create_dir_all(&folder).expect("a folder");
-        let told = Self(folder);
-        std::fs::write(told.0.join("resolv.conf"), format!("nameserver {server}\n")).expect("a file");
-        told
-    }
-}
-
-impl Drop for NameServer {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
+/// Sets the name server that the programs of a machine ask.
+fn ask_name_server(host: &Host, server: Ipv4Addr) -> EtcFiles {
+    EtcFiles::of(host, &[("resolv.conf", &format!("nameserver {server}\n"))])
 }
 
 /// Answers every question for an IPv4 address with a public one, for as long as the test runs.
@@ -190,9 +174,9 @@ fn a_sealed_node_goes_to_no_public_server() {
     let mut home = Home::new(&mut lab);
     let [names, open, sealed, elsewhere] = [(); 4].map(|()| home.machine(&mut lab));
     serve_public_names(&names);
-    let _told = [&open, &sealed].map(|host| NameServer::of(host, names.addr()));
+    let _told = [&open, &sealed].map(|host| ask_name_server(host, names.addr()));
     // Even the DNS query would be a leak.
-    let _told_elsewhere = NameServer::of(&elsewhere, SERVER_ADDRS[0]);
+    let _told_elsewhere = ask_name_server(&elsewhere, SERVER_ADDRS[0]);
     let data = tempfile::tempdir().expect("a directory");
     let args = ["--http", "0.0.0.0:8085", "--stun", "127.0.0.1:0", "--stun-alt-port", "0", SEALED];
     let server = Server::start(lab.server().command(meetpoint()), &data.path().join("data"), &args);

@@ -4,6 +4,8 @@
 use std::io::{Read as _, Write as _};
 
 use meetpoint::{Node, RecvStream, SendStream};
+use meetpoint_tests::binary::STEP_TIMEOUT;
+use meetpoint_tests::command::started;
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
@@ -79,6 +81,8 @@ async fn answer(mut send: SendStream, mut recv: RecvStream) {
         recv.read_exact(&mut file).await.expect("the file");
         assert_eq!(&file[8..][..FILM.len()], FILM.as_bytes());
         say::<4>(&mut send, json!("received")).await;
+    } else if question["open"].is_string() {
+        say::<2>(&mut send, json!({"refused": "former offers no such thing, but back"})).await;
     }
     // Any other question ends the stream.
 }
@@ -103,5 +107,8 @@ async fn todays_commands_reach_a_released_machine_and_send_it_files() {
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
         assert!(output.stdout.starts_with(said.as_bytes()), "{}", String::from_utf8_lossy(&output.stdout));
     }
+    let mut proxy = cluster.command(&["proxy", "--listen", "127.0.0.1:0", "--via", "former"]);
+    block_in_place(|| started(&mut proxy, "by way of").expect_log("of an earlier release", STEP_TIMEOUT))
+        .expect("a warning");
     serving.abort();
 }
