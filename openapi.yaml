@@ -888,6 +888,7 @@ paths:
               schema:
                 $ref: '#/components/schemas/ApiTokenList'
               example:
+                caller: admin
                 items:
                 - before_until_unix_ms: null
                   role: admin
@@ -1123,6 +1124,7 @@ paths:
                   seq: 7
                   source: 20.0.0.7
                   target: default/q3syxllr4vydoq5c
+                last: 12
                 next: '7'
         '400':
           $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
@@ -5453,7 +5455,12 @@ components:
       description: The tokens of the REST interface.
       required:
       - items
+      - caller
       properties:
+        caller:
+          type: string
+          description: 'The role of the token that this request has: `admin` or `viewer`.'
+          example: admin
         items:
           type: array
           items:
@@ -5485,6 +5492,7 @@ components:
       description: A page of the audit log.
       required:
       - items
+      - last
       properties:
         dropped:
           type:
@@ -5499,6 +5507,12 @@ components:
           items:
             $ref: '#/components/schemas/AuditView'
           description: The entries, oldest first.
+        last:
+          type: integer
+          format: int64
+          description: The number of the newest entry, whatever the filter. The newest N entries come after `last` minus N.
+          example: 4800
+          minimum: 0
         next:
           type:
           - string

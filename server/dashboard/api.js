@@ -1,9 +1,12 @@
-// The REST interface and the event stream. The token is only in the Authorization header and in this tab's session storage.
+// The REST interface and the event stream. The token is only in the Authorization header and in this tab's session storage. There is no
+// cookie, which browsers would also send to other ports of this host, and with requests that other pages cause.
 
 const KEY = 'meetpoint-token';
 /** The connection is lost after this time without data. The server pings every 15 seconds. */
 const SILENCE_MS = 40_000;
 const SILENCE_CHECK_MS = 2000;
+/** Timeout for a change. The server gives up a request after 15 seconds. */
+const CHANGE_TIMEOUT_MS = 20_000;
 /** The largest page of a list that the server allows. */
 const PAGE = 500;
 
@@ -38,12 +41,12 @@ export class Refused extends Error {
   }
 }
 
-async function ask(path, accept, signal, more) {
+async function ask(path, accept, signal, more, request) {
   const headers = { accept, ...more };
   const held = token.get();
   if (held) headers.authorization = `Bearer ${held}`;
   // Relative to the page, because a proxy may add a path prefix.
-  const response = await fetch(path.slice(1), { headers, signal, cache: 'no-store', credentials: 'omit', redirect: 'error' });
+  const response = await fetch(path.slice(1), { ...request, headers, signal, cache: 'no-store', credentials: 'omit', redirect: 'error' });
   if (response.ok) return response;
   const problem = await response.json().catch(() => null);
   throw new Refused(response.status, problem, Number(response.headers.get('retry-after')) || undefined);
@@ -52,6 +55,15 @@ async function ask(path, accept, signal, more) {
 export async function get(path, signal) {
   return (await ask(path, 'application/json', signal)).json();
 }
+
+/** Sends a change, once. Returns the answer's body, or `null` if it has none. */
+export async function change(method, path, body) {
+  const response = await ask(path, 'application/json', AbortSignal.timeout(CHANGE_TIMEOUT_MS), body && { 'content-type': 'application/json' }, { method, body: JSON.stringify(body) });
+  return response.status === 204 ? null : response.json();
+}
+
+/** For `catch`: turns the refusal "not found" into `null`. */
+export const unlessGone = (error) => (error.status === 404 ? null : Promise.reject(error));
 
 /** All pages of a list. */
 export async function all(path, signal) {

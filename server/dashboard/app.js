@@ -1,16 +1,32 @@
 // The frame around the pages: sign-in, navigation, state of the connection to the server, and theme.
 //
-// The dashboard reads what REST and the events show to a holder of the viewer token. It changes nothing, has no interface of its own,
-// and loads nothing from other servers.
+// The dashboard has no interface of its own: it reads and changes by REST, as the commands do, and loads nothing from other servers.
 
 import { shareToken, token } from './api.js';
+import { closeDialog, notify } from './dialog.js';
 import { h, set, span, state } from './dom.js';
+import { audit } from './pages/audit.js';
+import { events } from './pages/events.js';
+import { latency } from './pages/latency.js';
+import { members } from './pages/members.js';
+import { node } from './pages/node.js';
+import { nodes } from './pages/nodes.js';
+import { overview } from './pages/overview.js';
+import { between, paths } from './pages/paths.js';
+import { relay } from './pages/relay.js';
+import { seeds } from './pages/seeds.js';
+import { tokens } from './pages/tokens.js';
 import { Store } from './store.js';
-import * as views from './views.js';
 
 const THEMES = ['auto', 'light', 'dark'];
-const TABS = [['', 'Overview'], ['nodes', 'Nodes'], ['members', 'Members'], ['paths', 'Paths'], ['latency', 'Latency'], ['seeds', 'Seeds'], ['relay', 'Relay'], ['events', 'Events']];
-const PAGES = { '': views.overview, nodes: views.nodes, members: views.members, paths: views.paths, latency: views.latency, seeds: views.seeds, relay: views.relay, events: views.events };
+/**
+ * The route, the name and the page of each tab. A page is a function of the store and the parameters of its route. It returns its title,
+ * its element, and optionally `show` to update it, `theme`, called after a change of the theme, and `end`, called when it is left.
+ */
+const TABS = [
+  ['', 'Overview', overview], ['nodes', 'Nodes', nodes], ['members', 'Members', members], ['paths', 'Paths', paths], ['latency', 'Latency', latency],
+  ['seeds', 'Seeds', seeds], ['relay', 'Relay', relay], ['tokens', 'Tokens', tokens], ['events', 'Events', events], ['audit', 'Audit', audit],
+];
 
 const by = (id) => document.getElementById(id);
 const [main, tabs, link, leave, cluster, choice, theme] = ['main', 'tabs', 'link', 'leave', 'cluster', 'cluster-choice', 'theme'].map(by);
@@ -25,18 +41,19 @@ function route() {
 }
 
 function page([first = '', ...rest]) {
-  if (first === 'nodes' && rest.length === 1) return views.node;
-  if (first === 'paths' && rest.length === 2) return views.between;
-  return rest.length === 0 ? PAGES[first] : undefined;
+  if (first === 'nodes' && rest.length === 1) return node;
+  if (first === 'paths' && rest.length === 2) return between;
+  return rest.length === 0 ? TABS.find(([name]) => name === first)?.[2] : undefined;
 }
 
 /** Shows the page of the address with the current state. */
 function draw() {
   const words = route();
-  const key = !isSecureContext ? 'not encrypted' : !token.get() ? 'sign in' : !store.loaded ? 'loading' : `${store.cluster?.name} ${words.join('/')}`;
+  const key = !isSecureContext ? 'not encrypted' : !token.get() ? 'sign in' : !store.loaded ? 'loading' : `${store.role} ${store.cluster?.name} ${words.join('/')}`;
   if (key !== shown) {
     // The focus moves only if the operator has chosen another page.
     const moved = shown !== null && shown !== 'loading' && key !== 'loading';
+    closeDialog();
     view?.end?.();
     shown = key;
     view = open(key, words);
@@ -70,12 +87,9 @@ function frame(first) {
   if (!tabs.childElementCount) set(tabs, TABS.map(([name, words]) => h('a', { href: `#/${name}` }, words)));
   for (const [at, tab] of [...tabs.children].entries()) {
     if (TABS[at][0] !== first) tab.removeAttribute('aria-current');
-    else if (!tab.hasAttribute('aria-current')) {
-      tab.setAttribute('aria-current', 'page');
-      // A phone has no room for all tabs.
-      tab.scrollIntoView({ block: 'nearest', inline: 'center' });
-    }
+    else tab.setAttribute('aria-current', 'page');
   }
+  by('role').textContent = inside && store.loaded ? store.role ?? '' : '';
   const names = store.clusters.map((one) => one.name);
   cluster.hidden = !inside || names.length < 2;
   if (names.join() !== [...choice.options].map((option) => option.value).join()) set(choice, names.map((name) => h('option', { value: name }, name)));
@@ -132,12 +146,12 @@ function signIn() {
     const text = input.value.trim();
     // Other characters are not allowed in a header.
     if (!/^[\x21-\x7e]+$/.test(text)) { wrong.textContent = 'A token consists of letters, digits and punctuation, without spaces.'; return; }
-    if (text.startsWith('mpj1')) { wrong.textContent = 'This is a join token, for nodes. The dashboard needs the viewer token.'; return; }
+    if (text.startsWith('mpj1')) { wrong.textContent = 'This is a join token, for nodes. The dashboard needs the admin token or the viewer token.'; return; }
     token.set(text);
     tellTabs();
     begin();
   } },
-  h('p', { class: 'soft', id: 'token-help' }, 'The dashboard is read-only, so the viewer token is enough. It is in the file ', h('code', {}, 'viewer-token'), ' of the server’s data directory, which is ', h('code', {}, 'meetpoint-data'), ', or ', h('code', {}, '/var/lib/meetpoint'), ' with systemd, or ', h('code', {}, '/data'), ' in a container. The browser forgets it when this tab is closed.'),
+  h('p', { class: 'soft', id: 'token-help' }, 'The admin token lets you make changes; the viewer token only shows. They are in the files ', h('code', {}, 'admin-token'), ' and ', h('code', {}, 'viewer-token'), ' of the server’s data directory, which is ', h('code', {}, 'meetpoint-data'), ', or ', h('code', {}, '/var/lib/meetpoint'), ' with systemd, or ', h('code', {}, '/data'), ' in a container. The browser forgets the token when its tabs are closed.'),
   h('label', { class: 'field' }, h('span', {}, 'Access token'), input), wrong, h('div', {}, h('button', { type: 'submit', class: 'main' }, 'Open the dashboard')));
   return { title: 'Sign in', element: h('section', { class: 'card narrow', 'aria-label': 'Sign in' }, h('header', {}, h('h1', {}, 'Meetpoint dashboard')), form), show() {} };
 }
@@ -149,6 +163,7 @@ function begin(wanted) {
 }
 
 function signOut() {
+  notify(null);
   token.clear();
   store.stop();
   Object.assign(store, { loaded: false, link: 'connecting', clusters: [] });

@@ -23,11 +23,25 @@ function fill(element, attributes, children) {
   return element;
 }
 
-/** Replaces all children. A link that has the focus keeps it. */
+/** Replaces all children. A link or a button that has the focus keeps it. */
 export function set(element, ...children) {
-  const held = element.contains(document.activeElement) ? document.activeElement.getAttribute('href') : null;
-  element.replaceChildren(...children.flat(3).filter((child) => child !== null && child !== undefined && child !== false));
-  if (held) [...element.querySelectorAll('a')].find((link) => link.getAttribute('href') === held)?.focus({ preventScroll: true });
+  keepingFocus(element, () => element.replaceChildren(...children.flat(3).filter((child) => child !== null && child !== undefined && child !== false)));
+}
+
+/** Changes what is inside an element. If the link or the button with the focus is gone then, its successor gets the focus. */
+export function keepingFocus(element, change) {
+  const held = element.contains(document.activeElement) ? keyOf(document.activeElement) : null;
+  change();
+  if (held && !element.contains(document.activeElement) && !focusKey(element, held)) document.getElementById('main').focus({ preventScroll: true });
+}
+
+const keyOf = (control) => control.dataset.key ?? control.getAttribute('href');
+
+/** Gives the focus to the link with this target, or the button with this `data-key`. False if there is none. */
+export function focusKey(element, key) {
+  const found = [...element.querySelectorAll('a, [data-key]')].find((control) => keyOf(control) === key);
+  found?.focus({ preventScroll: true });
+  return Boolean(found);
 }
 
 const SHAPES = {
@@ -128,6 +142,12 @@ export function clock(unixMs) {
   const then = new Date(unixMs);
   const day = then.toDateString() === new Date(Date.now()).toDateString() ? '' : `${then.toLocaleDateString([], { month: 'short', day: 'numeric' })} `;
   return h('time', { datetime: then.toISOString(), title: then.toLocaleString([], { timeZoneName: 'short' }) }, day + then.toTimeString().slice(0, 8));
+}
+
+/** A date and a time of day in this browser's time zone. */
+export function date(unixMs) {
+  const then = new Date(unixMs);
+  return h('time', { datetime: then.toISOString() }, then.toLocaleString([], { dateStyle: 'medium', timeStyle: 'short' }));
 }
 
 /** A sentence of the server. Commands and flags in it are marked as code, so that they are not broken and can be copied. */

@@ -2,7 +2,7 @@
 //
 // The event stream is opened before the state is read. Events that arrive meanwhile are applied afterwards, so no change is missed.
 
-import { Refused, all, get, seg, token, watch } from './api.js';
+import { Refused, all, get, seg, token, unlessGone, watch } from './api.js';
 
 /** Events kept for the page. */
 const MAX_EVENTS = 1000;
@@ -32,6 +32,10 @@ export class Store {
   /** How far the server's clock is ahead of this one, in milliseconds. */
   skew = 0;
   status = null;
+  /** The role of this tab's token: `admin` or `viewer`. */
+  role = null;
+  /** Has the event `reload` when pages have to read again what only they show. */
+  reloads = new EventTarget();
   clusters = [];
   cluster = null;
   loaded = false;
@@ -59,6 +63,8 @@ export class Store {
   #joined = new Set();
   #timer = null;
   #run = 0;
+  /** The readings of the cluster that have begun, and the latest of them that has ended. */
+  #reads = { begun: 0, ended: 0 };
 
   /** Calls `listener` after changes; returns the function that stops it. */
   listen(listener) {
@@ -173,7 +179,14 @@ export class Store {
     clearTimeout(this.#hiding);
     this.#hiding = null;
     this.tryNow();
-    if (this.link === 'live' && this.cluster) this.#refresh(this.#stop.signal).catch((error) => this.#failed(error));
+    this.reload();
+  }
+
+  /** Reads the state at once: no event reports most of an operator's changes. */
+  reload() {
+    if (this.link !== 'live' || !this.cluster || !this.#stop) return;
+    this.#refresh(this.#stop.signal).catch((error) => this.#failed(error));
+    this.reloads.dispatchEvent(new Event('reload'));
   }
 
   /** After a refused token there are no further attempts. */
@@ -193,7 +206,8 @@ export class Store {
   }
 
   async #load(signal) {
-    const [status, clusters] = await Promise.all([get('/v1/status', signal), get('/v1/clusters', signal)]);
+    const [status, clusters, tokens] = await Promise.all(['/v1/status', '/v1/clusters', '/v1/api-tokens'].map((path) => get(path, signal)));
+    this.role = tokens.caller;
     this.skew = status.now_unix_ms - Date.now();
     this.#readAt = status.now_unix_ms;
     this.status = status;
@@ -214,7 +228,11 @@ export class Store {
     // Only the cluster's home server has its nodes, seeds and blocks.
     const own = (path) => (this.cluster.foreign ? [] : all(`${base}/${path}`, signal));
     const seeds = this.cluster.foreign ? { items: [] } : get(`${base}/seeds`, signal);
+    const read = ++this.#reads.begun;
     const lists = await Promise.all([own('nodes'), all(`${base}/paths`, signal), seeds, this.#relay(signal), own('refusals'), this.#readMembers(signal), this.#readBlocks(signal)]);
+    // A slow answer must not bring back what a later one no longer has.
+    if (read < this.#reads.ended) return;
+    this.#reads.ended = read;
     this.nodes = new Map(lists[0].map((node) => [node.id, node]));
     this.paths = new Map(lists[1].map((path) => [pair(path.a, path.b), path]));
     this.seeds = lists[2].items;
@@ -337,8 +355,7 @@ export class Store {
     if (ids.length > MAX_SINGLE) {
       this.nodes = new Map((await all(base, signal)).map((node) => [node.id, node]));
     } else {
-      const gone = (error) => (error.status === 404 ? null : Promise.reject(error));
-      const nodes = await Promise.all(ids.map((id) => get(`${base}/${id}`, signal).catch(gone)));
+      const nodes = await Promise.all(ids.map((id) => get(`${base}/${id}`, signal).catch(unlessGone)));
       for (const node of nodes.filter(Boolean)) this.nodes.set(node.id, node);
     }
     this.refusals = this.refusals.filter(({ id }) => !this.nodes.get(id)?.presence);
@@ -349,6 +366,11 @@ export class Store {
 
   base() {
     return `/v1/clusters/${seg(this.cluster.name)}`;
+  }
+
+  /** Only a cluster's home server changes it. */
+  mayChange() {
+    return this.role === 'admin' && !this.cluster.foreign;
   }
 
   name(id) {

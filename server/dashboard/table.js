@@ -1,22 +1,27 @@
 // A table of any length. Only the rows near the visible ones are in the page.
 
-import { h, set, plural } from './dom.js';
+import { h, keepingFocus, plural } from './dom.js';
 
-/** Height of a row, as in the style sheet. */
+/** Height of a row, as in the style sheet, until one is measured. */
 const ROW = 38;
+/** The columns that a phone has room for. With more, it shows each row as a block. */
+const PHONE_COLUMNS = 3;
 /** Additional rows above and below the visible ones. */
 const MARGIN = 12;
 /** Up to this number all rows are in the page, so that the browser can search and print them. */
 const WHOLE = 60;
 
 /**
- * `columns`: { title, cell(row), value(row), unit, right, minor, cut, long }. `long` text is broken into lines. A column with a `value`, which is text or a number, can be sorted, and
- * is in the file that `save` writes. `show` replaces the rows.
+ * `columns`: { title, cell(row), value(row), unit, right, minor, cut, long, actions }, or `false` for none. `long` text is broken into lines, and
+ * a phone leaves out what is `minor`. A column with a `value`, which is text or a number, can be sorted, and is in the file that `save`
+ * writes. `show` replaces the rows.
  */
-export function table(label, columns, empty) {
+export function table(label, wanted, empty) {
+  const columns = wanted.filter(Boolean);
+  const stacks = columns.filter((column) => !column.minor).length > PHONE_COLUMNS || columns.some((column) => column.long || column.actions);
   const body = h('tbody', {});
-  const heads = columns.map((column) => h('th', { scope: 'col', class: css(column) }, column.value ? h('button', { type: 'button', onclick: () => sort(column) }, column.title) : column.title));
-  const grid = h('table', {}, h('caption', { class: 'unseen' }, label), h('thead', {}, h('tr', {}, heads)), body);
+  const heads = columns.map((column) => h('th', { scope: 'col', class: css(column) }, column.value ? h('button', { type: 'button', onclick: () => sort(column) }, column.title) : h('span', {}, column.title)));
+  const grid = h('table', { class: stacks && 'stacks' }, h('caption', { class: 'unseen' }, label), h('thead', {}, h('tr', {}, heads)), body);
   const nothing = h('p', { class: 'empty' }, empty);
   const frame = h('div', { class: 'frame', tabindex: '0', role: 'region', 'aria-label': `${label}, scrollable` }, grid);
   const element = h('div', {}, frame, nothing);
@@ -45,14 +50,17 @@ export function table(label, columns, empty) {
 
   function draw(force) {
     const whole = rows.length <= WHOLE;
-    const first = whole ? 0 : Math.max(0, Math.floor(frame.scrollTop / ROW) - MARGIN);
-    const last = whole ? rows.length : Math.min(rows.length, Math.ceil((frame.scrollTop + frame.clientHeight) / ROW) + MARGIN);
-    const window = `${first}-${last}`;
+    frame.classList.toggle('windowed', !whole);
+    const height = (!whole && body.querySelector('tr:not(.filler)')?.getBoundingClientRect().height) || ROW;
+    const first = whole ? 0 : Math.max(0, Math.floor(frame.scrollTop / height) - MARGIN);
+    const last = whole ? rows.length : Math.min(rows.length, Math.ceil((frame.scrollTop + frame.clientHeight) / height) + MARGIN);
+    const window = `${first}-${last} ${height}`;
     if (!force && window === shown) return;
     shown = window;
     const lines = rows.slice(first, last).map((row, at) => h('tr', { class: row.away ? 'away' : undefined, 'aria-rowindex': first + at + 2 },
-      columns.map((column) => h('td', { class: css(column) }, column.cell(row)))));
-    set(body, filler(first, columns.length), lines, filler(rows.length - last, columns.length));
+      columns.map((column) => h('td', { class: css(column), 'data-label': stacks && column.title }, column.cell(row)))));
+    const [above, below] = [first, rows.length - last].map((left) => filler(left * height, columns.length));
+    keepingFocus(body, () => update(body, [above, ...lines, below].filter(Boolean)));
   }
 
   frame.addEventListener('scroll', () => draw(false), { passive: true });
@@ -73,14 +81,27 @@ export function table(label, columns, empty) {
   };
 }
 
-function css(column) {
-  return [column.right && 'right', column.minor && 'minor', column.cut && 'cut', column.long && 'long'].filter(Boolean).join(' ') || undefined;
+/** Replaces only the cells that differ: a button that is replaced between press and release gets no click. */
+function update(body, lines) {
+  const isSame = (line, at) => line.cloneNode().isEqualNode(body.rows[at].cloneNode());
+  if (lines.length !== body.rows.length || !lines.every(isSame)) {
+    body.replaceChildren(...lines);
+    return;
+  }
+  for (const [at, line] of lines.entries()) {
+    const present = [...body.rows[at].cells];
+    for (const [column, cell] of [...line.cells].entries()) if (!cell.isEqualNode(present[column])) present[column].replaceWith(cell);
+  }
 }
 
-function filler(rows, columns) {
-  if (rows <= 0) return null;
+function css(column) {
+  return ['right', 'minor', 'cut', 'long', 'actions'].filter((name) => column[name]).join(' ') || undefined;
+}
+
+function filler(height, columns) {
+  if (height <= 0) return null;
   const cell = h('td', { colspan: columns });
-  cell.style.height = `${rows * ROW}px`;
+  cell.style.height = `${height}px`;
   return h('tr', { class: 'filler', 'aria-hidden': 'true' }, cell);
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::App;
-use super::extract::{Admin, Body, Path, Reader, whole};
+use super::extract::{Admin, Body, Caller, Path, whole};
 use super::problem::{Problem, ProblemCode};
 use crate::api_tokens::{Role, Source};
 use crate::clock::UnixMs;
@@ -47,6 +47,9 @@ pub(super) struct ApiTokenView {
 pub(super) struct ApiTokenList {
     /// The admin token and the viewer token.
     items: Vec<ApiTokenView>,
+    /// The role of the token that this request has: `admin` or `viewer`.
+    #[schema(example = "admin")]
+    caller: &'static str,
 }
 
 /// A token that has just been made.
@@ -68,7 +71,7 @@ pub(super) struct CreatedApiToken {
         (status = OK, body = ApiTokenList, description = "The tokens")
     )
 )]
-pub(super) async fn list(_: Reader, State(app): State<App>) -> Json<ApiTokenList> {
+pub(super) async fn list(Caller(caller): Caller, State(app): State<App>) -> Json<ApiTokenList> {
     let views = app.keys.api_tokens.views(UnixMs::now()).into_iter().map(|view| ApiTokenView {
         role: view.role.as_str(),
         source: match view.source {
@@ -78,7 +81,7 @@ pub(super) async fn list(_: Reader, State(app): State<App>) -> Json<ApiTokenList
         },
         before_until_unix_ms: view.before_until_ms,
     });
-    Json(ApiTokenList { items: views.collect() })
+    Json(ApiTokenList { items: views.collect(), caller: caller.as_str() })
 }
 
 /// Replaces a token of the REST interface. The present one stays valid for `overlap_s`, so that other programs can be given

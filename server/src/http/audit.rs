@@ -54,6 +54,9 @@ pub(super) struct AuditPage {
     /// if the log is complete.
     #[schema(example = "4711:5a0e…")]
     dropped: Option<String>,
+    /// The number of the newest entry, whatever the filter. The newest N entries come after `last` minus N.
+    #[schema(example = 4800)]
+    last: u64,
 }
 
 impl From<AuditRow> for AuditView {
@@ -89,5 +92,6 @@ pub(super) async fn list(
     let (after, limit) = query.page().parse::<u64>()?;
     let (Page { items: rows, next }, dropped) = app.service.audit(after.unwrap_or(0), &filter, limit).await?;
     let dropped = (dropped.seq > 0).then(|| dropped.to_string());
-    Ok(Json(AuditPage { items: rows.into_iter().map(AuditView::from).collect(), next, dropped }))
+    let last = app.service.audit_head().await?.seq;
+    Ok(Json(AuditPage { items: rows.into_iter().map(AuditView::from).collect(), next, dropped, last }))
 }

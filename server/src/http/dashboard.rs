@@ -1,8 +1,8 @@
 //! The dashboard at `/`: static files that are compiled in.
 //!
-//! The files are public, since they hold no data of this server: the page reads everything from the REST interface and the events, with
-//! the viewer token that the operator enters, and changes nothing. The content security policy forbids resources from other origins,
-//! and markup made from text.
+//! The files are public, since they hold no data of this server: the page reads and changes by the REST interface, with the token
+//! that the operator enters. It sends the token in a header and has no cookie, so no other page can cause a request with the operator's
+//! rights. The content security policy forbids resources from other origins, framing, and markup made from text.
 
 use std::io::Write;
 use std::sync::LazyLock;
@@ -62,15 +62,30 @@ files! {
     "/" = "index.html", HTML, REVALIDATE;
     "/dashboard/icon.svg" = "icon.svg", IMAGE, REVALIDATE;
     "/dashboard/style.css" = "style.css", SHEET, REVALIDATE;
-    "/dashboard/app.js" = "app.js", SCRIPT, REVALIDATE;
     "/dashboard/api.js" = "api.js", SCRIPT, REVALIDATE;
-    "/dashboard/blocks.js" = "blocks.js", SCRIPT, REVALIDATE;
+    "/dashboard/app.js" = "app.js", SCRIPT, REVALIDATE;
     "/dashboard/charts.js" = "charts.js", SCRIPT, REVALIDATE;
+    "/dashboard/dialog.js" = "dialog.js", SCRIPT, REVALIDATE;
     "/dashboard/dom.js" = "dom.js", SCRIPT, REVALIDATE;
     "/dashboard/graph.js" = "graph.js", SCRIPT, REVALIDATE;
+    "/dashboard/parts.js" = "parts.js", SCRIPT, REVALIDATE;
     "/dashboard/store.js" = "store.js", SCRIPT, REVALIDATE;
     "/dashboard/table.js" = "table.js", SCRIPT, REVALIDATE;
-    "/dashboard/views.js" = "views.js", SCRIPT, REVALIDATE;
+    "/dashboard/actions/nodes.js" = "actions/nodes.js", SCRIPT, REVALIDATE;
+    "/dashboard/actions/seeds.js" = "actions/seeds.js", SCRIPT, REVALIDATE;
+    "/dashboard/actions/tokens.js" = "actions/tokens.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/audit.js" = "pages/audit.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/blocks.js" = "pages/blocks.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/events.js" = "pages/events.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/latency.js" = "pages/latency.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/members.js" = "pages/members.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/node.js" = "pages/node.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/nodes.js" = "pages/nodes.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/overview.js" = "pages/overview.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/paths.js" = "pages/paths.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/relay.js" = "pages/relay.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/seeds.js" = "pages/seeds.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/tokens.js" = "pages/tokens.js", SCRIPT, REVALIDATE;
     "/dashboard/vendor/uplot-1.6.32.min.js" = "vendor/uplot-1.6.32.min.js", SCRIPT, IMMUTABLE;
     "/dashboard/vendor/uplot-1.6.32.min.css" = "vendor/uplot-1.6.32.min.css", SHEET, IMMUTABLE;
 }
@@ -156,8 +171,13 @@ mod tests {
     fn referenced_files_exist() {
         for file in FILES {
             let quoted = file.text.split(['"', '\'']).filter(|_| !file.path.contains("/vendor/"));
-            for name in quoted.filter(|text| text.starts_with("dashboard/") || text.starts_with("./")) {
-                let path = format!("/dashboard/{}", &name[name.find('/').unwrap() + 1..]);
+            let folder = file.path.rsplit_once('/').unwrap().0;
+            for name in quoted {
+                let path = match name.split_once('/') {
+                    Some(("dashboard" | "..", rest)) => format!("/dashboard/{rest}"),
+                    Some((".", rest)) => format!("{folder}/{rest}"),
+                    _ => continue,
+                };
                 assert!(FILES.iter().any(|file| file.path == path), "{}: {name}", file.path);
             }
         }

@@ -196,6 +196,9 @@ pub(super) struct Admin(pub(super) Actor);
 /// Extractor: the request has the viewer token or the admin token.
 pub(super) struct Reader;
 
+/// Extractor: like [`Reader`], and holds the token's role.
+pub(super) struct Caller(pub(super) Role);
+
 /// Why a request is refused.
 pub(super) enum Denied {
     /// The request has no valid token.
@@ -221,8 +224,16 @@ impl FromRequestParts<App> for Reader {
     type Rejection = Denied;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Denied> {
+        Caller::from_request_parts(parts, app).await.map(|_| Self)
+    }
+}
+
+impl FromRequestParts<App> for Caller {
+    type Rejection = Denied;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Denied> {
         let token = bearer(&parts.headers)?;
-        app.keys.api_tokens.role_of(UnixMs::now(), token).map(|_| Self).ok_or(UNKNOWN)
+        app.keys.api_tokens.role_of(UnixMs::now(), token).map(Self).ok_or(UNKNOWN)
     }
 }
 

@@ -198,6 +198,11 @@ impl Service {
         Ok((Page::of(rows, limit, |row| row.entry.seq.to_string()), dropped))
     }
 
+    /// The number and the hash of the newest entry.
+    pub(crate) async fn audit_head(&self) -> Result<AuditHead, ServiceError> {
+        Ok(self.store.timed(audit::head(self.store.reads())).await?)
+    }
+
     /// Drops a batch of entries that are older than `keep`. Returns true if there may be more.
     pub(crate) async fn shorten_audit(&self, now: UnixMs, keep: Duration) -> Result<bool, ServiceError> {
         let work = self.store.write(move |tx| {

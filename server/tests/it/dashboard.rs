@@ -47,9 +47,12 @@ async fn dashboard_files_are_small_and_cacheable() {
         // The files that this one refers to are loaded too.
         if !path.contains("/vendor/") {
             for name in plain.text.split(['"', '\'']) {
-                let file = name.strip_prefix("./").or_else(|| name.strip_prefix("dashboard/"));
-                let name = file.map(|file| format!("/dashboard/{file}")).unwrap_or_default();
-                if !name.is_empty() && !paths.contains(&name) {
+                let name = match name.split_once('/') {
+                    Some(("dashboard" | "..", rest)) => format!("/dashboard/{rest}"),
+                    Some((".", rest)) => format!("{}/{rest}", path.rsplit_once('/').unwrap().0),
+                    _ => continue,
+                };
+                if !paths.contains(&name) {
                     paths.push(name);
                 }
             }

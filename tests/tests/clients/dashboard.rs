@@ -1,14 +1,16 @@
 //! The dashboard and the documentation in headless Chromium.
 //!
-//! Live updates are tested with the real binary: its server, its nodes, its restart. Rendering, in each size and theme, is tested with
+//! Live updates and changes are tested with the real binary: its server, its nodes, its restart. Rendering, in each size and theme, is tested with
 //! a fake cluster, so that it is reproducible. Screenshots go to `target/dashboard`; a coarse grid of their brightness is committed
 //! (`screens.txt`) and compared with some tolerance, since fonts differ between machines. `MEETPOINT_UPDATE=1` rewrites the file;
 //! review the screenshots then.
 
+mod actions;
 mod cdp;
 mod docs;
 mod fake;
 mod live;
+mod operator;
 mod rendering;
 
 use std::path::PathBuf;
@@ -16,7 +18,7 @@ use std::path::PathBuf;
 use meetpoint_tests::binary::Server;
 use meetpoint_tests::lab::{is_installed, skip};
 use meetpoint_tests::port::free_port;
-use serde_json::{Value, json};
+use serde_json::json;
 use tempfile::TempDir;
 
 use cdp::Page;
@@ -69,8 +71,11 @@ fn check_access(page: &mut Page, what: &str) {
     assert_eq!(found, json!([]), "{what}");
 }
 
-/// Checks that nothing overflows horizontally.
+/// Checks that nothing overflows horizontally: not the page, its tabs or a dialog, and on a phone no table.
 fn check_width(page: &mut Page, what: &str) {
-    let wide = page.eval("document.documentElement.scrollWidth > innerWidth");
-    assert_eq!(wide, Value::Bool(false), "{what}: wider than the window");
+    let wide = page.eval(
+        "[...document.querySelectorAll(`html, #tabs, dialog${innerWidth < 500 ? ', .frame' : ''}`)]\
+         .filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.ariaLabel ?? one.tagName)",
+    );
+    assert_eq!(wide, json!([]), "{what}: too wide");
 }

@@ -18,6 +18,8 @@ use tokio_tungstenite::tungstenite::{Message, WebSocket, client::client_with_con
 const BROWSER_TIMEOUT: Duration = Duration::from_secs(90);
 /// Pause between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
+/// Attempts to hit an element with the mouse.
+const MAX_CLICKS: usize = 3;
 /// Limit for a WebSocket message: enough for the screenshot of a large page.
 const MAX_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
 
@@ -181,6 +183,7 @@ impl Page {
         let (code, text) = match key {
             "Tab" => (9, None),
             "Enter" => (13, Some("\r")),
+            "Escape" => (27, None),
             "Space" => (32, Some(" ")),
             "End" => (35, None),
             other => panic!("{other}"),
@@ -193,6 +196,29 @@ impl Page {
             }
             self.call("Input.dispatchKeyEvent", &event);
         }
+    }
+
+    /// Waits until an expression gives an element that nothing covers, and clicks it with the mouse.
+    pub(super) fn click(&mut self, element: &str) {
+        // Live updates may move the element between the look and the click, so the page reports what was hit.
+        let aim = format!(
+            "(() => {{ const one = {element}; one.scrollIntoView({{ block: 'nearest' }}); const box = one.getBoundingClientRect(); \
+             const [x, y] = [box.x + box.width / 2, box.y + box.height / 2]; window.aim = {{ x, y }}; window.hit = false; \
+             one.addEventListener('click', () => {{ window.hit = true; }}); return one.contains(document.elementFromPoint(x, y)); }})()"
+        );
+        for _ in 0..MAX_CLICKS {
+            self.until(&aim);
+            let at = self.eval("aim");
+            for kind in ["mousePressed", "mouseReleased"] {
+                let event =
+                    json!({ "type": kind, "x": at["x"], "y": at["y"], "button": "left", "clickCount": 1 });
+                self.call("Input.dispatchMouseEvent", &event);
+            }
+            if self.eval("hit") == true {
+                return;
+            }
+        }
+        panic!("no click reaches {element}");
     }
 
     /// Types a text.

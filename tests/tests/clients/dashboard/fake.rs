@@ -27,6 +27,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 const PING_INTERVAL: Duration = Duration::from_secs(15);
 /// Entries per page, as the dashboard requests them.
 const PAGE_SIZE: usize = 500;
+/// Entries of the audit log: more than a page.
+const AUDIT_ENTRIES: usize = 620;
 
 /// Stands in for a node that is not in the fake cluster.
 static NOBODY: Value = Value::Null;
@@ -92,6 +94,12 @@ impl Cluster {
         let found = match words[..] {
             ["status"] => {
                 json!({ "version": "0.1.0", "effective": "PUBLIC", "warnings": [warning], "now_unix_ms": NOW_MS + 60_000 })
+            }
+            ["api-tokens"] => json!({ "items": [], "caller": "admin" }),
+            ["audit"] => audit(after),
+            ["clusters", "default", "join-tokens"] => page(&tokens()),
+            ["clusters", "default", "revocations"] => {
+                page(&[json!({ "id": id(2000), "name": HOSTILE[1], "revoked_unix_ms": NOW_MS })])
             }
             ["clusters"] => json!({ "items": [cluster] }),
             ["clusters", "default", "nodes"] => page(&self.nodes),
@@ -252,15 +260,48 @@ fn seeds() -> Value {
     ] })
 }
 
+fn tokens() -> Vec<Value> {
+    let token = |(at, state): (usize, &str)| {
+        json!({ "id": id(at)[..16], "label": name(at + 2), "scope": "node", "name_pattern": (at == 1).then_some("web-*"), "state": state,
+            "kind": "plain", "uses": at, "max_uses": (at > 0).then_some(10), "created_unix_ms": NOW_MS, "expires_unix_ms": (at > 0).then_some(NOW_MS) })
+    };
+    ["active", "used_up", "expired", "revoked"].into_iter().enumerate().map(token).collect()
+}
+
+/// A page of an audit log of [`AUDIT_ENTRIES`].
+fn audit(after: usize) -> Value {
+    let entry = |seq: usize| {
+        json!({ "seq": seq, "at_unix_ms": NOW_MS, "actor": "admin", "source": "20.0.0.7", "action": "node.remove",
+            "target": format!("default/{}", id(seq)), "detail": { "name": name(AUDIT_ENTRIES - seq) }, "hash": seq.to_string() })
+    };
+    let items: Vec<Value> = (after + 1..=AUDIT_ENTRIES).take(PAGE_SIZE).map(entry).collect();
+    json!({ "items": items, "next": null, "dropped": null, "last": AUDIT_ENTRIES })
+}
+
+/// Serves an empty page without a policy until the test ends, and returns its address.
+pub(super) fn serve_blank_page() -> SocketAddr {
+    listen(|mut stream| {
+        let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+        lines.take_while(|line| !line.is_empty()).for_each(drop);
+        stream.write_all(
+            b"HTTP/1.1 200 OK\r\ncontent-type: text/html\r\nconnection: close\r\n\r\n<title>blank</title>",
+        )
+    })
+}
+
 /// Serves the fake cluster until the test ends, and returns its address.
 pub(super) fn serve(cluster: Cluster, real: SocketAddr) -> SocketAddr {
+    let cluster: &'static Cluster = Box::leak(Box::new(cluster));
+    listen(move |stream| answer(stream, cluster, real))
+}
+
+fn listen(answer: impl Fn(TcpStream) -> io::Result<()> + Copy + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
     let addr = listener.local_addr().expect("an address");
-    let cluster: &'static Cluster = Box::leak(Box::new(cluster));
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             // The browser may go away at any time.
-            thread::spawn(move || drop(answer(stream, cluster, real)));
+            thread::spawn(move || drop(answer(stream)));
         }
     });
     addr

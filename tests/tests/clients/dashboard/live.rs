@@ -9,7 +9,9 @@ use super::cdp::Page;
 use super::{DESKTOP, PHONE, check_access, check_width, has_browser, server, token};
 
 /// Limit for the bytes that are loaded before anything is shown.
-const MAX_FIRST_LOAD_BYTES: u64 = 200_000;
+const MAX_FIRST_LOAD_BYTES: u64 = 150_000;
+/// Limit for the same bytes after decompression.
+const MAX_UNPACKED_BYTES: f64 = 250_000.0;
 
 fn node(server: &Server, name: &str, args: &[&str]) -> Node {
     Node::start(Command::new(meetpoint()), &server.url(), name, Some(&server.join_token()), args)
@@ -47,7 +49,7 @@ fn the_dashboard_shows_real_nodes_live() {
     assert!(page.received > 0 && page.received < MAX_FIRST_LOAD_BYTES, "{} bytes", page.received);
     let whole = "performance.getEntries().reduce((sum, one) => sum + (one.decodedBodySize ?? 0), 0)";
     let whole = page.eval(whole).as_f64().expect("a number");
-    assert!(whole > 80_000.0 && whole < MAX_FIRST_LOAD_BYTES as f64, "{whole} bytes");
+    assert!(whole > 80_000.0 && whole < MAX_UNPACKED_BYTES, "{whole} bytes");
     println!("first load: {} bytes travel, {whole} in all", page.received);
     check_access(&mut page, "sign in");
 
@@ -89,7 +91,7 @@ fn sign_in(page: &mut Page, token: &str) {
 
 /// Goes to every page by the keyboard, and back.
 fn walk(page: &mut Page) {
-    let pages = ["nodes", "members", "paths", "latency", "seeds", "relay", "events"];
+    let pages = ["nodes", "members", "paths", "latency", "seeds", "relay", "tokens", "events", "audit"];
     for name in pages {
         tab_to(page, &format!("#tabs a[href='#/{name}']"));
         page.press("Enter");
@@ -100,7 +102,7 @@ fn walk(page: &mut Page) {
         page.until("document.activeElement.id === 'main'");
         check_access(page, name);
     }
-    page.eval("history.go(-6)");
+    page.eval("history.go(-8)");
     page.until("document.title === 'Nodes · Meetpoint' && document.querySelector('#tabs [aria-current]').innerText === 'Nodes'");
     tab_to(page, "main td a");
     page.press("Enter");

@@ -59,7 +59,9 @@ fn each_page_renders_in_light_and_dark_on_desktop_and_phone() {
         ("latency", "latency"),
         ("seeds", "seeds"),
         ("relay", "relay"),
+        ("tokens", "tokens"),
         ("events", "events"),
+        ("audit", "audit"),
     ];
     let mut grids = String::new();
     for (size, device) in [(DESKTOP, "desk"), (PHONE, "phone")] {
@@ -75,6 +77,12 @@ fn each_page_renders_in_light_and_dark_on_desktop_and_phone() {
             }
         }
     }
+    // The audit log is read from its end. On a phone its rows are blocks, and the last one can be scrolled to.
+    page.until("document.querySelector('table').ariaRowCount === '501'");
+    page.click("document.querySelector('main header button')");
+    page.until("document.querySelector('table').ariaRowCount === '621' && document.querySelector('main header button').hidden");
+    page.eval("document.querySelector('.frame').scrollTop = 1e6; 0");
+    page.until("document.querySelector('tbody tr:last-child').ariaRowIndex === '621'");
     // The theme switch overrides the browser's preference.
     page.eval("document.querySelector('#theme').click()");
     assert_eq!(page.eval("getComputedStyle(document.documentElement).colorScheme"), "light");
@@ -281,7 +289,10 @@ fn hostile_names_are_only_names() {
     let (server, _dir) = server();
     let mut page = open(serve(Cluster::of(14), server.http));
     let (node, pair) = (format!("nodes/{}", id(0)), format!("paths/{}/{}", id(0), id(1)));
-    let routes = ["", "nodes", &node, "members", "paths", &pair, "latency", "seeds", "relay", "events"];
+    let routes = [
+        "", "nodes", &node, "members", "paths", &pair, "latency", "seeds", "relay", "tokens", "events",
+        "audit",
+    ];
     for route in routes {
         show(&mut page, route);
         assert_eq!(page.eval("window.harmed ?? null"), json!(null), "{route}");

@@ -1,7 +1,8 @@
 // The card about a cluster's blocks: their number of holders, and the rare ones.
 
-import { card, count, h, plural } from './dom.js';
-import { table } from './table.js';
+import { card, count, h, plural } from '../dom.js';
+import { nodeLink } from '../parts.js';
+import { table } from '../table.js';
 
 /** The number of nodes per region, the largest regions first. */
 function regions({ regionDistribution }) {
@@ -9,8 +10,8 @@ function regions({ regionDistribution }) {
   return largest.length === 0 ? '' : ` (${largest.map(([region, nodes]) => `${region}: ${count(nodes)}`).join(', ')})`;
 }
 
-/** Hidden while the cluster has no blocks. `nodeLink` makes the link to a node's page. */
-export function blocks(store, nodeLink) {
+/** Hidden while the cluster has no blocks. */
+export function blocks(store) {
   const total = h('p', { class: 'soft push' });
   const rare = table('Rare blocks', [
     { title: 'Rare block', cut: true, cell: (block) => h('code', { title: block.blockId }, block.blockId) },

@@ -1,0 +1,74 @@
+// Changes to nodes: removing one, locking out a lost machine, and lifting a removal.
+
+import { all, change, seg, unlessGone } from '../api.js';
+import { confirm, notify } from '../dialog.js';
+import { h, isolated } from '../dom.js';
+import { names } from '../parts.js';
+import { tokenName, tokenPath } from './tokens.js';
+
+const removeNode = (store, { id }) => change('DELETE', `${store.base()}/nodes/${seg(id)}`);
+const REMOVAL = 'is disconnected, and its peers close their connections to it. Its key is refused until you lift the removal.';
+
+export function remove(store, node) {
+  confirm(store, {
+    title: `Remove ${isolated(node.name)}`,
+    effects: () => [[h('b', {}, node.name), ` ${REMOVAL}`], 'Its join token is not revoked. While that is valid, the machine can join with a new key: lock out a machine that is lost.'],
+    command: () => ['revocations', 'add', node.id],
+    verb: 'Remove',
+    danger: true,
+    async run() {
+      await removeNode(store, node);
+      location.hash = '#/nodes';
+      return `${isolated(node.name)} is removed.`;
+    },
+  });
+}
+
+/** What `meetpoint revocations add NAME` revokes and removes, and the machines that share those tokens and stay. */
+async function lockOutPlan(store, node) {
+  const [nodes, tokens] = await Promise.all([all(`${store.base()}/nodes`), all(`${store.base()}/join-tokens`)]);
+  // An invited machine's token has the machine's name.
+  const its = tokens.filter((one) => one.state !== 'revoked' && (one.id === node.join_token || one.label.toLowerCase() === node.name.toLowerCase()));
+  const sharing = nodes.filter((other) => other.id !== node.id && its.some((one) => one.id === other.join_token));
+  return { tokens: its, temporary: sharing.filter((other) => other.ephemeral), others: sharing.filter((other) => !other.ephemeral) };
+}
+
+export async function lockOut(store, node) {
+  const plan = await lockOutPlan(store, node).catch((error) => notify(`Nothing was changed: ${error.message}.`));
+  if (!plan) return;
+  const { tokens, temporary, others } = plan;
+  confirm(store, {
+    title: `Lock out ${isolated(node.name)}`,
+    effects: () => [
+      [h('b', {}, node.name), ` ${REMOVAL}`],
+      ...tokens.map((one) => ['The join token ', h('b', {}, tokenName(one)), ' is revoked, and admits nobody any more.']),
+      tokens.length === 0 && 'It came by no join token that still holds. If it knows a cluster secret, replace that.',
+      temporary.length > 0 && ['Temporary nodes that came by the same token are removed too: ', names(temporary), '.'],
+      others.length > 0 && ['These came by the same token. They stay, but invite them anew: ', names(others), '.'],
+    ],
+    command: () => ['revocations', 'add', node.name],
+    verb: 'Lock out',
+    danger: true,
+    async run() {
+      // The tokens are revoked first, so that no node joins with them meanwhile.
+      for (const one of tokens) await change('DELETE', tokenPath(store, one));
+      // A temporary node may have left since, and an earlier attempt may have got halfway.
+      for (const one of [node, ...temporary]) await removeNode(store, one).catch(unlessGone);
+      location.hash = '#/nodes';
+      return `${isolated(node.name)} is locked out.`;
+    },
+  });
+}
+
+export function lift(store, removed) {
+  confirm(store, {
+    title: `Lift the removal of ${isolated(removed.name)}`,
+    effects: () => [[h('b', {}, removed.name), ' may join again. Like a new node, it needs an invitation, a valid join token or a cluster secret.']],
+    command: () => ['revocations', 'lift', removed.id],
+    verb: 'Lift',
+    async run() {
+      await change('DELETE', `${store.base()}/revocations/${seg(removed.id)}`);
+      return `${isolated(removed.name)} can join again.`;
+    },
+  });
+}

@@ -1,0 +1,60 @@
+// Events in words: the page of all, and the short log of other pages.
+
+import { clock, count, h, kind, ms, path, state } from '../dom.js';
+import { filter, head, moment, nodeLink, pairLink, saving, some } from '../parts.js';
+import { table } from '../table.js';
+
+/** An event in words. */
+function describe(store, { type, data, cluster }) {
+  const node = data.node && nodeLink(store, data.node);
+  switch (type) {
+    case 'node:announce': return [h('a', { href: `#/nodes/${data.node}` }, data.name), ' joined'];
+    case 'node:leave': return [node, data.graceful ? ' left' : ' lost its connection'];
+    case 'node:status':
+      if (data.status === 'introduced') return [node, ' requested a connection to ', nodeLink(store, data.peer)];
+      return [node, data.status === 'rejected' ? ' was rejected' : ' no longer meets the admission rules and has 60 s to comply', data.reason && [': ', h('code', {}, data.reason)]];
+    case 'node:class': return [node, ' was classified: ', kind(data.class), ` (${data.evidence})`, data.relayed && ', relayed only'];
+    case 'path:change': {
+      const [a, b] = data.nodes;
+      return [nodeLink(store, a), ' and ', nodeLink(store, b), ': ', pairLink(a, b, path(data.path)), typeof data.rtt_ms === 'number' && `, ${ms(data.rtt_ms)}`];
+    }
+    case 'path:end': return [nodeLink(store, data.nodes[0]), ' and ', nodeLink(store, data.nodes[1]), ' closed their connection'];
+    case 'seed:status': return ['seed ', h('b', {}, data.name), ` is ${data.status}`, data.reason && [': ', h('code', {}, data.reason)]];
+    case 'cluster:state': return ['cluster ', h('b', {}, cluster), ` is now effectively ${data.effective}`];
+    case 'system:gap': return [state('warn', 'some events were missed, and the state was reloaded')];
+    default: return [h('code', {}, String(type))];
+  }
+}
+
+/** An event's content without its measurements. */
+const gist = ({ type, data }) => [type, data.node ?? data.nodes ?? data.name, data.peer, data.status, data.reason, data.class, data.path, data.graceful].join(' ');
+
+/** The latest events. One that says the same as a later one is only counted, so that a node that comes and goes hides nothing else. */
+export function log(store, events, size) {
+  if (!events.length) return h('p', { class: 'empty' }, 'No events since the server was started.');
+  return h('ol', { class: 'log' }, [...Map.groupBy(events, gist).values()].slice(0, size).map(([event, ...earlier]) => h('li', {}, clock(event.timestamp),
+    h('p', {}, describe(store, event), earlier.length > 0 && h('span', { class: 'soft' }, ` (${count(earlier.length + 1)} times since `, clock(earlier.at(-1).timestamp), ')')))));
+}
+
+export function events(store) {
+  const wanted = h('select', { onchange: () => show() }, [
+    ['', 'all events'], ['node:', 'nodes'], ['path:', 'paths'], ['seed:', 'seeds'], ['cluster:', 'the cluster'],
+  ].map(([value, words]) => h('option', { value }, words)));
+  const found = filter('Find', () => show());
+  const total = h('p', { class: 'soft push', role: 'status' });
+  const list = table('Events', [
+    { title: 'Time', cell: (event) => clock(event.timestamp), value: (event) => moment(event.timestamp) },
+    { title: 'Type', minor: true, cell: (event) => h('code', {}, event.type), value: (event) => event.type },
+    { title: 'Event', long: true, cell: (event) => describe(store, event), value: (event) => words(event) },
+    { title: 'Sequence', minor: true, right: true, cell: (event) => count(event.seq), value: (event) => event.seq },
+  ], 'No such events since the server was started.');
+  const rows = h('section', { class: 'card', 'aria-label': 'Events' }, h('header', {}, found.element, h('label', { class: 'row' }, h('span', {}, 'Show'), wanted), total, saving(list)), list.element);
+  /** An event as plain text. */
+  const words = (event) => h('p', {}, describe(store, event)).textContent;
+  function show() {
+    const fitting = store.events.filter((event) => event.type.startsWith(wanted.value) && (!found.isSet() || found.fits(event.type, words(event), event.data.node)));
+    total.textContent = some(fitting, store.events, 'event');
+    list.show(fitting);
+  }
+  return { title: 'Events', element: [head('Events', h('p', { class: 'soft' }, `Newest first, in the time zone of this browser (${Intl.DateTimeFormat().resolvedOptions().timeZone}).`)), rows], show };
+}

@@ -1,0 +1,88 @@
+// The page of one node.
+
+import { lockOut, remove } from '../actions/nodes.js';
+import { get, seg } from '../api.js';
+import { action } from '../dialog.js';
+import { ago, card, facts, h, isolated, kind, ms, path, set, span } from '../dom.js';
+import { asking, head, nodeLink, pairLink, presence, refusal, withActions, yes } from '../parts.js';
+import { table } from '../table.js';
+import { log } from './events.js';
+import { offers } from './nodes.js';
+
+const depth = (nats) => (!nats ? 'unknown' : nats.at_most === 1 ? `1${nats.proven ? '' : ', probably'}` : `at most ${nats.at_most}`);
+
+/** The offers of a node, and links to those that use them. */
+function offerList(store, node) {
+  if (!offers(node).length) return h('p', { class: 'soft' }, 'None.');
+  const ids = new Map(store.present().map((one) => [one.name, one.id]));
+  const user = (name) => h('li', {}, ids.has(name) ? nodeLink(store, ids.get(name)) : h('b', {}, name));
+  return facts(offers(node).map(({ name, used_by: users }) => [name,
+    users.length ? h('ul', { class: 'users', 'aria-label': `Nodes that use ${name}` }, users.map(user)) : 'not in use']));
+}
+
+export function node(store, [id]) {
+  const title = h('span', {}, store.name(id));
+  const sub = h('p', { class: 'row soft' });
+  const notes = h('div', {});
+  const refused = h('div', { class: 'note bad' });
+  const evidence = h('div', { class: 'body' });
+  const presenceBox = h('div', { class: 'body' });
+  const offered = h('div', { class: 'body' });
+  const profile = h('div', { class: 'body' });
+  const happened = h('div', { class: 'body' });
+  const other = (row) => (row.a === id ? row.b : row.a);
+  const paths = table('Paths of this node', [
+    { title: 'Peer', cut: true, cell: (row) => pairLink(id, other(row), store.name(other(row))) },
+    { title: 'Path', cell: (row) => path(row.path) },
+    { title: 'Round trip', right: true, cell: (row) => ms(row.rtt_ms) },
+    { title: 'Time to connect', right: true, minor: true, cell: (row) => ms(row.elapsed_ms) },
+    { title: 'Reported', minor: true, cell: (row) => ago(row.said_unix_ms, store.skew) },
+  ], 'No paths since this node connected.');
+  const buttons = [['Remove', remove], ['Lock out', lockOut]].map(([words, ask]) => action(store, words, () => ask(store, store.nodes.get(id)))).filter(Boolean);
+  const element = [
+    withActions(head(h('span', {}, h('span', { class: 'crumb' }, h('a', { href: '#/nodes' }, 'Nodes'), ' / '), title), sub), ...buttons), notes, refused,
+    h('div', { class: 'two' }, card('Reachability', null, evidence), card('Connection to the server', null, presenceBox)),
+    card('Offers', null, offered),
+    card('Paths', null, paths.element),
+    h('div', { class: 'two' }, card('Profile', null, profile), card('Events', null, happened)),
+  ];
+  function show() {
+    const known = store.nodes.get(id);
+    paths.show(store.pathsOf(id).sort((a, b) => store.name(other(a)).localeCompare(store.name(other(b)))));
+    const about = store.events.filter(({ data }) => data.node === id || data.peer === id || data.nodes?.includes(id));
+    set(happened, log(store, about, 20));
+    for (const button of buttons) button.hidden = !known;
+    refused.hidden = !known?.refused;
+    if (!known) return;
+    title.textContent = known.name;
+    const { presence: here } = known;
+    if (known.refused) set(refused, h('b', {}, 'Refused'), h('p', {}, refusal(known.refused), ' It came from ', h('code', {}, known.refused.source), ', last ', ago(known.refused.last_unix_ms, store.skew), '.'));
+    set(sub, kind(known.class), presence(known, store.skew));
+    set(evidence, facts([
+      ['Class', kind(known.class)], ['Evidence', known.evidence ?? 'none yet'], ['Declared type', known.declared ?? 'none'],
+      ['Observed address', known.observed ? h('code', {}, known.observed) : 'none'],
+      ['NAT mapping', here?.mapping ?? 'unknown'], ['NAT filtering', here?.filtering ?? 'unknown'],
+      ['NAT mapping lifetime', here?.nat_lifetime_s ? `over ${span(here.nat_lifetime_s)}` : 'unknown'],
+      ['Double NAT', yes(here?.double_nat)], ['Number of NATs', depth(here?.nat_depth)],
+      ['UDP blocked', here ? yes(here.udp_blocked) : 'unknown'],
+    ]));
+    set(presenceBox, here ? facts([
+      ['Connected for', span((Date.now() + store.skew - here.since_unix_ms) / 1000)], ['Source address', h('code', {}, here.source)],
+      ['Observed mappings', here.observed.length ? here.observed.map((address) => h('div', {}, h('code', {}, address))) : 'none'],
+      ['Round trip', ms(here.rtt_ms)], ['Presence ID', h('code', {}, here.session)],
+    ]) : h('p', { class: 'soft' }, known.announced_unix_ms ? 'None: it speaks only HTTP. Last seen ' : 'Offline. Last seen ', ago(known.announced_unix_ms ?? known.last_seen_unix_ms, store.skew), '.'));
+    set(offered, offerList(store, known));
+    set(profile, facts([
+      ['Node ID', h('code', {}, known.id)], ['Version', known.version], ['Capabilities', known.capabilities.join(', ') || 'none'],
+      ['Data center', known.datacenter ?? '–'], ['Rack', known.rack ?? '–'], ['Ephemeral', yes(known.ephemeral)],
+      ['First seen', ago(known.first_seen_unix_ms, store.skew)],
+      ...Object.entries(known.metadata).map(([name, value]) => [h('code', {}, name), value]),
+    ]));
+  }
+  const end = asking(store, notes, async (signal) => {
+    const fresh = await get(`${store.base()}/nodes/${seg(id)}`, signal);
+    store.nodes.set(id, fresh);
+    store.changed();
+  });
+  return { title: () => isolated(store.name(id)), element, show, end };
+}

@@ -1,0 +1,94 @@
+// The list of nodes, with those that are refused or removed.
+
+import { lift } from '../actions/nodes.js';
+import { all } from '../api.js';
+import { action } from '../dialog.js';
+import { ago, card, h, kind, ms, set, short } from '../dom.js';
+import { actionColumn, asking, filter, head, moment, nodeLink, presence, refusal, saving, some } from '../parts.js';
+import { table } from '../table.js';
+
+/** Refused nodes that are listed: strangers can cause more. */
+const MAX_REFUSED = 50;
+
+const address = (node) => node.observed ?? node.presence?.source;
+
+/** The offers that a node declares. */
+export const offers = (node) => node.presence?.offers ?? [];
+
+function offerNames(node) {
+  const names = offers(node).map((offer) => offer.name).join(', ');
+  return names ? h('span', { title: names }, names) : '–';
+}
+
+/** Instructions for an empty cluster. */
+export function firstSteps(store) {
+  const at = `https://${location.host}`;
+  const step = (words, command) => h('li', {}, words, h('pre', {}, command));
+  return card('No nodes yet', null, h('div', { class: 'body' }, h('ol', { class: 'steps' },
+    step('On this server, invite a machine:', 'meetpoint invite'),
+    step('On that machine, type the line that this prints. Then offer what others may reach there, for example SSH:', 'meetpoint up --offer ssh=22')),
+    h('p', {}, 'Or try a connection between two nodes, with the token in ', h('code', {}, 'meetpoint-data/join-token'), ':'),
+    h('ol', { class: 'steps' },
+      step('One node echoes what it receives:', `meetpoint node --rendezvous ${at} --join-token mpj1... --name bob --echo`),
+      step('The other one connects to it:', `meetpoint node --rendezvous ${at} --join-token mpj1... --name alice --connect bob`)),
+    h('p', { class: 'soft' }, `Nodes appear here automatically. The cluster ${store.cluster.name} is effectively ${store.cluster.effective}${store.cluster.effective === 'PRIVATE' ? ': it accepts only nodes with loopback and private addresses' : ''}.`)));
+}
+
+export function nodes(store) {
+  const found = filter('Find', () => show());
+  const total = h('p', { class: 'soft push', role: 'status' });
+  const list = table('Nodes', [
+    { title: 'Name', cut: true, cell: (node) => nodeLink(store, node.id), value: (node) => node.name },
+    { title: 'State', cell: (node) => presence(node, store.skew), value: (node) => (node.refused ? `refused: ${node.refused.reason}` : node.away ? `offline since ${moment(node.last_seen_unix_ms)}` : 'online') },
+    { title: 'Class', cell: (node) => kind(node.class), value: (node) => node.class },
+    { title: 'Evidence', minor: true, cell: (node) => node.evidence ?? '–', value: (node) => node.evidence },
+    { title: 'NAT mapping', minor: true, cell: (node) => node.presence?.mapping ?? '–', value: (node) => node.presence?.mapping },
+    { title: 'Address', minor: true, cell: (node) => h('code', {}, address(node) ?? '–'), value: address },
+    { title: 'RTT', right: true, cell: (node) => ms(node.presence?.rtt_ms), unit: 'ms', value: (node) => node.presence?.rtt_ms },
+    { title: 'Offers', minor: true, cut: true, cell: offerNames, value: (node) => offers(node).map((offer) => offer.name).join(' ') },
+    { title: 'Version', minor: true, cell: (node) => node.version, value: (node) => node.version },
+  ], 'No matching nodes.');
+  const refused = table('Refused nodes', [
+    { title: 'Name', cut: true, cell: ({ id, name }) => (store.nodes.has(id) ? nodeLink(store, id) : h('b', {}, name)), value: (one) => one.name },
+    { title: 'Reason and remedy', long: true, cell: (one) => refusal(one.refused), value: (one) => one.refused.reason },
+    { title: 'Address', minor: true, cell: (one) => h('code', {}, one.refused.source), value: (one) => one.refused.source },
+    { title: 'Refused', minor: true, cell: (one) => ago(one.refused.last_unix_ms, store.skew), value: (one) => moment(one.refused.last_unix_ms) },
+  ], '');
+  const turnedAway = card('Refused nodes', h('p', { class: 'soft' }, 'Nodes that tried to join and are not connected, the latest first.'), refused.element);
+  const removed = removedNodes(store);
+  const steps = h('div', {});
+  const rows = h('section', { class: 'card', 'aria-label': 'Nodes' }, h('header', {}, found.element, total, saving(list)), list.element);
+  function show() {
+    steps.hidden = store.nodes.size > 0;
+    rows.hidden = store.nodes.size === 0;
+    set(steps, store.nodes.size === 0 && firstSteps(store));
+    turnedAway.hidden = store.refusals.length === 0;
+    refused.show([...store.refusals].sort((a, b) => b.refused.last_unix_ms - a.refused.last_unix_ms).slice(0, MAX_REFUSED));
+    const every = [...store.nodes.values()].map((node) => Object.assign(node, { away: !node.presence && !node.announced_unix_ms }));
+    const fitting = every.filter((node) => found.fits(node.name, node.id, node.class, node.datacenter, node.observed, node.presence?.source, node.version, ...offers(node).map((offer) => offer.name)));
+    fitting.sort((a, b) => a.away - b.away || a.name.localeCompare(b.name));
+    total.textContent = some(fitting, every, 'node');
+    list.show(fitting);
+  }
+  return { title: 'Nodes', element: [head('Nodes'), steps, rows, turnedAway, removed.element], show, end: removed.end };
+}
+
+/** The card of the nodes that may not come back. Hidden while there are none. */
+function removedNodes(store) {
+  if (store.cluster.foreign) return {};
+  const notes = h('div', {});
+  const list = table('Removed nodes', [
+    { title: 'Name', cut: true, cell: (one) => h('b', {}, one.name), value: (one) => one.name },
+    { title: 'Node ID', minor: true, cell: (one) => short(one.id) },
+    { title: 'Removed', cell: (one) => ago(one.revoked_unix_ms, store.skew), value: (one) => one.revoked_unix_ms },
+    actionColumn(store, (one) => action(store, 'Lift', () => lift(store, one), { about: one.name, key: one.id })),
+  ], '');
+  const rows = card('Removed nodes', h('p', { class: 'soft' }, 'Their keys are refused, the latest first.'), list.element);
+  rows.hidden = true;
+  const end = asking(store, notes, async (signal) => {
+    const found = await all(`${store.base()}/revocations`, signal);
+    list.show(found.sort((a, b) => b.revoked_unix_ms - a.revoked_unix_ms));
+    rows.hidden = found.length === 0;
+  });
+  return { element: [notes, rows], end };
+}

@@ -1,0 +1,50 @@
+// The first page: key figures, what needs attention, the drawing of the cluster, and the latest events.
+
+import { quantiles } from '../charts.js';
+import { card, count, h, ms, plural, sentence, set } from '../dom.js';
+import { graph } from '../graph.js';
+import { figure, head, refusal } from '../parts.js';
+import { blocks } from './blocks.js';
+import { log } from './events.js';
+import { troubles } from './members.js';
+import { firstSteps } from './nodes.js';
+
+export function overview(store) {
+  const figures = h('dl', { class: 'figures', 'aria-label': 'Key figures' });
+  const notes = h('div', { class: 'head' });
+  const recent = h('div', { class: 'body' });
+  const drawn = graph(store, (place) => { location.hash = place; });
+  const events = card('Latest events', h('a', { class: 'push', href: '#/events' }, 'All events'), recent);
+  const grid = h('div', { class: 'wide' }, drawn.element, events);
+  const spread = blocks(store);
+  const steps = h('div', {});
+  const title = h('span', {});
+  const element = [head(title), notes, figures, steps, grid, spread.element];
+  function show() {
+    const { cluster, nodes, paths } = store;
+    title.textContent = `Cluster ${cluster.name}`;
+    const here = store.present().length;
+    const list = [...paths.values()];
+    const of = (name) => list.filter((path) => path.path === name).length;
+    const rtts = quantiles(list.map((path) => path.rtt_ms).filter((rtt) => typeof rtt === 'number'));
+    const up = store.seeds.filter((seed) => seed.status === 'up').length;
+    const trouble = troubles(store.members);
+    const [refused, ...others] = store.refusals;
+    set(notes, refused && h('div', { class: 'note bad' }, h('b', {}, 'Refused'), h('p', {}, h('bdi', {}, refused.name), ': ', refusal(refused.refused), ' ',
+      h('a', { href: '#/nodes' }, others.length ? `${plural(others.length, 'more node')} refused` : 'All nodes'))), trouble.length > 0 && h('div', { class: 'note bad' }, h('b', {}, 'Members'), h('p', {}, trouble.join(' '), ' ', h('a', { href: '#/members' }, 'All members'))),
+      store.status.warnings.map((warning) => h('div', { class: 'note' }, h('b', {}, 'Warning'), h('p', {}, sentence(warning.message)))));
+    notes.hidden = !notes.childElementCount;
+    set(figures,
+      figure('Nodes online', count(here), `of ${count(nodes.size)}`), figure('Direct paths', count(of('direct'))), figure('Relayed paths', count(of('relay'))),
+      figure('Pairs without a path', count(of('none'))), figure('Median round trip', rtts ? ms(rtts.middle) : '–'),
+      figure('Seeds up', count(up), `of ${count(store.seeds.length)}`), figure(cluster.type === cluster.effective ? 'Network' : `Network, ${cluster.type}`, cluster.effective));
+    const isEmpty = nodes.size === 0 && here === 0;
+    grid.hidden = isEmpty;
+    set(steps, isEmpty && firstSteps(store));
+    steps.hidden = !isEmpty;
+    if (!isEmpty) drawn.show();
+    set(recent, log(store, store.events, 12));
+    spread.show();
+  }
+  return { title: 'Overview', element, show, end: drawn.end };
+}

@@ -1,0 +1,37 @@
+// The allocations of the relay.
+
+import { bytes, card, count, h, plural, set, span } from '../dom.js';
+import { figure, head, nodeLink } from '../parts.js';
+import { table } from '../table.js';
+
+export function relay(store) {
+  const figures = h('dl', { class: 'figures', 'aria-label': 'Relay traffic' });
+  const off = h('div', { class: 'note' }, h('b', {}, 'Off'), h('p', {}, 'This server does not relay. Start it with ', h('code', {}, '--relay-ip'), ' to connect nodes that have no direct path.'));
+  const list = table('Allocations', [
+    { title: 'User', cut: true, cell: (one) => user(store, one.user) },
+    { title: 'Client', cell: (one) => h('code', {}, one.client) },
+    { title: 'Transport', minor: true, cell: (one) => one.transport },
+    { title: 'Relayed address', minor: true, cell: (one) => h('code', {}, one.relayed.join(' ')) },
+    { title: 'Sent to peers', right: true, cell: (one) => bytes(one.to_peer.bytes) },
+    { title: 'Sent to client', right: true, cell: (one) => bytes(one.to_client.bytes) },
+    { title: 'Expires in', right: true, minor: true, cell: (one) => span(one.lifetime_left_s) },
+  ], 'No allocations.');
+  const rows = card('Allocations', null, list.element);
+  function show() {
+    off.hidden = store.sessions !== null;
+    rows.hidden = figures.hidden = store.sessions === null;
+    const all = store.sessions ?? [];
+    const sum = (of) => all.reduce((total, one) => total + of(one), 0);
+    set(figures, figure('Allocations', count(all.length)), figure('Sent to peers', bytes(sum((one) => one.to_peer.bytes)), plural(sum((one) => one.to_peer.packets), 'packet')),
+      figure('Sent to clients', bytes(sum((one) => one.to_client.bytes)), plural(sum((one) => one.to_client.packets), 'packet')));
+    list.show(all);
+  }
+  return { title: 'Relay', element: [head('Relay', h('p', { class: 'soft' }, 'TURN allocations of this server.')), off, figures, rows], show };
+}
+
+/** The owner of an allocation: a node, or another TURN user. */
+function user(store, name) {
+  const session = name.startsWith('node:') ? name.slice(5) : null;
+  const owner = session && store.present().find((node) => node.presence.session === session);
+  return owner ? nodeLink(store, owner.id) : h('code', {}, name);
+}
