@@ -6,6 +6,8 @@ use super::operator::ClusterArgs;
 
 /// `meetpoint leases`.
 #[derive(Debug, Args)]
+// The flags of the server may stand before and after the subcommand.
+#[command(mut_args(|arg| arg.global(true)))]
 pub(crate) struct LeasesArgs {
     #[command(flatten)]
     pub(crate) at: ClusterArgs,
