@@ -90,6 +90,8 @@ pub use quinn::{
     ClosedStream, ConnectionError, ReadError, ReadExactError, ReadToEndError, RecvStream, ResetError,
     SendDatagramError, SendStream, StoppedError, VarInt, WriteError,
 };
+#[doc(hidden)]
+pub use server::signed_request::SignedRequest;
 pub use server::stream::{OpenError, OpenStage, ServerStream, open_stream};
 pub use server::tls::Pins;
 pub use server::url::{ServerUrl, UrlError};

@@ -18,8 +18,11 @@ use crate::api::protocol::{ConnectError, PeerRef, Protocol};
 use crate::api::shared::Shared;
 use crate::directory::Directory;
 use crate::driver::Stage;
+use crate::key::NodeKey;
 use crate::node::start_error::{StartError, parse_secrets};
 use crate::quic::ProtocolError;
+use crate::server::signed_request::SignedRequest;
+use crate::server::stream::OpenError;
 use crate::socket::mux::{Mux, SocketStats};
 use crate::tasks::{TaskFailure, Tasks};
 
@@ -38,6 +41,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Node {
     name: Arc<str>,
     cluster: Arc<str>,
+    key: Arc<NodeKey>,
     /// The protocol of [`Node::connect`] and [`Node::accept`].
     protocol: Protocol,
     directory: Directory,
@@ -54,6 +58,7 @@ const RESERVED: &str = "meetpoint";
 pub(crate) struct Started {
     pub(crate) name: String,
     pub(crate) cluster: String,
+    pub(crate) key: NodeKey,
     pub(crate) protocol: Protocol,
     pub(crate) directory: Directory,
     pub(crate) mux: Arc<Mux>,
@@ -63,10 +68,10 @@ pub(crate) struct Started {
 
 impl Node {
     pub(crate) fn new(started: Started) -> Self {
-        let Started { name, cluster, protocol, directory, mux, stage, cancel } = started;
+        let Started { name, cluster, key, protocol, directory, mux, stage, cancel } = started;
         let _ends_with_node = Arc::new(cancel.clone().drop_guard());
-        let (name, cluster) = (name.into(), cluster.into());
-        Self { name, cluster, protocol, directory, mux, stage, cancel, _ends_with_node }
+        let (name, cluster, key) = (name.into(), cluster.into(), key.into());
+        Self { name, cluster, key, protocol, directory, mux, stage, cancel, _ends_with_node }
     }
 
     /// This node's key.
@@ -176,6 +181,14 @@ impl Node {
     /// of the first release are not told. Nothing happens if the node has ended.
     pub async fn set_offers(&self, offers: Vec<Offer>) {
         let _ = self.commands().send(Command::Offers(offers)).await;
+    }
+
+    /// Connects to the cluster's home server for a request that this node signs, such as `GET /path`. `None` while the node is not present
+    /// there: another server could repeat the request at the home.
+    #[doc(hidden)]
+    pub async fn signed_request(&self, request: String) -> Option<Result<SignedRequest, OpenError>> {
+        let (home, clock_ahead_ms) = (self.shared().home()?, self.clock_ahead_ms().unwrap_or_default());
+        Some(SignedRequest::open(&home, &self.key, clock_ahead_ms, request).await)
     }
 
     /// The members that are present, by name, without this node. In a cluster of more than 100 the server announces

@@ -2,6 +2,7 @@
 
 pub(crate) mod control;
 pub(crate) mod secret_trust;
+pub(crate) mod signed_request;
 pub(crate) mod stream;
 pub(crate) mod tls;
 pub(crate) mod url;

@@ -175,7 +175,13 @@ impl Agent {
         self.peers.get(peer)?.last_request
     }
 
-    /// The capabilities in the peer's certificate.
+    /// Whether the node is present at its cluster's home server.
+    #[must_use]
+    pub fn is_at_home(&self) -> bool {
+        self.control.is_at_home()
+    }
+
+    /// The time by the server's clock, in milliseconds since 1970.
     #[must_use]
     pub fn server_unix_ms(&self, now: Instant) -> Option<u64> {
         self.membership.as_ref().map(|membership| membership.clock.unix_ms(now))

@@ -166,6 +166,11 @@ impl Control {
         matches!(self.state, State::Member(_))
     }
 
+    /// Whether the node is present at its cluster's home server, which alone renews memberships.
+    pub(crate) fn is_at_home(&self) -> bool {
+        matches!(&self.state, State::Member(presence) if presence.renewal.is_some())
+    }
+
     pub(crate) fn has_ended(&self) -> bool {
         matches!(self.state, State::Ended)
     }

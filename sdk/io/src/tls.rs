@@ -1,14 +1,17 @@
-//! A TLS client whose caller decides which server certificates are acceptable.
+//! A TLS client whose caller decides which server certificates are acceptable, and the validity of a certificate.
 //!
 //! Whatever the caller accepts, the server still has to prove in the handshake that it holds the certificate's key.
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 /// The certificate that a server presents, with the other arguments of [`ServerCertVerifier::verify_server_cert`].
 #[derive(Debug, Clone, Copy)]
@@ -40,6 +43,42 @@ where
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth())
+}
+
+/// When a certificate is valid, in seconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Validity {
+    /// The first second.
+    pub not_before_s: u64,
+    /// The last second.
+    pub not_after_s: u64,
+}
+
+impl Validity {
+    /// The validity of a certificate; `None` if it is never valid.
+    #[must_use]
+    pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+        let parsed = ParsedCertificate::try_from(certificate).ok()?;
+        let algorithms = ring::default_provider().signature_verification_algorithms.all;
+        // The library reveals the dates only in its errors about a time that is too early or too late.
+        let refusal = |at_s| {
+            let at = UnixTime::since_unix_epoch(Duration::from_secs(at_s));
+            verify_server_cert_signed_by_trust_anchor(&parsed, &RootCertStore::empty(), &[], at, algorithms)
+                .err()
+        };
+        let not_before_s = match refusal(0)? {
+            Error::InvalidCertificate(CertificateError::NotValidYetContext { not_before, .. }) => {
+                not_before.as_secs()
+            }
+            _ => 0,
+        };
+        match refusal(u64::MAX)? {
+            Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
+                Some(Self { not_before_s, not_after_s: not_after.as_secs() })
+            }
+            _ => None,
+        }
+    }
 }
 
 struct Verifier<F> {
@@ -97,7 +136,7 @@ mod tests {
     use rustls::pki_types::PrivatePkcs8KeyDer;
     use rustls::sign::{CertifiedKey, SingleCertAndKey};
     use rustls::version::{TLS12, TLS13};
-    use rustls::{CertificateError, ServerConfig, SupportedProtocolVersion};
+    use rustls::{ServerConfig, SupportedProtocolVersion};
     use tokio_rustls::{TlsAcceptor, TlsConnector};
 
     use super::*;

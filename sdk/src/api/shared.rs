@@ -42,6 +42,8 @@ struct State {
     clock_ahead_ms: Option<i64>,
     /// Why there is no server; `None` while there is one.
     server_error: Option<String>,
+    /// The server that the node is present at, if that is its cluster's home.
+    home: Option<OpenOptions>,
     peers: BTreeMap<NodeId, Peer>,
     /// The NAT behavior of present peers, from introductions.
     peer_behaviors: HashMap<NodeId, NatBehavior>,
@@ -117,6 +119,7 @@ impl Shared {
             membership: None,
             clock_ahead_ms: None,
             server_error: None,
+            home: None,
             peers: BTreeMap::new(),
             peer_behaviors: HashMap::new(),
             paths: HashMap::new(),
@@ -161,7 +164,7 @@ impl Shared {
 
     /// The node has ended: readers come to their end.
     pub(crate) fn end(&self) {
-        self.set_server(None);
+        self.set_server(None, false);
         let mut state = self.state.lock();
         state.events = None;
         state.peers.clear();
@@ -169,8 +172,13 @@ impl Shared {
     }
 
     /// The node is present at this server from now on, or at none.
-    pub(crate) fn set_server(&self, server: Option<OpenOptions>) {
+    pub(crate) fn set_server(&self, server: Option<OpenOptions>, is_home: bool) {
+        self.state.lock().home = server.clone().filter(|_| is_home);
         self.server.send_replace(server);
+    }
+
+    pub(crate) fn home(&self) -> Option<OpenOptions> {
+        self.state.lock().home.clone()
     }
 
     pub(crate) fn set_server_error(&self, error: Option<String>) {

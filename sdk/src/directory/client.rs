@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
+use data_encoding::HEXLOWER;
 use ed25519_dalek::SigningKey;
 use meetpoint_proto::directory::rarity::RareBlock;
 use meetpoint_proto::directory::{Announcement, Batch, BlockId, Metadata, Signed};
@@ -20,6 +20,7 @@ use super::error::{DirectoryError, is_passing};
 use super::queue::Answer;
 pub(super) use crate::clock::unix_ms;
 use crate::network::http::{self, HttpError, Method, Request, Response};
+use crate::server::signed_request;
 use crate::server::stream::{self, OpenOptions, ServerStream};
 use crate::server::url::ServerUrl;
 
@@ -178,7 +179,7 @@ impl Client {
     /// The directory's entry for a block; `None` if there is none.
     pub(super) async fn get(&self, id: &BlockId) -> Result<Option<Block>, DirectoryError> {
         let target = format!("{}/{}", self.path, segment(id.as_str()));
-        let authorization = self.lookup_authorization()?;
+        let authorization = self.lookup_authorization();
         match content(
             &self.ask(|host| Request::get(host, target).header("Authorization", authorization)).await?,
         ) {
@@ -196,7 +197,7 @@ impl Client {
 
     /// Sends a `GET` request that the node has signed.
     async fn read<T: DeserializeOwned>(&self, target: String) -> Result<T, DirectoryError> {
-        let authorization = self.authorization(format!("GET {target}"))?;
+        let authorization = self.authorization(format!("GET {target}"));
         content(&self.ask(|host| Request::get(host, target).header("Authorization", authorization)).await?)
     }
 
@@ -209,7 +210,7 @@ impl Client {
     ) -> Result<T, DirectoryError> {
         let target = format!("/v1/clusters/{}/sync/{what}", self.cluster);
         let authorization =
-            self.authorization(format!("POST {target} {}", HEXLOWER.encode(&Sha256::digest(body))))?;
+            self.authorization(format!("POST {target} {}", HEXLOWER.encode(&Sha256::digest(body))));
         let request = |host: &str| {
             Request::new(Method::POST, host, target)
                 .header("Authorization", authorization)
@@ -220,23 +221,21 @@ impl Client {
     }
 
     /// The authorization that all look-ups of a minute share: signing and verifying take longer than the look-up itself.
-    fn lookup_authorization(&self) -> Result<String, DirectoryError> {
+    fn lookup_authorization(&self) -> String {
         let mut lookups = self.lookups.lock();
         let now_ms = unix_ms();
         if let Some((signed_ms, header)) = &*lookups
             && now_ms.abs_diff(*signed_ms) < RENEW_AFTER_MS
         {
-            return Ok(header.clone());
+            return header.clone();
         }
-        let header = self.authorization(format!("GET {}/*", self.path))?;
+        let header = self.authorization(format!("GET {}/*", self.path));
         *lookups = Some((now_ms, header.clone()));
-        Ok(header)
+        header
     }
 
-    /// The value of the `Authorization` header, which identifies the node.
-    fn authorization(&self, request: String) -> Result<String, DirectoryError> {
-        let signed = serde_json::to_vec(&self.sign(request)).map_err(|_| HttpError::BadAnswer)?;
-        Ok(format!("Node {}", BASE64URL_NOPAD.encode(&signed)))
+    fn authorization(&self, request: String) -> String {
+        signed_request::authorization(&self.sign(request))
     }
 
     fn sign(&self, payload: String) -> Signed {

@@ -196,12 +196,13 @@ impl Driver {
         match &event {
             AgentEvent::Joined { .. } => {
                 self.set_failure(None);
-                self.parts.shared.set_server(self.parts.servers.get(self.server).cloned());
+                let server = self.parts.servers.get(self.server).cloned();
+                self.parts.shared.set_server(server, self.parts.agent.is_at_home());
                 self.parts.stage.send_replace(Stage::Joined);
                 self.parts.sources.set_has_server(true);
             }
             AgentEvent::Disconnected { refusal, .. } => {
-                self.parts.shared.set_server(None);
+                self.parts.shared.set_server(None, false);
                 self.parts.sources.set_has_server(false);
                 if let Some(refusal) = refusal {
                     self.set_failure(Some(ConnectFailure::Refused(refusal.clone())));

@@ -472,7 +472,7 @@ impl Builder {
         let directory = (&self.directory, key.signing_key().clone(), cluster);
         let directory = Directory::start(directory, datacenter, connector, &cancel).map_err(|e| io(&e))?;
         let (name, cluster) = (own_name, own_cluster);
-        let started = Started { name, cluster, protocol, directory, mux, stage: stages, cancel };
+        let started = Started { name, cluster, key, protocol, directory, mux, stage: stages, cancel };
         Ok((started, Driver::new(parts, acceptor, tasks.new_group())))
     }
 }

@@ -195,6 +195,9 @@ pub(crate) fn refuse_remote(addresses: &[SocketAddr]) -> Result<(), OpenError> {
 fn endpoints(tcp: &TcpStream) -> io::Result<(SocketAddr, SocketAddr)> {
     // Messages are small and awaited, so they are not held back to be merged.
     tcp.set_nodelay(true)?;
+    // Without this option, a message behind bulk data is only later.
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    let _ = socket2::SockRef::from(tcp).set_tcp_notsent_lowat(128 * 1024);
     Ok((tcp.local_addr()?, tcp.peer_addr()?))
 }
 

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use meetpoint_io::tls::Validity;
 use meetpoint_proto::seed::Host;
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::ring::default_provider;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::client::verify_server_name;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, Error, RootCertStore};
 
 use crate::clock::UnixMs;
 use crate::warning::CertificateWarning;
@@ -20,52 +19,19 @@ const NOTICE_DIVISOR: u64 = 4;
 /// The object identifier id-ad-caIssuers in DER (RFC 5280, section 4.2.2.1).
 const CA_ISSUERS: [u8; 10] = [0x06, 0x08, 0x2B, 0x06, 0x01, 0x05, 0x05, 0x07, 0x30, 0x02];
 
-/// When a certificate is valid, in seconds since 1970.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Validity {
-    pub(crate) not_before_s: u64,
-    pub(crate) not_after_s: u64,
-}
-
-impl Validity {
-    /// The validity of a certificate; `None` if it is never valid.
-    pub(super) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
-        let parsed = ParsedCertificate::try_from(certificate).ok()?;
-        let algorithms = default_provider().signature_verification_algorithms.all;
-        // The library reveals the dates only in its errors about a time that is too early or too late.
-        let refusal = |at_s| {
-            let at = UnixTime::since_unix_epoch(Duration::from_secs(at_s));
-            verify_server_cert_signed_by_trust_anchor(&parsed, &RootCertStore::empty(), &[], at, algorithms)
-                .err()
-        };
-        let not_before_s = match refusal(0)? {
-            Error::InvalidCertificate(CertificateError::NotValidYetContext { not_before, .. }) => {
-                not_before.as_secs()
-            }
-            _ => 0,
-        };
-        match refusal(u64::MAX)? {
-            Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
-                Some(Self { not_before_s, not_after_s: not_after.as_secs() })
-            }
-            _ => None,
-        }
-    }
-
-    /// The warning at this time, if the certificate is not valid or expires soon.
-    pub(super) fn warning(self, now: UnixMs) -> Option<CertificateWarning> {
-        let Self { not_before_s, not_after_s } = self;
-        let now_s = now.unsigned() / 1000;
-        let notice_s = MAX_NOTICE_S.min(not_after_s.saturating_sub(not_before_s) / NOTICE_DIVISOR);
-        if now_s < not_before_s {
-            Some(CertificateWarning::NotYetValid(Duration::from_secs(not_before_s - now_s)))
-        } else if now_s > not_after_s {
-            Some(CertificateWarning::Ended(Duration::from_secs(now_s - not_after_s)))
-        } else if now_s.saturating_add(notice_s) >= not_after_s {
-            Some(CertificateWarning::Ends(Duration::from_secs(not_after_s - now_s)))
-        } else {
-            None
-        }
+/// The warning at this time, if the certificate is not valid or expires soon.
+pub(super) fn warning(validity: Validity, now: UnixMs) -> Option<CertificateWarning> {
+    let Validity { not_before_s, not_after_s } = validity;
+    let now_s = now.unsigned() / 1000;
+    let notice_s = MAX_NOTICE_S.min(not_after_s.saturating_sub(not_before_s) / NOTICE_DIVISOR);
+    if now_s < not_before_s {
+        Some(CertificateWarning::NotYetValid(Duration::from_secs(not_before_s - now_s)))
+    } else if now_s > not_after_s {
+        Some(CertificateWarning::Ended(Duration::from_secs(now_s - not_after_s)))
+    } else if now_s.saturating_add(notice_s) >= not_after_s {
+        Some(CertificateWarning::Ends(Duration::from_secs(not_after_s - now_s)))
+    } else {
+        None
     }
 }
 
@@ -108,7 +74,7 @@ mod tests {
             let validity = Validity::of(&certificate(&["localhost"], valid)).unwrap();
             let Validity { not_before_s, not_after_s } = validity;
             assert_eq!(not_after_s - not_before_s, valid * DAY_S);
-            let at = |at_s: u64| validity.warning(UnixMs(at_s as i64 * 1000));
+            let at = |at_s: u64| warning(validity, UnixMs(at_s as i64 * 1000));
             assert_eq!(at(not_before_s - DAY_S), Some(CertificateWarning::NotYetValid(days(1))));
             assert_eq!(at(not_before_s), None);
             assert_eq!(at(not_after_s - notice * DAY_S - 1), None, "{valid}");

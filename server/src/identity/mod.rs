@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use meetpoint_io::file::Stamp;
+use meetpoint_io::tls::Validity;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::seed::Host;
 use parking_lot::{Mutex, RwLock};
@@ -33,7 +34,6 @@ use crate::config::{ConfigError, TlsFiles};
 use crate::data_dir::files::{TLS_CERT, TLS_FOLDER, TLS_KEY};
 use crate::data_dir::{DataDir, DataError, details_of};
 use crate::warning::{CertificateWarning, Warning};
-use certificate::Validity;
 
 pub(crate) use reload::{Reloader, repin};
 
@@ -221,7 +221,7 @@ impl Identity {
         let own = current.certified.cert.first();
         let is_for = |host: &&Host| own.is_some_and(|own| certificate::is_for(own, host));
         let other_name = self.host.get().filter(|host| !is_for(host)).cloned();
-        let of_time = current.validity.and_then(|validity| validity.warning(now));
+        let of_time = current.validity.and_then(|validity| certificate::warning(validity, now));
         let refused = refused.map(CertificateWarning::Unusable);
         let no_chain =
             certificate::lacks_issuer(&current.certified.cert).then_some(CertificateWarning::NoChain);

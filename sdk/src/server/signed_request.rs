@@ -1,0 +1,38 @@
+//! Requests to a server's REST interface that a node signs with its key.
+
+use data_encoding::BASE64URL_NOPAD;
+use meetpoint_proto::directory::Signed;
+
+use super::stream::{self, OpenError, OpenOptions, ServerStream};
+use crate::clock::unix_ms;
+use crate::key::NodeKey;
+
+/// A connection to a server, and the header values of one signed request on it.
+pub struct SignedRequest {
+    /// The connection, on which nothing was sent yet.
+    pub stream: ServerStream,
+    /// The value of `Host`.
+    pub host: String,
+    /// The value of `Authorization`.
+    pub authorization: String,
+}
+
+impl SignedRequest {
+    /// Connects, and signs with the server's time, so that a machine with a wrong clock is not refused.
+    pub(crate) async fn open(
+        server: &OpenOptions,
+        key: &NodeKey,
+        clock_ahead_ms: i64,
+        request: String,
+    ) -> Result<Self, OpenError> {
+        let (stream, _) = stream::stream(server).await?;
+        let signed = Signed::new(key.signing_key(), unix_ms().saturating_sub_signed(clock_ahead_ms), request);
+        Ok(Self { stream, host: server.server.authority(), authorization: authorization(&signed) })
+    }
+}
+
+/// The value of the `Authorization` header, which identifies the node.
+pub(crate) fn authorization(signed: &Signed) -> String {
+    // Texts and numbers always have a JSON form.
+    format!("Node {}", BASE64URL_NOPAD.encode(&serde_json::to_vec(signed).unwrap_or_default()))
+}
