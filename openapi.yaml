@@ -1089,6 +1089,9 @@ paths:
           - audit.shorten
           - lease.break
           - block.update
+          - publisher.put
+          - publisher.remove
+          - publication.release
           - backup.make
           - backup.restore
       - name: since_unix_ms
@@ -2239,16 +2242,7 @@ paths:
         '408':
           $ref: '#/components/responses/timeout'
         '409':
-          description: Conflict
-          content:
-            application/problem+json:
-              schema:
-                $ref: '#/components/schemas/Problem'
-              examples:
-                cluster_full:
-                  $ref: '#/components/examples/cluster_full'
-                foreign_cluster:
-                  $ref: '#/components/examples/foreign_cluster'
+          $ref: '#/components/responses/cluster_full-or-foreign_cluster'
         '429':
           $ref: '#/components/responses/rate_limited'
         '500':
@@ -3237,6 +3231,323 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - {}
+      - admin: []
+  /v1/clusters/{cluster}/publications:
+    get:
+      tags:
+      - publishing
+      summary: Lists the published offers, also those of machines that are away.
+      operationId: list_publications
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      responses:
+        '200':
+          description: The public addresses
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/PublicationList'
+              example:
+                domain: example.org
+                https: true
+                items:
+                - address: photos.example.org
+                  away_since_unix_ms: null
+                  certificate_error: null
+                  certificate_expires_unix_ms: 1803097568000
+                  connections: 2
+                  links: false
+                  mode: https
+                  name: alice
+                  node: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+                  offer: web
+                  online: true
+                  password: true
+                  url: https://photos.example.org
+                ports: 2222-2230
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+  /v1/clusters/{cluster}/publications/{address}:
+    delete:
+      tags:
+      - publishing
+      summary: Frees the address of a machine that is away, so that another one can have it.
+      operationId: release_publication
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: address
+        in: path
+        description: The host name, its label below the public domain, or the port
+        required: true
+        schema:
+          type: string
+        example: photos
+      responses:
+        '204':
+          description: Freed
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          description: Not Found
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                unknown_cluster:
+                  $ref: '#/components/examples/unknown_cluster'
+                unknown_publication:
+                  $ref: '#/components/examples/unknown_publication'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          description: Conflict
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                foreign_cluster:
+                  $ref: '#/components/examples/foreign_cluster'
+                publication_in_use:
+                  $ref: '#/components/examples/publication_in_use'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/publishers:
+    get:
+      tags:
+      - publishing
+      summary: Lists the machines and join tokens that may publish.
+      operationId: list_publishers
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      responses:
+        '200':
+          description: All who may publish
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/PublisherList'
+              example:
+                items:
+                - addresses:
+                  - photos
+                  max_addresses: 10
+                  max_connections: 4096
+                  name: alice
+                  publisher: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+  /v1/clusters/{cluster}/publishers/{publisher}:
+    put:
+      tags:
+      - publishing
+      summary: |-
+        Lets a machine publish, or all machines of a join token. This replaces an earlier grant; addresses that the new one does not cover are
+        withdrawn at once. A machine's own grant replaces that of its token.
+      operationId: put_publisher
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: publisher
+        in: path
+        description: The machine's name or id, or `token:` and a join token's id
+        required: true
+        schema:
+          type: string
+        example: alice
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/NewPublisher'
+            example:
+              addresses:
+              - photos
+              - '*.example.com'
+              max_addresses: 10
+        required: true
+      responses:
+        '200':
+          description: The grant
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/PublisherView'
+              example:
+                addresses:
+                - photos
+                max_addresses: 10
+                max_connections: 4096
+                name: alice
+                publisher: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          description: Not Found
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                unknown_cluster:
+                  $ref: '#/components/examples/unknown_cluster'
+                unknown_node:
+                  $ref: '#/components/examples/unknown_node'
+                unknown_token:
+                  $ref: '#/components/examples/unknown_token'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/cluster_full-or-foreign_cluster'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+    delete:
+      tags:
+      - publishing
+      summary: Takes a grant back. Its addresses are withdrawn, and their visitors are cut off.
+      operationId: remove_publisher
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: publisher
+        in: path
+        description: The machine's name or id, or `token:` and a join token's id
+        required: true
+        schema:
+          type: string
+        example: alice
+      responses:
+        '204':
+          description: Taken back
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          description: Not Found
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                unknown_cluster:
+                  $ref: '#/components/examples/unknown_cluster'
+                unknown_node:
+                  $ref: '#/components/examples/unknown_node'
+                unknown_publisher:
+                  $ref: '#/components/examples/unknown_publisher'
+                unknown_token:
+                  $ref: '#/components/examples/unknown_token'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
       - admin: []
   /v1/clusters/{cluster}/refusals:
     get:
@@ -6333,6 +6644,34 @@ components:
           maximum: 86400
           minimum: 1
       additionalProperties: false
+    NewPublisher:
+      type: object
+      description: The addresses that a machine may publish, and its limits.
+      properties:
+        addresses:
+          type: array
+          items:
+            type: string
+          description: |-
+            Labels below the public domain, full names and ports. The first label may have one `*`. `OFFER-MACHINE` is always allowed. If absent
+            or empty: any free label below the public domain, and any free public port.
+          maxItems: 24
+        max_addresses:
+          type:
+          - integer
+          - 'null'
+          format: int32
+          description: 'The addresses that each machine may have. Default: 10.'
+          maximum: 64
+          minimum: 1
+        max_connections:
+          type:
+          - integer
+          - 'null'
+          format: int32
+          description: 'The requests and connections that the visitors of each machine may have open at a time. Default: 4096.'
+          minimum: 1
+      additionalProperties: false
     NewSecret:
       type: object
       description: A new secret for time-limited credentials.
@@ -6995,6 +7334,140 @@ components:
           format: uri-reference
           description: The page that explains the code, on this server.
           example: /problems/unknown_cluster
+    PublicationList:
+      type: object
+      description: The public addresses of a cluster.
+      required:
+      - https
+      - items
+      properties:
+        domain:
+          type:
+          - string
+          - 'null'
+          description: The server's --public-domain.
+        https:
+          type: boolean
+          description: Whether the server takes visitors by HTTPS.
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/PublicationView'
+          description: By address.
+        ports:
+          type:
+          - string
+          - 'null'
+          description: The server's --public-ports, as `MIN-MAX`.
+    PublicationView:
+      type: object
+      description: A published offer.
+      required:
+      - address
+      - node
+      - name
+      - offer
+      - mode
+      - password
+      - links
+      - online
+      - connections
+      properties:
+        address:
+          type: string
+          description: A host name, or a port of the server.
+        away_since_unix_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: Since when the machine has none.
+        certificate_error:
+          type:
+          - string
+          - 'null'
+          description: Why the last order of a certificate has failed.
+        certificate_expires_unix_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: When the certificate that the server has ordered expires.
+          minimum: 0
+        connections:
+          type: integer
+          format: int32
+          description: The requests and connections of visitors that are open.
+          minimum: 0
+        links:
+          type: boolean
+          description: Whether the server admits visitors by links.
+        mode:
+          type: string
+          description: 'Where TLS ends: `https` (at the server), `sealed` (at the machine), `passthrough` (at the service), or `tcp` for a port.'
+        name:
+          type: string
+          description: The machine's name.
+        node:
+          type: string
+          description: The machine's id.
+        offer:
+          type: string
+          description: The offer's name.
+        online:
+          type: boolean
+          description: Whether the machine has a tunnel.
+        password:
+          type: boolean
+          description: Whether the server asks visitors for a password. It does not know that of a sealed offer, or while the machine is away.
+        url:
+          type:
+          - string
+          - 'null'
+          description: The URL for visitors; null for a port.
+    PublisherList:
+      type: object
+      description: All who may publish.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/PublisherView'
+          description: By name.
+    PublisherView:
+      type: object
+      description: A machine that may publish, or a join token whose machines may.
+      required:
+      - publisher
+      - addresses
+      - max_addresses
+      - max_connections
+      properties:
+        addresses:
+          type: array
+          items:
+            type: string
+          description: The allowed addresses; empty for any free label below the public domain, and any free public port.
+        max_addresses:
+          type: integer
+          format: int32
+          description: The addresses that each machine may have.
+          minimum: 0
+        max_connections:
+          type: integer
+          format: int32
+          description: The requests and connections that the visitors of each machine may have open at a time.
+          minimum: 0
+        name:
+          type:
+          - string
+          - 'null'
+          description: The machine's name, or the token's label.
+        publisher:
+          type: string
+          description: The machine's id, or `token:` and the token's id.
     PutUser:
       type: object
       description: A user's new password.
@@ -8184,6 +8657,17 @@ components:
               $ref: '#/components/examples/clock_skew'
             invalid:
               $ref: '#/components/examples/invalid'
+    cluster_full-or-foreign_cluster:
+      description: Conflict
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            cluster_full:
+              $ref: '#/components/examples/cluster_full'
+            foreign_cluster:
+              $ref: '#/components/examples/foreign_cluster'
     cluster_full-or-foreign_cluster-or-name_taken:
       description: Conflict
       content:
@@ -8724,6 +9208,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/known_secret
+    may_not_publish:
+      summary: run `meetpoint publish allow NAME` where the server is
+      value:
+        code: may_not_publish
+        detail: the particulars of the case
+        hint: run `meetpoint publish allow NAME` where the server is
+        status: 403
+        title: Forbidden
+        type: /problems/may_not_publish
     method_not_allowed:
       summary: the Allow header lists the methods of this path
       value:
@@ -8841,6 +9334,24 @@ components:
         status: 422
         title: Unprocessable Entity
         type: /problems/public_seed_in_private_cluster
+    publication_in_use:
+      summary: take the machine's grant back by `meetpoint publish deny`, or allow it other addresses
+      value:
+        code: publication_in_use
+        detail: the particulars of the case
+        hint: take the machine's grant back by `meetpoint publish deny`, or allow it other addresses
+        status: 409
+        title: Conflict
+        type: /problems/publication_in_use
+    publishing_off:
+      summary: its operator starts it with --public-domain or --public-ports
+      value:
+        code: publishing_off
+        detail: the particulars of the case
+        hint: its operator starts it with --public-domain or --public-ports
+        status: 409
+        title: Conflict
+        type: /problems/publishing_off
     rate_limited:
       summary: wait as many seconds as Retry-After says; RateLimit-Policy says how many requests are allowed
       value:
@@ -8994,6 +9505,24 @@ components:
         status: 404
         title: Not Found
         type: /problems/unknown_node
+    unknown_publication:
+      summary: '`meetpoint publish` lists the addresses'
+      value:
+        code: unknown_publication
+        detail: the particulars of the case
+        hint: '`meetpoint publish` lists the addresses'
+        status: 404
+        title: Not Found
+        type: /problems/unknown_publication
+    unknown_publisher:
+      summary: '`meetpoint publish` lists the grants'
+      value:
+        code: unknown_publisher
+        detail: the particulars of the case
+        hint: '`meetpoint publish` lists the grants'
+        status: 404
+        title: Not Found
+        type: /problems/unknown_publisher
     unknown_relay_secret:
       summary: GET /v1/relay/secrets lists the accepted secrets
       value:
@@ -9115,6 +9644,8 @@ tags:
   description: 'The directory: which node has which block, how hot it is, and which nodes are there.'
 - name: join-tokens
   description: Tokens with which nodes join a cluster.
+- name: publishing
+  description: Public addresses for the offers of machines, and who may have them.
 - name: events
   description: A stream of events. `/asyncapi.yaml` describes them.
 - name: audit

@@ -14,6 +14,7 @@
 //! * `embedded` is for programs that run a server inside themselves;
 //! * `seeds` checks the seeds at the start, and verifies them while the server runs;
 //! * [`programs`] are the files that new machines install;
+//! * `publishing` gives the offers of nodes public addresses, by the door of `meetpoint-door`;
 //! * `events` has the last events, and their readers;
 //! * `limits` has the limits of rates and connections;
 //! * `replication` runs this server as one of several, on the consensus of `meetpoint-raft`;
@@ -49,6 +50,7 @@ mod nearest;
 mod page;
 mod problem_code;
 pub mod programs;
+mod publishing;
 mod random;
 mod relay;
 mod reload_handle;
@@ -73,8 +75,9 @@ pub use audit_chain::{
 pub use config::{
     AccessArgs, AccessLimits, ClusterArgs, ConfigError, ForeignCluster, GivenToken, Invocation, LayerError,
     Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, Origin, PortRange,
-    ProgramSources, QuotaArgs, RaftArgs, RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelaySettings,
-    Secret, SeedTiming, ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles,
+    ProgramSources, PublicArgs, PublicSettings, QuotaArgs, RaftArgs, RaftSettings, RegisterWith, RelayAddr,
+    RelayArgs, RelaySettings, Secret, SeedTiming, ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs,
+    TlsArgs, TlsFiles,
 };
 pub use config_reload::{ConfigSource, ReloadedConfig};
 pub use data_dir::{DataError, give_to_owner_of, is_of_server};

@@ -258,6 +258,31 @@ problems! {
         causes: ["It has ended: its client deleted it or did not refresh it.", "The server has been restarted."],
         hint: "GET /v1/relay/sessions lists the allocations",
     }
+    PublishingOff = CONFLICT, "publishing_off" {
+        meaning: "A machine wants to publish an offer, but the server has no public addresses.",
+        causes: ["The server runs without --public-domain, --public-https and --public-ports."],
+        hint: "its operator starts it with --public-domain or --public-ports",
+    }
+    MayNotPublish = FORBIDDEN, "may_not_publish" {
+        meaning: "A machine wants to publish an offer, but has no grant for that.",
+        causes: ["Nobody may publish by default.", "The machine has a new key, and so is another node than the allowed one."],
+        hint: "run `meetpoint publish allow NAME` where the server is",
+    }
+    UnknownPublisher = NOT_FOUND, "unknown_publisher" {
+        meaning: "The machine or join token has no grant to publish.",
+        causes: ["The grant was taken back already.", "The machine publishes by the grant of its join token."],
+        hint: "`meetpoint publish` lists the grants",
+    }
+    UnknownPublication = NOT_FOUND, "unknown_publication" {
+        meaning: "No machine of the cluster has this public address.",
+        causes: ["The address is misspelt, or free already."],
+        hint: "`meetpoint publish` lists the addresses",
+    }
+    PublicationInUse = CONFLICT, "publication_in_use" {
+        meaning: "The address can't be freed, because its machine is online and would take it again.",
+        causes: ["The machine runs `meetpoint up --publish`, or has stopped less than two minutes ago without a goodbye."],
+        hint: "take the machine's grant back by `meetpoint publish deny`, or allow it other addresses",
+    }
     UnknownRelayUser = NOT_FOUND, "unknown_relay_user" {
         meaning: "The relay has no static user of that name.",
         causes: [

@@ -2,6 +2,7 @@
 
 mod address_notifier;
 mod background;
+mod door;
 mod error;
 mod info;
 mod leader_context;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use meetpoint_proto::seed::Host;
 use serde_json::json;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -47,6 +49,7 @@ use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Service};
 use crate::store::{self, Store};
 
 use background::Background;
+pub(crate) use door::DoorSockets;
 pub use error::{RunError, StartError};
 pub use info::Info;
 pub(crate) use info::probe_address;
@@ -110,14 +113,10 @@ impl Server {
         let given_identity = config.tls.as_ref().map(Identity::load).transpose()?;
         let decision = decide(&config, &sockets).await?;
 
-        let data = Arc::new(DataDir::open(&config.data)?);
-        let identity = Arc::new(given_identity.map_or_else(|| Identity::load_or_make(&data), Ok)?);
-        service::backup::remove_leftovers(&data)?;
+        let host = own_seed(&config, &decision.verdict).map(|seed| &seed.host);
+        let (data, identity) = open_data(&config, given_identity, host)?;
         let tasks = Tasks::default();
         let (store, writer_ended) = Store::open(&data.file(files::REGISTRY), &tasks.core, replicas).await?;
-        if let Some(own) = config.tls.as_ref().and(own_seed(&config, &decision.verdict)) {
-            identity.set_host(own.host.clone());
-        }
         let started = UnixMs::now();
         let cluster = establish(&store, started, &decision).await?;
         note_start(&store, started, &config, &decision, cluster.effective).await?;
@@ -131,7 +130,9 @@ impl Server {
         let info = Info::new(&config, &sockets, &decision, cluster, &identity, join_token, admin_token);
         let keys = Keys { identity, seed_identity, api_tokens: Arc::new(api_tokens) };
 
-        let Sockets { http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, .. } = sockets;
+        let Sockets { http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, door, .. } =
+            sockets;
+        let publishing = door.publish((&config, host), &service, &keys.identity, &raft_group, &tasks).await?;
         let (turn, TurnEnds { handle: relay_handle, relay, channels }) =
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
         let (limits, access, work) = (config.limits, &config.access_limits, tasks.work.clone());
@@ -156,6 +157,7 @@ impl Server {
             lifecycle: tasks.lifecycle(Drain::new(config.drain_timeout)),
             member: Member::default(),
             programs: Programs::new(config.programs.clone()),
+            publishing,
             broker: handle,
             service,
             raft_group,
@@ -236,6 +238,9 @@ impl Server {
         }
         supervisor.spawn("watch over the configuration", reloads::follow(app.clone(), reload, soft.clone()));
         supervisor.spawn("feed of block changes", Arc::clone(&app.blocks).publish_changes(soft.clone()));
+        if let Some(publishing) = app.publishing.clone() {
+            supervisor.spawn("door", publishing.run(Arc::clone(&app.access.proxies)));
+        }
         background.spawn(&mut supervisor, &soft);
         let drained = core.spawn(draining(&app).run(soft.clone()));
         let outcome = tokio::select! {
@@ -260,6 +265,21 @@ impl Server {
             Err(_) => outcome.and(Err(RunError::Stuck)),
         }
     }
+}
+
+/// Opens the data directory, and the certificate in it unless the operator gives one. `host` is that of this server's seed.
+fn open_data(
+    config: &ServeConfig,
+    given: Option<Identity>,
+    host: Option<&Host>,
+) -> Result<(Arc<DataDir>, Arc<Identity>), StartError> {
+    let data = DataDir::open(&config.data)?;
+    if let Some((given, host)) = given.as_ref().zip(host) {
+        given.set_host(host.clone());
+    }
+    let identity = given.map_or_else(|| Identity::load_or_make(&data), Ok)?;
+    service::backup::remove_leftovers(&data)?;
+    Ok((Arc::new(data), Arc::new(identity)))
 }
 
 /// Creates the block directory. If this server leads, the others replicate it.

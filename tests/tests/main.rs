@@ -11,6 +11,7 @@ mod loopback;
 #[cfg(target_os = "linux")]
 mod member_process;
 #[cfg(target_os = "linux")]
+mod publishing;
 mod release_folder;
 #[cfg(target_os = "linux")]
 mod released;

@@ -11,7 +11,7 @@ use std::process::Command;
 use serde_json::Value;
 
 /// Each crate's modules, from the lowest layer to the highest.
-const CRATES: [(&str, &[&str]); 7] = [
+const CRATES: [(&str, &[&str]); 8] = [
     (
         "server/src",
         &[
@@ -23,7 +23,7 @@ const CRATES: [(&str, &[&str]); 7] = [
             "addresses identity",
             "relay",
             "service",
-            "api_tokens blocks broker_task restore seeds",
+            "api_tokens blocks broker_task publishing restore seeds",
             "config_reload",
             "drain",
             "http",
@@ -47,6 +47,20 @@ const CRATES: [(&str, &[&str]); 7] = [
             "consensus",
             "leadership membership rollback",
             "join rpc_server",
+        ],
+    ),
+    (
+        "server/door/src",
+        &[
+            "address tasks wire",
+            "certificates copy guard hello",
+            "protocol",
+            "tunnel",
+            "route",
+            "door",
+            "web",
+            "entrances",
+            "home",
         ],
     ),
     (

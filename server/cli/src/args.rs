@@ -12,6 +12,7 @@ mod leases;
 mod local;
 mod node;
 mod operator;
+mod publish;
 mod reach;
 mod relay;
 mod seeds;
@@ -39,6 +40,9 @@ pub(crate) use local::{DemoArgs, NetcheckArgs};
 pub(crate) use node::{Discover, NodeArgs, SeedOrUrl};
 pub(crate) use operator::{
     AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, NodesArgs, ServerArgs, StatusArgs,
+};
+pub(crate) use publish::{
+    LinkArgs, PublishOption, Published, PublishedWith, PublishingArgs, PublishingCommand,
 };
 pub(crate) use reach::{
     Address, Allowed, CredentialArgs, ForwardArgs, GuestArgs, JoinArgs, LoginArgs, Network, Offer, OfferArgs,
@@ -82,8 +86,10 @@ pub(crate) enum Command {
     Up(Box<UpArgs>),
     /// Replace this program by the newer one that the server hands out, and restart the service of `up --install`.
     Upgrade(UpgradeArgs),
-    /// Add or withdraw an offer while `up` runs on this machine. Open connections continue.
+    /// Add, publish or withdraw an offer while `up` runs on this machine. Open connections continue.
     Offer(OfferArgs),
+    /// Print a link to a published offer of this machine, which ends by itself.
+    Link(LinkArgs),
     /// Connect standard input and output to a node's offer, as for ssh -o ProxyCommand='meetpoint pipe %h:ssh'.
     Pipe(PipeArgs),
     /// Forward local ports to the offers of other nodes.
@@ -115,6 +121,8 @@ pub(crate) enum Command {
     Nodes(NodesArgs),
     /// Remove nodes permanently, list removed nodes, and let them join again.
     Revocations(RevocationsArgs),
+    /// List the public addresses of a cluster, and decide which machines may publish offers.
+    Publish(PublishingArgs),
     /// List the leases of a cluster and the nodes that hold them, and break leases.
     Leases(LeasesArgs),
     /// Manage the users, credential secrets and allocations of a server's relay.

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 /// Units in milliseconds. `ms` comes before `s`, because it also ends in `s`.
-const UNITS: [(&str, f64); 4] = [("ms", 1.0), ("s", 1e3), ("m", 60e3), ("h", 3600e3)];
+const UNITS: [(&str, f64); 5] = [("ms", 1.0), ("s", 1e3), ("m", 60e3), ("h", 3600e3), ("d", 86_400e3)];
 /// Longest duration that is accepted.
 const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Parses `500ms`, `1.5s`, `2m` or `1h`; a number alone means seconds. Accepts 1 ms to a year.
+/// Parses `500ms`, `1.5s`, `2m`, `1h` or `7d`; a number alone means seconds. Accepts 1 ms to a year.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
     let unit = UNITS.iter().find_map(|(unit, ms)| text.strip_suffix(unit).map(|number| (number, *ms)));
     let (number, ms) = unit.unwrap_or((text, 1e3));
@@ -18,7 +18,7 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
             Ok(Duration::from_secs_f64(millis / 1e3))
         }
         Some(_) => Err("expected 1ms to a year".to_owned()),
-        None => Err("expected a number and ms, s, m or h, as in 500ms, 30s, 2m".to_owned()),
+        None => Err("expected a number and ms, s, m, h or d, as in 500ms, 30s, 2m".to_owned()),
     }
 }
 
@@ -44,7 +44,7 @@ mod tests {
             ("1 s", None),
             ("s", None),
             ("", None),
-            ("1d", None),
+            ("1d", Some(86_400_000)),
         ] {
             assert_eq!(parse(text).ok(), expect.map(Duration::from_millis), "{text}");
         }

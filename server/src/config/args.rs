@@ -13,7 +13,7 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterName, ClusterNetwork, NetworkType, PublicKey, SeedAddr};
 use meetpoint_turn::Cidr;
 
-use super::{LimitArgs, MAX_STUN_THREADS, QuotaArgs, StreamAddr};
+use super::{LimitArgs, MAX_STUN_THREADS, PublicArgs, QuotaArgs, StreamAddr};
 
 /// Configuration of the rendezvous server. Each flag can also be set by an environment variable.
 #[derive(Debug, Clone, Args)]
@@ -42,6 +42,9 @@ pub struct ServeArgs {
     /// The TURN relay.
     #[command(flatten)]
     pub relay: RelayArgs,
+    /// Public addresses for the offers of nodes.
+    #[command(flatten)]
+    pub public: PublicArgs,
     /// Quotas of STUN and the relay.
     #[command(flatten)]
     pub quotas: QuotaArgs,
@@ -354,7 +357,7 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-fn socket(text: &str) -> Result<SocketAddr, String> {
+pub(super) fn socket(text: &str) -> Result<SocketAddr, String> {
     text.parse().map_err(|_| "expected IP:PORT, for example 0.0.0.0:8080 or [::]:8080".to_owned())
 }
 
@@ -406,7 +409,7 @@ fn threads(text: &str) -> Result<NonZeroU8, String> {
     count.ok_or_else(|| format!("expected a number from 1 to {MAX_STUN_THREADS}"))
 }
 
-fn ports(text: &str) -> Result<PortRange, String> {
+pub(super) fn ports(text: &str) -> Result<PortRange, String> {
     let ends = text.split_once('-').and_then(|(first, last)| Some((first.parse().ok()?, last.parse().ok()?)));
     match ends {
         Some((first, last)) if (1..=last).contains(&first) => Ok(PortRange { first, last }),

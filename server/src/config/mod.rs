@@ -10,6 +10,7 @@ mod file;
 mod hide;
 mod layers;
 mod limits;
+mod public;
 mod quotas;
 mod settings;
 mod streams;
@@ -34,6 +35,7 @@ pub use error::ConfigError;
 pub(crate) use error::STUN_ALT_PORT;
 pub use layers::{Invocation, LayerError, Layered, Origin, Setting};
 pub use limits::{AccessLimits, LimitArgs};
+pub use public::{PublicArgs, PublicSettings};
 pub use quotas::QuotaArgs;
 pub(crate) use settings::ListensByDefault;
 pub use settings::{
@@ -86,6 +88,7 @@ impl ServeArgs {
             stun_tls,
             external_ip,
             relay,
+            public: self.public.settings(),
             stun_limits: self.quotas.limits(),
             access_limits: self.limits.validate()?,
             cluster_network_type: self.cluster.cluster_network_type,

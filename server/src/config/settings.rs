@@ -10,7 +10,7 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterNetwork, ClusterSecret, JoinToken, NetworkType, SeedAddr};
 use meetpoint_turn::{Cidr, Limits as StunLimits};
 
-use super::{AccessLimits, ConfigError, ForeignCluster, PortRange, Secret, StreamAddrs};
+use super::{AccessLimits, ConfigError, ForeignCluster, PortRange, PublicSettings, Secret, StreamAddrs};
 
 /// A valid configuration.
 #[derive(Debug, Clone)]
@@ -35,6 +35,8 @@ pub struct ServeConfig {
     pub external_ip: Option<Host>,
     /// The relay's settings; `None` if this server relays nothing.
     pub relay: Option<RelaySettings>,
+    /// The settings of public addresses; `None` if nothing can be published.
+    pub public: Option<PublicSettings>,
     /// Quotas of STUN and the relay.
     pub stun_limits: StunLimits,
     /// Rate limits of HTTP.

@@ -54,6 +54,7 @@ static CONTRACT: LazyLock<String> = LazyLock::new(super::contract);
         (name = "nodes", description = "Registered nodes, and which of them are present."),
         (name = "blocks", description = "The directory: which node has which block, how hot it is, and which nodes are there."),
         (name = "join-tokens", description = "Tokens with which nodes join a cluster."),
+        (name = "publishing", description = "Public addresses for the offers of machines, and who may have them."),
         (name = "events", description = "A stream of events. `/asyncapi.yaml` describes them."),
         (name = "audit", description = "Who did what, when, from where."),
         (name = "backup", description = "The registry, keys and tokens as one file, while the server runs."),

@@ -38,6 +38,7 @@ mod plain;
 mod probes;
 mod problem;
 pub(crate) mod process;
+mod publishing;
 pub(crate) mod raft_group;
 mod readiness_check;
 mod refusals;
@@ -53,6 +54,7 @@ mod signed;
 pub(crate) mod state;
 pub(crate) mod status;
 mod tokens;
+mod tunnel;
 mod write_timeout;
 
 use std::time::Duration;
@@ -65,7 +67,8 @@ use axum::http::header::{
 };
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::{from_fn, from_fn_with_state};
-use axum::routing::any;
+use axum::routing::{any, get};
+use meetpoint_door::tunnel_path;
 use meetpoint_proto::wire::CONTROL_PATH;
 use tower::ServiceBuilder;
 use tower::limit::GlobalConcurrencyLimitLayer;
@@ -135,6 +138,10 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(tokens::remove_nodes))
         .routes(routes!(secrets::list, secrets::add))
         .routes(routes!(secrets::remove))
+        .routes(routes!(publishing::publishers))
+        .routes(routes!(publishing::allow, publishing::deny))
+        .routes(routes!(publishing::publications))
+        .routes(routes!(publishing::release))
         .routes(routes!(api_tokens::list))
         .routes(routes!(api_tokens::replace))
         .routes(routes!(api_tokens::drop_before))
@@ -199,6 +206,7 @@ fn router(app: App) -> Router {
         .merge(dashboard::routes())
         .merge(install::routes())
         .merge(problem::pages::routes())
+        .route(&tunnel_path("{cluster}"), get(tunnel::upgrade))
         .route(CONTROL_PATH, any(control::upgrade));
     let caller = ServiceBuilder::new()
         .layer(from_fn(limit::head))
@@ -259,7 +267,6 @@ fn span(request: &Request) -> tracing::Span {
 mod tests {
     use axum::body::{Body, Bytes};
     use axum::http::StatusCode;
-    use axum::routing::get;
     use http_body_util::BodyExt;
     use tower::ServiceExt;
 

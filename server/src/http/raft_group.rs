@@ -1,12 +1,14 @@
 //! The HTTP interface's view of the other servers, if this is one of several.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use futures_util::future::BoxFuture;
+use meetpoint_door::Door;
 use meetpoint_raft::ProcessResponse;
 pub(crate) use meetpoint_raft::{RemoveError, ServerState};
+use tokio::sync::watch;
 
 use super::handoff::ConnectionHandoff;
 use crate::blocks::LedBlocks;
@@ -15,6 +17,8 @@ use crate::blocks::LedBlocks;
 #[derive(Clone, Default)]
 pub(crate) struct RaftGroup {
     pub(crate) handoff: ConnectionHandoff,
+    /// The door to which other servers pass their visitors.
+    pub(crate) door: watch::Sender<Weak<Door>>,
     pub(crate) servers: Option<Arc<dyn Servers>>,
     /// The time since which no server leads.
     pub(crate) leaderless_since: Option<Instant>,

@@ -23,6 +23,7 @@ use crate::drain::Drain;
 use crate::identity::Identity;
 use crate::metrics::Metrics;
 use crate::programs::Programs;
+use crate::publishing::Publishing;
 use crate::seeds::seed_identity::SeedIdentity;
 use crate::service::Service;
 use crate::trusted_proxies::TrustedProxies;
@@ -48,6 +49,8 @@ pub(crate) struct AppState {
     pub(crate) config_reloader: Arc<ConfigReloader>,
     pub(crate) member: Member,
     pub(crate) programs: Programs,
+    /// `None` if this server has no public addresses.
+    pub(crate) publishing: Option<Arc<Publishing>>,
     pub(crate) keys: Keys,
     pub(crate) stun: Stun,
     pub(crate) access: Access,
@@ -90,7 +93,7 @@ pub(crate) struct Access {
     pub(super) streams: events::Streams,
     pub(super) unsubscribed: messages::UnsubscribedPermits,
     pub(super) signatures: signed::SignatureCache,
-    pub(super) proxies: Arc<TrustedProxies>,
+    pub(crate) proxies: Arc<TrustedProxies>,
 }
 
 /// The sources of `/metrics`, `/readyz` and the warnings in `/v1/status`.

@@ -47,6 +47,8 @@ pub(crate) struct Identity {
     refused: Mutex<Option<String>>,
     /// The host by which clients reach the server. The operator's certificate should name it.
     host: OnceLock<Host>,
+    /// The server's name, with an authority's certificate for it. Its key is that of `current`, so pins hold for both.
+    public: RwLock<Option<(String, Arc<CertifiedKey>)>>,
 }
 
 /// Certificate and key, ready for use.
@@ -117,16 +119,22 @@ enum FileFault {
 impl Identity {
     /// Loads the operator's certificate.
     pub(crate) fn load(files: &TlsFiles) -> Result<Self, ConfigError> {
+        Self::load_for(["--tls-cert", "--tls-key"], files)
+    }
+
+    /// Loads the certificate and key that two flags name.
+    pub(crate) fn load_for(
+        [cert_flag, key_flag]: [&'static str; 2],
+        files: &TlsFiles,
+    ) -> Result<Self, ConfigError> {
         let last_read = stamps(files);
         let read = |flag, path: &Path| {
             pem::read(path).map_err(|source| ConfigError::File { flag, path: path.into(), source })
         };
-        let (cert, key) = (read("--tls-cert", &files.cert)?, read("--tls-key", &files.key)?);
+        let (cert, key) = (read(cert_flag, &files.cert)?, read(key_flag, &files.key)?);
         let current = assemble(&cert, &key).map_err(|fault| match fault {
-            FileFault::Cert(reason) => {
-                ConfigError::Tls { flag: "--tls-cert", path: files.cert.clone(), reason }
-            }
-            FileFault::Key(reason) => ConfigError::Tls { flag: "--tls-key", path: files.key.clone(), reason },
+            FileFault::Cert(reason) => ConfigError::Tls { flag: cert_flag, path: files.cert.clone(), reason },
+            FileFault::Key(reason) => ConfigError::Tls { flag: key_flag, path: files.key.clone(), reason },
         })?;
         Ok(Self::new(files.clone(), current, last_read))
     }
@@ -153,7 +161,14 @@ impl Identity {
 
     fn new(files: TlsFiles, current: LoadedCertificate, last_read: [Option<Stamp>; 2]) -> Self {
         let (current, last_read) = (RwLock::new(current), Mutex::new(last_read));
-        Self { files, current, last_read, refused: Mutex::default(), host: OnceLock::new() }
+        Self {
+            files,
+            current,
+            last_read,
+            refused: Mutex::default(),
+            host: OnceLock::new(),
+            public: RwLock::default(),
+        }
     }
 
     /// TLS 1.2 and 1.3 with the certificate that is current at each handshake. A client whose ALPN list has none of
@@ -201,6 +216,28 @@ impl Identity {
         };
         *current = next;
         Ok(reloaded)
+    }
+
+    /// Reloads if a file has changed since it was last read.
+    pub(crate) fn reload_if_outdated(&self) -> Result<(), ReloadError> {
+        if self.is_outdated() { self.reload().map(drop) } else { Ok(()) }
+    }
+
+    /// The certificate in use, if it is valid for this host.
+    pub(crate) fn certificate_for(&self, host: &Host) -> Option<Arc<CertifiedKey>> {
+        let certified = Arc::clone(&self.current.read().certified);
+        certificate::is_for(certified.cert.first()?, host).then_some(certified)
+    }
+
+    /// The private key, for a request of a certificate.
+    pub(crate) fn private_key_pem(&self) -> Option<String> {
+        read(&self.files.key).ok()
+    }
+
+    /// Sets the certificate for clients that ask for this name, unless its key is no longer the server's.
+    pub(crate) fn set_public(&self, name: &str, certified: Arc<CertifiedKey>) {
+        let is_own = certified.key.public_key() == self.current.read().certified.key.public_key();
+        *self.public.write() = is_own.then(|| (name.to_owned(), certified));
     }
 
     /// Sets the host by which clients reach the server.
@@ -255,9 +292,11 @@ impl Identity {
 }
 
 impl ResolvesServerCert for Identity {
-    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let current = self.current.read();
-        Some(Arc::clone(&current.certified))
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        match &*self.public.read() {
+            Some((name, certified)) if hello.server_name() == Some(name) => Some(Arc::clone(certified)),
+            _ => Some(Arc::clone(&self.current.read().certified)),
+        }
     }
 }
 

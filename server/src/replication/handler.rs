@@ -1,11 +1,13 @@
 //! The requests of other servers that are not part of the consensus, and the requests of operators about the servers.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use meetpoint_door::Door;
 use meetpoint_raft::{Channel, Consensus, Handler, ProcessResponse, SiteAddresses, Tasks};
+use tokio::sync::watch;
 
 use super::blocks::{self, BlocksCopy};
 use super::leader_proxy::{receive_client, site_of};
@@ -20,6 +22,7 @@ use crate::http::raft_group::{RemoveError, ServerState, Servers};
 /// Passes each request of another server to the part of this server that answers it.
 pub(super) struct PeerHandler {
     pub(super) handoff: ConnectionHandoff,
+    pub(super) door: watch::Receiver<Weak<Door>>,
     pub(super) stun_router: StunRouter,
     pub(super) blocks: LedBlocks,
     pub(super) blocks_copy: BlocksCopy,
@@ -36,8 +39,10 @@ impl Handler for PeerHandler {
     ) -> BoxFuture<'_, io::Result<()>> {
         let via = Via { server: via, site: Arc::new(site_of(site)) };
         let serve = move |stream| {
-            self.tasks
-                .spawn("client of another server", receive_client(stream, via.clone(), self.handoff.clone()));
+            self.tasks.spawn(
+                "client of another server",
+                receive_client(stream, via.clone(), self.handoff.clone(), self.door.clone()),
+            );
         };
         mux::accept(channel, serve).boxed()
     }

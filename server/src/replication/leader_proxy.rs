@@ -3,23 +3,25 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use meetpoint_broker::{RelayAccess, Site};
+use meetpoint_door::Door;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_raft::{Channel, Consensus, RETRY_INTERVAL, SiteAddresses, Tasks, accept_each};
 use meetpoint_relay::TLS_HANDSHAKE;
 use serde::{Deserialize, Serialize};
 use tokio::io::copy_bidirectional_with_sizes;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::mux::{self, StreamOpener};
+use super::visitors;
 use crate::broker_channel::Via;
 use crate::http::arrival::{Arrival, Wire};
 use crate::http::handoff::ConnectionHandoff;
@@ -51,11 +53,11 @@ pub(super) struct LeaderProxy {
 
 /// The connection to the leading server, which carries all clients.
 #[derive(Clone)]
-struct LeaderLink {
+pub(super) struct LeaderLink {
     to: u64,
-    opener: StreamOpener,
+    pub(super) opener: StreamOpener,
     /// Cancelled when the leader or this server's addresses change. A leader that is cut off does not close its connections itself.
-    over: CancellationToken,
+    pub(super) over: CancellationToken,
 }
 
 impl LeaderProxy {
@@ -68,6 +70,11 @@ impl LeaderProxy {
         proxies: TrustedProxies,
     ) -> Self {
         Self { consensus, tasks, turn, process, handoff, proxies: Arc::new(proxies), link: Arc::default() }
+    }
+
+    /// A copy that has its own connection to the leader.
+    pub(super) fn with_own_link(&self) -> Self {
+        Self { link: Arc::default(), ..self.clone() }
     }
 
     /// Runs until it is dropped. Clients that still wait for a leader then go to whichever server leads next, maybe this one. The other
@@ -110,7 +117,7 @@ impl LeaderProxy {
     }
 
     /// Connects to the leader, retrying until one answers: the known leader may have just ended.
-    async fn any_link(&self) -> LeaderLink {
+    pub(super) async fn any_link(&self) -> LeaderLink {
         loop {
             match self.link().await {
                 Ok(link) => return link,
@@ -158,10 +165,17 @@ impl LeaderProxy {
     }
 }
 
-/// The leader's end: passes a client's connection on to the HTTP listener. Waits for the listener while this server begins to lead.
-pub(super) async fn receive_client(mut stream: mux::Stream, via: Via, handoff: ConnectionHandoff) {
-    let head = timeout(HEAD_TIMEOUT, Channel::on(&mut stream).receive_frame()).await;
-    if let Ok(Ok((ClientHeader { addr, is_tls }, at))) = head.map(|head| ClientHeader::from_frame(&head?)) {
+/// The leader's end: passes a client's connection on to the HTTP listener, or a visitor's to the door. Waits while this server begins to lead.
+pub(super) async fn receive_client(
+    mut stream: mux::Stream,
+    via: Via,
+    handoff: ConnectionHandoff,
+    door: watch::Receiver<Weak<Door>>,
+) {
+    let Ok(Ok(head)) = timeout(HEAD_TIMEOUT, Channel::on(&mut stream).receive_frame()).await else { return };
+    if let Some(header) = visitors::header(&head) {
+        visitors::receive(Either::Right(Box::new(stream)), header, door).await;
+    } else if let Ok((ClientHeader { addr, is_tls }, at)) = ClientHeader::from_frame(&head) {
         let wire: Wire = Either::Right(Box::new(stream));
         let arrival = Arrival { wire, is_tls: Some(is_tls), source: addr, at, via: Some(via) };
         if let Ok(listener) = timeout(HEAD_TIMEOUT, handoff.listener()).await {

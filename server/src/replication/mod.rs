@@ -6,7 +6,7 @@
 //!
 //! * `lead`: serving as the leader. `no_leader`: serving read-only while no server leads.
 //! * `registry`: the registry as the consensus uses it. `replicas`: the consensus as the leader's store uses it.
-//! * `leader_proxy`, `mux`: passing clients on to the leader. `handler`: the requests of other servers, and of operators about them.
+//! * `leader_proxy`, `visitors`, `mux`: passing clients and visitors on to the leader. `handler`: the requests of other servers, and of operators about them.
 //! * `relay`, `stun_router`: each server's STUN and TURN server, and its connection to the leader's broker.
 //! * `blocks`: the copies of the block directory. `upgrade`: servers of different releases. `recover`: continuing without a majority.
 
@@ -22,6 +22,7 @@ mod relay;
 mod replicas;
 mod stun_router;
 mod upgrade;
+mod visitors;
 
 use std::io;
 use std::net::SocketAddr;
@@ -32,6 +33,7 @@ use meetpoint_proto::seed::Host;
 use meetpoint_raft::{ALPN, Address, Consensus, Ended, RETRY_INTERVAL, Settings, Tasks, accept_each};
 use sqlx::Connection as _;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{error, info, warn};
@@ -48,7 +50,7 @@ use crate::http::serve::PROTOCOLS;
 use crate::identity::Identity;
 use crate::listen::{bind_http_of, bind_metrics, shown};
 use crate::relay::RunningTurn;
-use crate::server::{LeaderContext, RunError, StartError, probe_address};
+use crate::server::{DoorSockets, LeaderContext, RunError, StartError, probe_address};
 use crate::store::{OpenError, check_at_start, replica};
 use crate::trusted_proxies::TrustedProxies;
 use crate::unverified_tls::unverified_connector;
@@ -88,7 +90,7 @@ impl RaftServer {
         let RaftSettings { addr, join, edge, secret } = settings;
         let (http, _) = bind_http_of(&config)?;
         config.http = http.local_addr()?;
-        let metrics = bind_metrics(&config)?;
+        let (metrics, public) = (bind_metrics(&config)?, DoorSockets::open(&config, None)?.sockets);
         let in_use = |source| ConfigError::Bind { flag: "--raft-addr", addr, source };
         let listener = TcpListener::bind(addr).await.map_err(in_use)?;
         let addresses = AddressWatch::start(&config).await?;
@@ -110,13 +112,14 @@ impl RaftServer {
             Err(meetpoint_raft::StartError::Data(source)) => return Err(unusable_data(&config.data, source)),
             Err(meetpoint_raft::StartError::Other(error)) => return Err(error.into()),
         };
-        let handoff = ConnectionHandoff::default();
+        let (handoff, door) = (ConnectionHandoff::default(), watch::Sender::default());
         let relay = Relay::start(&config, &identity, &tasks, addresses)?;
         let (blocks, led_blocks) = (BlocksCopy::new(&config.data), LedBlocks::new(&config.data));
         let tls = TlsAcceptor::from(identity.server_config(&PROTOCOLS)?);
         let process = process_of(&config, &relay.running, consensus.clone(), tls);
         let handler = PeerHandler {
             handoff: handoff.clone(),
+            door: door.subscribe(),
             stun_router: relay.stun_router.clone(),
             blocks: led_blocks.clone(),
             blocks_copy: blocks.clone(),
@@ -129,12 +132,14 @@ impl RaftServer {
             replicas: Some(replicas.clone()),
             raft_group: RaftGroup {
                 handoff,
+                door,
                 servers: Some(Arc::new(consensus.clone())),
                 leaderless_since: None,
                 blocks: led_blocks,
             },
             http: Arc::new(http),
             metrics: metrics.map(Arc::new),
+            public,
             turn: relay.running.clone(),
         };
         Ok(Self {
@@ -223,8 +228,10 @@ impl RaftServer {
         let (consensus, tasks, turn) =
             (self.consensus.clone(), self.tasks.clone(), self.relay.running.clone());
         let leader_proxy = LeaderProxy::new(consensus, tasks, turn, self.process.clone(), handoff, proxies);
+        let (public, for_visitors) = (&self.leader_context.public, leader_proxy.with_own_link());
         tokio::select! {
             () = leader_proxy.run(listener) => false,
+            () = visitors::pass_on(&self.config, public, for_visitors, &self.tasks) => false,
             () = self.serve_metrics() => false,
             () = self.consensus.wait_for_leadership(true) => false,
             () = self.relay.follow(&self.registry) => false,

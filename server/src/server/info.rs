@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use meetpoint_door::Entrance;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken};
@@ -33,6 +34,10 @@ pub struct Info {
     pub stun: Vec<StunServer>,
     /// The bound address of the listener for metrics, if there is one.
     pub metrics: Option<SocketAddr>,
+    /// The bound address at which visitors reach published names by HTTPS, if there is one.
+    pub public_https: Option<SocketAddr>,
+    /// The same for plain HTTP.
+    pub public_http: Option<SocketAddr>,
     /// The addresses of STUN and TURN over TCP.
     pub stun_tcp: Vec<SocketAddr>,
     /// The addresses of STUN and TURN over TLS.
@@ -69,6 +74,8 @@ impl Info {
             url: url(config, sockets, &decision.verdict),
             stun: sockets.listen_addrs.stun_servers(sockets.external()),
             metrics: sockets.metrics.as_ref().and_then(|socket| socket.local_addr().ok()),
+            public_https: sockets.door.sockets.addr(Entrance::Https),
+            public_http: sockets.door.sockets.addr(Entrance::Http),
             stun_tcp: sockets.listen_addrs.tcp.clone(),
             stun_tls: sockets.listen_addrs.tls.clone(),
             effective: cluster.effective,

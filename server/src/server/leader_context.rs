@@ -4,6 +4,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 use crate::http::raft_group::RaftGroup;
+use crate::publishing::PublicSockets;
 use crate::relay::RunningTurn;
 use crate::store::Replicas;
 
@@ -17,5 +18,7 @@ pub(crate) struct LeaderContext {
     pub(crate) http: Arc<TcpListener>,
     /// The listener of `--metrics`.
     pub(crate) metrics: Option<Arc<TcpListener>>,
+    /// The listeners for visitors.
+    pub(crate) public: PublicSockets,
     pub(crate) turn: RunningTurn,
 }

@@ -139,6 +139,9 @@ actions! {
     AuditShorten = "audit.shorten";
     LeaseBreak = "lease.break";
     BlockUpdate = "block.update";
+    PublisherPut = "publisher.put";
+    PublisherRemove = "publisher.remove";
+    PublicationRelease = "publication.release";
     BackupMake = "backup.make";
     BackupRestore = "backup.restore";
 }

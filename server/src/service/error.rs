@@ -1,6 +1,6 @@
 //! The errors of use cases, with their REST and wire codes. A refused use case has changed nothing.
 
-use meetpoint_proto::{Code, NamePattern, SeedAddr, SeedName, TokenScope};
+use meetpoint_proto::{Code, NamePattern, NodeName, SeedAddr, SeedName, TokenScope};
 use thiserror::Error;
 
 use crate::problem_code::ProblemCode;
@@ -95,6 +95,16 @@ pub(crate) enum ServiceError {
     TooManyLeases,
     #[error("the limit of decisions is reached")]
     TooManyDecisions,
+    #[error("the operator has not allowed {0} to publish")]
+    MayNotPublish(NodeName),
+    #[error("this machine or token has no grant of its own")]
+    UnknownPublisher,
+    #[error("the limit of publishers is reached")]
+    TooManyPublishers,
+    #[error("the cluster has no such public address")]
+    UnknownPublication,
+    #[error("the machine that has this address is online")]
+    PublicationInUse,
     #[error("no static user of that name")]
     UnknownRelayUser,
     #[error("no credential secret with that id")]
@@ -176,6 +186,11 @@ impl ServiceError {
             Self::LeaseLost => (P::Invalid, Some(Code::LeaseLost)),
             Self::TooManyLeases => (P::Invalid, Some(Code::TooManyLeases)),
             Self::TooManyDecisions => (P::Invalid, Some(Code::TooManyDecisions)),
+            Self::MayNotPublish(_) => (P::MayNotPublish, None),
+            Self::UnknownPublisher => (P::UnknownPublisher, None),
+            Self::TooManyPublishers => (P::ClusterFull, None),
+            Self::UnknownPublication => (P::UnknownPublication, None),
+            Self::PublicationInUse => (P::PublicationInUse, None),
             Self::UnknownRelayUser => (P::UnknownRelayUser, None),
             Self::UnknownRelaySecret => (P::UnknownRelaySecret, None),
             Self::CurrentRelaySecret => (P::CurrentRelaySecret, None),

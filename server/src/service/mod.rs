@@ -19,6 +19,7 @@ mod foreign;
 mod joins;
 mod leases;
 mod publisher;
+mod publishing;
 mod register;
 mod registry;
 mod relay;

@@ -84,6 +84,7 @@ impl Publisher {
                 let cluster = self.cluster(cluster);
                 let end = cluster.map(|cluster| Input::EndPresence { cluster, node });
                 self.tell_broker(end.into_iter().collect()).await;
+                self.cache.node_cut_off.notify_one();
             }
             Rows::Leases(rows) => {
                 let holder = |(cluster, name, holder)| {
@@ -258,6 +259,7 @@ impl Publisher {
         self.tell_broker(rows.iter().filter_map(input).collect()).await;
         if rows.iter().any(|(.., until_s)| until_s.is_some()) {
             self.cache.node_removed.notify_one();
+            self.cache.node_cut_off.notify_one();
         }
     }
 }

@@ -16,6 +16,7 @@ pub(crate) mod image;
 pub(crate) mod leases;
 pub(crate) mod nodes;
 pub(crate) mod older_schema;
+pub(crate) mod publishing;
 pub(crate) mod relay;
 pub(crate) mod replica;
 pub(crate) mod revocations;

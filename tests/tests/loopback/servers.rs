@@ -11,6 +11,7 @@ use serde_json::Value;
 
 mod blocks;
 mod disks;
+mod doors;
 mod failover;
 mod membership;
 

@@ -6,9 +6,11 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::Args;
+use meetpoint_door::AcmeDirectory;
 use meetpoint_proto::name::{NodeName, is_same_name};
 use serde::{Deserialize, Serialize};
 
+use super::{Published, PublishedWith};
 use crate::home::home;
 use crate::typed_invitation::TypedInvitation;
 
@@ -129,6 +131,30 @@ pub(crate) struct UpArgs {
     /// open to all nodes of the cluster.
     #[arg(long = "allow", env = "MEETPOINT_ALLOW", value_name = "OFFER=NODE", value_delimiter = ',')]
     pub(crate) allowed: Vec<Allowed>,
+    /// Offer that anybody may reach through the server, if its operator allows it: by HTTPS at OFFER-NAME.DOMAIN, or with =ADDRESS at that
+    /// label below the server's domain, that full name, or that TCP port of the server. May be repeated.
+    #[arg(
+        long = "publish",
+        env = "MEETPOINT_PUBLISH",
+        value_name = "OFFER[=ADDRESS]",
+        value_delimiter = ','
+    )]
+    pub(crate) published: Vec<Published>,
+    /// Option of a published offer. `password-file:FILE` asks visitors for the password in that file, and `links` admits them by `meetpoint
+    /// link`. `sealed` ends TLS on this machine, `passthrough` at the service. `https`: the service speaks HTTPS. `host:NAME` is the Host
+    /// that it gets. `proxy-protocol` tells it each visitor's address. `limit:N` allows N requests and connections at a time, instead of
+    /// 2048. May be repeated.
+    #[arg(
+        long = "publish-with",
+        env = "MEETPOINT_PUBLISH_WITH",
+        value_name = "OFFER=OPTION",
+        value_delimiter = ','
+    )]
+    pub(crate) published_with: Vec<PublishedWith>,
+    /// ACME directory of the authority that issues the certificates of sealed offers. Using it accepts its terms of service. Default: that
+    /// of Let's Encrypt.
+    #[arg(long, env = "MEETPOINT_ACME_DIRECTORY", value_name = "URL")]
+    pub(crate) acme_directory: Option<AcmeDirectory>,
     /// Folder for files that other nodes send. Without it, files are refused. In a terminal, you are asked about files from nodes that
     /// --accept-from does not name.
     #[arg(long, env = "MEETPOINT_INBOX", value_name = "DIR")]
@@ -231,7 +257,7 @@ pub(crate) struct OfferArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
     /// Offer to add, as for `meetpoint up --offer`. It replaces an offer of the same name.
-    #[arg(value_name = "NAME=ADDRESS", required_unless_present = "remove")]
+    #[arg(value_name = "NAME=ADDRESS", required_unless_present_any = ["remove", "published", "published_with", "unpublish"])]
     pub(crate) offers: Vec<Offer>,
     /// Node that may use an offer, as for `meetpoint up --allow`. May be repeated.
     #[arg(long = "allow", value_name = "OFFER=NODE")]
@@ -239,6 +265,15 @@ pub(crate) struct OfferArgs {
     /// Offer to withdraw. Open connections to it continue. May be repeated.
     #[arg(long, value_name = "NAME")]
     pub(crate) remove: Vec<String>,
+    /// Offer to publish, as for `meetpoint up --publish`. It replaces the offer's former addresses. May be repeated.
+    #[arg(long = "publish", value_name = "OFFER[=ADDRESS]")]
+    pub(crate) published: Vec<Published>,
+    /// Option of a published offer, as for `meetpoint up --publish-with`. Its other options stay. May be repeated.
+    #[arg(long = "publish-with", value_name = "OFFER=OPTION")]
+    pub(crate) published_with: Vec<PublishedWith>,
+    /// Offer whose public addresses and options are withdrawn. Its visitors are cut off. May be repeated.
+    #[arg(long, value_name = "OFFER")]
+    pub(crate) unpublish: Vec<String>,
 }
 
 /// `meetpoint ssh-config`.

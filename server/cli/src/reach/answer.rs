@@ -111,7 +111,7 @@ pub(super) async fn refuse(send: &mut (impl AsyncWrite + Unpin), reason: String)
 /// A connection to an offered service.
 pub(super) type Local = Either<TcpStream, local::Stream>;
 
-async fn connect(address: &Address) -> io::Result<Local> {
+pub(super) async fn connect(address: &Address) -> io::Result<Local> {
     match address {
         Address::Tcp(address) => {
             let stream = TcpStream::connect(address).await?;

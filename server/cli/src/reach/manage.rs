@@ -1,7 +1,9 @@
-//! Requests of local commands to `meetpoint up` itself: list the machines, change the offers, or restart.
+//! Requests of local commands to `meetpoint up` itself: list the machines, change or publish offers, make links, or restart.
 
 use std::io;
+use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use meetpoint::{Node, Offer};
 use meetpoint_io::local;
@@ -11,8 +13,9 @@ use tokio::sync::Notify;
 
 use super::local::Client;
 use super::offer_table::OfferTable;
+use super::publish::{Flags, Publisher, Report};
 use super::service;
-use crate::args::{OfferArgs, UpArgs};
+use crate::args::{JoinArgs, LinkArgs, OfferArgs, UpArgs};
 use crate::exit::Failure;
 use crate::join;
 use crate::output;
@@ -27,6 +30,14 @@ pub(super) enum Question {
     Change(Change),
     /// Answered by whether `up` is a service. If so it ends, and its service manager starts it again.
     Restart,
+    /// Answered like [`Question::Change`].
+    Publish(Publishing),
+    /// Answered by a [`Report`] on each public address.
+    Published,
+    /// Answered by the links, or by the reason for a refusal.
+    Link { offer: String, lifetime: Duration },
+    /// Answered like [`Question::Link`], without links.
+    RevokeLinks,
 }
 
 /// The machines that are present.
@@ -45,6 +56,14 @@ pub(super) struct Change {
     allowed: Vec<String>,
 }
 
+/// Offers whose public addresses are withdrawn, and the flags for others.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Publishing {
+    unpublished: Vec<String>,
+    published: Vec<String>,
+    options: Vec<String>,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Changed {
     summary: String,
@@ -54,22 +73,68 @@ pub(super) struct Changed {
 
 /// Changes the offers of this machine's `meetpoint up`.
 pub(crate) async fn offer(args: OfferArgs) -> Result<(), Failure> {
-    let OfferArgs { join, offers, allowed, remove } = args;
-    let Some(client) = Client::running(&join::resolve(&join)?).await else {
-        return Err(Failure::failed(
+    let OfferArgs { join, offers, allowed, remove, published, published_with, unpublish } = args;
+    let client = running(&join).await?;
+    let change = Change { removed: remove, added: texts(&offers), allowed: texts(&allowed) };
+    let mut changed: Result<Changed, String> =
+        client.ask(Question::Change(change)).await.map_err(Failure::failed)?;
+    // A question of its own, which an older `up` refuses instead of skipping its members.
+    let publishes = !published.is_empty() || !published_with.is_empty();
+    if changed.is_ok() && (publishes || !unpublish.is_empty()) {
+        let publishing = Publishing {
+            unpublished: unpublish,
+            published: texts(&published),
+            options: texts(&published_with),
+        };
+        changed = client.ask(Question::Publish(publishing)).await.map_err(Failure::failed)?;
+    }
+    let Changed { summary, is_kept } = changed.map_err(refused)?;
+    output::print(format_args!("{summary}{}", if is_kept { "" } else { ", until `meetpoint up` ends" }))?;
+    if publishes && !print_reports(&client).await {
+        return Err(Failure::failed("not all offers are published yet; `meetpoint up` keeps trying"));
+    }
+    Ok(())
+}
+
+/// Prints links to a published offer of this machine's `meetpoint up`, or ends all links.
+pub(crate) async fn link(args: LinkArgs) -> Result<(), Failure> {
+    let LinkArgs { join, offer, lifetime, revoke_all } = args;
+    let question = offer.map_or(Question::RevokeLinks, |offer| Question::Link { offer, lifetime });
+    let links: Result<Vec<String>, String> =
+        running(&join).await?.ask(question).await.map_err(Failure::failed)?;
+    let links = links.map_err(Failure::failed)?;
+    output::print(if revoke_all { "all links have ended".to_owned() } else { links.join("\n") })
+}
+
+/// Prints the public addresses of this machine's `meetpoint up`, if that runs.
+pub(super) async fn print_published(login: &Login) {
+    if let Some(client) = Client::running(login).await {
+        print_reports(&client).await;
+    }
+}
+
+/// Prints the state of each public address. False unless all are published.
+async fn print_reports(client: &Client) -> bool {
+    let Ok(reports) = client.ask::<Vec<Report>>(Question::Published).await else { return false };
+    reports.iter().for_each(Report::print);
+    reports.iter().all(|report| matches!(report, Report::Published(_)))
+}
+
+async fn running(join: &JoinArgs) -> Result<Client, Failure> {
+    Client::running(&join::resolve(join)?).await.ok_or_else(|| {
+        Failure::failed(
             "`meetpoint up` does not run on this machine for this user: start it with --offer. If it is a service of the system, run this \
              command as root",
-        ));
-    };
-    let change = Change {
-        removed: remove,
-        added: offers.iter().map(ToString::to_string).collect(),
-        allowed: allowed.iter().map(ToString::to_string).collect(),
-    };
-    let changed: Result<Changed, String> =
-        client.ask(Question::Change(change)).await.map_err(Failure::failed)?;
-    let Changed { summary, is_kept } = changed.map_err(refused)?;
-    output::print(format_args!("{summary}{}", if is_kept { "" } else { ", until `meetpoint up` ends" }))
+        )
+    })
+}
+
+fn texts(values: &[impl ToString]) -> Vec<String> {
+    values.iter().map(ToString::to_string).collect()
+}
+
+fn parsed<T: FromStr<Err = String>>(texts: &[String]) -> Result<Vec<T>, String> {
+    texts.iter().map(|text| text.parse()).collect()
 }
 
 /// The failure for a refused change. This command has parsed the offers, so only an earlier release can fail to.
@@ -95,6 +160,7 @@ pub(super) struct Manager {
     pub(super) args: UpArgs,
     pub(super) table: Arc<OfferTable>,
     pub(super) node: Arc<Node>,
+    pub(super) publisher: Arc<Publisher>,
     /// Notified when `up` is to end for a restart.
     pub(super) restart: Notify,
 }
@@ -107,6 +173,14 @@ impl Manager {
             Question::Restart => serde_json::to_vec(&restarts)?,
             Question::Machines => serde_json::to_vec(&self.machines())?,
             Question::Change(change) => serde_json::to_vec(&self.change(&change))?,
+            Question::Publish(publishing) => serde_json::to_vec(&self.publish(&publishing))?,
+            Question::Published => serde_json::to_vec(&self.publisher.settled().await)?,
+            Question::Link { offer, lifetime } => {
+                serde_json::to_vec(&self.publisher.links(&offer, lifetime).await)?
+            }
+            Question::RevokeLinks => {
+                serde_json::to_vec(&self.publisher.revoke_links().await.map(|()| [(); 0]))?
+            }
         };
         socket.write_all(&text).await?;
         if restarts {
@@ -124,23 +198,36 @@ impl Manager {
     }
 
     fn change(&self, change: &Change) -> Result<Changed, String> {
-        let added = change.added.iter().map(|text| text.parse()).collect::<Result<Vec<_>, _>>()?;
-        let allowed = change.allowed.iter().map(|text| text.parse()).collect::<Result<Vec<_>, _>>()?;
         let before = self.flags();
-        self.table.change(&change.removed, &added, &allowed)?;
-        let is_kept = service::update(&before, &self.flags()).unwrap_or_else(|failure| {
+        self.table.change(&change.removed, &parsed(&change.added)?, &parsed(&change.allowed)?)?;
+        self.publisher.follow_offers()?;
+        Ok(self.keep(&before))
+    }
+
+    fn publish(&self, publishing: &Publishing) -> Result<Changed, String> {
+        let added =
+            Flags { published: parsed(&publishing.published)?, options: parsed(&publishing.options)? };
+        let before = self.flags();
+        self.publisher.change(&publishing.unpublished, added)?;
+        Ok(self.keep(&before))
+    }
+
+    /// Makes the service keep the present state for its next start.
+    fn keep(&self, before: &UpArgs) -> Changed {
+        let is_kept = service::update(before, &self.flags()).unwrap_or_else(|failure| {
             tracing::warn!(
                 error = failure.message(),
                 "the service does not keep its offers for the next start"
             );
             false
         });
-        Ok(Changed { summary: self.table.summary(), is_kept })
+        Changed { summary: self.table.summary(), is_kept }
     }
 
     /// The flags that reproduce the current state of `meetpoint up`.
     fn flags(&self) -> UpArgs {
         let (offers, allowed) = self.table.flags();
-        UpArgs { offers, allowed, ..self.args.clone() }
+        let Flags { published, options: published_with } = self.publisher.flags();
+        UpArgs { offers, allowed, published, published_with, ..self.args.clone() }
     }
 }

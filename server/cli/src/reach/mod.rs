@@ -4,7 +4,7 @@
 //! * `wire`: the messages between nodes. `stream`: the framing of data. `splice`: copies between a stream and a local socket.
 //! * `in_order`: serves many connections in one task.
 //! * `up`: the offering side. `offer_table`: offers and access rules. `answer`: serves other nodes, `own`: serves its own machine.
-//! * `service`: `up` as a service. `manage`: requests of local commands to `up`. `ssh_config`: entries for OpenSSH.
+//! * `publish`: public addresses for offers. `service`: `up` as a service. `manage`: requests of local commands to `up`. `ssh_config`: entries for OpenSSH.
 //! * `pipe`, `forward`, `proxy`, `list`: the commands that use offers. `socks`, `requests`: the protocols of the proxy.
 //! * `files`: file transfer to an inbox. `udp`: UDP ports. `listen`: ports for local programs.
 //! * `internet`: connections to any host, by way of a machine that offers that.
@@ -25,6 +25,7 @@ mod offer_table;
 mod own;
 mod pipe;
 mod proxy;
+mod publish;
 mod requests;
 pub(crate) mod service;
 mod socks;
@@ -40,7 +41,7 @@ use std::time::Duration;
 pub(crate) use files::send;
 pub(crate) use forward::forward;
 pub(crate) use list::offers;
-pub(crate) use manage::{offer, restart};
+pub(crate) use manage::{link, offer, restart};
 pub(crate) use pipe::pipe;
 pub(crate) use proxy::proxy;
 pub(crate) use ssh_config::ssh_config;

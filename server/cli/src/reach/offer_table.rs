@@ -185,6 +185,15 @@ impl OfferTable {
         Ok(())
     }
 
+    /// The address of an offer.
+    pub(super) fn address(&self, offer: &str) -> Option<Address> {
+        self.offers
+            .lock()
+            .iter()
+            .find(|(name, _)| is_same_name(name, offer))
+            .map(|(_, offered)| offered.address.clone())
+    }
+
     /// The flags of `meetpoint up` that reproduce the current offers.
     pub(super) fn flags(&self) -> (Vec<args::Offer>, Vec<Allowed>) {
         let (mut offers, mut allowed) = (Vec::new(), Vec::new());

@@ -11,12 +11,15 @@ use meetpoint_proto::Code;
 use meetpoint_proto::name::is_same_name;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::connections::Connections;
 use super::local::{Client, ControlSocket};
 use super::manage::Manager;
 use super::offer_table::{Guest, OfferTable};
 use super::own::OwnOffers;
+use super::publish::{Flags, Publisher};
 use super::stream::Framing;
 use super::{SESSION_TIMEOUT, answer, service, udp};
 use crate::args::UpArgs;
@@ -34,6 +37,8 @@ use crate::stored_login::{self, Login};
 const FIRST_RETRY: Duration = Duration::from_secs(60);
 /// The longest delay. After the node has been a member for longer than this, the delays start over.
 const LONGEST_RETRY: Duration = Duration::from_secs(60 * 60);
+/// How long the end of `up` waits until the server is told that the published offers are away.
+const TUNNEL_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves the offers that the flags name, and shares the node with the user's other commands, until it is stopped.
 pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
@@ -46,6 +51,7 @@ pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
     }
     let table = Arc::new(OfferTable::new(&args)?);
     if args.install {
+        publisher(&args, &table)?;
         return service::install(&args, &table.summary()).await;
     }
     allow_many_connections();
@@ -53,7 +59,10 @@ pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
     let mut last_wait = None;
     loop {
         let begun = Instant::now();
-        let failure = match stay(&args, &table, &mut stop).await {
+        let publisher = publisher(&args, &table)?;
+        let outcome = stay(&args, &table, &publisher, &mut stop).await;
+        Flags { published: args.published, options: args.published_with } = publisher.flags();
+        let failure = match outcome {
             Err(failure) if args.keep_trying && failure.is_rejection() => failure,
             outcome => return outcome,
         };
@@ -76,7 +85,12 @@ fn next_wait(last: Option<Duration>, stayed: Duration) -> Duration {
 }
 
 /// Joins, and offers until it is stopped or the node ends.
-async fn stay(args: &UpArgs, table: &Arc<OfferTable>, stop: &mut Stop) -> Result<(), Failure> {
+async fn stay(
+    args: &UpArgs,
+    table: &Arc<OfferTable>,
+    publisher: &Arc<Publisher>,
+    stop: &mut Stop,
+) -> Result<(), Failure> {
     let login = join::known(&args.join)?;
     if args.key.is_none() {
         check_alone(&login, args.name()).await?;
@@ -104,6 +118,7 @@ async fn stay(args: &UpArgs, table: &Arc<OfferTable>, stop: &mut Stop) -> Result
         args: args.clone(),
         table: table.clone(),
         node: node.clone(),
+        publisher: publisher.clone(),
         restart: Notify::new(),
     });
     let control_socket = ControlSocket::open(&login).await.unwrap_or_else(|error| {
@@ -111,7 +126,9 @@ async fn stay(args: &UpArgs, table: &Arc<OfferTable>, stop: &mut Stop) -> Result
         None
     });
     output::print(table.summary())?;
+    let mut publishing = AbortOnDropHandle::new(tokio::spawn(publisher.clone().run(node.clone())));
     let outcome = tokio::select! {
+        _ = &mut publishing => Err(Failure::failed("the task that publishes offers has failed")),
         outcome = serve(&connections.streams, |guest| answer::serve_guest(table.clone(), node.clone(), guest, Framing::Chunks)) => outcome,
         outcome = serve(&connections.first_streams, |guest| answer::serve_guest(table.clone(), node.clone(), guest, Framing::Plain)) => outcome,
         outcome = serve(&connections.datagrams, |guest| udp::serve_guest(table.clone(), guest)) => outcome,
@@ -123,8 +140,16 @@ async fn stay(args: &UpArgs, table: &Arc<OfferTable>, stop: &mut Stop) -> Result
         _ = stop.wait() => Ok(()),
     };
     drop(control_socket);
+    if publisher.stop() && !publishing.is_finished() {
+        let _ = timeout(TUNNEL_CLOSE_TIMEOUT, publishing).await;
+    }
     node.leave().await;
     outcome
+}
+
+fn publisher(args: &UpArgs, table: &Arc<OfferTable>) -> Result<Arc<Publisher>, Failure> {
+    let key = args.key.clone().or_else(|| own_key(args.name()));
+    Publisher::new(args, table.clone(), key.as_deref()).map(Arc::new).map_err(Failure::usage)
 }
 
 /// Fails if `meetpoint up` runs under this name already: two nodes with one key would keep replacing each other.

@@ -59,6 +59,8 @@ fn listening(info: &Info) -> Vec<String> {
     }
     lines.extend(info.stun_tcp.iter().map(|addr| format!("listening stun-tcp {addr}")));
     lines.extend(info.stun_tls.iter().map(|addr| format!("listening stun-tls {addr}")));
+    lines.extend(info.public_https.map(|addr| format!("listening public-https {addr}")));
+    lines.extend(info.public_http.map(|addr| format!("listening public-http {addr}")));
     lines.push(format!("fingerprint {}", info.fingerprint));
     lines
 }

@@ -190,6 +190,18 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
         "watch_events" => {
             &[P::BadQuery, P::BadEventId, P::NotAcceptable, P::UnknownCluster, P::UpgradeRequired]
         }
+        _ => of_publishing(id),
+    }
+}
+
+/// The specific problems of the operations on public addresses.
+fn of_publishing(id: &str) -> &'static [ProblemCode] {
+    use ProblemCode as P;
+    match id {
+        "list_publishers" | "list_publications" => &[P::ForeignCluster],
+        "put_publisher" => &[P::UnknownNode, P::UnknownToken, P::ClusterFull, P::ForeignCluster],
+        "remove_publisher" => &[P::UnknownNode, P::UnknownToken, P::UnknownPublisher, P::ForeignCluster],
+        "release_publication" => &[P::UnknownPublication, P::PublicationInUse, P::ForeignCluster],
         _ => of_relay(id),
     }
 }

@@ -23,6 +23,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::local::Client;
+use super::manage;
 use crate::args::UpArgs;
 use crate::exit::Failure;
 use crate::home;
@@ -99,7 +100,11 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
             "the service runs, but has not joined the cluster yet: `{log}` says why"
         ));
     }
-    output::print(format_args!("{summary}, also after a restart of this machine: see {log}"))
+    output::print(format_args!("{summary}, also after a restart of this machine: see {log}"))?;
+    if !args.published.is_empty() {
+        manage::print_published(&login).await;
+    }
+    Ok(())
 }
 
 /// Stops and removes the service.
@@ -160,6 +165,12 @@ fn words(args: &UpArgs) -> Result<Vec<String>, Failure> {
     add("offer", &mut offers.into_iter());
     add("tag", &mut args.tags.iter().cloned());
     add("allow", &mut allowed.into_iter());
+    add("publish", &mut args.published.iter().map(ToString::to_string));
+    add("publish-with", &mut args.published_with.iter().map(ToString::to_string));
+    add(
+        "acme-directory",
+        &mut args.acme_directory.iter().map(|directory| directory.url().unwrap_or("off").to_owned()),
+    );
     add("accept-from", &mut args.accepted.iter().cloned());
     add("key", &mut args.key.as_deref().map(path).transpose()?.into_iter());
     add("inbox", &mut args.inbox.as_deref().map(path).transpose()?.into_iter());

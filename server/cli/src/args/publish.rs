@@ -1,0 +1,170 @@
+//! Flags for public addresses: those of `meetpoint up` and `offer`, and the commands `link` and `publish`.
+
+use std::fmt;
+use std::num::NonZeroU32;
+use std::path::{PathBuf, absolute};
+use std::str::FromStr;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use meetpoint_door::{Address, AddressPattern};
+
+use super::operator::ClusterArgs;
+use super::reach::JoinArgs;
+use crate::home::home;
+
+/// `meetpoint link`.
+#[derive(Debug, Args)]
+pub(crate) struct LinkArgs {
+    #[command(flatten)]
+    pub(crate) join: JoinArgs,
+    /// Offer that is published with `--publish-with OFFER=links`.
+    #[arg(value_name = "OFFER", required_unless_present = "revoke_all")]
+    pub(crate) offer: Option<String>,
+    /// How long the link is valid, as in 30m, 12h or 7d.
+    #[arg(long = "for", value_name = "TIME", default_value = "24h", value_parser = crate::duration::parse)]
+    pub(crate) lifetime: Duration,
+    /// End all links to the offers of this machine, and cut their visitors off.
+    #[arg(long, conflicts_with = "offer")]
+    pub(crate) revoke_all: bool,
+}
+
+/// `meetpoint publish`.
+#[derive(Debug, Args)]
+// The flags of the server may stand before and after the subcommand.
+#[command(mut_args(|arg| arg.global(true)))]
+pub(crate) struct PublishingArgs {
+    #[command(flatten)]
+    pub(crate) at: ClusterArgs,
+    #[command(subcommand)]
+    pub(crate) command: Option<PublishingCommand>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PublishingCommand {
+    /// Let a machine publish offers, or all machines of a join token. This replaces its earlier grant.
+    Allow {
+        /// Name or id of a machine that has joined, or token:ID.
+        #[arg(value_name = "MACHINE")]
+        publisher: String,
+        /// Address that it may have besides OFFER-MACHINE: a label below the public domain, a full name or a port. The first label may have
+        /// a `*`. May be repeated. Default: any free label below the public domain, and any free public port.
+        #[arg(long = "address", value_name = "ADDRESS", value_delimiter = ',')]
+        addresses: Vec<AddressPattern>,
+        /// Addresses that each machine may have. Default: 10.
+        #[arg(long, value_name = "N")]
+        max_addresses: Option<NonZeroU32>,
+        /// Requests and connections that the visitors of each machine may have open at a time. Default: 4096.
+        #[arg(long, value_name = "N")]
+        max_connections: Option<NonZeroU32>,
+    },
+    /// Take a grant back. Its addresses are withdrawn, and their visitors are cut off.
+    Deny {
+        /// Name or id of a machine, or token:ID.
+        #[arg(value_name = "MACHINE")]
+        publisher: String,
+    },
+    /// Free the address of a machine that is away, so that another one can have it.
+    Release {
+        /// The name, its label below the public domain, or the port.
+        address: Address,
+    },
+}
+
+/// An offer to publish: `OFFER` or `OFFER=ADDRESS`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Published {
+    pub(crate) offer: String,
+    pub(crate) address: Option<Address>,
+}
+
+impl FromStr for Published {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (offer, address) =
+            text.split_once('=').map_or((text, None), |(offer, address)| (offer, Some(address)));
+        // Taken for a name, the option would leave the offer open to all.
+        if let Some(option) = address.filter(|_| text.parse::<PublishedWith>().is_ok()) {
+            return Err(format!("{option} is an option: write --publish {offer} --publish-with {text}"));
+        }
+        let address = address.map(str::parse).transpose().map_err(|error| format!("{error}"))?;
+        Ok(Self { offer: super::node::name(offer.trim())?, address })
+    }
+}
+
+impl fmt::Display for Published {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.offer)?;
+        self.address.iter().try_for_each(|address| write!(f, "={address}"))
+    }
+}
+
+/// An option of a published offer: `OFFER=OPTION`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct PublishedWith {
+    pub(crate) offer: String,
+    pub(crate) option: PublishOption,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum PublishOption {
+    /// The absolute path of the file with the password.
+    Password(PathBuf),
+    Links,
+    Sealed,
+    Passthrough,
+    Https,
+    ProxyProtocol,
+    Host(String),
+    Limit(NonZeroU32),
+}
+
+impl FromStr for PublishedWith {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        const EXPECTED: &str = "expected OFFER= and one of password-file:FILE, links, sealed, passthrough, https, proxy-protocol, host:NAME, limit:N";
+        let (offer, option) = text.split_once('=').ok_or(EXPECTED)?;
+        let (word, value) = option.split_once(':').unwrap_or((option, ""));
+        let option = match (word.trim().to_ascii_lowercase().as_str(), value) {
+            ("links", "") => PublishOption::Links,
+            ("sealed", "") => PublishOption::Sealed,
+            ("passthrough", "") => PublishOption::Passthrough,
+            ("https", "") => PublishOption::Https,
+            ("proxy-protocol", "") => PublishOption::ProxyProtocol,
+            (_, "") => return Err(EXPECTED.to_owned()),
+            ("password-file", file) => {
+                // A shell does not expand `~` in the middle of a word.
+                let in_home = file.strip_prefix("~/").and_then(|rest| Some(home()?.join(rest)));
+                PublishOption::Password(
+                    absolute(in_home.unwrap_or_else(|| file.into())).map_err(|error| error.to_string())?,
+                )
+            }
+            ("host", host) if host.parse::<hyper::http::uri::Authority>().is_ok() => {
+                PublishOption::Host(host.to_owned())
+            }
+            ("limit", count) => {
+                PublishOption::Limit(count.parse().map_err(|_| "limit: expected a number from 1 on")?)
+            }
+            _ => return Err(EXPECTED.to_owned()),
+        };
+        Ok(Self { offer: super::node::name(offer.trim())?, option })
+    }
+}
+
+impl fmt::Display for PublishedWith {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}=", self.offer)?;
+        match &self.option {
+            PublishOption::Password(file) => write!(f, "password-file:{}", file.display()),
+            PublishOption::Links => f.write_str("links"),
+            PublishOption::Sealed => f.write_str("sealed"),
+            PublishOption::Passthrough => f.write_str("passthrough"),
+            PublishOption::Https => f.write_str("https"),
+            PublishOption::ProxyProtocol => f.write_str("proxy-protocol"),
+            PublishOption::Host(host) => write!(f, "host:{host}"),
+            PublishOption::Limit(count) => write!(f, "limit:{count}"),
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! HTTPS to an ACME authority, with the machine's root certificates. Each request has a connection of its own.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Bytes;
+use hyper::header::CONTENT_TYPE;
+use hyper::{Method, Request, Response};
+use instant_acme::{BodyWrapper, BytesResponse, HttpClient};
+use meetpoint_io::http;
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, RootCertStore};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_RESPONSE_BYTES: usize = 256 * 1024;
+/// RFC 8555, section 6.1, requires one.
+const USER_AGENT: &str = concat!("meetpoint/", env!("CARGO_PKG_VERSION"));
+
+pub(super) struct Client(TlsConnector);
+
+impl Client {
+    pub(super) async fn new() -> io::Result<Self> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(
+            tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await?.certs,
+        );
+        if roots.is_empty() {
+            return Err(io::Error::other(
+                "this machine has no root certificates: install ca-certificates, or set SSL_CERT_FILE",
+            ));
+        }
+        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+        let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
+        Ok(Self(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()).into()))
+    }
+}
+
+impl HttpClient for Client {
+    fn request(
+        &self,
+        request: Request<BodyWrapper<Bytes>>,
+    ) -> BoxFuture<'static, Result<BytesResponse, instant_acme::Error>> {
+        let (tls, host) = (self.0.clone(), request.uri().host().unwrap_or_default().to_owned());
+        Box::pin(async move {
+            let response = timeout(REQUEST_TIMEOUT, exchange(tls, request))
+                .await
+                .unwrap_or_else(|late| Err(late.into()));
+            let failed = |error| {
+                instant_acme::Error::Other(format!("no answer of the authority {host}: {error}").into())
+            };
+            response.map(BytesResponse::from).map_err(failed)
+        })
+    }
+}
+
+async fn exchange(
+    tls: TlsConnector,
+    request: Request<BodyWrapper<Bytes>>,
+) -> io::Result<Response<Full<Bytes>>> {
+    let (head, body) = request.into_parts();
+    let (authority, target) =
+        head.uri.authority().zip(head.uri.path_and_query()).ok_or(io::ErrorKind::InvalidInput)?;
+    let mut request = http::Request::new(head.method.clone(), authority, target.as_str())
+        .header("User-Agent", USER_AGENT)
+        .close();
+    if let Some(kind) = head.headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()) {
+        request = request.header("Content-Type", kind);
+    }
+    if head.method == Method::POST {
+        let Ok(body) = body.collect().await;
+        request = request.body(body.to_bytes());
+    }
+    let host = authority.host().trim_matches(['[', ']']);
+    let tcp = TcpStream::connect((host, authority.port_u16().unwrap_or(443))).await?;
+    let stream = tls.connect(ServerName::try_from(host.to_owned()).map_err(io::Error::other)?, tcp).await?;
+    let answer = http::exchange(stream, &request, MAX_RESPONSE_BYTES).await.map_err(io::Error::other)?;
+    let mut response = Response::new(Full::from(answer.body));
+    (*response.status_mut(), *response.headers_mut()) = (answer.status, answer.headers);
+    Ok(response)
+}

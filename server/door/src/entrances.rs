@@ -1,0 +1,112 @@
+//! Takes the connections of visitors, and leads each to its route.
+
+use std::io;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::AlertDescription;
+use serde::{Deserialize, Serialize};
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::timeout;
+use tokio_rustls::server::StartHandshake;
+use tracing::{debug, trace};
+
+use crate::address::Address;
+use crate::certificates::ACME_PROTOCOL;
+use crate::copy::copy;
+use crate::door::{Door, HTTP2, Permit};
+use crate::hello::{self, Hello};
+use crate::protocol::{Ends, Mode};
+use crate::route::Route;
+use crate::web;
+use crate::wire::{Wire, abort};
+
+/// Timeout for each half of the TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The listener at which a visitor has arrived.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Entrance {
+    /// The port for TLS, which all names share.
+    Https,
+    /// The port for plain HTTP, which redirects to HTTPS and answers ACME.
+    Http,
+    /// A TCP port that is an address itself.
+    Port(NonZeroU16),
+}
+
+impl Door {
+    /// Serves a visitor's connection in a task of its own. A connection beyond the limits is reset.
+    pub fn admit(self: &Arc<Self>, entrance: Entrance, wire: Wire, ends: Ends) {
+        let Ok(permit) = self.connections.acquire(Some(ends.visitor.ip())) else {
+            debug!(visitor = %ends.visitor, "too many connections of visitors; one was reset");
+            return abort(wire);
+        };
+        let door = Arc::clone(self);
+        self.tasks.spawn(async move {
+            let served = match entrance {
+                Entrance::Https => door.serve_tls(wire, ends).await,
+                Entrance::Http => web::serve_plain(&door, wire).await,
+                Entrance::Port(port) => door.serve_port(port, wire, ends).await,
+            };
+            if let Err(error) = served {
+                trace!(visitor = %ends.visitor, %error, "a visitor's connection ended");
+            }
+            drop(permit);
+        });
+    }
+
+    async fn serve_port(&self, port: NonZeroU16, wire: Wire, ends: Ends) -> io::Result<()> {
+        let Some((route, _permit)) =
+            self.route(&Address::Port(port)).and_then(|route| self.enter(route, ends))
+        else {
+            abort(wire);
+            return Ok(());
+        };
+        pass_on(&route, wire, ends, &[]).await
+    }
+
+    /// The permit for a connection that is passed on; `None` if the node is away or a limit is reached.
+    fn enter(&self, route: Arc<Route>, ends: Ends) -> Option<(Arc<Route>, Permit)> {
+        let permit = self.acquire(&route, ends);
+        let permit =
+            permit.inspect_err(|limit| debug!(address = %route.address, ?limit, "a visitor was refused"));
+        permit.ok().filter(|_| route.away_since().is_none()).map(|permit| (route, permit))
+    }
+
+    async fn serve_tls(self: &Arc<Self>, mut wire: Wire, ends: Ends) -> io::Result<()> {
+        let hello = timeout(HANDSHAKE_TIMEOUT, Hello::read(&mut wire)).await??;
+        let Some(name) = hello.name() else {
+            return hello::refuse(wire, AlertDescription::UnrecognisedName).await;
+        };
+        let route = self.route(&Address::Host(name.clone()));
+        if let Some(route) = route.filter(|route| route.publication().mode != Mode::Https) {
+            return match self.enter(route, ends) {
+                Some((route, _permit)) => pass_on(&route, wire, ends, &hello.bytes).await,
+                None => hello::refuse(wire, AlertDescription::InternalError).await,
+            };
+        }
+        if !hello.offers(ACME_PROTOCOL) && !self.certificates.wait_for(&name).await {
+            return hello::refuse(wire, AlertDescription::UnrecognisedName).await;
+        }
+        let handshake = StartHandshake::from_parts(hello.accepted, wire).into_stream(Arc::clone(&self.tls));
+        let mut tls = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
+        match tls.get_ref().1.alpn_protocol() {
+            // The certificate was the answer (RFC 8737, section 3).
+            Some(ACME_PROTOCOL) => tls.shutdown().await,
+            Some(HTTP2) => web::serve_http2(self, tls, ends).await,
+            _ => web::serve_http1(self, tls, ends).await,
+        }
+    }
+}
+
+/// Connects a visitor with an offer, byte by byte. `read` has the bytes that were taken from the visitor already.
+async fn pass_on(route: &Route, mut visitor: Wire, ends: Ends, read: &[u8]) -> io::Result<()> {
+    let copied = async {
+        let mut offer = route.connect(ends, false).await?;
+        offer.write_all(read).await?;
+        copy(&mut visitor, offer).await
+    };
+    copied.await.inspect_err(|_| abort(visitor))
+}

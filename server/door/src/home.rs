@@ -1,0 +1,223 @@
+//! The node's end of a tunnel: connects the door's streams to the published offers, and to nothing else.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use rustls::pki_types::ServerName;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tracing::{debug, warn};
+
+use crate::address::Address;
+use crate::certificates::Certificates;
+use crate::copy::copy;
+use crate::door::Door;
+use crate::entrances::Entrance;
+use crate::guard::AccessKeys;
+use crate::protocol::{Ends, Mode, Outcome, Publication, Visit};
+use crate::route::{NodeLimit, Origin, Route};
+use crate::tasks::Tasks;
+use crate::tunnel::{Stream, Tunnel};
+use crate::wire::{Wire, abort, boxed};
+
+/// Timeout for connecting to a service.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The requests of one source to sealed offers at a time. The server can count only connections.
+const MAX_SEALED_REQUESTS_PER_SOURCE: usize = 256;
+
+/// The services behind a node's offers.
+pub trait Services: Send + Sync {
+    /// Connects to the service of an offer.
+    fn connect<'a>(&'a self, offer: &'a str) -> BoxFuture<'a, io::Result<Wire>>;
+}
+
+/// A published offer, with all that only its node knows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Offered {
+    /// The publication. For a sealed offer, the server gets neither its `access` nor its `host`.
+    pub publication: Publication,
+    /// Each connection to the service begins with the visitor's address, in version 1 of the PROXY protocol.
+    pub sends_proxy_header: bool,
+    /// The service speaks TLS. Its certificate is not checked: such services mostly sign their own.
+    pub is_tls: bool,
+}
+
+impl Offered {
+    /// All but the address.
+    fn options(&self) -> Self {
+        Self { publication: Publication { address: None, ..self.publication.clone() }, ..*self }
+    }
+}
+
+/// Serves the visitors of a node.
+pub struct Home {
+    services: Arc<dyn Services>,
+    offers: Mutex<Vec<Arc<Service>>>,
+    /// Ends the TLS of sealed offers.
+    sealed: Arc<Door>,
+    /// The session that is served, and the server's last outcomes.
+    tunnel: Mutex<Option<Tunnel>>,
+    outcomes: Mutex<Vec<Outcome>>,
+}
+
+struct Service {
+    offered: Offered,
+    services: Arc<dyn Services>,
+}
+
+impl Home {
+    /// A home without offers. `certificates` are those of sealed offers.
+    ///
+    /// # Errors
+    /// As of [`Door::new`].
+    pub fn new(
+        services: Arc<dyn Services>,
+        certificates: Arc<Certificates>,
+        tasks: Tasks,
+    ) -> io::Result<Self> {
+        let sealed = Door::new(certificates, None, MAX_SEALED_REQUESTS_PER_SOURCE, tasks)?;
+        let (offers, tunnel, outcomes) = Default::default();
+        Ok(Self { services, offers, sealed, tunnel, outcomes })
+    }
+
+    /// Replaces the published offers. The visitors of one that is withdrawn or has other options are cut off.
+    pub fn set_offers(&self, offers: Vec<Offered>) {
+        let service = |offered| Arc::new(Service { offered, services: Arc::clone(&self.services) });
+        let former = std::mem::replace(&mut *self.offers.lock(), offers.into_iter().map(service).collect());
+        self.route_sealed();
+        for former in former {
+            let offer = &former.offered.publication.offer;
+            if self.service(offer).is_none_or(|now| now.offered.options() != former.offered.options()) {
+                self.tunnel.lock().iter().for_each(|tunnel| tunnel.reset_all(|visit| visit.offer == *offer));
+            }
+        }
+    }
+
+    /// The message for the server, which answers with an [`Outcome`] for each publication.
+    #[must_use]
+    pub fn publications(&self) -> Vec<Publication> {
+        let for_server = |service: &Arc<Service>| match service.offered.publication.clone() {
+            sealed if sealed.mode == Mode::Sealed => Publication { access: None, host: None, ..sealed },
+            other => other,
+        };
+        self.offers.lock().iter().map(for_server).collect()
+    }
+
+    /// Serves the sealed offers at the names that the server has granted, and gets their certificates.
+    pub fn set_outcomes(&self, outcomes: Vec<Outcome>) {
+        *self.outcomes.lock() = outcomes;
+        self.route_sealed();
+    }
+
+    fn route_sealed(&self) {
+        let outcomes = self.outcomes.lock();
+        let (mut routes, mut names) = (Vec::new(), BTreeSet::new());
+        let limit = Arc::new(NodeLimit::default());
+        limit.set(u32::MAX);
+        for outcome in outcomes.iter() {
+            let (Some(address @ Address::Host(name)), Some(service)) =
+                (&outcome.address, self.sealed_offer(outcome))
+            else {
+                continue;
+            };
+            let publication = Publication { mode: Mode::Https, ..service.offered.publication.clone() };
+            routes.push(Route::new(address.clone(), publication, service, Arc::clone(&limit)));
+            names.insert(name.clone());
+        }
+        self.sealed.set_routes(routes);
+        self.sealed.certificates.set_names(names);
+    }
+
+    /// The server's outcome, with the state of the certificate if the offer is sealed.
+    #[must_use]
+    pub fn complete(&self, outcome: &Outcome) -> Outcome {
+        let name = self.sealed_offer(outcome).and(outcome.address.as_ref()).and_then(Address::host);
+        name.map(|name| self.sealed.certificates.status(name))
+            .into_iter()
+            .fold(outcome.clone(), Outcome::with_certificate)
+    }
+
+    /// The keys of an offer's password and links.
+    #[must_use]
+    pub fn access_keys(&self, offer: &str) -> Option<AccessKeys> {
+        self.service(offer)?.offered.publication.access.clone()
+    }
+
+    fn sealed_offer(&self, outcome: &Outcome) -> Option<Arc<Service>> {
+        self.service(&outcome.offer).filter(|service| service.offered.publication.mode == Mode::Sealed)
+    }
+
+    fn service(&self, offer: &str) -> Option<Arc<Service>> {
+        self.offers.lock().iter().find(|service| service.offered.publication.offer == offer).cloned()
+    }
+
+    /// Serves the streams of a session until it ends.
+    pub async fn serve(&self, tunnel: &Tunnel) {
+        *self.tunnel.lock() = Some(tunnel.clone());
+        while let Some((stream, visit)) = tunnel.accept().await {
+            match self.service(&visit.offer) {
+                Some(service) if service.offered.publication.mode == Mode::Sealed => {
+                    self.sealed.admit(Entrance::Https, boxed(stream), visit.ends);
+                }
+                Some(service) => self.sealed.tasks.spawn(async move { service.serve(stream, visit).await }),
+                None => debug!("the server asks for an offer that is not published"),
+            }
+        }
+    }
+}
+
+impl Service {
+    async fn serve(&self, stream: Stream, visit: Visit) {
+        let Ok(mut service) = self.connect(visit).await else { return };
+        // HTTP shows by itself whether a request is complete, and services log each reset as an error.
+        if copy(stream, &mut service).await.is_err() && self.offered.publication.mode != Mode::Https {
+            abort(service);
+        }
+    }
+
+    async fn open(&self, visit: &Visit) -> io::Result<Wire> {
+        let mut wire = self.services.connect(&visit.offer).await?;
+        if self.offered.sends_proxy_header {
+            wire.write_all(proxy_header(visit.ends).as_bytes()).await?;
+        }
+        if !self.offered.is_tls {
+            return Ok(wire);
+        }
+        let mut config = meetpoint_io::tls::client_config(|_| Ok(())).map_err(io::Error::other)?;
+        config.alpn_protocols = vec![if visit.is_http2 { b"h2".to_vec() } else { b"http/1.1".to_vec() }];
+        let name = self.offered.publication.host.clone().unwrap_or_else(|| visit.address.to_string());
+        let name = name.split(':').next().and_then(|name| ServerName::try_from(name.to_owned()).ok());
+        let name = name.unwrap_or_else(|| visit.ends.door.ip().into());
+        Ok(boxed(TlsConnector::from(Arc::new(config)).connect(name, wire).await?))
+    }
+}
+
+impl Origin for Service {
+    fn connect(&self, visit: Visit) -> BoxFuture<'_, io::Result<Wire>> {
+        Box::pin(async move {
+            let opened =
+                timeout(CONNECT_TIMEOUT, self.open(&visit)).await.unwrap_or_else(|late| Err(late.into()));
+            opened
+                .inspect_err(|error| warn!(offer = visit.offer, %error, "a published offer can't be reached"))
+        })
+    }
+}
+
+/// The header of the PROXY protocol, version 1, whose two addresses are of one family.
+fn proxy_header(Ends { visitor, door }: Ends) -> String {
+    let as_v6 = |addr: SocketAddr| match addr.ip() {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+        IpAddr::V6(ip) => ip,
+    };
+    let addresses = match (visitor.ip(), door.ip()) {
+        (IpAddr::V4(visitor), IpAddr::V4(door)) => format!("TCP4 {visitor} {door}"),
+        _ => format!("TCP6 {} {}", as_v6(visitor), as_v6(door)),
+    };
+    format!("PROXY {addresses} {} {}\r\n", visitor.port(), door.port())
+}

@@ -1,0 +1,114 @@
+//! The listeners for visitors. One of several servers keeps them open whether or not it leads.
+
+use std::convert::Infallible;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::num::NonZeroU16;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::{self, FuturesUnordered};
+use meetpoint_door::{Ends, Entrance, tune_visitor_socket};
+use meetpoint_relay::has_ipv6;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use crate::config::{ConfigError, PublicSettings};
+use crate::listen::bind_http;
+use crate::trusted_proxies::TrustedProxies;
+
+/// The pause after `accept` has failed, usually for lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Timeout for the PROXY header of a trusted proxy.
+const PROXY_HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The connections of trusted proxies whose header has not arrived yet.
+const MAX_PENDING_HEADERS: usize = 4_096;
+
+/// The listeners for visitors; none if nothing can be published. Clones share the sockets.
+#[derive(Clone, Default)]
+pub(crate) struct PublicSockets(Arc<Vec<(Entrance, TcpListener)>>);
+
+impl PublicSockets {
+    pub(crate) fn bind(settings: Option<&PublicSettings>) -> Result<Self, ConfigError> {
+        let Some(settings) = settings else { return Ok(Self::default()) };
+        let https = settings.https.map(|addr| ("--public-https", Entrance::Https, addr));
+        let http = settings.http.map(|addr| ("--public-http", Entrance::Http, addr));
+        let ports =
+            settings.ports.iter().flat_map(|range| range.first..=range.last).filter_map(NonZeroU16::new);
+        let ports =
+            ports.map(|port| ("--public-ports", Entrance::Port(port), (settings.ip(), port.get()).into()));
+        let bind = |(flag, entrance, mut addr): (_, _, SocketAddr)| {
+            if addr.ip().is_unspecified() && !has_ipv6() {
+                addr.set_ip(Ipv4Addr::UNSPECIFIED.into());
+            }
+            let socket = bind_http(addr).and_then(TcpListener::from_std);
+            socket.map(|socket| (entrance, socket)).map_err(|source| ConfigError::Bind { flag, addr, source })
+        };
+        Ok(Self(Arc::new(https.into_iter().chain(http).chain(ports).map(bind).collect::<Result<_, _>>()?)))
+    }
+
+    /// The bound address of a listener.
+    pub(crate) fn addr(&self, entrance: Entrance) -> Option<SocketAddr> {
+        self.0.iter().find(|(own, _)| *own == entrance)?.1.local_addr().ok()
+    }
+
+    /// Gives each visitor to `admit`, until it is dropped. At the ports for HTTPS and HTTP, a trusted proxy may name the visitor by the
+    /// PROXY protocol.
+    pub(crate) async fn accept(
+        &self,
+        proxies: &TrustedProxies,
+        admit: impl Fn(Entrance, TcpStream, Ends),
+    ) -> Infallible {
+        let mut arrivals = stream::select_all(
+            self.0.iter().map(|listener| Box::pin(stream::unfold(listener, next_arrival))),
+        );
+        let mut headers = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                Some((entrance, tcp, ends)) = arrivals.next(), if headers.len() < MAX_PENDING_HEADERS => {
+                    tune_visitor_socket(&tcp);
+                    if matches!(entrance, Entrance::Port(_)) || !proxies.has(ends.visitor.ip()) {
+                        admit(entrance, tcp, ends);
+                    } else {
+                        headers.push(read_header(proxies, entrance, tcp, ends));
+                    }
+                }
+                Some(read) = headers.next() => {
+                    if let Ok((entrance, tcp, ends)) = read {
+                        admit(entrance, tcp, ends);
+                    }
+                }
+                else => return std::future::pending().await,
+            }
+        }
+    }
+}
+
+type Arrival = (Entrance, TcpStream, Ends);
+
+async fn next_arrival(listener: &(Entrance, TcpListener)) -> Option<(Arrival, &(Entrance, TcpListener))> {
+    loop {
+        match listener.1.accept().await {
+            Ok((tcp, visitor)) => {
+                let Ok(door) = tcp.local_addr() else { continue };
+                return Some(((listener.0, tcp, Ends::new(visitor, door)), listener));
+            }
+            Err(error) => {
+                warn!(%error, "accepting a visitor failed");
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+async fn read_header(
+    proxies: &TrustedProxies,
+    entrance: Entrance,
+    mut tcp: TcpStream,
+    ends: Ends,
+) -> io::Result<Arrival> {
+    let visitor = timeout(PROXY_HEADER_TIMEOUT, proxies.read_client_addr(&mut tcp, ends.visitor)).await??;
+    Ok((entrance, tcp, Ends::new(visitor, ends.door)))
+}
