@@ -10,6 +10,7 @@ use meetpoint_turn::Secret;
 use super::BenchError;
 use super::blocks::BlocksArgs;
 use super::detours::DetoursArgs;
+use super::door::DoorArgs;
 use super::engine::Span;
 use super::etcd::EtcdArgs;
 use super::faults::FaultsArgs;
@@ -78,6 +79,8 @@ pub enum Command {
     Blocks(BlocksArgs),
     /// Reach a machine by `meetpoint forward` and `meetpoint send`, beside `ssh -L` and `rsync`. Over loopback.
     Reach(ReachArgs),
+    /// Visit a published web server, beside rathole, bore and nginx. Needs root, those programs, and h2load.
+    Door(DoorArgs),
     /// Print what embedding the SDK adds to a program: crates, the time of a clean build, size. Needs cargo.
     Sdk(SdkArgs),
     /// Leave two connected nodes idle behind NATs that forget mappings and change ports, and print what that costs.

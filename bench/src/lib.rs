@@ -14,7 +14,8 @@
 //! `faults` ([`faults`]) breaks servers that have one registry, `etcd` ([`etcd`]) measures what such servers are compared with,
 //! `matrix` ([`matrix`]) lets nodes behind all kinds of NAT meet, `members` ([`members`]) lets a cluster of many processes form,
 //! `messages` ([`messages`]) measures what members of a cluster send each other, `forgetful` ([`forgetful`]) leaves connected
-//! nodes idle behind NATs that forget mappings, and `sdk` ([`sdk`]) measures what a program adds that embeds the SDK.
+//! nodes idle behind NATs that forget mappings, `door` ([`door`]) measures public addresses beside tunnels and nginx,
+//! and `sdk` ([`sdk`]) measures what a program adds that embeds the SDK.
 //!
 //! `run` and `compare` use IPv4 and UDP only. A server's processor time is that of its process. Work that the kernel
 //! does on behalf of the sender is not in it, for any server.
@@ -28,6 +29,7 @@ pub mod blocks;
 pub mod compare;
 pub mod delay;
 pub mod detours;
+pub mod door;
 pub mod engine;
 pub mod etcd;
 pub mod exchange;
