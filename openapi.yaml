@@ -1059,6 +1059,7 @@ paths:
           - server.stop
           - server.reload
           - server.drain
+          - notification.test
           - server.remove
           - server.restart
           - join.refuse
@@ -4941,6 +4942,85 @@ paths:
       security:
       - viewer: []
       - admin: []
+  /v1/notifications:
+    get:
+      tags:
+      - status
+      summary: Lists the channels of notifications, and the latest deliveries with the reasons of their failures.
+      operationId: list_notifications
+      responses:
+        '200':
+          description: The channels and deliveries
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/NotificationsView'
+              example:
+                channels:
+                - channel: ntfy
+                  receiver: https://ntfy.example.org
+                deliveries:
+                - attempts: 1
+                  channel: ntfy
+                  created_unix_ms: 1795321568536
+                  due_unix_ms: null
+                  error: null
+                  id: msg_5c0f0d7d6f1b4c0e9a3e27d1c0a4b8f2
+                  state: delivered
+                  title: alice is offline
+                  type: node.offline
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/notifications/test:
+    post:
+      tags:
+      - status
+      summary: Sends a test notification on each channel, once, and waits up to 25 seconds for the receivers.
+      operationId: test_notifications
+      responses:
+        '200':
+          description: The outcome on each channel
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/ChannelTestList'
+              example:
+                items:
+                - channel: slack
+                  error: 'the receiver answered 404 Not Found; check the URL: no_service'
+                  receiver: https://hooks.slack.com
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
   /v1/relay/credentials:
     post:
       tags:
@@ -5923,6 +6003,58 @@ components:
           type: number
           format: double
           description: The number of recent uses. A use loses half of its weight per hour.
+    ChannelKind:
+      type: string
+      description: The kind of a channel, which also names it.
+      enum:
+      - webhook
+      - ntfy
+      - slack
+      - matrix
+      - email
+      - command
+    ChannelTest:
+      type: object
+      description: The outcome of a test on one channel.
+      required:
+      - channel
+      - receiver
+      properties:
+        channel:
+          $ref: '#/components/schemas/ChannelKind'
+          description: The kind of channel.
+        error:
+          type:
+          - string
+          - 'null'
+          description: Why the attempt has failed; null if the receiver has confirmed it.
+        receiver:
+          type: string
+          description: The origin of the URL, the recipients of the e-mails, or the program.
+    ChannelTestList:
+      type: object
+      description: The outcome of a test.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/ChannelTest'
+          description: One for each configured channel.
+    ChannelView:
+      type: object
+      description: A channel of notifications.
+      required:
+      - channel
+      - receiver
+      properties:
+        channel:
+          $ref: '#/components/schemas/ChannelKind'
+          description: The kind of channel.
+        receiver:
+          type: string
+          description: The origin of the URL, the recipients of the e-mails, or the program.
     Check:
       type: object
       description: A check and its result.
@@ -6174,6 +6306,62 @@ components:
           type: string
           description: Expiry and user, for the TURN client.
           example: 1800000000:alice
+    DeliveryState:
+      type: string
+      description: The state of a delivery.
+      enum:
+      - waiting
+      - sending
+      - delivered
+      - unconfirmed
+      - failed
+    DeliveryView:
+      type: object
+      description: One notification on one channel.
+      required:
+      - id
+      - type
+      - title
+      - channel
+      - state
+      - attempts
+      - created_unix_ms
+      properties:
+        attempts:
+          type: integer
+          format: int32
+          description: The attempts that have ended.
+          minimum: 0
+        channel:
+          $ref: '#/components/schemas/ChannelKind'
+          description: The kind of channel.
+        created_unix_ms:
+          type: integer
+          format: int64
+          description: When the notification was made.
+        due_unix_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: When the next attempt is due, if the delivery waits. Earlier deliveries of the channel go first.
+        error:
+          type:
+          - string
+          - 'null'
+          description: Why the last attempt has failed.
+        id:
+          type: string
+          description: The notification's id, which is the same on all channels.
+        state:
+          $ref: '#/components/schemas/DeliveryState'
+          description: '`unconfirmed` means that the receiver may have got it, so it is not sent again.'
+        title:
+          type: string
+          description: The notification's title.
+        type:
+          type: string
+          description: The notification's type, such as `node.offline`.
     Depth:
       type: object
       description: The number of NATs between a node and the internet.
@@ -6939,6 +7127,23 @@ components:
         version:
           type: string
           description: The node's software version.
+    NotificationsView:
+      type: object
+      description: The channels, and their deliveries.
+      required:
+      - channels
+      - deliveries
+      properties:
+        channels:
+          type: array
+          items:
+            $ref: '#/components/schemas/ChannelView'
+          description: The configured channels.
+        deliveries:
+          type: array
+          items:
+            $ref: '#/components/schemas/DeliveryView'
+          description: The deliveries that wait, and the last 100 that have ended. Newest first.
     OfferView:
       type: object
       description: Something that other nodes can use at a node.

@@ -1,4 +1,4 @@
-//! Reloading: certificates, tokens, quotas, rate limits, the relay's peer rules and the log level change without a
+//! Reloading: certificates, tokens, quotas, rate limits, the relay's peer rules, notifications and the log level change without a
 //! restart.
 //!
 //! The flags and the environment of a process can't change, but the files that they name can: the certificate and its key, the tokens, and
@@ -22,6 +22,7 @@ use crate::clock::UnixMs;
 use crate::config::{AccessLimits, RelaySettings, ServeConfig, Setting};
 use crate::data_dir::DataDir;
 use crate::identity::{Identity, ReloadError, Reloaded, repin};
+use crate::notify::Notifier;
 use crate::service::{Action, Actor, Service, ServiceError};
 
 /// The flags whose settings can be reloaded.
@@ -49,6 +50,8 @@ const RELOADABLE_FLAGS: [&str; 21] = [
     LOG_LEVEL,
 ];
 const LOG_LEVEL: &str = "log-level";
+/// The prefix of the flags for notifications, all of which can be reloaded.
+const NOTIFY_PREFIX: &str = "notify-";
 
 /// The configuration as flags, environment and file give it now.
 #[derive(Debug, Clone)]
@@ -133,6 +136,7 @@ struct State {
 pub(crate) struct Targets<'a> {
     pub(crate) machines: &'a RelayHandle,
     pub(crate) broker: &'a BrokerHandle,
+    pub(crate) notifier: &'a Notifier,
     pub(crate) addresses: &'a AddressWatch,
     pub(crate) joining_connections: &'a ConnectionLimiter,
     pub(crate) connections: &'a ConnectionLimiter,
@@ -209,7 +213,7 @@ impl ConfigReloader {
         repin(reloaded, &self.data);
         changes.tokens = self.tokens.reread_all(&self.service, now).await?;
         if let Some(fresh) = fresh {
-            self.apply(fresh, targets).await;
+            self.apply(now, fresh, targets).await;
         }
         Ok(changes)
     }
@@ -235,7 +239,7 @@ impl ConfigReloader {
         }
     }
 
-    async fn apply(&self, fresh: ReloadedConfig, targets: &Targets<'_>) {
+    async fn apply(&self, now: UnixMs, fresh: ReloadedConfig, targets: &Targets<'_>) {
         let ReloadedConfig { config, settings } = fresh;
         self.set_log_level(&settings);
         let next = {
@@ -252,6 +256,7 @@ impl ConfigReloader {
             targets.machines.set_policy(&policy).await;
         }
         targets.addresses.set_external(config.external_ip);
+        targets.notifier.configure(now, config.notify);
         let limits = config.access_limits;
         targets.joining_connections.set_max_per_source(limits.joins_per_source);
         targets.connections.set_max_per_source(limits.connections_per_source);
@@ -264,11 +269,14 @@ impl ConfigReloader {
 /// The settings in use after a reload: new values of those that can be reloaded, old values of all others.
 fn settings_in_use(before: &[Setting], fresh: Vec<Setting>) -> Vec<Setting> {
     let in_use = |fresh: Setting| {
-        let is_reloadable = RELOADABLE_FLAGS.contains(&&*fresh.name);
         let old = before.iter().find(|old| old.name == fresh.name).cloned();
-        if is_reloadable { fresh } else { old.unwrap_or(fresh) }
+        if is_reloadable(&fresh.name) { fresh } else { old.unwrap_or(fresh) }
     };
     fresh.into_iter().map(in_use).collect()
+}
+
+fn is_reloadable(flag: &str) -> bool {
+    RELOADABLE_FLAGS.contains(&flag) || flag.starts_with(NOTIFY_PREFIX)
 }
 
 fn log_level(settings: &[Setting]) -> Option<&str> {
@@ -283,7 +291,7 @@ fn differences(before: &[Setting], fresh: &[Setting]) -> (Vec<String>, Vec<Strin
         old.is_none_or(|old| old.values != fresh.values)
     };
     let names = fresh.iter().filter(is_other).map(|setting| setting.name.clone());
-    names.partition(|name| RELOADABLE_FLAGS.contains(&name.as_str()))
+    names.partition(|name| is_reloadable(name))
 }
 
 /// The relay's quotas and peer rules in this configuration.

@@ -16,6 +16,7 @@
 //! * [`programs`] are the files that new machines install;
 //! * `publishing` gives the offers of nodes public addresses, by the door of `meetpoint-door`;
 //! * `events` has the last events, and their readers;
+//! * `notify` tells the operator of nodes that are offline, new or refused, and of certificates and disks that run out;
 //! * `limits` has the limits of rates and connections;
 //! * `replication` runs this server as one of several, on the consensus of `meetpoint-raft`;
 //! * `service` has the use cases, `store` the SQL and the one task that writes. What a commit changes is published by one task
@@ -38,6 +39,7 @@ mod clock;
 mod config;
 mod config_reload;
 mod data_dir;
+pub mod date;
 mod drain;
 mod embedded;
 mod events;
@@ -47,6 +49,7 @@ mod limits;
 mod listen;
 mod metrics;
 mod nearest;
+mod notify;
 mod page;
 mod problem_code;
 pub mod programs;
@@ -74,10 +77,10 @@ pub use audit_chain::{
 };
 pub use config::{
     AccessArgs, AccessLimits, ClusterArgs, ConfigError, ForeignCluster, GivenToken, Invocation, LayerError,
-    Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, Origin, PortRange,
-    ProgramSources, PublicArgs, PublicSettings, QuotaArgs, RaftArgs, RaftSettings, RegisterWith, RelayAddr,
-    RelayArgs, RelaySettings, Secret, SeedTiming, ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs,
-    TlsArgs, TlsFiles,
+    Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, NotifyArgs, NotifySettings,
+    Origin, PortRange, ProgramSources, PublicArgs, PublicSettings, QuotaArgs, RaftArgs, RaftSettings,
+    RegisterWith, RelayAddr, RelayArgs, RelaySettings, Secret, SeedTiming, ServeArgs, ServeConfig, Setting,
+    StreamAddr, StreamAddrs, TlsArgs, TlsFiles,
 };
 pub use config_reload::{ConfigSource, ReloadedConfig};
 pub use data_dir::{DataError, give_to_owner_of, is_of_server};
@@ -87,6 +90,7 @@ pub use http::node::Member;
 pub use identity::IdentityError;
 pub use limits::{Block, ParsePolicyError, Policy, Quota};
 pub use meetpoint_relay::{StunError, machine_ips};
+pub use notify::COMMAND_METADATA;
 pub use reload_handle::ReloadHandle;
 pub use replication::{RaftServer, RecoverError, Survivor};
 pub use restore::{BackupError, BackupInfo, Restored, restore, verify_backup};

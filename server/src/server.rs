@@ -57,8 +57,8 @@ use info::stun_ports;
 pub(crate) use leader_context::LeaderContext;
 use sockets::{Sockets, start_turn};
 use start::{
-    check_data, decide, establish, note_start, open_service, own_seed, seed_identity, service_context,
-    usable_join_token,
+    check_data, decide, establish, note_start, open_notifier, open_service, own_seed, seed_identity,
+    service_context, usable_join_token,
 };
 use tasks::{Supervisor, Tasks};
 
@@ -144,6 +144,7 @@ impl Server {
             Metrics::new(store.times(), service.events().lag(), broker.meetings(), config.data.clone());
         let app = App::new(AppState {
             blocks: blocks(&config.data, &raft_group, &service, &handle),
+            notifier: open_notifier(&config, &service, &decision.verdict, http_addr).await?,
             config_reloader: config_reloader(&config, &keys, &data, &service),
             stun: Stun {
                 machines: relay_handle,
@@ -167,7 +168,6 @@ impl Server {
         let background = Background::new(&config, &app, &decision.verdict, listen_addrs, &data, started);
         // Logged before the caller prints anything, so that the operator finds the dashboard's address below the warnings.
         info.log();
-        let reload = ReloadHandle::default();
         Ok(Self {
             info,
             app,
@@ -177,7 +177,7 @@ impl Server {
             broker,
             listeners,
             background,
-            reload,
+            reload: ReloadHandle::default(),
             tasks,
             _data: data,
         })

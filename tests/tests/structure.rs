@@ -15,7 +15,7 @@ const CRATES: [(&str, &[&str]); 8] = [
     (
         "server/src",
         &[
-            "audit_chain clock limits nearest page problem_code random reload_handle seed_facts text_file token_fault \
+            "audit_chain clock date limits nearest page problem_code random reload_handle seed_facts text_file token_fault \
              unverified_tls uplink warning",
             "data_dir metrics trusted_proxies",
             "config events store",
@@ -23,7 +23,7 @@ const CRATES: [(&str, &[&str]); 8] = [
             "addresses identity",
             "relay",
             "service",
-            "api_tokens blocks broker_task publishing restore seeds",
+            "api_tokens blocks broker_task notify publishing restore seeds",
             "config_reload",
             "drain",
             "http",

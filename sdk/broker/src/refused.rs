@@ -19,15 +19,16 @@ impl Broker {
     /// A node is refused at its hello.
     pub(crate) fn hello_refused(&mut self, now: Instant, conn: ConnId, hello: &Hello, refusal: &Refusal) {
         if let (Ok(cluster), Ok(name)) = (hello.cluster.parse(), hello.name.parse()) {
-            self.note_refused(now, conn, &cluster, (hello.node_id, name), refusal);
+            self.note_refused(now, conn, &cluster, (hello.node_id, name, hello.ephemeral), refusal);
         }
     }
 
     /// A connection is refused. Notes the node, if it is known which one that is.
     pub(crate) fn conn_refused(&mut self, now: Instant, conn: ConnId, refusal: &Refusal) {
         let Some(state) = self.conns.get(&conn) else { return };
-        let of_joining =
-            |joining: &Joining| (joining.cluster.clone(), (joining.hello.node_id, joining.name.clone()));
+        let of_joining = |joining: &Joining| {
+            (joining.cluster.clone(), (joining.hello.node_id, joining.name.clone(), joining.hello.ephemeral))
+        };
         let (cluster, node) = match &state.phase {
             Phase::Greeting => return,
             // The sender is somebody else.
@@ -36,7 +37,9 @@ impl Broker {
             Phase::Member(_) if refusal.code == Code::Removed => return,
             Phase::Challenged(joining) | Phase::Admitting(joining) => of_joining(joining),
             Phase::Contending(contender) => of_joining(&contender.joining),
-            Phase::Member(presence) => (presence.cluster.clone(), (presence.node, presence.name.clone())),
+            Phase::Member(presence) => {
+                (presence.cluster.clone(), (presence.node, presence.name.clone(), presence.ephemeral))
+            }
         };
         self.note_refused(now, conn, &cluster, node, refusal);
     }
@@ -46,14 +49,14 @@ impl Broker {
         now: Instant,
         conn: ConnId,
         cluster: &ClusterName,
-        (node, name): (NodeId, NodeName),
+        (node, name, ephemeral): (NodeId, NodeName, bool),
         refusal: &Refusal,
     ) {
         let source: Option<IpAddr> = self.conns.get(&conn).map(|state| state.source.ip());
         if let (Some(cluster), Some(source)) = (self.clusters.get_mut(cluster), source) {
             let detail = refusal.detail.clone();
             let (code, since, last) = (refusal.code, now, now);
-            cluster.refused.add(RefusedView { node, name, code, detail, source, since, last });
+            cluster.refused.add(RefusedView { node, name, ephemeral, code, detail, source, since, last });
         }
     }
 

@@ -11,6 +11,7 @@ mod invite;
 mod leases;
 mod local;
 mod node;
+mod notifications;
 mod operator;
 mod publish;
 mod reach;
@@ -38,6 +39,7 @@ pub(crate) use invite::{InviteArgs, Shell};
 pub(crate) use leases::{LeasesArgs, LeasesCommand};
 pub(crate) use local::{DemoArgs, NetcheckArgs};
 pub(crate) use node::{Discover, NodeArgs, SeedOrUrl};
+pub(crate) use notifications::{NotificationsArgs, NotificationsCommand};
 pub(crate) use operator::{
     AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, NodesArgs, ServerArgs, StatusArgs,
 };
@@ -131,6 +133,8 @@ pub(crate) enum Command {
     Audit(AuditArgs),
     /// Show the events of a server: joins, leaves, classes, paths, seeds.
     Events(EventsArgs),
+    /// List the notifications that a server has sent, with the reasons of failures; send a test.
+    Notifications(NotificationsArgs),
     /// Back up a running server to one file: its registry, keys and tokens.
     Backup(BackupArgs),
     /// Restore a server's data directory from a backup.

@@ -162,7 +162,7 @@ mod tests {
         Cli::command().debug_assert();
     }
 
-    /// A flag whose name ends in one of these words is hidden like a secret.
+    /// A flag whose name ends in one of these words, or that has the URL of a receiver of notifications, is hidden like a secret.
     #[test]
     fn secrets_are_marked() {
         fn check(command: &Command) {
@@ -170,7 +170,9 @@ mod tests {
                 let Some(long) = arg.get_long() else { continue };
                 let by_name =
                     ["token", "secret", "password", "invitation"].iter().any(|word| long.ends_with(word));
-                assert_eq!(is_secret(arg), by_name, "{} --{long}", command.get_name());
+                let is_url = arg.get_value_names().is_some_and(|names| names[0] == "URL");
+                let is_receiver = long.starts_with("notify-") && is_url;
+                assert_eq!(is_secret(arg), by_name || is_receiver, "{} --{long}", command.get_name());
             }
             command.get_subcommands().for_each(check);
         }

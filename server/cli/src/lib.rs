@@ -10,7 +10,6 @@ mod args;
 mod ca;
 mod cluster;
 mod config;
-mod date;
 mod delimited;
 mod demo;
 #[cfg(test)]
@@ -49,7 +48,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches};
-use meetpoint_server::{ConfigSource, Invocation, LayerError, Layered, ReloadedConfig, Setting};
+use meetpoint_server::{ConfigSource, Invocation, LayerError, Layered, ReloadedConfig, Setting, date};
 
 use args::{Cli, Command};
 use exit::Failure;
@@ -123,6 +122,7 @@ fn run(args: Vec<OsString>) -> ExitCode {
             Command::Nodes(args) => operator::nodes(args).await,
             Command::Publish(args) => operator::publishing::publish(args).await,
             Command::Leases(args) => operator::leases::leases(args).await,
+            Command::Notifications(args) => operator::notifications::notifications(args).await,
             Command::Relay(args) => operator::relay(args).await,
             Command::Audit(args) => operator::audit(args).await,
             Command::Netcheck(args) => netcheck::run(args).await,

@@ -24,6 +24,7 @@ pub(crate) mod healthcheck;
 pub(crate) mod identity;
 pub(crate) mod invite;
 pub(crate) mod leases;
+pub(crate) mod notifications;
 pub(crate) mod publishing;
 mod relay;
 pub(crate) mod seeds;

@@ -13,7 +13,7 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterName, ClusterNetwork, NetworkType, PublicKey, SeedAddr};
 use meetpoint_turn::Cidr;
 
-use super::{LimitArgs, MAX_STUN_THREADS, PublicArgs, QuotaArgs, StreamAddr};
+use super::{LimitArgs, MAX_STUN_THREADS, NotifyArgs, PublicArgs, QuotaArgs, StreamAddr};
 
 /// Configuration of the rendezvous server. Each flag can also be set by an environment variable.
 #[derive(Debug, Clone, Args)]
@@ -60,6 +60,9 @@ pub struct ServeArgs {
     /// The server's certificate.
     #[command(flatten)]
     pub tls: TlsArgs,
+    /// Notifications to the operator.
+    #[command(flatten)]
+    pub notify: NotifyArgs,
     /// Replication between several servers.
     #[command(flatten)]
     pub raft: RaftArgs,

@@ -135,6 +135,16 @@ pub enum ConfigError {
         /// The number of its characters.
         len: usize,
     },
+    /// An unusable value of a flag for notifications.
+    #[error("{flag} {value}: {reason}")]
+    Notify {
+        /// The flag.
+        flag: &'static str,
+        /// The value as it may be shown.
+        value: String,
+        /// The cause, with the remedy.
+        reason: &'static str,
+    },
     /// A file that can't be read.
     #[error("{flag} {}: {source}{}", secret_file(path), details_of(path, source))]
     File {

@@ -10,6 +10,7 @@ mod file;
 mod hide;
 mod layers;
 mod limits;
+mod notify;
 mod public;
 mod quotas;
 mod settings;
@@ -35,6 +36,8 @@ pub use error::ConfigError;
 pub(crate) use error::STUN_ALT_PORT;
 pub use layers::{Invocation, LayerError, Layered, Origin, Setting};
 pub use limits::{AccessLimits, LimitArgs};
+pub(crate) use notify::{Channel, ChannelKind, Email, HttpFormat, NotifyKind, NotifyRules, SmtpSecurity};
+pub use notify::{NotifyArgs, NotifySettings};
 pub use public::{PublicArgs, PublicSettings};
 pub use quotas::QuotaArgs;
 pub(crate) use settings::ListensByDefault;
@@ -110,6 +113,7 @@ impl ServeArgs {
                 members_per_source: self.access.nodes_per_source.get() as usize,
                 ..Default::default()
             },
+            notify: self.notify.validate()?,
             seed_timing: SeedTiming::default(),
             raft_advertise: self.raft.raft_advertise.clone(),
             raft: raft_settings(self.raft)?,

@@ -10,7 +10,9 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterNetwork, ClusterSecret, JoinToken, NetworkType, SeedAddr};
 use meetpoint_turn::{Cidr, Limits as StunLimits};
 
-use super::{AccessLimits, ConfigError, ForeignCluster, PortRange, PublicSettings, Secret, StreamAddrs};
+use super::{
+    AccessLimits, ConfigError, ForeignCluster, NotifySettings, PortRange, PublicSettings, Secret, StreamAddrs,
+};
 
 /// A valid configuration.
 #[derive(Debug, Clone)]
@@ -73,6 +75,8 @@ pub struct ServeConfig {
     pub audit_retention: Option<Duration>,
     /// The broker's limits.
     pub limits: meetpoint_broker::Limits,
+    /// Notifications to the operator.
+    pub notify: NotifySettings,
     /// How often seeds are verified.
     pub seed_timing: SeedTiming,
     /// The settings of replication; `None` if this server is alone.

@@ -29,6 +29,7 @@ mod metrics;
 pub(crate) mod node;
 mod node_message;
 mod nodes;
+mod notifications;
 mod operations;
 mod path_alias;
 mod path_item;
@@ -91,9 +92,9 @@ const MAX_SYNC_BYTES: usize = meetpoint_proto::directory::sync::MAX_QUESTION_LEN
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Concurrent requests, each counted until its response begins. They are short, so further ones are refused instead of queued.
 const MAX_REQUESTS: usize = 512;
-/// Timeout of requests whose duration grows with the registry: some GB a minute on a slow disk.
+/// Timeout of requests that wait for other services, or whose duration grows with the registry: some GB a minute on a slow disk.
 const SLOW_REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
-/// Concurrent slow requests. Their handler refuses them while another one is running.
+/// Concurrent slow requests. The handler of backups refuses one while another is running.
 const MAX_SLOW_REQUESTS: usize = 4;
 /// Concurrent requests on the `--metrics` listener.
 const MAX_SCRAPES: usize = 4;
@@ -147,6 +148,7 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(api_tokens::drop_before))
         .routes(routes!(events::watch))
         .routes(routes!(events::create_ticket))
+        .routes(routes!(notifications::list))
         .routes(routes!(operations::reload))
         .routes(routes!(operations::drain))
         .routes(routes!(servers::list))
@@ -164,7 +166,7 @@ fn api() -> OpenApiRouter<App> {
 
 /// The contract's routes with a long timeout.
 fn slow_api() -> OpenApiRouter<App> {
-    OpenApiRouter::new().routes(routes!(backup::make))
+    OpenApiRouter::new().routes(routes!(backup::make)).routes(routes!(notifications::test))
 }
 
 /// The contract's routes with a larger body limit.

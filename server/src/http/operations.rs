@@ -61,6 +61,7 @@ impl App {
             addresses: &self.stun.addresses,
             machines: &self.stun.machines,
             broker: &self.broker,
+            notifier: &self.notifier,
             joining_connections: &self.access.joining_connections,
             connections: &self.access.connections,
             set_rest: &set_rest,

@@ -22,6 +22,7 @@ use crate::config_reload::ConfigReloader;
 use crate::drain::Drain;
 use crate::identity::Identity;
 use crate::metrics::Metrics;
+use crate::notify::Notifier;
 use crate::programs::Programs;
 use crate::publishing::Publishing;
 use crate::seeds::seed_identity::SeedIdentity;
@@ -47,6 +48,7 @@ pub(crate) struct AppState {
     pub(crate) blocks: Arc<Blocks>,
     pub(crate) raft_group: RaftGroup,
     pub(crate) config_reloader: Arc<ConfigReloader>,
+    pub(crate) notifier: Arc<Notifier>,
     pub(crate) member: Member,
     pub(crate) programs: Programs,
     /// `None` if this server has no public addresses.

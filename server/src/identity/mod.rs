@@ -14,6 +14,7 @@ mod reload;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use meetpoint_io::file::Stamp;
 use meetpoint_io::tls::Validity;
@@ -249,6 +250,22 @@ impl Identity {
     /// When the certificate expires, in seconds since 1970.
     pub(crate) fn not_after_s(&self) -> Option<u64> {
         self.current.read().validity.map(|validity| validity.not_after_s)
+    }
+
+    /// The host by which clients reach the server, if the certificate is the operator's.
+    pub(crate) fn host(&self) -> Option<&Host> {
+        self.host.get()
+    }
+
+    /// The end of the certificate if it is near or past, and why new files are not in use if they were refused.
+    pub(crate) fn expiry(&self, now: UnixMs) -> Option<(UnixMs, Option<String>)> {
+        let validity = self.current.read().validity?;
+        let ends = matches!(
+            certificate::warning(validity, now)?,
+            CertificateWarning::Ends(_) | CertificateWarning::Ended(_)
+        );
+        let end = UnixMs(0).plus(Duration::from_secs(validity.not_after_s));
+        ends.then(|| (end, self.refused.lock().clone()))
     }
 
     /// The current warnings about the certificate.

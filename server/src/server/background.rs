@@ -1,4 +1,4 @@
-//! The server's background tasks, which serve no client: they watch addresses, certificate and seeds, and remove expired data.
+//! The server's background tasks, which serve no client: they watch addresses, certificate and seeds, notify the operator, and remove expired data.
 
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use crate::clock::UnixMs;
 use crate::config::ServeConfig;
 use crate::data_dir::DataDir;
 use crate::http::App;
-use crate::identity::Reloader;
+use crate::identity::{Identity, Reloader};
+use crate::notify::{Certificate, Notifier, Sources};
 use crate::relay::ListenAddrs;
 use crate::seeds::Verdict;
 use crate::seeds::registrar::Registrar;
@@ -27,6 +28,8 @@ pub(super) struct Background {
     verifier: Verifier,
     revocation_pusher: RevocationPusher,
     registrar: Option<Registrar>,
+    /// `None` while no server leads, because each of them would tell the same.
+    notifier: Option<(Arc<Notifier>, Sources)>,
 }
 
 impl Background {
@@ -61,6 +64,11 @@ impl Background {
             verifier: Verifier::new(Arc::clone(service), Arc::clone(seed_identity), config.seed_timing),
             revocation_pusher: RevocationPusher::new(service, seed_identity),
             registrar: registrar(config, verdict, seed_identity),
+            notifier: app
+                .raft_group
+                .leaderless_since
+                .is_none()
+                .then(|| (Arc::clone(&app.notifier), notify_sources(config, app))),
         }
     }
 
@@ -74,5 +82,29 @@ impl Background {
         if let Some(registrar) = self.registrar {
             supervisor.spawn("registration as a seed", registrar.run(stop.clone()));
         }
+        if let Some((notifier, sources)) = self.notifier {
+            supervisor.spawn("notifications", notifier.run(sources, stop.clone()));
+        }
     }
+}
+
+/// The parts of the server that notifications are about.
+fn notify_sources(config: &ServeConfig, app: &App) -> Sources {
+    let (identity, drain) = (Arc::clone(&app.keys.identity), app.lifecycle.drain.clone());
+    Sources {
+        broker: app.broker.clone(),
+        data: config.data.clone(),
+        certificates: vec![
+            // The server's own.
+            Box::new(move |now| own_certificate(&identity, now).into_iter().collect()),
+        ],
+        is_draining: Box::new(move || drain.is_on()),
+    }
+}
+
+/// The server's certificate, if it has ended or ends soon.
+fn own_certificate(identity: &Identity, now: UnixMs) -> Option<Certificate> {
+    let (not_after, reason) = identity.expiry(now)?;
+    let name = identity.host().map_or_else(|| "the server".to_owned(), ToString::to_string);
+    Some(Certificate { name, not_after: Some(not_after), reason })
 }

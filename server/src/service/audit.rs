@@ -109,6 +109,7 @@ actions! {
     ServerStop = "server.stop";
     Reload = "server.reload";
     Drain = "server.drain";
+    NotificationTest = "notification.test";
     ServerRemove = "server.remove";
     ServerRestart = "server.restart";
     JoinRefuse = "join.refuse";

@@ -18,6 +18,7 @@ mod error;
 mod foreign;
 mod joins;
 mod leases;
+mod notifications;
 mod publisher;
 mod publishing;
 mod register;

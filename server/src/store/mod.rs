@@ -15,6 +15,7 @@ pub(crate) mod foreign;
 pub(crate) mod image;
 pub(crate) mod leases;
 pub(crate) mod nodes;
+pub(crate) mod notifications;
 pub(crate) mod older_schema;
 pub(crate) mod publishing;
 pub(crate) mod relay;

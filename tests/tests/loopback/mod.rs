@@ -9,6 +9,7 @@ mod identity;
 mod install;
 mod invite;
 mod leases;
+mod notifications;
 mod protocols;
 mod proxy;
 mod reach;

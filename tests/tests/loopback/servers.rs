@@ -14,6 +14,7 @@ mod disks;
 mod doors;
 mod failover;
 mod membership;
+mod notifications;
 
 /// Numbers the fixtures, to give each its own loopback address.
 static COUNT: AtomicU8 = AtomicU8::new(1);
@@ -27,16 +28,25 @@ struct Servers {
     raft: Vec<String>,
     /// The HTTP address of each server.
     http: Vec<String>,
+    /// Further flags of all servers.
+    flags: Vec<String>,
 }
 
 impl Servers {
     /// Starts a single server, stores a change, and restarts it as the first of a group.
     fn bootstrap() -> Self {
+        Self::bootstrap_with(&[])
+    }
+
+    /// Like [`Self::bootstrap`], with further flags for all servers of the group.
+    fn bootstrap_with(flags: &[&str]) -> Self {
         let folder = tempfile::tempdir().expect("a directory");
         std::fs::write(folder.path().join("secret"), "a phrase that all servers share").expect("a file");
         let alone = Server::on_loopback(&folder.path().join("0"), &[]);
         let ip = format!("127.0.2.{}", COUNT.fetch_add(1, Ordering::Relaxed));
-        let mut servers = Self { folder, ip, running: vec![alone], raft: Vec::new(), http: Vec::new() };
+        let flags = flags.iter().map(ToString::to_string).collect();
+        let mut servers =
+            Self { folder, ip, running: vec![alone], raft: Vec::new(), http: Vec::new(), flags };
         servers.create("before").expect("the only server takes it");
         let mut alone = servers.running.remove(0);
         alone.process.terminate().expect("a clean end");
@@ -55,7 +65,8 @@ impl Servers {
         let secret = secret.to_str().expect("a path");
         let http = self.http.get(number).unwrap_or(&new).clone();
         let args = ["--http", &http, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
-        let args = [&args[..], &["--raft-addr", &addr, "--secret-file", secret], more].concat();
+        let flags: Vec<&str> = self.flags.iter().map(String::as_str).collect();
+        let args = [&args[..], &["--raft-addr", &addr, "--secret-file", secret], &flags, more].concat();
         let mut server = Server::start(Command::new(meetpoint()), &self.data(number), &args);
         let raft = |line: &str| Some(line.strip_prefix("listening raft ")?.to_owned());
         let raft =

@@ -127,6 +127,8 @@ pub struct RefusedView {
     pub node: NodeId,
     /// The name that the node asked for.
     pub name: NodeName,
+    /// Whether the node has said that its key ends with its process.
+    pub ephemeral: bool,
     /// The reason.
     pub code: Code,
     /// The particulars, if any.

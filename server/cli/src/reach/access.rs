@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint::{Node, StartError};
+use meetpoint_server::COMMAND_METADATA;
 use tokio::time::{sleep, timeout};
 
 use super::SESSION_TIMEOUT;
@@ -53,7 +54,7 @@ impl Access {
         if let Some(client) = Client::find(args, &[node]).await? {
             return Ok(Self::Shared(client));
         }
-        match machine(args).await? {
+        match machine(args, command).await? {
             Some((node, lock)) => Self::own(node, lock),
             None => Self::own(guest(args, command).await?, None),
         }
@@ -107,14 +108,14 @@ pub(super) async fn guest(args: &GuestArgs, command: &str) -> Result<Arc<Node>, 
         builder = builder.name(name);
     }
     if let Some(file) = &args.key {
-        builder = builder.key_file(file);
+        builder = builder.key_file(file).metadata(COMMAND_METADATA, command);
     }
     builder.start().await.map(Arc::new).map_err(join::refused)
 }
 
 /// Joins under the name that `meetpoint login` has stored. `None` if there is none, or the cluster refuses it now: another command of this
 /// machine may be using it.
-async fn machine(args: &GuestArgs) -> Result<Option<(Arc<Node>, Option<File>)>, Failure> {
+async fn machine(args: &GuestArgs, command: &str) -> Result<Option<(Arc<Node>, Option<File>)>, Failure> {
     let login = join::resolve(&args.join)?;
     let is_given = args.name.is_some() || args.key.is_some();
     let name = login.name.filter(|_| !is_given);
@@ -123,7 +124,7 @@ async fn machine(args: &GuestArgs) -> Result<Option<(Arc<Node>, Option<File>)>, 
     };
     let lock = turn(&key).await;
     let builder = join::builder(&args.join)?.name(name).key_file(&key).give_up_after(JOIN_TIMEOUT);
-    match builder.start().await {
+    match builder.metadata(COMMAND_METADATA, command).start().await {
         Ok(node) => {
             // The node works even if this fails; the folder's owner needs the key only next time.
             let _ = home::give(&key);

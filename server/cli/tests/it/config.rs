@@ -17,6 +17,8 @@ const DURATION: &str = "as in 500ms";
 const QUOTA: &str = "for example 600/60s";
 const CIDR: &str = "10.0.0.0/8";
 
+const PLAIN_SMTP: &str = "--notify-smtp=smtp+insecure://localhost";
+
 const SERVE: &[Row] = &[
     ("--admin-token", "short", "16 to 256 visible ASCII characters"),
     ("--admin-token-file", "/nonexistent/file", "No such file"),
@@ -49,6 +51,25 @@ const SERVE: &[Row] = &[
     ("--metrics", "9100", "expected IP:PORT"),
     ("--node-network-type", "DYNAMIC", "PRIVATE|PUBLIC"),
     ("--nodes-per-source", "0", NUMBER),
+    ("--notify-ca", "/dev/null", "no certificate in PEM"),
+    ("--notify-command", "/nonexistent/file", "No such file"),
+    ("--notify-disk-below", "5%", BYTES),
+    ("--notify-email", "nobody", "expected an address"),
+    ("--notify-email-from", "nobody", "expected an address"),
+    ("--notify-ignore", "two words", "letters"),
+    ("--notify-kinds", "weather", "offline, online"),
+    ("--notify-matrix", "nowhere", "https://"),
+    ("--notify-matrix-room", "#ops:example.org", "not an alias"),
+    ("--notify-matrix-token", "two words", "the token alone"),
+    ("--notify-ntfy", "http://ada:hunter2@localhost", "lacks the topic"),
+    ("--notify-ntfy-token", "two words", "the token alone"),
+    ("--notify-offline-after", "soon", "from 1s to 24h"),
+    ("--notify-slack", "nowhere", "https://"),
+    ("--notify-smtp", "localhost:587", "expected smtp://HOST"),
+    ("--notify-smtp-password", "hunter2", "unencrypted"),
+    ("--notify-smtp-user", "ada", "unencrypted"),
+    ("--notify-webhook", "nowhere", "https://"),
+    ("--notify-webhook-secret", "hunter2", "24 to 64 bytes"),
     ("--open-join", "maybe", SWITCH),
     ("--programs", "/dev/null", "expected a folder"),
     ("--raft-addr", "10.0.0.1", "expected IP:PORT"),
@@ -121,6 +142,16 @@ const NODE: &[Row] = &[
 /// Flags that require another one.
 const COMPANIONS: &[(&str, &[&str])] = &[
     ("--edge", &["--join=127.0.0.1:1", "--raft-addr=127.0.0.1:0", "--secret-file=/dev/null"]),
+    ("--notify-email", &["--notify-smtp=smtp://localhost"]),
+    ("--notify-email-from", &["--notify-smtp=smtp://localhost", "--notify-email=a@localhost"]),
+    ("--notify-matrix", &["--notify-matrix-room=!a", "--notify-matrix-token=a"]),
+    ("--notify-matrix-room", &["--notify-matrix=http://localhost", "--notify-matrix-token=a"]),
+    ("--notify-matrix-token", &["--notify-matrix=http://localhost", "--notify-matrix-room=!a"]),
+    ("--notify-ntfy-token", &["--notify-ntfy=http://localhost/a"]),
+    ("--notify-smtp", &["--notify-email=a@localhost"]),
+    ("--notify-smtp-password", &[PLAIN_SMTP, "--notify-email=a@localhost", "--notify-smtp-user=a"]),
+    ("--notify-smtp-user", &[PLAIN_SMTP, "--notify-email=a@localhost", "--notify-smtp-password=a"]),
+    ("--notify-webhook-secret", &["--notify-webhook=http://localhost"]),
     ("--register-with", &["--seed-token=mpj1"]),
     ("--secret-file", &["--raft-addr=127.0.0.1:0"]),
     ("--seed-token", &["--register-with=home.example:8080"]),
@@ -132,7 +163,20 @@ const COMPANIONS: &[(&str, &[&str])] = &[
 ];
 
 /// Flags whose values are not repeated in error messages.
-const SECRETS: [&str; 3] = ["--admin-token", "--join-token", "--seed-token"];
+const SECRETS: &[&str] = &[
+    "--notify-matrix",
+    "--notify-matrix-token",
+    "--notify-ntfy",
+    "--notify-ntfy-token",
+    "--notify-slack",
+    "--notify-smtp",
+    "--notify-smtp-password",
+    "--notify-webhook",
+    "--notify-webhook-secret",
+    "--admin-token",
+    "--join-token",
+    "--seed-token",
+];
 
 fn meetpoint(args: &[String], variables: &[(String, String)]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_meetpoint"));

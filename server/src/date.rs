@@ -6,7 +6,17 @@ const DAYS_TO_1970: i64 = 719_468;
 const CYCLE_DAYS: i64 = 146_097;
 
 /// `2026-12-24 08:50:55 UTC`.
-pub(crate) fn utc(unix_ms: i64) -> String {
+#[must_use]
+pub fn utc(unix_ms: i64) -> String {
+    format!("{} UTC", date_and_time(unix_ms, ' '))
+}
+
+/// `2026-12-24T08:50:55Z`, for payloads whose format demands it.
+pub(crate) fn rfc3339(unix_ms: i64) -> String {
+    format!("{}Z", date_and_time(unix_ms, 'T'))
+}
+
+fn date_and_time(unix_ms: i64, between: char) -> String {
     let seconds = unix_ms.div_euclid(1000);
     // Years begin in March here, so that the leap day is the last one.
     let days = seconds.div_euclid(DAY_S) + DAYS_TO_1970;
@@ -19,11 +29,12 @@ pub(crate) fn utc(unix_ms: i64) -> String {
     let year = year + cycle * 400 + next;
     let time = seconds.rem_euclid(DAY_S);
     let (hour, minute, second) = (time / 3600, time / 60 % 60, time % 60);
-    format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02} UTC")
+    format!("{year:04}-{month:02}-{day:02}{between}{hour:02}:{minute:02}:{second:02}")
 }
 
 /// A time in its two largest units: `3 h 12 min`.
-pub(crate) fn span(seconds: i64) -> String {
+#[must_use]
+pub fn span(seconds: i64) -> String {
     match seconds {
         ..60 => format!("{seconds} s"),
         60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
