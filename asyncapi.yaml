@@ -74,6 +74,10 @@ channels:
         $ref: '#/components/messages/pathChange'
       pathEnd:
         $ref: '#/components/messages/pathEnd'
+      nodeApproval:
+        $ref: '#/components/messages/nodeApproval'
+      nodeRename:
+        $ref: '#/components/messages/nodeRename'
       seedStatus:
         $ref: '#/components/messages/seedStatus'
       clusterState:
@@ -168,6 +172,8 @@ operations:
     - $ref: '#/channels/events/messages/nodeClass'
     - $ref: '#/channels/events/messages/pathChange'
     - $ref: '#/channels/events/messages/pathEnd'
+    - $ref: '#/channels/events/messages/nodeApproval'
+    - $ref: '#/channels/events/messages/nodeRename'
     - $ref: '#/channels/events/messages/seedStatus'
     - $ref: '#/channels/events/messages/clusterState'
     - $ref: '#/channels/events/messages/systemPing'
@@ -317,6 +323,16 @@ components:
       summary: Two nodes closed their last connection and gave up the path. Limited together with `node:status`.
       payload:
         $ref: '#/components/schemas/PathEnd'
+    nodeApproval:
+      name: node:approval
+      summary: A machine has begun to wait for approval, or the operator has approved or denied it.
+      payload:
+        $ref: '#/components/schemas/NodeApproval'
+    nodeRename:
+      name: node:rename
+      summary: The operator has given a node another name. If it is present, `node:leave` and `node:announce` follow.
+      payload:
+        $ref: '#/components/schemas/NodeRename'
     seedStatus:
       name: seed:status
       summary: A seed was added or deleted, or its status changed.
@@ -656,6 +672,48 @@ components:
                   $ref: '#/components/schemas/NodeId'
                 minItems: 2
                 maxItems: 2
+    NodeApproval:
+      allOf:
+      - $ref: '#/components/schemas/OfCluster'
+      - type: object
+        properties:
+          type:
+            const: node:approval
+          data:
+            type: object
+            additionalProperties: false
+            required: [node, name, status]
+            properties:
+              node:
+                $ref: '#/components/schemas/NodeId'
+              name:
+                type: string
+                minLength: 1
+                maxLength: 63
+              status:
+                enum: [pending, approved, denied]
+    NodeRename:
+      allOf:
+      - $ref: '#/components/schemas/OfCluster'
+      - type: object
+        properties:
+          type:
+            const: node:rename
+          data:
+            type: object
+            additionalProperties: false
+            required: [node, name, former]
+            properties:
+              node:
+                $ref: '#/components/schemas/NodeId'
+              name:
+                type: string
+                minLength: 1
+                maxLength: 63
+              former:
+                type: string
+                minLength: 1
+                maxLength: 63
     SeedStatus:
       allOf:
       - $ref: '#/components/schemas/OfCluster'

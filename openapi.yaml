@@ -1064,6 +1064,9 @@ paths:
           - server.restart
           - join.refuse
           - node.register
+          - node.approve
+          - node.deny
+          - node.rename
           - node.remove
           - node.forget
           - node.restore
@@ -1938,6 +1941,149 @@ paths:
       security:
       - {}
       - admin: []
+  /v1/clusters/{cluster}/invitations:
+    post:
+      tags:
+      - join-tokens
+      summary: |-
+        Invites one machine, and returns the lines to paste there. The machine gets a join token of its own. To withdraw the invitation, revoke
+        the join token with its id.
+      operationId: create_invitation
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/NewInvitation'
+            example:
+              expires_in_s: 600
+              offers:
+              - ssh=22
+        required: true
+      responses:
+        '201':
+          description: The new invitation
+          headers:
+            Location:
+              schema:
+                type: string
+              description: The invitation's path
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/CreatedInvitation'
+              example:
+                install:
+                  line: curl -fsS https://meet.example.org/install | sh -s -- https://meet.example.org r4hprq2iswmqliiptqtychuyrilajarw
+                  qr: null
+                install_powershell:
+                  line: '& ([scriptblock]::Create((curl.exe -f --no-progress-meter https://meet.example.org/install.ps1 | Out-String))) https://meet.example.org r4hprq2iswmqliiptqtychuyrilajarw'
+                  qr: null
+                invitation:
+                  created_unix_ms: 1795321568536
+                  expires_unix_ms: 1795322168536
+                  id: q3syxllr4vydoq5c
+                  join_token: null
+                  machine: null
+                  state: open
+                login:
+                  line: meetpoint login https://meet.example.org r4hprq2iswmqliiptqtychuyrilajarw
+                  qr: null
+                url: https://meet.example.org
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/cluster_full-or-foreign_cluster'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/invitations/{id}:
+    get:
+      tags:
+      - join-tokens
+      summary: Shows whether an invitation was used, and by which machine.
+      operationId: get_invitation
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: id
+        in: path
+        description: The token's id
+        required: true
+        schema:
+          type: string
+          pattern: ^[a-z2-7]{16}$
+        example: q3syxllr4vydoq5c
+      responses:
+        '200':
+          description: The invitation
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/InvitationView'
+              example:
+                created_unix_ms: 1795321568536
+                expires_unix_ms: 1795322168536
+                id: q3syxllr4vydoq5c
+                join_token: null
+                machine: null
+                state: open
+        '400':
+          $ref: '#/components/responses/bad_token_id'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_token'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
   /v1/clusters/{cluster}/join-tokens:
     get:
       tags:
@@ -1981,6 +2127,7 @@ paths:
                 - created_unix_ms: 1795321568536
                   expires_unix_ms: 1795407968536
                   id: q3syxllr4vydoq5c
+                  kind: plain
                   label: laptops
                   max_uses: 10
                   name_pattern: web-*
@@ -2053,6 +2200,7 @@ paths:
                   created_unix_ms: 1795321568536
                   expires_unix_ms: 1795407968536
                   id: q3syxllr4vydoq5c
+                  kind: plain
                   label: laptops
                   max_uses: 10
                   name_pattern: web-*
@@ -2123,6 +2271,7 @@ paths:
                 created_unix_ms: 1795321568536
                 expires_unix_ms: 1795407968536
                 id: q3syxllr4vydoq5c
+                kind: plain
                 label: laptops
                 max_uses: 10
                 name_pattern: web-*
@@ -2381,6 +2530,81 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - admin: []
+  /v1/clusters/{cluster}/logins:
+    post:
+      tags:
+      - join-tokens
+      summary: |-
+        Registers a machine's own join token, in exchange for an invitation or for a join token that needs approval. No API token is needed: the
+        request is signed. Repeating it changes nothing.
+      operationId: log_in
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/LoginBody'
+            example:
+              machine: laptop
+              own_key: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+              own_signature: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
+              own_token: hdtrfxtb456mki2m
+              signature: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
+              token: q3syxllr4vydoq5c
+        required: true
+      responses:
+        '200':
+          description: The outcome
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LoginView'
+              example:
+                granted: true
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '403':
+          description: Forbidden
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                approval_pending:
+                  $ref: '#/components/examples/approval_pending'
+                bad_token:
+                  $ref: '#/components/examples/bad_token'
+                node_removed:
+                  $ref: '#/components/examples/node_removed'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/cluster_full-or-foreign_cluster'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
   /v1/clusters/{cluster}/members:
     get:
       tags:
@@ -2597,6 +2821,7 @@ paths:
                     udp_blocked: false
                   rack: null
                   refused: null
+                  renamable: true
                   session_expires_unix_ms: 1795407968536
                   version: 0.1.0
                 next: null
@@ -2745,6 +2970,7 @@ paths:
                   udp_blocked: false
                 rack: null
                 refused: null
+                renamable: true
                 session_expires_unix_ms: 1795407968536
                 version: 0.1.0
         '400':
@@ -2804,6 +3030,123 @@ paths:
           $ref: '#/components/responses/timeout'
         '409':
           $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+    patch:
+      tags:
+      - nodes
+      summary: Renames a node. The name stays with its key, whatever name it is started with. A present node joins anew; its connections go on.
+      operationId: rename_node
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: id
+        in: path
+        description: The node's id
+        required: true
+        schema:
+          type: string
+          pattern: ^[a-z2-7]{51}[aq]$
+        example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/NodeChange'
+            example:
+              name: work
+        required: true
+      responses:
+        '200':
+          description: The node
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/NodeView'
+              example:
+                announced_unix_ms: null
+                capabilities: []
+                class: Private
+                datacenter: fra1
+                declared: null
+                ephemeral: false
+                evidence: observed
+                first_seen_unix_ms: 1795235168536
+                id: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+                join_token: q3syxllr4vydoq5c
+                last_seen_unix_ms: 1795321508536
+                metadata:
+                  role: db
+                name: alice
+                observed: 20.0.0.7:40001
+                presence:
+                  double_nat: false
+                  filtering: address-dependent
+                  mapping: endpoint-independent
+                  nat_depth:
+                    at_most: 1
+                    proven: true
+                  nat_lifetime_s: 120
+                  observed:
+                  - 20.0.0.7:40001
+                  offers:
+                  - name: ssh
+                    used_by:
+                    - bob
+                  rtt_ms: 24.6
+                  session: vxirzgmpzfx362vgztetrola6i
+                  since_unix_ms: 1795321508536
+                  source: 20.0.0.7:51234
+                  udp_blocked: false
+                rack: null
+                refused: null
+                renamable: true
+                session_expires_unix_ms: 1795407968536
+                version: 0.1.0
+        '400':
+          $ref: '#/components/responses/bad_json-or-bad_node_id'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_node'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          description: Conflict
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                foreign_cluster:
+                  $ref: '#/components/examples/foreign_cluster'
+                name_taken:
+                  $ref: '#/components/examples/name_taken'
+                not_renamable:
+                  $ref: '#/components/examples/not_renamable'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
         '429':
           $ref: '#/components/responses/rate_limited'
         '500':
@@ -3232,6 +3575,176 @@ paths:
           $ref: '#/components/responses/refused'
       security:
       - {}
+      - admin: []
+  /v1/clusters/{cluster}/pending:
+    get:
+      tags:
+      - nodes
+      summary: 'Lists the machines that wait for approval: at most 256 for each join token.'
+      operationId: list_pending
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: limit
+        in: query
+        description: The maximum number of entries.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 100
+          maximum: 500
+          minimum: 1
+      - name: after
+        in: query
+        description: '`next` of the page before; leave it out for the first page.'
+        required: false
+        schema:
+          type: string
+          pattern: ^[a-z2-7]{51}[aq]$
+      responses:
+        '200':
+          description: A page of machines that wait
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/PendingPage'
+              example:
+                items:
+                - id: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+                  join_token: q3syxllr4vydoq5c
+                  last_unix_ms: 1795321568536
+                  login: true
+                  name: laptop
+                  since_unix_ms: 1795321508536
+                  source: 20.0.0.7
+                  token_label: family
+                next: null
+        '400':
+          $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+  /v1/clusters/{cluster}/pending/{id}/approve:
+    post:
+      tags:
+      - nodes
+      summary: Approves a machine that waits. It joins when it next asks, which it does every five seconds.
+      operationId: approve_pending
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: id
+        in: path
+        description: The node's id
+        required: true
+        schema:
+          type: string
+          pattern: ^[a-z2-7]{51}[aq]$
+        example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+      responses:
+        '204':
+          description: Approved
+        '400':
+          $ref: '#/components/responses/bad_node_id'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_pending'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/pending/{id}/deny:
+    post:
+      tags:
+      - nodes
+      summary: |-
+        Denies a machine that waits. Its key is refused until its revocation is lifted; with another key it can ask again while its join token
+        is valid.
+      operationId: deny_pending
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: id
+        in: path
+        description: The node's id
+        required: true
+        schema:
+          type: string
+          pattern: ^[a-z2-7]{51}[aq]$
+        example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+      responses:
+        '204':
+          description: Denied
+        '400':
+          $ref: '#/components/responses/bad_node_id'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_pending'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/cluster_full-or-foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
       - admin: []
   /v1/clusters/{cluster}/publications:
     get:
@@ -6259,6 +6772,31 @@ components:
           - string
           - 'null'
           description: The secret itself, if this request has made it. It is shown here, once, and kept nowhere.
+    CreatedInvitation:
+      type: object
+      description: An invitation that was just made. Its lines are shown here only.
+      required:
+      - invitation
+      - url
+      - login
+      - install
+      - install_powershell
+      properties:
+        install:
+          $ref: '#/components/schemas/LineView'
+          description: Installs the program on Linux or macOS, and logs in.
+        install_powershell:
+          $ref: '#/components/schemas/LineView'
+          description: The same for Windows.
+        invitation:
+          $ref: '#/components/schemas/InvitationView'
+          description: The invitation's public half.
+        login:
+          $ref: '#/components/schemas/LineView'
+          description: For a machine that has the program.
+        url:
+          type: string
+          description: The server's URL in the lines.
     CreatedSecret:
       type: object
       description: A new secret.
@@ -6465,6 +7003,41 @@ components:
           - 'null'
           description: The region that the node announces.
           example: eu-west
+    InvitationView:
+      type: object
+      description: An invitation, without its secret.
+      required:
+      - id
+      - state
+      - created_unix_ms
+      properties:
+        created_unix_ms:
+          type: integer
+          format: int64
+          description: When the invitation was made.
+        expires_unix_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: When the invitation expires.
+        id:
+          type: string
+          description: The invitation's id, which is also its id as a join token.
+        join_token:
+          type:
+          - string
+          - 'null'
+          description: The id of that machine's own join token.
+        machine:
+          type:
+          - string
+          - 'null'
+          description: The name of the machine that has used it.
+        state:
+          type: string
+          description: '`open`, `used`, `withdrawn` or `expired`.'
+          example: open
     LeaseHolderView:
       type: object
       description: The node that holds a lease.
@@ -6526,6 +7099,68 @@ components:
           format: int64
           description: The fencing token of the last grant. It grows with each grant.
           minimum: 0
+    LineView:
+      type: object
+      description: A command line that contains an invitation.
+      required:
+      - line
+      properties:
+        line:
+          type: string
+          description: The text.
+        qr:
+          type:
+          - array
+          - 'null'
+          items:
+            type: string
+          description: |-
+            The text as a QR code without its quiet zone: a string for each row, in which `1` is a dark module and `0` a light one. `null` if
+            the text is too long for a code.
+    LoginBody:
+      type: object
+      description: |-
+        A machine's request for a join token of its own. Both signatures are Ed25519 in base32, over the lines `meetpoint/v1/login`, `machine`,
+        `token`, `own_token` and `own_key`, without a final line feed.
+      required:
+      - machine
+      - token
+      - signature
+      - own_token
+      - own_key
+      - own_signature
+      properties:
+        machine:
+          type: string
+          description: The machine's name, which becomes the label of its token.
+          example: laptop
+        own_key:
+          type: string
+          description: That token's public key.
+        own_signature:
+          type: string
+          description: By that key.
+        own_token:
+          type: string
+          description: The id of the token that the machine has made for itself.
+        signature:
+          type: string
+          description: By the key of that token.
+        token:
+          type: string
+          description: The id of the invitation, or of the join token that needs approval.
+      additionalProperties: false
+    LoginView:
+      type: object
+      description: The answer to a login.
+      required:
+      - granted
+      properties:
+        granted:
+          type: boolean
+          description: |-
+            Whether the machine's own token is registered. If not, the token that it has shown is not one that is exchanged, and the machine
+            tries to join with that.
     MemberPage:
       type: object
       description: A page of members.
@@ -6832,6 +7467,34 @@ components:
           maximum: 86400
           minimum: 1
       additionalProperties: false
+    NewInvitation:
+      type: object
+      description: A new invitation.
+      properties:
+        expires_in_s:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: The invitation's lifetime in seconds; ten minutes if absent.
+          example: 600
+          maximum: 86400
+          minimum: 1
+        offers:
+          type: array
+          items:
+            type: string
+          description: Services that the machine offers once the program is installed, each `NAME=ADDRESS` as for `meetpoint up --offer`.
+          maxItems: 16
+        url:
+          type:
+          - string
+          - 'null'
+          description: |-
+            The URL at which the other machine reaches the server: `https://HOST[:PORT]`. If absent: that of a seed that is this server, else
+            the request's host, else an address of the server's machine; never a loopback address.
+          example: https://203.0.113.10:8080
+      additionalProperties: false
     NewPublisher:
       type: object
       description: The addresses that a machine may publish, and its limits.
@@ -6889,6 +7552,11 @@ components:
       type: object
       description: A new join token.
       properties:
+        approval:
+          type:
+          - boolean
+          - 'null'
+          description: A new machine with this token waits until the operator approves it. Only for the scope `node`.
         expires_in_s:
           type:
           - integer
@@ -6929,6 +7597,20 @@ components:
           description: 'The kind of client that can join with the token: `node` (the default) or `seed`.'
           example: node
           pattern: ^(node|seed)$
+      additionalProperties: false
+    NodeChange:
+      type: object
+      description: Changes to a node.
+      required:
+      - name
+      properties:
+        name:
+          type: string
+          description: The new name.
+          example: work
+          maxLength: 63
+          minLength: 1
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
       additionalProperties: false
     NodeInfo:
       type: object
@@ -7024,6 +7706,7 @@ components:
       - id
       - name
       - ephemeral
+      - renamable
       - version
       - capabilities
       - metadata
@@ -7116,6 +7799,9 @@ components:
           - $ref: '#/components/schemas/Refusal'
             description: The last refusal, if the node was refused and is not present.
           - type: 'null'
+        renamable:
+          type: boolean
+          description: Whether the operator can rename the node.
         session_expires_unix_ms:
           type:
           - integer
@@ -7414,6 +8100,63 @@ components:
         version:
           type: string
           description: The node's software version.
+    PendingPage:
+      type: object
+      description: A page of machines that wait for approval.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/PendingView'
+          description: Ordered by id.
+        next:
+          type:
+          - string
+          - 'null'
+          description: Give it as `after` for the next page. Absent on the last one.
+    PendingView:
+      type: object
+      description: A machine that waits for approval.
+      required:
+      - id
+      - name
+      - source
+      - join_token
+      - token_label
+      - login
+      - since_unix_ms
+      - last_unix_ms
+      properties:
+        id:
+          type: string
+          description: A public key that the machine has proven, in base32. The machine prints the first eight characters.
+        join_token:
+          type: string
+          description: The id of the join token that the machine has shown.
+        last_unix_ms:
+          type: integer
+          format: int64
+          description: When the machine last asked, to the minute. It leaves the list five minutes later.
+        login:
+          type: boolean
+          description: Whether `meetpoint login` waits, which gets a join token of its own for any number of nodes. Otherwise one node waits.
+        name:
+          type: string
+          description: The name that the machine gives itself.
+          example: laptop
+        since_unix_ms:
+          type: integer
+          format: int64
+          description: Since when the machine waits.
+        source:
+          type: string
+          description: The machine's source address.
+          example: 20.0.0.7
+        token_label:
+          type: string
+          description: That token's label.
     Ports:
       type: object
       description: The ports of a server.
@@ -8606,6 +9349,7 @@ components:
       - id
       - label
       - scope
+      - kind
       - state
       - uses
       - created_unix_ms
@@ -8623,6 +9367,10 @@ components:
         id:
           type: string
           description: Names the token without revealing it.
+        kind:
+          type: string
+          description: '`plain`; `approval` if new machines wait for the operator''s approval; or `invitation`.'
+          example: plain
         label:
           type: string
           description: A label for people.
@@ -9048,6 +9796,17 @@ components:
               $ref: '#/components/examples/unknown_cluster'
             unknown_node:
               $ref: '#/components/examples/unknown_node'
+    unknown_cluster-or-unknown_pending:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            unknown_cluster:
+              $ref: '#/components/examples/unknown_cluster'
+            unknown_pending:
+              $ref: '#/components/examples/unknown_pending'
     unknown_cluster-or-unknown_seed:
       description: Not Found
       content:
@@ -9107,6 +9866,15 @@ components:
             upgrade_required:
               $ref: '#/components/examples/upgrade_required'
   examples:
+    approval_pending:
+      summary: repeat the request every few seconds, until the operator has approved the node
+      value:
+        code: approval_pending
+        detail: the particulars of the case
+        hint: repeat the request every few seconds, until the operator has approved the node
+        status: 403
+        title: Forbidden
+        type: /problems/approval_pending
     backup_runs:
       summary: wait until the present backup has been downloaded or its client has disconnected
       value:
@@ -9512,6 +10280,15 @@ components:
         status: 503
         title: Service Unavailable
         type: /problems/not_ready
+    not_renamable:
+      summary: upgrade `meetpoint up` on that machine, or start the node there with another name and the same key
+      value:
+        code: not_renamable
+        detail: the particulars of the case
+        hint: upgrade `meetpoint up` on that machine, or start the node there with another name and the same key
+        status: 409
+        title: Conflict
+        type: /problems/not_renamable
     overloaded:
       summary: try again in a moment
       value:
@@ -9710,6 +10487,15 @@ components:
         status: 404
         title: Not Found
         type: /problems/unknown_node
+    unknown_pending:
+      summary: GET /v1/clusters/{cluster}/pending lists the machines that wait
+      value:
+        code: unknown_pending
+        detail: the particulars of the case
+        hint: GET /v1/clusters/{cluster}/pending lists the machines that wait
+        status: 404
+        title: Not Found
+        type: /problems/unknown_pending
     unknown_publication:
       summary: '`meetpoint publish` lists the addresses'
       value:

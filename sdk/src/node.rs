@@ -28,6 +28,7 @@ use crate::tasks::{TaskFailure, Tasks};
 
 pub(crate) mod builder;
 mod explain;
+mod first_join;
 pub(crate) mod start_error;
 #[cfg(test)]
 mod tests;
@@ -80,10 +81,19 @@ impl Node {
         self.protocol.connector().id
     }
 
-    /// This node's name.
+    /// The name with which this node was built.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// The name by which the cluster knows this node. It differs from [`Node::name`] if the node is
+    /// [`renamable`](crate::Builder::renamable) and the operator has renamed it, and changes only with an
+    /// [`Event::Joined`](crate::Event::Joined).
+    #[must_use]
+    pub fn current_name(&self) -> String {
+        let membership = self.shared().membership();
+        membership.map_or_else(|| self.name().to_owned(), |membership| membership.certificate.name)
     }
 
     /// The cluster's name.

@@ -67,9 +67,9 @@ pub(crate) struct BrokerTask {
     answers: mpsc::Receiver<Answer>,
     answer_sender: mpsc::Sender<Answer>,
     connections: BTreeMap<ConnId, Outbound>,
-    /// Joins that the registry is processing; their nodes must not be forgotten meanwhile. The value is true if the node's presence was
-    /// ended meanwhile.
-    joining: BTreeMap<(ClusterName, NodeId, ConnId), bool>,
+    /// Joins that the registry is processing; their nodes must not be forgotten meanwhile. The value has the inputs about the node that
+    /// came meanwhile, to be repeated after the answer.
+    joining: BTreeMap<(ClusterName, NodeId, ConnId), Vec<Input>>,
     /// Limits the audit entries for refused joins.
     noted_refusals: TokenBucket,
     /// Limits the log lines for refused proofs of cluster secrets.
@@ -195,12 +195,27 @@ impl BrokerTask {
     }
 
     fn tell(&mut self, input: Input) {
-        if let Input::EndPresence { cluster, node } = &input {
-            // The node's join may be stored already while the broker has not got the answer yet.
-            let joining = self.joining.iter_mut().filter(|((c, n, _), _)| (c, n) == (cluster, node));
-            joining.for_each(|(_, is_ended)| *is_ended = true);
+        // The node's join may be stored already while the broker has not got the answer yet.
+        match &input {
+            Input::EndPresence { cluster, node } => {
+                self.repeat_after_join(cluster, *node, |cluster, node| Input::EndPresence { cluster, node });
+            }
+            Input::Renamed { cluster, node } => {
+                self.repeat_after_join(cluster, *node, |cluster, node| Input::Renamed { cluster, node });
+            }
+            _ => {}
         }
         self.broker.handle(Instant::now(), input);
+    }
+
+    fn repeat_after_join(
+        &mut self,
+        cluster: &ClusterName,
+        node: NodeId,
+        input: fn(ClusterName, NodeId) -> Input,
+    ) {
+        let joining = self.joining.iter_mut().filter(|((c, n, _), _)| (c, *n) == (cluster, node));
+        joining.for_each(|(_, repeated)| repeated.push(input(cluster.clone(), node)));
     }
 
     /// The refusal for a node that asks for introductions too often. Requests are counted by node key, so reconnecting does not reset

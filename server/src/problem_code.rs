@@ -202,6 +202,11 @@ problems! {
         causes: ["The id belongs to a token of another cluster."],
         hint: "GET /v1/clusters/{cluster}/join-tokens lists the join tokens",
     }
+    UnknownPending = NOT_FOUND, "unknown_pending" {
+        meaning: "No machine with that id waits for approval.",
+        causes: ["It was approved or denied already.", "It has not asked for five minutes.", "Its join token was revoked."],
+        hint: "GET /v1/clusters/{cluster}/pending lists the machines that wait",
+    }
     UnknownRevocation = NOT_FOUND, "unknown_revocation" {
         meaning: "The cluster has no revocation of that node.",
         causes: ["The node was never removed.", "The revocation has been lifted."],
@@ -335,6 +340,20 @@ problems! {
         meaning: "Another node of the cluster has this name.",
         causes: ["Two machines were given the same name.", "The node has a new key, because its disk was replaced."],
         hint: "choose another name, or have the operator delete the node that has it",
+    }
+    NotRenamable = CONFLICT, "not_renamable" {
+        meaning: "The node would not take another name from the operator.",
+        causes: [
+            "Its program is of an earlier release, or has not joined since the server was upgraded.",
+            "It has no key file.",
+            "It is a program with the SDK that has not allowed it.",
+        ],
+        hint: "upgrade `meetpoint up` on that machine, or start the node there with another name and the same key",
+    }
+    ApprovalPending = FORBIDDEN, "approval_pending" {
+        meaning: "The join token admits a new node only with the operator's approval, which this one does not have yet.",
+        causes: ["The token was made with `approval`."],
+        hint: "repeat the request every few seconds, until the operator has approved the node",
     }
     NodeRemoved = FORBIDDEN, "node_removed" {
         meaning: "The operator has removed this node from the cluster.",

@@ -15,9 +15,9 @@ const CRATES: [(&str, &[&str]); 8] = [
     (
         "server/src",
         &[
-            "audit_chain clock date limits nearest page problem_code random reload_handle seed_facts text_file token_fault \
+            "audit_chain clock date limits nearest page problem_code random reload_handle seed_facts shell text_file token_fault \
              unverified_tls uplink warning",
-            "data_dir metrics trusted_proxies",
+            "data_dir invitation metrics trusted_proxies",
             "config events store",
             "broker_channel listen programs secrets",
             "addresses identity",

@@ -213,6 +213,7 @@ fn config(seed: &[u8; 32], token: &JoinToken, number: u32) -> Config {
         node_addr: None,
         expect: None,
         ephemeral: false,
+        renamable: false,
         version: "bench".to_owned(),
         backoff: BackoffConfig::default(),
     }

@@ -110,6 +110,8 @@ pub struct Config {
     pub expect: Option<ClusterNetwork>,
     /// The key lives only as long as the process.
     pub ephemeral: bool,
+    /// The node takes another name if the operator has given it one.
+    pub renamable: bool,
     /// Software version, for the registry.
     pub version: String,
     /// The backoff for reconnecting.
@@ -535,6 +537,8 @@ pub enum Event {
     },
     /// An operator has removed a peer from the cluster.
     PeerRemoved(NodeId),
+    /// A peer to which there may be a path was introduced again, under another name.
+    PeerRenamed(NodeId),
     /// The control connection is lost, or there was none; the agent tries again by itself, maybe elsewhere.
     Disconnected {
         /// The server's refusal, if it sent one.

@@ -31,6 +31,9 @@ use crate::judge::{Claims, Ruling};
 use crate::state::{Cluster, Joining, Phase, Presence, Rights, Timer};
 use crate::{Broker, millis};
 
+/// The delay after which a node that waits for approval asks again.
+const APPROVAL_RETRY_MS: u64 = 5_000;
+
 impl Broker {
     pub(crate) fn hello(&mut self, now: Instant, conn: ConnId, hello: Hello) {
         match self.check_hello(conn, &hello) {
@@ -81,13 +84,17 @@ impl Broker {
     }
 
     fn challenge(&mut self, conn: ConnId, mut hello: Hello, checked: ValidatedHello) {
-        // The transcript of revision 0 does not cover the instance.
+        // The transcript of revision 0 covers neither of these.
         hello.instance = hello.instance.filter(|_| hello.revision > 0);
+        hello.renamable &= hello.revision > 0;
         let ValidatedHello { cluster, name, capabilities } = checked;
         let Some(ClusterConfig { key, home, .. }) = self.clusters.get(&cluster).map(|known| &known.config)
         else {
             return;
         };
+        // A foreign server knows of a name that the operator has given only by the certificate, which the proof checks.
+        let certified = hello.certificate.as_ref().filter(|_| hello.renamable && home.is_some());
+        let name = certified.and_then(|text| text.name.parse().ok()).unwrap_or(name);
         let own = PublicKey::from(key);
         let (cluster_key, server_key) = home.map_or((own, None), |home| (home, Some(own)));
         let nonce = Nonce::from_bytes(self.random());
@@ -137,6 +144,7 @@ impl Broker {
             node: joining.hello.node_id,
             name: joining.name.clone(),
             ephemeral: joining.hello.ephemeral,
+            renamable: joining.hello.renamable,
             declared: joining.hello.declared,
             source: state.source.ip(),
             version: joining.hello.version.clone(),
@@ -200,10 +208,21 @@ impl Broker {
         if let Some(detail) = detail {
             refusal = refusal.detail(detail);
         }
+        if code == Code::ApprovalPending {
+            refusal = refusal.retry_after_ms(APPROVAL_RETRY_MS);
+        }
         if code == Code::NameTaken {
             self.name_refused(now, conn, refusal);
         } else {
             self.refuse(now, conn, refusal);
+        }
+    }
+
+    /// Replaces the name that a joining node has asked for.
+    pub(crate) fn give_name(&mut self, conn: ConnId, name: Option<NodeName>) {
+        let phase = self.conns.get_mut(&conn).map(|state| &mut state.phase);
+        if let (Some(Phase::Admitting(joining)), Some(name)) = (phase, name) {
+            joining.name = name;
         }
     }
 

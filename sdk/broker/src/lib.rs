@@ -135,7 +135,8 @@ impl Broker {
             Input::Message { conn, message } => self.message(now, conn, message),
             Input::Malformed { conn, error } => self.refuse(now, conn, error.refusal()),
             Input::Closed { conn } => self.drop_conn(now, conn, Departure::Closed),
-            Input::Admitted { conn, not_after_unix_s, credential, resume_token } => {
+            Input::Admitted { conn, not_after_unix_s, credential, resume_token, given_name } => {
+                self.give_name(conn, given_name);
                 self.admitted(now, conn, not_after_unix_s, credential, resume_token);
             }
             Input::Refused { conn, code, detail } => self.registry_refused(now, conn, code, detail),
@@ -162,6 +163,7 @@ impl Broker {
             Input::ForeignRevocation { cluster, text } => self.foreign_revocation(now, &cluster, text),
             Input::Restore { cluster, node } => self.restore(&cluster, &node),
             Input::EndPresence { cluster, node } => self.end_presence(now, &cluster, &node),
+            Input::Renamed { cluster, node } => self.renamed(now, &cluster, &node),
             Input::Announced(told) => self.announced(now, *told),
             Input::Departed { cluster, node, stamp } => self.departed(now, &cluster, &node, stamp),
             Input::Lease { cluster, name, holder } => self.lease_told(now, cluster, name, holder),

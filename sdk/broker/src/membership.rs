@@ -142,6 +142,13 @@ impl Broker {
         }
     }
 
+    /// Has a member join anew, by which it gets its new name. Its paths stay.
+    pub(crate) fn renamed(&mut self, now: Instant, cluster: &ClusterName, node: &NodeId) {
+        if let Some(&conn) = self.clusters.get(cluster).and_then(|cluster| cluster.members.get(node)) {
+            self.close(now, conn, Refusal::new(Code::Renamed));
+        }
+    }
+
     pub(crate) fn end_presence(&mut self, now: Instant, cluster: &ClusterName, node: &NodeId) {
         let member = self.clusters.get(cluster).and_then(|cluster| cluster.members.get(node));
         if let Some(&conn) = member {

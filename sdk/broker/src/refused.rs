@@ -33,6 +33,8 @@ impl Broker {
             Phase::Greeting => return,
             // The sender is somebody else.
             Phase::Challenged(_) if refusal.code == Code::BadSignature => return,
+            // The registry lists the nodes that wait.
+            Phase::Admitting(_) if refusal.code == Code::ApprovalPending => return,
             // The operator has just removed the node, and knows.
             Phase::Member(_) if refusal.code == Code::Removed => return,
             Phase::Challenged(joining) | Phase::Admitting(joining) => of_joining(joining),

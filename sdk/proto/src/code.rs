@@ -70,7 +70,7 @@ codes! {
     /// The join token is not known, expired, used up or revoked.
     BadToken = "bad_token", "the join token is unknown, expired, used up or revoked; ask the operator for another one (`meetpoint tokens create`)";
     /// The join token is for something else.
-    TokenScope = "token_scope", "the join token is for seeds only, or for nodes only; ask the operator for one of the other scope (`meetpoint tokens create`)";
+    TokenScope = "token_scope", "the join token is for seeds only, for nodes only, or an invitation; ask the operator for one of the other scope (`meetpoint tokens create`), or give an invitation to `meetpoint login` of the server's release";
     /// The join token does not allow this name.
     NameNotAllowed = "name_not_allowed", "the join token does not allow this name; choose a name that fits its pattern, or ask the operator for a token without one";
     /// None of the node's cluster secrets is in use.
@@ -93,6 +93,10 @@ codes! {
     Replaced = "replaced", "a newer connection uses the same key or name; give each node its own key and name";
     /// Another process with the node's key is connected, and answers.
     KeyInUse = "key_in_use", "another machine is connected with this node's key, as after its disk was copied; delete the key file of one of the two, which then gets a new key, and give it a name of its own";
+    /// The join token admits a new node only with the operator's approval, which it does not have yet.
+    ApprovalPending = "approval_pending", "the node waits for the operator's approval; it joins by itself after `meetpoint nodes approve` at the server";
+    /// The operator gave the node another name.
+    Renamed = "renamed", "the operator gave this node another name; the node joins again by itself, under that name";
     /// The operator removed the node.
     Removed = "removed", "the operator removed this node from the cluster; only the operator can let it in again (`meetpoint revocations lift`)";
     /// The cluster's effective network changed: every member is judged again.

@@ -27,6 +27,7 @@ pub mod directory;
 pub mod explain;
 pub mod id;
 pub mod join;
+pub mod login;
 pub mod meet;
 pub mod name;
 pub mod network;

@@ -296,6 +296,13 @@ impl Shared {
         }
     }
 
+    /// Gives a peer that has a path another name, for new connections.
+    pub(crate) fn rename_peer(&self, peer: &NodeId, name: &str) {
+        if let Some(known) = self.state.lock().paths.get_mut(peer) {
+            known.identity.name = name.into();
+        }
+    }
+
     /// The path is lost. Connections that watch it see the next one.
     pub(crate) fn forget_path(&self, peer: &NodeId) {
         let mut state = self.state.lock();

@@ -242,8 +242,15 @@ impl Driver {
             }),
             AgentEvent::PeerLeft { id, .. } => Event::PeerLeft(id),
             AgentEvent::PeerRemoved(id) => Event::PeerRemoved(id),
+            AgentEvent::PeerRenamed(id) => return self.rename_peer(&id),
             AgentEvent::Disconnected { refusal, retry_in } => Event::Disconnected { refusal, retry_in },
         });
+    }
+
+    fn rename_peer(&self, peer: &NodeId) {
+        if let Some(name) = self.parts.agent.peer_name(peer) {
+            self.parts.shared.rename_peer(peer, name.as_str());
+        }
     }
 
     fn end(&mut self, ended: Ended) {

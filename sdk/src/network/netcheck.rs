@@ -72,6 +72,7 @@ fn nobody() -> io::Result<Config> {
         node_addr: None,
         expect: None,
         ephemeral: true,
+        renamable: false,
         version: String::new(),
         backoff: BackoffConfig::default(),
     })

@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::first_join::first_outcome;
 use super::start_error::{StartError, parse_secrets};
 use super::{Node, Started};
 use crate::api::protocol::{Connector, Protocol};
@@ -78,6 +79,7 @@ pub struct Builder {
     port_lease: Duration,
     path_loss_timeout: Duration,
     detours: Option<Duration>,
+    renamable: bool,
     directory: directory::Settings,
 }
 
@@ -115,6 +117,7 @@ impl Default for Builder {
             port_lease: PORT_LEASE,
             path_loss_timeout: PATH_LOSS_TIMEOUT,
             detours: None,
+            renamable: false,
             directory: directory::Settings::default(),
         }
     }
@@ -268,9 +271,16 @@ impl Builder {
         self
     }
 
+    /// Lets the operator give this node another name (`meetpoint nodes rename`), which then counts instead of [`Builder::name`] for as long
+    /// as the node has its key. [`Node::current_name`] tells it. Off if not set, because other programs may rely on the name.
+    pub fn renamable(mut self, renamable: bool) -> Self {
+        self.renamable = renamable;
+        self
+    }
+
     /// How long [`Builder::start`] tries; 30 s if not set, or as long as [`Builder::give_up_after`] says. If no server runs at any of the
     /// addresses, the log says so at once: a port may be wrong, or the server may be starting too. For an error without a wait, set one
-    /// second.
+    /// second. The time in which the node waits for the operator's approval does not count, except for [`Builder::give_up_after`].
     pub fn start_timeout(mut self, timeout: Duration) -> Self {
         self.start_timeout = timeout;
         self
@@ -337,6 +347,7 @@ impl Builder {
 
     async fn join(self) -> Result<Node, StartError> {
         let deadline = Instant::now() + self.backoff.give_up_after.unwrap_or(self.start_timeout);
+        let after_approval = self.backoff.give_up_after.is_none().then_some(self.start_timeout);
         let egress = Arc::new(Egress::new(self.expect == Some(ClusterNetwork::Private)));
         if self.servers.is_empty() && self.sources.is_empty() {
             return Err(ServerError::None.into());
@@ -367,22 +378,10 @@ impl Builder {
         let node = Node::new(started);
         node.tasks().spawn("shutdown", driver.run());
         // From here on dropping the node ends the driver.
-        let mut is_told = false;
-        let decided = stage.wait_for(|stage| match stage {
-            Stage::Starting(failures) => {
-                if !is_told && failures.are_refusals() {
-                    tracing::warn!("no server yet, so the node tries again: {failures}");
-                    is_told = true;
-                }
-                failures.hopeless().is_some()
-            }
-            Stage::Joined | Stage::Ended(_) | Stage::GivenUp(_) => true,
-        });
-        let decided = timeout_at(deadline, decided).await.map(|stage| stage.map(|stage| stage.clone()));
-        match decided {
-            Ok(Ok(Stage::Joined)) => Ok(node),
-            Ok(Ok(Stage::Ended(Ended::Rejected(refusal)))) => Err(StartError::Rejected(refusal)),
-            Ok(Ok(Stage::Starting(failures))) => Err(hopeless_error(&failures)),
+        match first_outcome(&mut stage, deadline, after_approval).await {
+            Some(Stage::Joined) => Ok(node),
+            Some(Stage::Ended(Ended::Rejected(refusal))) => Err(StartError::Rejected(refusal)),
+            Some(Stage::Starting(failures)) => Err(hopeless_error(&failures)),
             _ => {
                 cancel.cancel();
                 if let Some(failure) = node.task_failure() {
@@ -438,6 +437,7 @@ impl Builder {
             node_addr: self.node_addr,
             expect: self.expect,
             ephemeral: self.key_file.is_none(),
+            renamable: self.renamable,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             backoff: self.backoff,
         };

@@ -19,7 +19,7 @@ impl Node {
     #[must_use]
     pub fn explain(&self, peer: impl Into<PeerRef>) -> String {
         let PeerRef(word) = peer.into();
-        explain(self.name(), self.shared(), &word, Instant::now())
+        explain(&self.current_name(), self.shared(), &word, Instant::now())
     }
 }
 

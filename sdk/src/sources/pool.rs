@@ -7,7 +7,7 @@ use std::sync::Arc;
 use meetpoint_agent::ServerRank;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::Refusal;
-use meetpoint_proto::{ClusterSecret, SeedAddr};
+use meetpoint_proto::{ClusterSecret, Code, SeedAddr};
 
 #[cfg(feature = "dns")]
 use super::{Dns, Watched};
@@ -346,6 +346,14 @@ impl ConnectFailures {
             _ => false,
         };
         !self.may_grow && self.servers.iter().all(is_refusal)
+    }
+
+    /// The refusal of a server at which the node waits for the operator's approval.
+    pub(crate) fn pending_approval(&self) -> Option<&Refusal> {
+        self.servers.iter().find_map(|(_, failure)| match failure {
+            Some(ConnectFailure::Refused(refusal)) if refusal.code == Code::ApprovalPending => Some(refusal),
+            _ => None,
+        })
     }
 
     /// The error, if waiting does not help with any server and there will be no others: then the user has to change something.

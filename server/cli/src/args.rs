@@ -35,13 +35,13 @@ pub(crate) use identity::{
     ApiRole, ClusterSecretsArgs, ClusterSecretsCommand, OverlapArgs, RevocationsArgs, RevocationsCommand,
     TokensArgs, TokensCommand,
 };
-pub(crate) use invite::{InviteArgs, Shell};
+pub(crate) use invite::InviteArgs;
 pub(crate) use leases::{LeasesArgs, LeasesCommand};
 pub(crate) use local::{DemoArgs, NetcheckArgs};
 pub(crate) use node::{Discover, NodeArgs, SeedOrUrl};
 pub(crate) use notifications::{NotificationsArgs, NotificationsCommand};
 pub(crate) use operator::{
-    AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, NodesArgs, ServerArgs, StatusArgs,
+    AuditArgs, AuditCommand, ClusterArgs, ExplainArgs, NodesArgs, NodesCommand, ServerArgs, StatusArgs,
 };
 pub(crate) use publish::{
     LinkArgs, PublishOption, Published, PublishedWith, PublishingArgs, PublishingCommand,
@@ -119,7 +119,7 @@ pub(crate) enum Command {
     Seeds(SeedsArgs),
     /// Manage replicated servers: list them with leader and lag, restart them, remove one, or recover from the last one left.
     Servers(ServersArgs),
-    /// List the nodes of a cluster.
+    /// List the nodes of a cluster, approve new ones, or rename one.
     Nodes(NodesArgs),
     /// Remove nodes permanently, list removed nodes, and let them join again.
     Revocations(RevocationsArgs),

@@ -3,6 +3,8 @@
 //! An invitation is a join token for one machine. The operator's node has a name that is derived from it, and gives the invited machine a
 //! lasting token over their encrypted connection. Other members see that name too, so each side proves with the invitation's key that it
 //! has the invitation: no other node can obtain a token or hand out a false one.
+//!
+//! An invitation that is made by REST has no such node: the module `own_token` exchanges it at the server.
 
 use std::io;
 use std::time::Duration;
@@ -30,7 +32,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl TypedInvitation {
     /// The token, which the server's certificate completes.
-    async fn token(&self, args: &JoinArgs) -> Result<JoinToken, Failure> {
+    pub(crate) async fn token(&self, args: &JoinArgs) -> Result<JoinToken, Failure> {
         let short = match self {
             Self::Whole(token) => return Ok(token.clone()),
             Self::Short(short) => short,
@@ -158,11 +160,9 @@ pub(crate) async fn of_server(args: &JoinArgs, text: &str) -> Option<TypedInvita
 }
 
 /// Joins by the invitation, and gets a token for this machine, which is called `name`.
-pub(crate) async fn accept(args: &JoinArgs, typed: &TypedInvitation, name: &str) -> Result<String, Failure> {
-    let invitation = &typed.token(args).await?;
-    let mut args = args.clone();
-    args.right.join_token = Some(invitation.reveal().to_owned());
-    let node = join::temporary(&args, "login", STEP_TIMEOUT)?.start().await.map_err(|error| match error {
+pub(crate) async fn accept(args: &JoinArgs, invitation: &JoinToken, name: &str) -> Result<String, Failure> {
+    let builder = join::temporary(args, "login", STEP_TIMEOUT)?.join_token(invitation.reveal());
+    let node = builder.start().await.map_err(|error| match error {
         StartError::Rejected(refusal) if refusal.code == Code::BadToken => Failure::rejected(
             "this invitation was used already, has expired or was withdrawn: run `meetpoint invite` again for another one",
         ),

@@ -12,6 +12,7 @@ use crate::home;
 use crate::invitation;
 use crate::join;
 use crate::output;
+use crate::own_token;
 use crate::signals::Stop;
 use crate::stored_login::{self, Login};
 use crate::terminal::NoEchoGuard;
@@ -43,8 +44,17 @@ async fn run(args: LoginArgs) -> Result<(), Failure> {
         invitation = invitation::of_server(&args, &token).await;
         args.right.join_token = Some(token).filter(|token| !token.is_empty());
     }
-    if let Some(invitation) = invitation {
-        args.right.join_token = Some(invitation::accept(&args, &invitation, &name).await?);
+    let invitation = match invitation {
+        Some(typed) => Some(typed.token(&args).await?),
+        None => None,
+    };
+    if let Some(invitation) = &invitation {
+        args.right.join_token = Some(invitation.reveal().to_owned());
+    }
+    if let Some(own) = own_token::obtain(&join::resolve(&args)?, &name).await? {
+        args.right.join_token = Some(own);
+    } else if let Some(invitation) = &invitation {
+        args.right.join_token = Some(invitation::accept(&args, invitation, &name).await?);
     }
     let node = join::temporary(&args, "login", JOIN_TIMEOUT)?.start().await.map_err(join::refused)?;
     let cluster = node.cluster().to_owned();

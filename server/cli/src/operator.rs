@@ -24,6 +24,7 @@ pub(crate) mod healthcheck;
 pub(crate) mod identity;
 pub(crate) mod invite;
 pub(crate) mod leases;
+mod machines;
 pub(crate) mod notifications;
 pub(crate) mod publishing;
 mod relay;
@@ -49,14 +50,19 @@ pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
             name_pattern,
             expires_in,
             max_uses,
+            approval,
         } => {
-            let body = json!({
+            let mut body = json!({
                 "label": label.unwrap_or_default(),
                 "scope": scope.as_str(),
                 "name_pattern": name_pattern.as_ref().map(meetpoint_proto::NamePattern::as_str),
                 "expires_in_s": expires_in,
                 "max_uses": max_uses,
             });
+            // A server of an earlier release refuses the member.
+            if approval {
+                body["approval"] = true.into();
+            }
             let made = Client::new(&server, Access::Change)?.post(&tokens_path(&cluster), &body).await?;
             show(&server, &made, || text(&made, "secret"))?;
         }
@@ -114,6 +120,9 @@ fn token_id(tokens: &[Value], word: &str) -> Result<String, Failure> {
 
 /// `meetpoint nodes`.
 pub(crate) async fn nodes(args: NodesArgs) -> Result<(), Failure> {
+    if let Some(command) = args.command {
+        return machines::run(command).await;
+    }
     let ClusterArgs { server, cluster } = args.at;
     let path = format!("/v1/clusters/{}", segment(&cluster));
     if let Some(days) = args.forget_away {
@@ -134,7 +143,9 @@ pub(crate) async fn nodes(args: NodesArgs) -> Result<(), Failure> {
     let mut strangers = client.list(&format!("{path}/refusals"), PAGE_SIZE).await.unwrap_or_default();
     let registered: BTreeSet<&str> = list.iter().filter_map(|node| node["id"].as_str()).collect();
     strangers.retain(|refused| refused["id"].as_str().is_some_and(|id| !registered.contains(id)));
-    output::print(node_text(&[list, strangers].concat()).trim_end())
+    let pending = client.list(&format!("{path}/pending"), PAGE_SIZE).await.unwrap_or_default();
+    output::print(node_text(&[list, strangers].concat()).trim_end())?;
+    pending.iter().try_for_each(|machine| output::print(machines::pending_sentence(machine)))
 }
 
 /// The entry that a user names by its id or its name, of nodes or of removed ones.
@@ -192,9 +203,9 @@ fn text(value: &Value, field: &str) -> String {
 }
 
 fn token_table(list: &[Value]) -> String {
-    let mut table = Table::new(&["ID", "LABEL", "SCOPE", "NAMES", "STATE", "USES", "MAX"]);
+    let mut table = Table::new(&["ID", "LABEL", "SCOPE", "NAMES", "STATE", "USES", "MAX", "KIND"]);
     for token in list {
-        let fields = ["id", "label", "scope", "name_pattern", "state", "uses", "max_uses"];
+        let fields = ["id", "label", "scope", "name_pattern", "state", "uses", "max_uses", "kind"];
         table.row(fields.map(|field| text(token, field)));
     }
     table.to_string()

@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use qrcode::{Color, EcLevel, QrCode};
+use meetpoint_server::invitation::qr_modules;
 
 /// Width of the quiet zone around the code, in modules (section 5.3.8).
 const QUIET_ZONE_MODULES: usize = 4;
@@ -15,14 +15,11 @@ const RESET: &str = "\x1b[0m";
 
 /// Lines of characters. `None` if the text is too long for a code.
 pub(crate) fn draw(text: &str) -> Option<String> {
-    // A screen needs little error correction, and fewer modules can be drawn larger.
-    let code = QrCode::with_error_correction_level(text, EcLevel::L).ok()?;
-    let width = code.width();
+    let modules = qr_modules(text)?;
+    let width = modules.len();
     let inside = QUIET_ZONE_MODULES..QUIET_ZONE_MODULES + width;
     let is_dark = |x: usize, y: usize| {
-        inside.contains(&x)
-            && inside.contains(&y)
-            && code[(x - QUIET_ZONE_MODULES, y - QUIET_ZONE_MODULES)] == Color::Dark
+        inside.contains(&x) && inside.contains(&y) && modules[y - QUIET_ZONE_MODULES][x - QUIET_ZONE_MODULES]
     };
     let mut lines = String::new();
     for y in (0..width + 2 * QUIET_ZONE_MODULES).step_by(2) {

@@ -157,6 +157,7 @@ impl Blocks {
             node: origin.node,
             name: name.clone(),
             ephemeral: false,
+            renamable: false,
             declared: None,
             source: origin.source,
             version: said.version.clone().unwrap_or_default(),

@@ -62,7 +62,7 @@ impl BrokerTask {
             return self.broker.handle(now, Input::Held { conn, wait });
         }
         let (who, name) = ((request.cluster.clone(), request.node), request.name.clone());
-        self.joining.insert((request.cluster.clone(), request.node, conn), false);
+        self.joining.insert((request.cluster.clone(), request.node, conn), Vec::new());
         let service = Arc::clone(&self.service);
         self.ask(async move {
             let result = join(&service, request, held).await;
@@ -143,14 +143,20 @@ impl BrokerTask {
 
     fn joined(&mut self, join: Join) {
         let Join { conn, who: (cluster, node), name, source, ephemeral, result } = join;
-        let is_ended = self.joining.remove(&(cluster.clone(), node, conn)).unwrap_or(false);
+        let repeated = self.joining.remove(&(cluster.clone(), node, conn)).unwrap_or_default();
         let input = match result {
-            Ok(Admission { not_after_unix_s, credential, session_token }) => {
+            Ok(Admission { not_after_unix_s, credential, session_token, given_name }) => {
                 if ephemeral && !self.connections.contains_key(&conn) {
                     // The node disconnected while its join was stored, so no end of a presence will remove it.
                     self.forget(&cluster, node);
                 }
-                Input::Admitted { conn, not_after_unix_s, credential, resume_token: session_token }
+                Input::Admitted {
+                    conn,
+                    not_after_unix_s,
+                    credential,
+                    resume_token: session_token,
+                    given_name,
+                }
             }
             Err(NotAdmitted::Held(wait)) => Input::Held { conn, wait },
             Err(NotAdmitted::Refused(error)) => {
@@ -170,9 +176,8 @@ impl BrokerTask {
                 }
             }
         };
-        self.broker.handle(Instant::now(), input);
-        if is_ended {
-            self.broker.handle(Instant::now(), Input::EndPresence { cluster, node });
+        for input in std::iter::once(input).chain(repeated) {
+            self.broker.handle(Instant::now(), input);
         }
     }
 

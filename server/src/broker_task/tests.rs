@@ -107,6 +107,7 @@ async fn prove(rig: &Rig, key: u8) -> Connection {
         profile: Profile::default(),
         revision: REVISION,
         instance: None,
+        renamable: false,
         digest: FrameDigest::default(),
     };
     let opening = ClientMessage::Hello(Box::new(hello.clone()));

@@ -36,6 +36,22 @@ pub(crate) enum Event {
         /// A reason code.
         reason: Option<&'static str>,
     },
+    /// A machine has begun to wait for approval, or the operator has decided.
+    NodeApproval {
+        node: NodeId,
+        #[serde(serialize_with = "as_text")]
+        name: NodeName,
+        /// A stable keyword.
+        status: &'static str,
+    },
+    /// The operator has given a node another name.
+    NodeRename {
+        node: NodeId,
+        #[serde(serialize_with = "as_text")]
+        name: NodeName,
+        #[serde(serialize_with = "as_text")]
+        former: NodeName,
+    },
     /// A node was classified.
     NodeClass {
         node: NodeId,
@@ -138,6 +154,8 @@ kinds! {
     NodeLeave = "node:leave";
     NodeStatus = "node:status";
     NodeClass = "node:class";
+    NodeApproval = "node:approval";
+    NodeRename = "node:rename";
     PathChange = "path:change";
     PathEnd = "path:end";
     SeedStatus = "seed:status";

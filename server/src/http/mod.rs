@@ -21,8 +21,10 @@ mod gzip;
 pub(crate) mod handoff;
 mod health;
 mod install;
+mod invitations;
 mod leases;
 mod limit;
+mod logins;
 mod members;
 mod messages;
 mod metrics;
@@ -35,6 +37,7 @@ mod path_alias;
 mod path_item;
 mod paths;
 mod peers;
+mod pending;
 mod plain;
 mod probes;
 mod problem;
@@ -100,7 +103,7 @@ const MAX_SLOW_REQUESTS: usize = 4;
 const MAX_SCRAPES: usize = 4;
 
 /// The contract's routes. Reading needs the viewer token, everything else the admin token. No token is needed for `health`, `status`
-/// and `seed_proof`, a seed's own registration, a cluster's signed revocations, and requests that nodes sign.
+/// and `seed_proof`, a seed's own registration, a cluster's signed revocations, and requests that nodes or logins sign.
 fn api() -> OpenApiRouter<App> {
     OpenApiRouter::with_openapi(docs::contract_head())
         .routes(routes!(health::healthz))
@@ -113,7 +116,7 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(seeds::list, seeds::register))
         .routes(routes!(seeds::get, seeds::put, seeds::change, seeds::remove))
         .routes(routes!(nodes::list, nodes::forget))
-        .routes(routes!(nodes::get, nodes::remove))
+        .routes(routes!(nodes::get, nodes::rename, nodes::remove))
         .routes(routes!(nodes::end_session))
         .routes(routes!(members::list))
         .routes(routes!(paths::list::list))
@@ -137,6 +140,12 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(tokens::list, tokens::create))
         .routes(routes!(tokens::get, tokens::revoke))
         .routes(routes!(tokens::remove_nodes))
+        .routes(routes!(invitations::create))
+        .routes(routes!(invitations::get))
+        .routes(routes!(logins::log_in))
+        .routes(routes!(pending::list))
+        .routes(routes!(pending::approve))
+        .routes(routes!(pending::deny))
         .routes(routes!(secrets::list, secrets::add))
         .routes(routes!(secrets::remove))
         .routes(routes!(publishing::publishers))

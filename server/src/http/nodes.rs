@@ -10,12 +10,12 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use meetpoint_broker::{Broker, PresenceView, RefusedView};
 use meetpoint_proto::wire::Offer;
-use meetpoint_proto::{ClusterName, Filtering, Mapping, NodeId};
-use serde::Serialize;
+use meetpoint_proto::{ClusterName, Filtering, Mapping, NodeId, NodeName};
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::App;
-use super::extract::{Admin, PageQuery, Path, Query, Reader};
+use super::extract::{Admin, Body, PageQuery, Path, Query, Reader};
 use super::problem::{Problem, ProblemCode};
 use super::refusals::Refusal;
 use crate::clock::UnixMs;
@@ -34,6 +34,8 @@ pub(super) struct NodeView {
     name: String,
     /// Whether the registry forgets the node when it leaves.
     ephemeral: bool,
+    /// Whether the operator can rename the node.
+    renamable: bool,
     /// The network type that the node declares: `PUBLIC` or `PRIVATE`.
     declared: Option<&'static str>,
     /// The node's class at its last classification, which says how it can be reached.
@@ -163,6 +165,7 @@ impl NodeView {
             id: row.id.to_string(),
             name: row.name.to_string(),
             ephemeral: row.ephemeral,
+            renamable: row.renamable,
             declared: row.declared.map(meetpoint_proto::NetworkType::as_str),
             class: row.class.map(meetpoint_proto::NetworkClass::as_str),
             evidence: row.evidence.map(meetpoint_proto::Evidence::as_str),
@@ -271,11 +274,49 @@ pub(super) async fn get(
     State(app): State<App>,
     Path((cluster, id)): Path<(String, String)>,
 ) -> Result<Json<NodeView>, Problem> {
-    let name = app.service.cluster(&cluster)?.name.clone();
-    let id = parse_id(&id)?;
-    let row = app.service.node(&cluster, &id).await?;
+    view(&app, &cluster, &id).await
+}
+
+async fn view(app: &App, cluster: &str, id: &str) -> Result<Json<NodeView>, Problem> {
+    let name = app.service.cluster(cluster)?.name.clone();
+    let id = parse_id(id)?;
+    let row = app.service.node(cluster, &id).await?;
     let activity = app.broker.query(move |broker| NodeActivity::of(broker, &name, &id)).await?;
     Ok(Json(NodeView::new(row, activity, UnixMs::now())))
+}
+
+/// Changes to a node.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NodeChange {
+    /// The new name.
+    #[schema(min_length = 1, max_length = 63, pattern = "^[A-Za-z0-9][A-Za-z0-9._-]*$", example = "work")]
+    name: String,
+}
+
+/// Renames a node. The name stays with its key, whatever name it is started with. A present node joins anew; its connections go on.
+#[utoipa::path(
+    patch, path = "/v1/clusters/{cluster}/nodes/{id}", tag = "nodes", operation_id = "rename_node", security(("admin" = [])),
+    request_body = NodeChange,
+    responses(
+        (status = OK, body = NodeView, description = "The node")
+    )
+)]
+pub(super) async fn rename(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path((cluster, id)): Path<(String, String)>,
+    Body(body): Body<NodeChange>,
+) -> Result<Json<NodeView>, Problem> {
+    let invalid = |why: String| Problem::new(ProblemCode::Invalid, format!("name: {why}"));
+    let name = body.name.parse::<NodeName>().map_err(|error| invalid(error.to_string()))?;
+    if body.name.parse::<NodeId>().is_ok() {
+        return Err(invalid(
+            "it has the form of a node's id, so nobody could reach the node by it".to_owned(),
+        ));
+    }
+    app.service.rename_node(UnixMs::now(), &actor, &cluster, parse_id(&id)?, name).await?;
+    view(&app, &cluster, &id).await
 }
 
 /// Removes a node, disconnects it and tells all members. It can't join again until the revocation is lifted.

@@ -16,7 +16,7 @@ use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
 use crate::page::Page;
 use crate::service::{MAX_LABEL_LEN, NewToken};
-use crate::store::tokens::TokenRow;
+use crate::store::tokens::{TokenKind, TokenRow};
 
 /// Ten years: longer is as good as for ever.
 const MAX_EXPIRES_IN_S: u64 = 10 * 365 * 24 * 60 * 60;
@@ -50,6 +50,8 @@ pub(super) struct NewTokenBody {
     #[serde(default, deserialize_with = "whole")]
     #[schema(minimum = 1, maximum = 1_000_000, example = 10)]
     max_uses: Option<u32>,
+    /// A new machine with this token waits until the operator approves it. Only for the scope `node`.
+    approval: Option<bool>,
 }
 
 /// A join token, without its secret.
@@ -62,6 +64,9 @@ pub(super) struct TokenView {
     /// The kind of client that can join with the token: `node` or `seed`.
     #[schema(example = "node")]
     scope: &'static str,
+    /// `plain`; `approval` if new machines wait for the operator's approval; or `invitation`.
+    #[schema(example = "plain")]
+    kind: &'static str,
     /// The names that the token allows; all if absent.
     #[schema(example = "web-*")]
     name_pattern: Option<String>,
@@ -113,6 +118,7 @@ impl TokenView {
             id: row.id.to_string(),
             label: row.label,
             scope: row.scope.as_str(),
+            kind: row.kind.as_str(),
             name_pattern: row.names.map(|names| names.to_string()),
             state,
             uses: row.uses,
@@ -140,10 +146,17 @@ impl NewTokenBody {
         if self.max_uses.is_some_and(|uses| !(1..=MAX_USES).contains(&uses)) {
             return Err(invalid("max_uses: from 1 to 1000000; leave it out for any number"));
         }
+        let needs_approval = self.approval.unwrap_or_default();
+        if needs_approval && scope == Some(TokenScope::Seed) {
+            return Err(invalid(
+                "approval: only for nodes; a seed that registers itself always needs approval",
+            ));
+        }
         let lifetime_ms = self.expires_in_s.and_then(|s| i64::try_from(s.saturating_mul(1000)).ok());
         Ok(NewToken {
             label: self.label,
             scope: scope.unwrap_or(TokenScope::Node),
+            kind: if needs_approval { TokenKind::Approval } else { TokenKind::Plain },
             names,
             expires_ms: lifetime_ms.map(|lifetime_ms| now.0.saturating_add(lifetime_ms)),
             max_uses: self.max_uses.map(i64::from),
@@ -244,6 +257,6 @@ pub(super) async fn remove_nodes(
     Ok(Json(RemovedNodes { removed }))
 }
 
-fn parse_id(text: &str) -> Result<TokenId, Problem> {
+pub(super) fn parse_id(text: &str) -> Result<TokenId, Problem> {
     text.parse().map_err(|error| Problem::new(ProblemCode::BadTokenId, format!("token id: {error}")))
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, SeedAddr, TokenScope};
+use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken, SeedAddr};
 use meetpoint_relay::machine_ips;
 use serde_json::json;
 use tokio_util::task::TaskTracker;
@@ -222,13 +222,7 @@ pub(super) async fn usable_join_token(
     now: UnixMs,
 ) -> Result<Option<JoinToken>, StartError> {
     let token = secrets::join_token(config, data, identity.fingerprint())?;
-    let new = NewToken {
-        label: TOKEN_OF_START.to_owned(),
-        scope: TokenScope::Node,
-        names: None,
-        expires_ms: None,
-        max_uses: None,
-    };
+    let new = NewToken::unlimited(TOKEN_OF_START);
     let row = service.register_token(now, &Actor::SERVER, DEFAULT_CLUSTER, new, &token).await?;
     Ok(row.revoked_ms.is_none().then_some(token))
 }

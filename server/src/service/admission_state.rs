@@ -13,7 +13,7 @@ use meetpoint_proto::{NodeId, NodeName, TokenScope};
 use super::ServiceError;
 use crate::clock::UnixMs;
 use crate::store::nodes::{Holder, Resume, Standing};
-use crate::store::tokens::TokenRow;
+use crate::store::tokens::{TokenKind, TokenRow};
 use crate::token_fault::TokenFault;
 
 /// A node's right to join.
@@ -25,6 +25,8 @@ pub(super) enum Right {
     Key,
     /// A join token that the node has proven to hold.
     Token(TokenId),
+    /// Such a token, and the operator's approval.
+    Approved(TokenId),
     /// A cluster secret that the node has proven to hold.
     Secret,
     /// An operator registers the node.
@@ -35,7 +37,7 @@ impl Right {
     /// The token that is used.
     pub(super) fn token(self) -> Option<TokenId> {
         match self {
-            Self::Token(id) => Some(id),
+            Self::Token(id) | Self::Approved(id) => Some(id),
             Self::Open | Self::Key | Self::Secret | Self::Operator => None,
         }
     }
@@ -48,8 +50,8 @@ pub(super) struct AdmissionState {
     max_nodes: i64,
     revoked: BTreeSet<NodeId>,
     holders: BTreeMap<NodeId, Holder>,
-    /// The admitted requests by their index, each with its node and join token.
-    joined: BTreeMap<usize, (NodeId, Option<TokenId>)>,
+    /// The admitted requests by their index, each with its node.
+    joined: BTreeMap<usize, (NodeId, Admitted)>,
     /// Nodes by [`folded_name`]. Earlier releases may have registered two nodes under one folded name.
     names: BTreeSet<(String, NodeId)>,
     tokens: BTreeMap<TokenId, TokenRow>,
@@ -57,13 +59,22 @@ pub(super) struct AdmissionState {
     uses: BTreeMap<TokenId, i64>,
 }
 
+/// What is stored of an admitted node besides its request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Admitted {
+    /// The last join token that was valid for the node.
+    pub(super) token: Option<TokenId>,
+    /// The name that the operator has given the node.
+    pub(super) given_name: Option<NodeName>,
+}
+
 /// The writes for a group: first the removed nodes, then the joins in their order, and the tokens' uses.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Changes {
     /// The absent ephemeral nodes whose names were taken over.
     pub(super) gone: BTreeSet<NodeId>,
-    /// The requests that are admitted, by their index in the group, with node and join token. A node with two requests is there twice.
-    pub(super) joined: Vec<(usize, Option<TokenId>)>,
+    /// The requests that are admitted, by their index in the group. A node with two requests is there twice.
+    pub(super) joined: Vec<(usize, Admitted)>,
     /// How many new nodes each token has let in.
     pub(super) uses: BTreeMap<TokenId, i64>,
 }
@@ -84,14 +95,14 @@ impl AdmissionState {
     }
 
     pub(super) fn changes(self) -> Changes {
-        let joined = self.joined.into_iter().map(|(number, (_, token))| (number, token)).collect();
+        let joined = self.joined.into_iter().map(|(number, (_, admitted))| (number, admitted)).collect();
         Changes { gone: self.gone, joined, uses: self.uses }
     }
 
     /// Admits or refuses a node. A use of a token is counted for each new node only.
     ///
     /// A right is needed only for the first join: a registered node comes back by its key, until the operator removes it or ends
-    /// its session.
+    /// its session. Returns the name that the operator has given the node, which counts instead of the one that it asks for.
     pub(super) fn judge(
         &mut self,
         number: usize,
@@ -99,7 +110,7 @@ impl AdmissionState {
         right: Right,
         resume: Resume,
         now: UnixMs,
-    ) -> Result<(), ServiceError> {
+    ) -> Result<Option<NodeName>, ServiceError> {
         if self.revoked.contains(&request.node) {
             return Err(ServiceError::Removed);
         }
@@ -108,19 +119,30 @@ impl AdmissionState {
         if is_new && self.nodes >= self.max_nodes {
             return Err(ServiceError::TooManyNodes);
         }
-        let came_by = match right {
-            Right::Token(id) => self.check_token(id, own, request, now)?,
-            Right::Key if !own.is_some_and(|own| own.is_back_as(&request.name)) => {
+        let given_name = own.filter(|own| own.renamed && request.renamable).map(|own| own.name.clone());
+        let name = given_name.as_ref().unwrap_or(&request.name);
+        let token = match right {
+            Right::Token(id) | Right::Approved(id) => self.check_token(id, own, name, now)?,
+            Right::Key if !own.is_some_and(|own| own.is_back_as(name)) => {
                 return Err(ServiceError::TokenRequired);
             }
             Right::Open | Right::Key | Right::Secret | Right::Operator => own.and_then(|own| own.token),
         };
-        self.free_name(request)?;
-        if let (Right::Token(id), true) = (right, is_new) {
+        let displaced = self.check_name(request, name)?;
+        if is_new && self.lacks_approval(right) {
+            return Err(ServiceError::ApprovalPending { id: request.node, name: name.clone() });
+        }
+        displaced.into_iter().for_each(|other| self.forget(other));
+        if let Some(id) = right.token().filter(|_| is_new) {
             self.count_use(id);
         }
-        self.join(number, request, resume, came_by);
-        Ok(())
+        self.join(number, request, resume, Admitted { token, given_name: given_name.clone() });
+        Ok(given_name)
+    }
+
+    fn lacks_approval(&self, right: Right) -> bool {
+        let Right::Token(id) = right else { return false };
+        self.tokens.get(&id).is_some_and(|token| token.kind == TokenKind::Approval)
     }
 
     /// Checks the token that a node has proven to hold. Returns the token to record for the node: the last one that was valid
@@ -131,13 +153,13 @@ impl AdmissionState {
         &self,
         id: TokenId,
         own: Option<&Holder>,
-        request: &AdmitRequest,
+        name: &NodeName,
         now: UnixMs,
     ) -> Result<Option<TokenId>, ServiceError> {
         let known = own.and_then(|own| own.token);
-        let is_back = own.is_some_and(|own| own.is_back_as(&request.name));
+        let is_back = own.is_some_and(|own| own.is_back_as(name));
         let token = self.tokens.get(&id).ok_or(ServiceError::BadToken(TokenFault::Unknown(id)));
-        let token = match token.and_then(|token| check_fit(token, &request.name).map(|()| token)) {
+        let token = match token.and_then(|token| check_fit(token, name).map(|()| token)) {
             Ok(token) => token,
             Err(_) if is_back => return Ok(known),
             Err(error) => return Err(error),
@@ -149,14 +171,14 @@ impl AdmissionState {
         }
     }
 
-    /// Makes sure that nobody else has the name. An ephemeral node that is not present has no claim:
-    /// its key is gone with its process.
-    fn free_name(&mut self, request: &AdmitRequest) -> Result<(), ServiceError> {
+    /// Makes sure that nobody else has a claim to the name, and returns the nodes that have it without one: ephemeral nodes that are not
+    /// present, whose keys are gone with their processes.
+    fn check_name(&self, request: &AdmitRequest, name: &NodeName) -> Result<Vec<NodeId>, ServiceError> {
         // An earlier release has registered the same name for another node too, in another case: each keeps its own.
-        if self.holders.get(&request.node).is_some_and(|own| own.name == request.name) {
-            return Ok(());
+        if self.holders.get(&request.node).is_some_and(|own| own.name == *name) {
+            return Ok(Vec::new());
         }
-        let name = folded_name(request.name.as_str());
+        let name = folded_name(name.as_str());
         let first = (name.clone(), NodeId::from_bytes([0; NodeId::LEN]));
         let namesakes = self.names.range(first..).take_while(|(other, _)| *other == name);
         let others: Vec<NodeId> = namesakes.map(|(_, id)| *id).filter(|id| *id != request.node).collect();
@@ -166,14 +188,16 @@ impl AdmissionState {
         if others.iter().any(is_taken) {
             return Err(ServiceError::NameTaken);
         }
-        for other in others {
-            self.names.remove(&(name.clone(), other));
-            self.holders.remove(&other);
-            self.nodes -= 1;
-            self.joined.retain(|_, (id, _)| *id != other);
-            self.gone.insert(other);
+        Ok(others)
+    }
+
+    fn forget(&mut self, node: NodeId) {
+        if let Some(holder) = self.holders.remove(&node) {
+            self.names.remove(&holder.key());
         }
-        Ok(())
+        self.nodes -= 1;
+        self.joined.retain(|_, (id, _)| *id != node);
+        self.gone.insert(node);
     }
 
     fn count_use(&mut self, id: TokenId) {
@@ -183,15 +207,16 @@ impl AdmissionState {
         }
     }
 
-    fn join(&mut self, number: usize, request: &AdmitRequest, resume: Resume, token: Option<TokenId>) {
+    fn join(&mut self, number: usize, request: &AdmitRequest, resume: Resume, admitted: Admitted) {
         let holder = Holder {
             id: request.node,
-            name: request.name.clone(),
+            name: admitted.given_name.as_ref().unwrap_or(&request.name).clone(),
             ephemeral: request.ephemeral,
+            renamed: admitted.given_name.is_some(),
             resume: Some(resume),
-            token,
+            token: admitted.token,
         };
-        self.joined.insert(number, (holder.id, token));
+        self.joined.insert(number, (holder.id, admitted));
         let key = holder.key();
         match self.holders.insert(holder.id, holder) {
             Some(before) => drop(self.names.remove(&before.key())),
@@ -216,6 +241,9 @@ impl Holder {
 /// Whether a token is for nodes of this name.
 fn check_fit(token: &TokenRow, name: &NodeName) -> Result<(), ServiceError> {
     check_scope(token, TokenScope::Node)?;
+    if token.kind == TokenKind::Invitation {
+        return Err(ServiceError::IsInvitation);
+    }
     match &token.names {
         Some(names) if !names.matches(name) => Err(ServiceError::NameNotAllowed(names.clone())),
         _ => Ok(()),

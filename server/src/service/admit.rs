@@ -5,11 +5,11 @@ use std::sync::Arc;
 use meetpoint_broker::{AdmissionProof, AdmitRequest, StunCredential};
 use meetpoint_proto::id::ResumeToken;
 use meetpoint_proto::join::Domain;
-use meetpoint_proto::{ClusterName, EffectiveNetwork, NodeId, PresenceId};
+use meetpoint_proto::{ClusterName, EffectiveNetwork, NodeId, NodeName, PresenceId};
 use sha2::{Digest, Sha256};
 
 use super::admission_state::Right;
-use super::joins::Applicant;
+use super::joins::{Applicant, Outcome};
 use super::{Service, ServiceError};
 use crate::clock::UnixMs;
 use crate::random;
@@ -33,6 +33,8 @@ pub(crate) struct Admission {
     pub(crate) credential: Option<StunCredential>,
     /// The node's new resume token. `None`: the one that it came with stays valid.
     pub(crate) session_token: Option<ResumeToken>,
+    /// The name that the operator has given the node, if a join finds one.
+    pub(crate) given_name: Option<NodeName>,
 }
 
 impl Service {
@@ -53,15 +55,17 @@ impl Service {
         // A node that comes straight back by its session needs no other right.
         if let Some(token) = request.admission.as_ref().and_then(|claims| claims.resume) {
             match self.store_join(id, now, &request, Right::Key, resume_hash(&token)).await {
-                Ok(()) => return Ok(Admission { not_after_unix_s, credential, session_token: None }),
+                Ok(given_name) => {
+                    return Ok(Admission { not_after_unix_s, credential, session_token: None, given_name });
+                }
                 // Another right that the node has shown may still admit it.
                 Err(ServiceError::TokenRequired) => {}
                 Err(error) => return Err(error),
             }
         }
         let token = ResumeToken::from_bytes(random::bytes()?);
-        self.store_by_right(id, is_open, now, &request, resume_hash(&token)).await?;
-        Ok(Admission { not_after_unix_s, credential, session_token: Some(token) })
+        let given_name = self.store_by_right(id, is_open, now, &request, resume_hash(&token)).await?;
+        Ok(Admission { not_after_unix_s, credential, session_token: Some(token), given_name })
     }
 
     /// Stores the join with the right that the node has proven. Without one, a registered node's key suffices.
@@ -72,7 +76,7 @@ impl Service {
         now: UnixMs,
         request: &Arc<AdmitRequest>,
         resume_hash: [u8; 32],
-    ) -> Result<(), ServiceError> {
+    ) -> Outcome {
         let refusal = match self.right(cluster, is_open, request).await {
             Ok(right) => return self.store_join(cluster, now, request, right, resume_hash).await,
             Err(refusal) => refusal,
@@ -107,7 +111,7 @@ impl Service {
     ) -> Result<Admission, ServiceError> {
         let not_after_unix_s = until_unix_s.min(now.unsigned() / 1000 + CERTIFICATE_LIFETIME_S);
         let credential = self.credential(now, &request.cluster, &request.presence, not_after_unix_s).await?;
-        Ok(Admission { not_after_unix_s: until_unix_s, credential, session_token: None })
+        Ok(Admission { not_after_unix_s: until_unix_s, credential, session_token: None, given_name: None })
     }
 
     /// Renews the membership certificate and the resume token of a member that is present.
@@ -126,7 +130,7 @@ impl Service {
             .store
             .write(move |tx| Box::pin(async move { nodes::renew(tx, id, &node, expires_ms).await }));
         if work.await? {
-            Ok(Admission { not_after_unix_s, credential, session_token: None })
+            Ok(Admission { not_after_unix_s, credential, session_token: None, given_name: None })
         } else {
             Err(ServiceError::Removed)
         }
@@ -194,10 +198,10 @@ impl Service {
         request: &Arc<AdmitRequest>,
         right: Right,
         resume_hash: [u8; 32],
-    ) -> Result<(), ServiceError> {
+    ) -> Outcome {
         let resume = Resume { hash: resume_hash, expires_ms: now.0.saturating_add(RESUME_LIFETIME_MS) };
         let applicant = Applicant { request: Arc::clone(request), right, resume, now };
-        self.joins.store(&self.store, cluster, applicant).await
+        self.join_or_wait(cluster, applicant).await
     }
 }
 

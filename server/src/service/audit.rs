@@ -114,6 +114,9 @@ actions! {
     ServerRestart = "server.restart";
     JoinRefuse = "join.refuse";
     NodeRegister = "node.register";
+    NodeApprove = "node.approve";
+    NodeDeny = "node.deny";
+    NodeRename = "node.rename";
     NodeRemove = "node.remove";
     NodeForget = "node.forget";
     NodeRestore = "node.restore";

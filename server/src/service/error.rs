@@ -1,6 +1,6 @@
 //! The errors of use cases, with their REST and wire codes. A refused use case has changed nothing.
 
-use meetpoint_proto::{Code, NamePattern, NodeName, SeedAddr, SeedName, TokenScope};
+use meetpoint_proto::{Code, NamePattern, NodeId, NodeName, SeedAddr, SeedName, TokenScope};
 use thiserror::Error;
 
 use crate::problem_code::ProblemCode;
@@ -69,6 +69,21 @@ pub(crate) enum ServiceError {
     TokenScope(TokenScope),
     #[error("the join token is for names like {0}")]
     NameNotAllowed(NamePattern),
+    #[error("the join token is an invitation, which only `meetpoint login` takes")]
+    IsInvitation,
+    #[error(
+        "{name} ({:.8}) waits for the operator's approval, and goes on by itself after `meetpoint nodes approve {name}` at the server",
+        id.to_string()
+    )]
+    ApprovalPending { id: NodeId, name: NodeName },
+    #[error("as many machines as allowed wait for approval with this join token")]
+    TooManyPending,
+    #[error("nobody with that id waits for approval")]
+    UnknownPending,
+    #[error("another join token has this id")]
+    KnownToken,
+    #[error("the node does not take a name from the operator")]
+    NotRenamable,
     #[error("the node was removed from the cluster")]
     Removed,
     #[error("not all of these revocations are signed with the cluster's key")]
@@ -174,6 +189,12 @@ impl ServiceError {
             Self::BadToken(_) => (P::BadToken, Some(Code::BadToken)),
             Self::TokenScope(_) => (P::BadToken, Some(Code::TokenScope)),
             Self::NameNotAllowed(_) => (P::BadToken, Some(Code::NameNotAllowed)),
+            Self::IsInvitation => (P::BadToken, Some(Code::TokenScope)),
+            Self::ApprovalPending { .. } => (P::ApprovalPending, Some(Code::ApprovalPending)),
+            Self::TooManyPending => (P::ClusterFull, Some(Code::ServerFull)),
+            Self::UnknownPending => (P::UnknownPending, None),
+            Self::KnownToken => (P::Invalid, None),
+            Self::NotRenamable => (P::NotRenamable, None),
             Self::Removed => (P::NodeRemoved, Some(Code::Removed)),
             Self::BadRevocation => (P::BadRevocation, None),
             Self::UnknownRevocation => (P::UnknownRevocation, None),

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use meetpoint_broker::AdmitRequest;
+use meetpoint_proto::NodeName;
 use meetpoint_proto::id::TokenId;
 use parking_lot::Mutex;
 use sqlx::SqliteConnection;
@@ -31,7 +32,7 @@ const MAX_WAITING: usize = 4096;
 const GROUP_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A node that wants to join.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Applicant {
     pub(super) request: Arc<AdmitRequest>,
     pub(super) right: Right,
@@ -39,9 +40,12 @@ pub(super) struct Applicant {
     pub(super) now: UnixMs,
 }
 
+/// The outcome of a join; if the node is admitted, the name that the operator has given it.
+pub(super) type Outcome = Result<Option<NodeName>, ServiceError>;
+
 struct Waiting {
     applicant: Applicant,
-    reply: oneshot::Sender<Result<(), ServiceError>>,
+    reply: oneshot::Sender<Outcome>,
 }
 
 /// The joins that wait.
@@ -67,12 +71,7 @@ impl Joins {
     }
 
     /// Judges a join and stores it, durably.
-    pub(super) async fn store(
-        &self,
-        store: &Store,
-        cluster: ClusterId,
-        applicant: Applicant,
-    ) -> Result<(), ServiceError> {
+    pub(super) async fn store(&self, store: &Store, cluster: ClusterId, applicant: Applicant) -> Outcome {
         let (reply, answer) = oneshot::channel();
         self.gather(store, cluster, Waiting { applicant, reply })?;
         answer.await.unwrap_or_else(|_| Err(StoreError::Closed.into()))
@@ -121,7 +120,7 @@ struct Group {
 }
 
 /// The outcomes of a group's joins, in their order.
-type Outcomes = Vec<Result<(), ServiceError>>;
+type Outcomes = Vec<Outcome>;
 
 impl Job for Group {
     fn run<'c>(&'c mut self, tx: &'c mut Tx) -> BoxFuture<'c, bool> {
@@ -217,9 +216,9 @@ async fn write(
     for (id, uses) in changes.uses {
         tokens::count_uses(tx, cluster, &id, uses).await?;
     }
-    let joins = changes.joined.iter().map(|(number, token)| {
+    let joins = changes.joined.iter().map(|(number, admitted)| {
         let Applicant { request, resume, now, .. } = applicants[*number];
-        Join::new(request, resume, *token, now.0)
+        Join::new(request, admitted.given_name.as_ref(), resume, admitted.token, now.0)
     });
     let joins = joins.collect::<Result<Vec<_>, _>>()?;
     if !joins.is_empty() {
@@ -316,7 +315,7 @@ mod tests {
                     "seed {seed}, groups of {size}"
                 );
             }
-            let fine = one_by_one.0.iter().filter(|outcome| *outcome == "Ok(())").count();
+            let fine = one_by_one.0.iter().filter(|outcome| *outcome == "Ok(None)").count();
             (joined, refused) = (joined + fine, refused + 12 - fine);
         }
         assert!(joined > 500 && refused > 500, "{joined} {refused}");
@@ -338,7 +337,7 @@ mod tests {
                 answers.push(answer);
             }
             let group = if has_run {
-                let outcome = Some(Ok(list.iter().map(|_| Ok(())).collect()));
+                let outcome = Some(Ok(list.iter().map(|_| Ok(None)).collect()));
                 Group { joins, cluster, taken: list, outcome }
             } else {
                 joins.lists.lock().by_cluster.insert(cluster, list);

@@ -8,6 +8,7 @@
 mod absent;
 mod admission_state;
 mod admit;
+mod approval;
 pub(crate) mod audit;
 pub(crate) mod backup;
 mod cache;
@@ -18,6 +19,7 @@ mod error;
 mod foreign;
 mod joins;
 mod leases;
+mod logins;
 mod notifications;
 mod publisher;
 mod publishing;
@@ -25,6 +27,7 @@ mod register;
 mod registry;
 mod relay;
 pub(crate) mod relay_keys;
+mod rename;
 mod revocations;
 mod seeds;
 mod token_keys;
@@ -49,6 +52,7 @@ pub(crate) use cache::Cache;
 pub(crate) use clusters::{Cluster, Clusters, Established, establish_cluster, establish_others};
 pub(crate) use error::ServiceError;
 pub(crate) use foreign::{Foreign, ForeignClusters, establish_foreign};
+pub(crate) use logins::{Invitation, LoginOutcome};
 pub(crate) use register::Registrant;
 pub(crate) use relay::{
     DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN, MAX_PASSWORD_LEN, MAX_SECRET_LEN,

@@ -29,7 +29,7 @@ use crate::store::clusters::{ClusterId, ClusterLimits, ClusterRow};
 use crate::store::foreign::ForeignRow;
 use crate::store::relay::SecretRow;
 use crate::store::seeds::SeedRow;
-use crate::store::{Commit, Rows};
+use crate::store::{Commit, NodeChange, Rows};
 
 /// The status in the event for a deleted seed.
 const DELETED: &str = "deleted";
@@ -86,6 +86,7 @@ impl Publisher {
                 self.tell_broker(end.into_iter().collect()).await;
                 self.cache.node_cut_off.notify_one();
             }
+            Rows::Node(cluster, node, change) => self.node(cluster, node, change).await,
             Rows::Leases(rows) => {
                 let holder = |(cluster, name, holder)| {
                     Some(Input::Lease { cluster: self.cluster(cluster)?, name, holder })
@@ -243,6 +244,21 @@ impl Publisher {
             Ok(Ok(())) => {}
             Ok(Err(error)) => warn!(%error, "the file of the credential secret is not the current one"),
             Err(error) => warn!(%error, "the file of the credential secret may not be the current one"),
+        }
+    }
+
+    async fn node(&self, cluster: ClusterId, node: NodeId, change: NodeChange) {
+        let Some(cluster) = self.cluster(cluster) else { return };
+        match change {
+            NodeChange::Approval { name, status } => {
+                info!(%cluster, %node, %name, status, "approval");
+                self.events.publish(&cluster, Sender::Server, &Event::NodeApproval { node, name, status });
+            }
+            NodeChange::Renamed { name, former } => {
+                info!(%cluster, %node, %name, %former, "renamed");
+                self.events.publish(&cluster, Sender::Server, &Event::NodeRename { node, name, former });
+                self.tell_broker(vec![Input::Renamed { cluster, node }]).await;
+            }
         }
     }
 

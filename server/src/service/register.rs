@@ -52,7 +52,7 @@ impl Service {
         let resume = Resume { hash, expires_ms: now.0.saturating_add(RESUME_LIFETIME_MS) };
         let applicant = Applicant { request: Arc::new(request), right, resume, now };
         match by {
-            Registrant::Node(_) => self.joins.store(&self.store, cluster.id, applicant).await,
+            Registrant::Node(_) => self.join_or_wait(cluster.id, applicant).await.map(drop),
             Registrant::Operator(actor) => self.register_by(actor, applicant).await,
         }
     }

@@ -16,10 +16,10 @@ use super::{CERTIFICATE_LIFETIME_S, Cluster, Service, ServiceError};
 use crate::clock::UnixMs;
 use crate::page::Page;
 use crate::store::revocations::{self, RevocationRow};
-use crate::store::{leases, nodes};
+use crate::store::{leases, nodes, pending};
 
 /// Removed nodes of one cluster: as many as it may have nodes.
-const MAX_REVOCATIONS: i64 = 100_000;
+pub(super) const MAX_REVOCATIONS: i64 = 100_000;
 /// Revocations of all clusters that are pushed to seeds: as many as the broker keeps.
 const MAX_IN_FORCE: u32 = 10_000;
 
@@ -63,6 +63,7 @@ impl Service {
                         return Err(ServiceError::ClusterFull);
                     }
                     nodes::delete(tx, cluster, &id).await?;
+                    pending::delete(tx, cluster, &id).await?;
                     leases::end_all_of(tx, cluster, &id).await?;
                     let detail = json!({ "name": node.name.as_str() });
                     record(tx, now, &actor, Action::NodeRemove, &format!("{name}/{id}"), detail).await?;

@@ -1,7 +1,9 @@
 //! Helpers for the tests of the use cases, with a real registry and a fixed time.
 
+mod approval;
 mod registered;
 mod relay_secrets;
+mod rename;
 mod rights;
 
 use std::sync::Arc;
@@ -26,10 +28,17 @@ use crate::data_dir::DataDir;
 use crate::data_dir::files;
 use crate::seed_facts::Judged;
 use crate::store::test_replicas::CheckedReplicas;
+use crate::store::tokens::TokenKind;
 use crate::store::{StoreError, nodes};
 
-const NEW_TOKEN: NewToken =
-    NewToken { label: String::new(), scope: TokenScope::Node, names: None, expires_ms: None, max_uses: None };
+const NEW_TOKEN: NewToken = NewToken {
+    label: String::new(),
+    scope: TokenScope::Node,
+    kind: TokenKind::Plain,
+    names: None,
+    expires_ms: None,
+    max_uses: None,
+};
 pub(crate) const CLUSTER: &str = DEFAULT_CLUSTER;
 pub(crate) const NOW: UnixMs = UnixMs(1_800_000_000_000);
 
@@ -104,6 +113,7 @@ pub(super) fn request(key: u8, name: &str, token: &JoinToken) -> AdmitRequest {
         profile: Profile::default(),
         revision: REVISION,
         instance: None,
+        renamable: false,
         digest: FrameDigest::default(),
     };
     let challenge = Challenge::new(Nonce::from_bytes([5; 32]), PublicKey::from_bytes([6; 32]), None);
@@ -116,6 +126,7 @@ pub(super) fn request(key: u8, name: &str, token: &JoinToken) -> AdmitRequest {
         node: hello.node_id,
         name: name.parse().unwrap(),
         ephemeral: false,
+        renamable: false,
         declared: None,
         source: [10, 0, 0, 1].into(),
         version: hello.version,

@@ -4,16 +4,17 @@
 //! HMAC the server would have to store the key that admits.
 
 use meetpoint_proto::id::{Fingerprint, TokenId};
-use meetpoint_proto::{JoinToken, NamePattern, TokenScope};
+use meetpoint_proto::{JoinToken, NamePattern, PublicKey, TokenScope};
 use serde_json::{Value, json};
+use sqlx::SqliteConnection;
 
 use super::audit::{Action, Actor, record};
-use super::{Service, ServiceError};
+use super::{Cluster, Service, ServiceError};
 use crate::clock::UnixMs;
 use crate::page::Page;
 use crate::random;
 use crate::store::nodes;
-use crate::store::tokens::{self, TokenRow};
+use crate::store::tokens::{self, TokenKind, TokenRow};
 
 /// Longest label, in characters.
 pub(crate) const MAX_LABEL_LEN: usize = 100;
@@ -33,10 +34,37 @@ const NODES_PER_REMOVAL: usize = 100;
 pub(crate) struct NewToken {
     pub(crate) label: String,
     pub(crate) scope: TokenScope,
+    pub(crate) kind: TokenKind,
     /// The names that the token allows; all if absent.
     pub(crate) names: Option<NamePattern>,
     pub(crate) expires_ms: Option<i64>,
     pub(crate) max_uses: Option<i64>,
+}
+
+impl NewToken {
+    /// A token for any number of nodes, without an end.
+    pub(crate) fn unlimited(label: impl Into<String>) -> Self {
+        let (scope, kind) = (TokenScope::Node, TokenKind::Plain);
+        Self { label: label.into(), scope, kind, names: None, expires_ms: None, max_uses: None }
+    }
+
+    pub(super) fn row(self, now: UnixMs, id: TokenId, public_key: PublicKey) -> TokenRow {
+        let Self { label, scope, kind, names, expires_ms, max_uses } = self;
+        let (created_ms, uses, revoked_ms) = (now.0, 0, None);
+        TokenRow {
+            id,
+            public_key,
+            label,
+            scope,
+            kind,
+            names,
+            created_ms,
+            expires_ms,
+            max_uses,
+            uses,
+            revoked_ms,
+        }
+    }
 }
 
 impl Service {
@@ -63,39 +91,14 @@ impl Service {
         new: NewToken,
         token: &JoinToken,
     ) -> Result<TokenRow, ServiceError> {
-        let (actor, target) = (*actor, format!("{cluster}/{}", token.id()));
-        let cluster = self.cluster(cluster)?.id;
-        let row = TokenRow {
-            id: token.id(),
-            public_key: token.public_key(),
-            label: new.label,
-            scope: new.scope,
-            names: new.names,
-            created_ms: now.0,
-            expires_ms: new.expires_ms,
-            max_uses: new.max_uses,
-            uses: 0,
-            revoked_ms: None,
-        };
+        let (actor, cluster) = (*actor, self.cluster(cluster)?);
+        let row = new.row(now, token.id(), token.public_key());
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
-                if let Some(known) = tokens::find(&mut **tx, cluster, &row.id).await? {
+                if let Some(known) = tokens::find(&mut **tx, cluster.id, &row.id).await? {
                     return Ok(known);
                 }
-                if tokens::count(tx, cluster).await? >= MAX_TOKENS
-                    && tokens::forget_ended(tx, cluster, now.0, TOKEN_OF_START, TOKENS_PER_FORGET).await? == 0
-                {
-                    return Err(ServiceError::ClusterFull);
-                }
-                tokens::insert(tx, cluster, &row).await?;
-                let detail = json!({
-                    "label": row.label,
-                    "scope": row.scope.as_str(),
-                    "name_pattern": row.names.as_ref().map(NamePattern::as_str),
-                    "expires_unix_ms": row.expires_ms,
-                    "max_uses": row.max_uses,
-                });
-                record(tx, now, &actor, Action::TokenCreate, &target, detail).await?;
+                add(tx, now, &actor, &cluster, &row, None).await?;
                 Ok(row)
             })
         });
@@ -174,4 +177,35 @@ impl Service {
         });
         revoked.await
     }
+}
+
+/// Stores a new token with its entry in the audit log. A machine may have got it in exchange for the token `came_by`.
+pub(super) async fn add(
+    tx: &mut SqliteConnection,
+    now: UnixMs,
+    actor: &Actor,
+    cluster: &Cluster,
+    row: &TokenRow,
+    came_by: Option<&TokenId>,
+) -> Result<(), ServiceError> {
+    if tokens::count(tx, cluster.id).await? >= MAX_TOKENS
+        && tokens::forget_ended(tx, cluster.id, now.0, TOKEN_OF_START, TOKENS_PER_FORGET).await? == 0
+    {
+        return Err(ServiceError::ClusterFull);
+    }
+    tokens::insert(tx, cluster.id, row, came_by).await?;
+    let mut detail = json!({
+        "label": row.label,
+        "scope": row.scope.as_str(),
+        "name_pattern": row.names.as_ref().map(NamePattern::as_str),
+        "expires_unix_ms": row.expires_ms,
+        "max_uses": row.max_uses,
+    });
+    if row.kind != TokenKind::Plain {
+        detail["kind"] = row.kind.as_str().into();
+    }
+    if let Some(came_by) = came_by {
+        detail["came_by"] = came_by.to_string().into();
+    }
+    record(tx, now, actor, Action::TokenCreate, &format!("{}/{}", cluster.name, row.id), detail).await
 }

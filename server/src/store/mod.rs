@@ -17,6 +17,7 @@ pub(crate) mod leases;
 pub(crate) mod nodes;
 pub(crate) mod notifications;
 pub(crate) mod older_schema;
+pub(crate) mod pending;
 pub(crate) mod publishing;
 pub(crate) mod relay;
 pub(crate) mod replica;
@@ -46,7 +47,7 @@ use crate::metrics::instruments::{SqliteOp, SqliteTimes};
 pub(crate) use check::check_at_start;
 pub(crate) use damage::Damaged;
 use damage::{Unparsed, parse_page, parse_rows, with_id, with_name};
-pub(crate) use tx::{Change, Rows, Tx};
+pub(crate) use tx::{Change, NodeChange, Rows, Tx};
 use writer::Writer;
 pub(crate) use writer::{Commit, Ended, Job, Replicas};
 

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
-use super::{Change, StoreError, Tx, Unparsed, bytes, parse_page, parse_text, with_id};
+use super::{Change, NodeChange, StoreError, Tx, Unparsed, bytes, parse_page, parse_text, with_id};
 use crate::page::Page;
 
 /// A registered node.
@@ -24,6 +24,8 @@ pub(crate) struct NodeRow {
     pub(crate) name: NodeName,
     /// The node is deleted when it leaves.
     pub(crate) ephemeral: bool,
+    /// The node takes a name that the operator gives it.
+    pub(crate) renamable: bool,
     pub(crate) declared: Option<NetworkType>,
     pub(crate) class: Option<NetworkClass>,
     pub(crate) evidence: Option<Evidence>,
@@ -41,6 +43,7 @@ struct Raw {
     node_id: Vec<u8>,
     name: String,
     ephemeral: i64,
+    renamable: i64,
     declared: Option<String>,
     class: Option<String>,
     evidence: Option<String>,
@@ -64,6 +67,7 @@ impl TryFrom<Raw> for NodeRow {
             id: NodeId::from_bytes(bytes("nodes.node_id", &raw.node_id)?),
             name: parse_text("nodes.name", &raw.name)?,
             ephemeral: raw.ephemeral != 0,
+            renamable: raw.renamable != 0,
             declared: raw.declared.map(|text| parse_text("nodes.declared", &text)).transpose()?,
             class: raw.class.map(|text| parse_text("nodes.class", &text)).transpose()?,
             evidence: raw.evidence.map(|text| parse_text("nodes.evidence", &text)).transpose()?,
@@ -113,6 +117,8 @@ pub(crate) struct Join<'a> {
     id: String,
     name: &'a str,
     ephemeral: i64,
+    renamable: i64,
+    renamed: i64,
     declared: Option<&'static str>,
     version: &'a str,
     /// A list as JSON.
@@ -131,6 +137,7 @@ pub(crate) struct Join<'a> {
 impl<'a> Join<'a> {
     pub(crate) fn new(
         request: &'a AdmitRequest,
+        given_name: Option<&'a NodeName>,
         resume: &Resume,
         token: Option<TokenId>,
         now_ms: i64,
@@ -138,8 +145,10 @@ impl<'a> Join<'a> {
         let Profile { capabilities, datacenter, rack, metadata } = &request.profile;
         Ok(Self {
             id: HEXLOWER.encode(request.node.as_bytes()),
-            name: request.name.as_str(),
+            name: given_name.unwrap_or(&request.name).as_str(),
             ephemeral: request.ephemeral.into(),
+            renamable: (request.renamable && !request.ephemeral).into(),
+            renamed: given_name.is_some().into(),
             declared: request.declared.map(NetworkType::as_str),
             version: &request.version,
             capabilities: text_of(capabilities)?,
@@ -168,6 +177,8 @@ pub(crate) struct Holder {
     pub(crate) id: NodeId,
     pub(crate) name: NodeName,
     pub(crate) ephemeral: bool,
+    /// The operator has given the node its name.
+    pub(crate) renamed: bool,
     /// `None` if the operator has ended the node's session: its key alone does not admit it then.
     pub(crate) resume: Option<Resume>,
     /// The join token that it came by, if that was noted.
@@ -183,7 +194,7 @@ pub(crate) async fn find(
     let id = id.as_bytes().as_slice();
     let row = sqlx::query_as!(
         Raw,
-        "SELECT node_id, name, ephemeral, declared, class, evidence, observed, version, capabilities, datacenter,
+        "SELECT node_id, name, ephemeral, renamable, declared, class, evidence, observed, version, capabilities, datacenter,
          rack, metadata, session_expires_ms, token_id, first_seen_ms, last_seen_ms
          FROM nodes WHERE cluster_id = ? AND node_id = ?",
         cluster.0,
@@ -205,7 +216,7 @@ pub(crate) async fn page(
     let (after, wanted) = (lower_bound(after), limit + 1);
     let rows = sqlx::query_as!(
         Raw,
-        "SELECT node_id, name, ephemeral, declared, class, evidence, observed, version, capabilities, datacenter,
+        "SELECT node_id, name, ephemeral, renamable, declared, class, evidence, observed, version, capabilities, datacenter,
          rack, metadata, session_expires_ms, token_id, first_seen_ms, last_seen_ms
          FROM nodes WHERE cluster_id = ? AND node_id > ? ORDER BY node_id LIMIT ?",
         cluster.0,
@@ -348,11 +359,11 @@ pub(crate) async fn holders(
     // One look-up by each index: SQLite would go through the whole cluster for an OR.
     let rows = sqlx::query!(
         r#"SELECT wanted.key + 0 AS "join_number!: i64", node_id AS "node_id!", name AS "name!",
-               ephemeral AS "ephemeral!", session_hash, session_expires_ms, token_id
+               ephemeral AS "ephemeral!", renamed AS "renamed!", session_hash, session_expires_ms, token_id
            FROM json_each(?2) AS wanted CROSS JOIN nodes
            WHERE cluster_id = ?1 AND node_id = unhex(wanted.value ->> 0)
            UNION ALL
-           SELECT wanted.key + 0, node_id, name, ephemeral, session_hash, session_expires_ms, token_id
+           SELECT wanted.key + 0, node_id, name, ephemeral, renamed, session_hash, session_expires_ms, token_id
            FROM json_each(?2) AS wanted CROSS JOIN nodes INDEXED BY nodes_by_name
            WHERE cluster_id = ?1 AND name COLLATE NOCASE IN (wanted.value ->> 1, (wanted.value ->> 1) || '.')
              AND node_id <> unhex(wanted.value ->> 0)"#,
@@ -364,7 +375,8 @@ pub(crate) async fn holders(
     let mut holders = Holders::default();
     for row in rows {
         let resume = row.session_hash.as_deref().zip(row.session_expires_ms);
-        match holder(&row.node_id, &row.name, row.ephemeral != 0, resume, row.token_id.as_deref()) {
+        let (ephemeral, renamed) = (row.ephemeral != 0, row.renamed != 0);
+        match holder(&row.node_id, &row.name, ephemeral, renamed, resume, row.token_id.as_deref()) {
             Ok(holder) => holders.sound.push(holder),
             Err(unparsed) => {
                 let (number, error) = (row.join_number, unparsed.in_row(with_id("node_id", &row.node_id)));
@@ -379,6 +391,7 @@ fn holder(
     id: &[u8],
     name: &str,
     ephemeral: bool,
+    renamed: bool,
     resume_of: Option<(&[u8], i64)>,
     token: Option<&[u8]>,
 ) -> Result<Holder, Unparsed> {
@@ -387,6 +400,7 @@ fn holder(
         id: NodeId::from_bytes(bytes("nodes.node_id", id)?),
         name: parse_text("nodes.name", name)?,
         ephemeral,
+        renamed,
         resume: resume_of.map(resume).transpose()?,
         token: token.map(token_id).transpose()?,
     })
@@ -406,11 +420,11 @@ pub(crate) async fn join(
     // Without a WHERE, SQLite parses ON as part of a JOIN.
     sqlx::query!(
         "INSERT INTO nodes (cluster_id, node_id, name, ephemeral, declared, version, first_seen_ms, last_seen_ms,
-         capabilities, datacenter, rack, metadata, session_hash, session_expires_ms, token_id)
+         capabilities, datacenter, rack, metadata, session_hash, session_expires_ms, token_id, renamable, renamed)
          SELECT ?1, unhex(value ->> 'id'), value ->> 'name', value ->> 'ephemeral', value ->> 'declared',
              value ->> 'version', value ->> 'now_ms', value ->> 'now_ms', value ->> 'capabilities',
              value ->> 'datacenter', value ->> 'rack', value ->> 'metadata', unhex(value ->> 'session_hash'),
-             value ->> 'session_expires_ms', unhex(value ->> 'token')
+             value ->> 'session_expires_ms', unhex(value ->> 'token'), value ->> 'renamable', value ->> 'renamed'
          FROM json_each(?2) WHERE true ORDER BY key
          ON CONFLICT (cluster_id, node_id) DO UPDATE
          SET name = excluded.name, ephemeral = excluded.ephemeral, declared = excluded.declared,
@@ -418,7 +432,7 @@ pub(crate) async fn join(
              capabilities = excluded.capabilities, datacenter = excluded.datacenter, rack = excluded.rack,
              metadata = excluded.metadata, session_hash = excluded.session_hash,
              session_expires_ms = excluded.session_expires_ms, token_id = excluded.token_id,
-             class = NULL, evidence = NULL, observed = NULL",
+             renamable = excluded.renamable, renamed = excluded.renamed, class = NULL, evidence = NULL, observed = NULL",
         cluster.0,
         joins
     )
@@ -467,6 +481,27 @@ pub(crate) async fn forget_resume_token(
     .execute(&mut **tx)
     .await?;
     Ok(done.rows_affected() > 0)
+}
+
+/// Gives a node a name of the operator's.
+pub(crate) async fn rename(
+    tx: &mut Tx,
+    cluster: ClusterId,
+    node: &NodeRow,
+    name: &NodeName,
+) -> Result<(), StoreError> {
+    let change = NodeChange::Renamed { name: name.clone(), former: node.name.clone() };
+    tx.mark_changed(Change::Node(cluster, node.id, change));
+    let (id, name) = (node.id.as_bytes().as_slice(), name.as_str());
+    sqlx::query!(
+        "UPDATE nodes SET name = ?, renamed = 1 WHERE cluster_id = ? AND node_id = ?",
+        name,
+        cluster.0,
+        id
+    )
+    .execute(&mut **tx)
+    .await?;
+    Ok(())
 }
 
 /// A pending update of a node, for which no caller waits.

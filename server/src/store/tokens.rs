@@ -8,6 +8,33 @@ use super::clusters::ClusterId;
 use super::{StoreError, Unparsed, bytes, parse_page, parse_text, with_id};
 use crate::page::Page;
 
+/// What a join token gives to a machine that shows it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TokenKind {
+    /// Membership.
+    Plain,
+    /// Membership, once the operator has approved the machine.
+    Approval,
+    /// A token of the machine's own, and nothing else.
+    Invitation,
+}
+
+impl TokenKind {
+    /// The word in the registry and in REST.
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Plain => "plain",
+            Self::Approval => "approval",
+            Self::Invitation => "invitation",
+        }
+    }
+
+    fn parse(text: &str) -> Result<Self, Unparsed> {
+        let all = [Self::Plain, Self::Approval, Self::Invitation];
+        all.into_iter().find(|kind| kind.as_str() == text).ok_or(Unparsed("join_tokens.kind"))
+    }
+}
+
 /// A registered join token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TokenRow {
@@ -15,6 +42,7 @@ pub(crate) struct TokenRow {
     pub(crate) public_key: PublicKey,
     pub(crate) label: String,
     pub(crate) scope: TokenScope,
+    pub(crate) kind: TokenKind,
     /// The node names that it admits; `None`: all.
     pub(crate) names: Option<NamePattern>,
     pub(crate) created_ms: i64,
@@ -29,6 +57,7 @@ struct Raw {
     public_key: Vec<u8>,
     label: String,
     scope: String,
+    kind: String,
     name_pattern: Option<String>,
     created_ms: i64,
     expires_ms: Option<i64>,
@@ -46,6 +75,7 @@ impl TryFrom<Raw> for TokenRow {
             public_key: PublicKey::from_bytes(bytes("join_tokens.public_key", &raw.public_key)?),
             label: raw.label,
             scope: parse_text("join_tokens.scope", &raw.scope)?,
+            kind: TokenKind::parse(&raw.kind)?,
             names: raw.name_pattern.map(|text| parse_text("join_tokens.name_pattern", &text)).transpose()?,
             created_ms: raw.created_ms,
             expires_ms: raw.expires_ms,
@@ -65,7 +95,7 @@ pub(crate) async fn find(
     let id = id.as_bytes().as_slice();
     let row = sqlx::query_as!(
         Raw,
-        "SELECT token_id, public_key, label, scope, name_pattern, created_ms, expires_ms, max_uses, uses, revoked_ms
+        "SELECT token_id, public_key, label, scope, kind, name_pattern, created_ms, expires_ms, max_uses, uses, revoked_ms
          FROM join_tokens WHERE cluster_id = ? AND token_id = ?",
         cluster.0,
         id
@@ -87,7 +117,7 @@ pub(crate) async fn page(
     let (after, wanted) = (after.map(|id| id.as_bytes().to_vec()).unwrap_or_default(), limit + 1);
     let rows = sqlx::query_as!(
         Raw,
-        "SELECT token_id, public_key, label, scope, name_pattern, created_ms, expires_ms, max_uses, uses, revoked_ms
+        "SELECT token_id, public_key, label, scope, kind, name_pattern, created_ms, expires_ms, max_uses, uses, revoked_ms
          FROM join_tokens WHERE cluster_id = ? AND token_id > ? ORDER BY token_id LIMIT ?",
         cluster.0,
         after,
@@ -131,18 +161,36 @@ pub(crate) async fn forget_ended(
     Ok(done.rows_affected())
 }
 
-/// Adds a token. An existing token stays unchanged.
+/// The id and the label of a token that was registered in exchange for this one.
+pub(crate) async fn exchanged_for(
+    db: impl SqliteExecutor<'_>,
+    cluster: ClusterId,
+    id: &TokenId,
+) -> Result<Option<(TokenId, String)>, StoreError> {
+    let id = id.as_bytes().as_slice();
+    let query = sqlx::query!(
+        "SELECT token_id, label FROM join_tokens WHERE cluster_id = ? AND came_by = ?",
+        cluster.0,
+        id
+    );
+    let row = query.fetch_optional(db).await?;
+    Ok(row.and_then(|row| Some((TokenId::from_bytes(row.token_id.try_into().ok()?), row.label))))
+}
+
+/// Adds a token, which a machine may have got in exchange for the token `came_by`. An existing token stays unchanged.
 pub(crate) async fn insert(
     db: &mut SqliteConnection,
     cluster: ClusterId,
     token: &TokenRow,
+    came_by: Option<&TokenId>,
 ) -> Result<(), StoreError> {
+    let (kind, came_by) = (token.kind.as_str(), came_by.map(|id| id.as_bytes().as_slice()));
     let (id, key) = (token.id.as_bytes().as_slice(), token.public_key.as_bytes().as_slice());
     let (scope, names) = (token.scope.as_str(), token.names.as_ref().map(NamePattern::as_str));
     sqlx::query!(
         "INSERT INTO join_tokens
-         (cluster_id, token_id, public_key, label, scope, name_pattern, created_ms, expires_ms, max_uses)
-         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (cluster_id, token_id) DO NOTHING",
+         (cluster_id, token_id, public_key, label, scope, name_pattern, created_ms, expires_ms, max_uses, kind, came_by)
+         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (cluster_id, token_id) DO NOTHING",
         cluster.0,
         id,
         key,
@@ -151,7 +199,9 @@ pub(crate) async fn insert(
         names,
         token.created_ms,
         token.expires_ms,
-        token.max_uses
+        token.max_uses,
+        kind,
+        came_by
     )
     .execute(db)
     .await?;
@@ -171,6 +221,27 @@ pub(crate) async fn count_uses(
         uses,
         cluster.0,
         id
+    )
+    .execute(db)
+    .await?;
+    Ok(())
+}
+
+/// Replaces a token's label if it is `former`, in any case.
+pub(crate) async fn relabel(
+    db: &mut SqliteConnection,
+    cluster: ClusterId,
+    id: &TokenId,
+    former: &str,
+    label: &str,
+) -> Result<(), StoreError> {
+    let id = id.as_bytes().as_slice();
+    sqlx::query!(
+        "UPDATE join_tokens SET label = ? WHERE cluster_id = ? AND token_id = ? AND label = ? COLLATE NOCASE",
+        label,
+        cluster.0,
+        id,
+        former
     )
     .execute(db)
     .await?;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
 
 use meetpoint_broker::LeaseHolder;
-use meetpoint_proto::{LeaseName, NodeId};
+use meetpoint_proto::{LeaseName, NodeId, NodeName};
 use sqlx::SqliteConnection;
 
 use super::clusters::{ClusterId, ClusterRow};
@@ -46,10 +46,21 @@ pub(crate) enum Change {
     Revocation(ClusterId, NodeId),
     /// The session that a node could come back to has ended.
     SessionEnd(ClusterId, NodeId),
+    /// A node's name, or the approval that it waits for.
+    Node(ClusterId, NodeId, NodeChange),
     /// All leases that are held.
     Leases,
     /// The holder of one lease.
     Lease(ClusterId, LeaseName),
+}
+
+/// A change that concerns one node, with all that is published of it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum NodeChange {
+    /// The operator has given the node another name.
+    Renamed { name: NodeName, former: NodeName },
+    /// The node has begun to wait for approval, or the operator has decided.
+    Approval { name: NodeName, status: &'static str },
 }
 
 /// The new content of changed rows.
@@ -68,6 +79,8 @@ pub(crate) enum Rows {
     Revocations(Vec<(ClusterId, NodeId, Option<i64>)>),
     /// The session that this node could come back to has ended.
     SessionEnd(ClusterId, NodeId),
+    /// A node's name, or the approval that it waits for.
+    Node(ClusterId, NodeId, NodeChange),
     /// The holders of these leases; `None` for a free lease.
     Leases(Vec<(ClusterId, LeaseName, Option<LeaseHolder>)>),
 }
@@ -142,6 +155,7 @@ async fn read(conn: &mut SqliteConnection, change: Change) -> Result<Rows, Store
             Rows::Revocations(vec![(cluster, node, until_s)])
         }
         Change::SessionEnd(cluster, node) => Rows::SessionEnd(cluster, node),
+        Change::Node(cluster, node, change) => Rows::Node(cluster, node, change),
         Change::Leases => {
             let held = leases::held(conn).await?;
             Rows::Leases(held.into_iter().map(|row| (row.cluster, row.name, row.holder)).collect())

@@ -189,6 +189,24 @@ async fn meet(server: &Running) {
     }
 }
 
+/// A node that waits, is approved, joins and is renamed.
+async fn approve_and_rename(server: &Running) {
+    let (api, http) = ("/v1/clusters/default", server.info.http);
+    let made = call(Method::POST, &format!("{api}/join-tokens"))
+        .json(&json!({ "approval": true }))
+        .admin(server)
+        .await;
+    let token = made.json()["secret"].as_str().unwrap().parse().unwrap();
+    let node = Node { renamable: true, ..Node::new(3, "carol", &token) };
+    assert_eq!(node.is_refused(http).await, meetpoint_proto::Code::ApprovalPending);
+    let approved = call(Method::POST, &format!("{api}/pending/{}/approve", node.id())).admin(server).await;
+    assert_eq!(approved.status.as_u16(), 204);
+    let mut control = node.joins(http).await;
+    let rename = call(Method::PATCH, &format!("{api}/nodes/{}", node.id())).json(&json!({ "name": "work" }));
+    assert_eq!(rename.admin(server).await.status.as_u16(), 200);
+    control.until(|message| matches!(message, ServerMessage::Closing(_)).then_some(())).await;
+}
+
 #[tokio::test]
 async fn every_event_matches_the_contract() {
     let (server, _dir) = Running::fresh(&[]).await;
@@ -200,6 +218,7 @@ async fn every_event_matches_the_contract() {
     let private = json!({ "host": "10.0.0.9", "port": 80 });
     assert_eq!(call(Method::PUT, seed).json(&private).admin(&server).await.status.as_u16(), 201);
     assert_eq!(call(Method::DELETE, seed).admin(&server).await.status.as_u16(), 200);
+    approve_and_rename(&server).await;
     meet(&server).await;
     for transport in BOTH {
         let mut seen = BTreeSet::new();
@@ -209,7 +228,7 @@ async fn every_event_matches_the_contract() {
             watch.say(Message::text(json!({ "type": "system:ping" }).to_string())).await;
         }
         let mut left = 0;
-        while left < 2 || (transport == Transport::Socket && !seen.contains("system:pong")) {
+        while left < 3 || (transport == Transport::Socket && !seen.contains("system:pong")) {
             let event = watch.next().await.unwrap();
             let kind = event["type"].as_str().unwrap();
             let schema = told.get(kind).unwrap_or_else(|| panic!("no message has this type: {event}"));

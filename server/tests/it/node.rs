@@ -153,6 +153,7 @@ pub(crate) struct Node {
     pub(crate) cluster: String,
     pub(crate) token: Option<JoinToken>,
     pub(crate) ephemeral: bool,
+    pub(crate) renamable: bool,
     pub(crate) secrets: Vec<ClusterSecret>,
     pub(crate) session: Option<ResumeToken>,
     pub(crate) certificate: Option<CertificateText>,
@@ -169,6 +170,7 @@ impl Node {
             cluster: "default".to_owned(),
             token: Some(token.clone()),
             ephemeral: false,
+            renamable: false,
             secrets: Vec::new(),
             session: None,
             certificate: None,
@@ -207,6 +209,7 @@ impl Node {
             profile: self.profile.clone(),
             revision: REVISION,
             instance: Some(self.instance),
+            renamable: self.renamable,
             digest: FrameDigest::default(),
         }
     }

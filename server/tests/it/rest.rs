@@ -61,8 +61,8 @@ async fn all_but_the_public_operations_want_a_token() {
     let (server, _dir) = Running::fresh(&[]).await;
     // Metrics are for this machine too, where this test is.
     let public = ["/healthz", "/readyz", "/metrics", "/v1/status", "/v1/seed-proof"];
-    // A seed registers itself by its own signature, a cluster signs its revocations, and nodes sign their reports.
-    let signed = ["/seeds", "/revocations"].map(|end| format!("/v1/clusters/default{end}"));
+    // A seed registers itself by its own signature, a cluster signs its revocations, and nodes sign their reports and logins.
+    let signed = ["/seeds", "/revocations", "/logins"].map(|end| format!("/v1/clusters/default{end}"));
     let is_signed = |path: &str| {
         signed.iter().any(|signed| signed == path)
             || ["/blocks", "/peers/", "/sync/request"].iter().any(|part| path.contains(part))

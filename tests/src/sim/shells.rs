@@ -111,7 +111,11 @@ impl World {
                 node.effective = Some(*effective);
             }
             Event::Behavior(behavior) => node.behavior = Some(*behavior),
-            Event::Peer(_) | Event::PeerLeft { .. } | Event::PeerRemoved(_) | Event::Disconnected { .. } => {}
+            Event::Peer(_)
+            | Event::PeerLeft { .. }
+            | Event::PeerRemoved(_)
+            | Event::PeerRenamed(_)
+            | Event::Disconnected { .. } => {}
         }
     }
 
@@ -245,6 +249,7 @@ impl World {
         let input = if is_good {
             meetpoint_broker::Input::Admitted {
                 conn,
+                given_name: None,
                 not_after_unix_s: unix_s + self.membership_s,
                 credential: Some(self.credential(&session)),
                 resume_token: None,

@@ -391,6 +391,7 @@ impl World {
             node_addr: claims.node_addr,
             expect: None,
             ephemeral: true,
+            renamable: false,
             version: "sim".to_owned(),
             backoff: BackoffConfig::default(),
         };

@@ -26,6 +26,8 @@ impl Agent {
         self.present.clear();
         self.told_candidates = None;
         let keeps_leases = membership.leases;
+        let former = self.membership.as_ref().map(|former| &former.certificate.name);
+        let is_renamed = former.is_some_and(|former| *former != membership.certificate.name);
         self.settle_in(now, membership);
         self.tell_members();
         self.tell_offers_anew(now);
@@ -37,6 +39,12 @@ impl Agent {
             self.send_request(number);
         }
         self.replace_relays(now);
+        if is_renamed {
+            // Peers take names from certificates only, and get those with an introduction.
+            for peer in self.reached_peers() {
+                self.ask_anew(now, peer);
+            }
+        }
     }
 
     /// Starts the activities that the cluster's network allows, and stops the others.

@@ -189,6 +189,9 @@ impl Agent {
             last_request: None,
             path: PathAgent::new(self.id, id),
         });
+        if peer.name != certificate.name {
+            self.env.event(Event::PeerRenamed(id));
+        }
         (peer.name, peer.is_present) = (certificate.name.clone(), true);
         peer.capabilities.clone_from(&certificate.capabilities);
         peer.member_until_unix_s = peer.member_until_unix_s.max(certificate.not_after_unix_s);

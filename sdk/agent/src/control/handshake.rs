@@ -173,7 +173,8 @@ pub(super) fn own_certificate(
     let certificate = Certificate::verify(text, cluster_key, now_unix_s)
         .map_err(|error| Refusal::new(Code::BadSignature).detail(error))?;
     let config = &env.config;
-    let is_own = (&certificate.cluster, &certificate.name) == (&config.cluster, &config.name)
+    let is_own = certificate.cluster == config.cluster
+        && (certificate.name == config.name || config.renamable)
         && certificate.node == NodeId::from(&config.key);
     if is_own {
         Ok(certificate)
@@ -212,6 +213,7 @@ fn hello(env: &mut Env, local_ip: IpAddr, resume: Option<ResumeToken>) -> Hello 
         profile: config.profile.clone(),
         revision: REVISION,
         instance: Some(instance),
+        renamable: config.renamable,
         digest: FrameDigest::default(),
     }
 }

@@ -69,6 +69,8 @@ pub enum Input {
         credential: Option<StunCredential>,
         /// Lets the node come back. `None`: the resume token with which it came stays valid.
         resume_token: Option<ResumeToken>,
+        /// The name that the operator has given the node, instead of the one that it has asked for.
+        given_name: Option<NodeName>,
     },
     /// Answers [`Output::Admit`]: the join is refused.
     Refused {
@@ -189,6 +191,13 @@ pub enum Input {
     },
     /// The operator has ended a node's presence: the node has to join anew.
     EndPresence {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The node.
+        node: NodeId,
+    },
+    /// The operator has given a node another name. If it is present, it has to join anew.
+    Renamed {
         /// The cluster.
         cluster: ClusterName,
         /// The node.

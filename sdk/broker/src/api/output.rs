@@ -106,6 +106,8 @@ pub struct AdmitRequest {
     pub name: NodeName,
     /// The registry deletes the node when its presence has ended.
     pub ephemeral: bool,
+    /// The node takes another name if the operator has given it one.
+    pub renamable: bool,
     /// The network type that the node declares.
     pub declared: Option<NetworkType>,
     /// The source address of the control connection.

@@ -86,8 +86,13 @@ fn of_two_copies_that_start_together_one_gets_in() {
     rig.admits = false;
     let copies = [start(&mut rig, &process(Some(1))), start(&mut rig, &process(Some(2)))];
     for conn in copies {
-        let admitted =
-            Input::Admitted { conn, not_after_unix_s: 1_900_000_000, credential: None, resume_token: None };
+        let admitted = Input::Admitted {
+            conn,
+            given_name: None,
+            not_after_unix_s: 1_900_000_000,
+            credential: None,
+            resume_token: None,
+        };
         rig.feed(admitted);
     }
     answer(&mut rig, copies[0]);

@@ -66,6 +66,9 @@ pub struct Hello {
     /// Tells a node that comes back from another process with the same key. Servers ignore it in a hello of revision 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<InstanceId>,
+    /// The node takes a name that the operator has given it, from the welcome's certificate. Servers ignore it in a hello of revision 0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub renamable: bool,
     /// The digest of the frame that this message came in.
     #[serde(skip)]
     pub digest: FrameDigest,

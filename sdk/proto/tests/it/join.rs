@@ -35,6 +35,7 @@ fn hello() -> Hello {
         profile: Profile::default(),
         revision: REVISION,
         instance: None,
+        renamable: false,
         digest: FrameDigest::default(),
     }
 }

@@ -136,6 +136,7 @@ fn hello(revision: u16) -> Hello {
         profile: Profile::default(),
         revision,
         instance: None,
+        renamable: false,
         digest: FrameDigest::default(),
     }
 }

@@ -34,6 +34,9 @@ pub(crate) enum TokensCommand {
         /// Number of nodes that can join with the token. Default: unlimited.
         #[arg(long, value_name = "COUNT")]
         max_uses: Option<u32>,
+        /// Make each new machine with this token wait until you approve it by `meetpoint nodes approve`.
+        #[arg(long)]
+        approval: bool,
     },
     /// List the join tokens. The server does not store the tokens themselves, so only their ids are shown.
     List {

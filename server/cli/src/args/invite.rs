@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
+use meetpoint_server::invitation::Shell;
 
 use super::operator::ClusterArgs;
 use super::reach::Offer;
@@ -29,13 +30,4 @@ pub(crate) struct InviteArgs {
     /// Service that the machine offers once the program is installed, as for `meetpoint up --install`. May be repeated.
     #[arg(long = "offer", value_name = "NAME=ADDRESS", value_delimiter = ',')]
     pub(crate) offers: Vec<Offer>,
-}
-
-/// The shell into which a line is pasted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Shell {
-    /// Linux and macOS.
-    Sh,
-    /// Windows.
-    Powershell,
 }

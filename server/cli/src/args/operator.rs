@@ -47,7 +47,10 @@ pub(crate) struct ClusterArgs {
 
 /// `meetpoint nodes`.
 #[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct NodesArgs {
+    #[command(subcommand)]
+    pub(crate) command: Option<NodesCommand>,
     #[command(flatten)]
     pub(crate) at: ClusterArgs,
     /// Forget the nodes that have been absent for at least this number of days, instead of listing them. They are not locked out, but need
@@ -57,6 +60,42 @@ pub(crate) struct NodesArgs {
     /// Show the details of this node: its name or its id. Default: a table of all nodes.
     #[arg(value_name = "NODE")]
     pub(crate) name: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum NodesCommand {
+    /// List the machines that wait for approval, because their join token was made with `--approval`.
+    Pending {
+        #[command(flatten)]
+        at: ClusterArgs,
+    },
+    /// Let a machine that waits for approval join. It goes on by itself within seconds.
+    Approve {
+        #[command(flatten)]
+        at: ClusterArgs,
+        /// Name of the machine, or its id as it has printed it.
+        #[arg(value_name = "MACHINE")]
+        machine: String,
+    },
+    /// Refuse a machine that waits for approval. Its key stays refused until `meetpoint revocations lift`.
+    Deny {
+        #[command(flatten)]
+        at: ClusterArgs,
+        /// Name of the machine, or its id as it has printed it.
+        #[arg(value_name = "MACHINE")]
+        machine: String,
+    },
+    /// Give a machine another name, which it keeps whatever `--name` it is started with. Its connections go on.
+    Rename {
+        #[command(flatten)]
+        at: ClusterArgs,
+        /// Name or id of the node.
+        #[arg(value_name = "NODE")]
+        node: String,
+        /// The new name.
+        #[arg(value_name = "NAME", value_parser = super::node::name)]
+        name: String,
+    },
 }
 
 /// `meetpoint explain`.

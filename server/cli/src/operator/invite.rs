@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use meetpoint::{Builder, Node, StartError};
 use meetpoint_proto::{JoinToken, TokenScope};
+use meetpoint_server::invitation::{Lines, Shell};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::client::{Access, Client};
 use super::{show, text, tokens_path};
-use crate::args::{InviteArgs, Shell};
+use crate::args::InviteArgs;
 use crate::exit::{Failure, StopSignal};
 use crate::invitation::{self, Guest};
 use crate::join;
@@ -22,9 +23,6 @@ use crate::signals::{Hangups, Stop};
 use crate::terminal;
 
 mod address;
-mod lines;
-
-use lines::Lines;
 
 /// Timeout for the server to admit this command.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -114,7 +112,9 @@ impl Inviter {
     async fn show_and_wait(&self, invitation: &JoinToken) -> Result<(Node, Guest), Failure> {
         let node = self.join(invitation).await?;
         let protocol = node.protocol(invitation::PROTOCOL).map_err(Failure::failed)?;
-        self.print(&Lines::new(&self.args, &self.url, invitation).await?)?;
+        let server = address::with_pin(&self.url, invitation).await?;
+        let offers = self.args.offers.iter().map(ToString::to_string).collect();
+        self.print(&Lines::new(server, invitation, &self.args.at.cluster, offers))?;
         tokio::select! {
             guest = invitation::next_guest(&node, &protocol, invitation) => match guest {
                 Some(guest) => Ok((node, guest)),
@@ -148,7 +148,11 @@ impl Inviter {
     /// Prints the invitation. The line to type comes last, because it has to be on the screen while this command waits.
     fn print(&self, lines: &Lines) -> Result<(), Failure> {
         if self.args.at.server.json {
-            return output::print(lines.json());
+            return output::print(json!({
+                "command": lines.whole_login(),
+                "install": lines.install(Shell::Sh).text(),
+                "install_powershell": lines.install(Shell::Powershell).text(),
+            }));
         }
         let columns = terminal::size().map_or(usize::MAX, |(_, columns)| columns);
         let line = self.args.install.map_or_else(|| lines.login(), |shell| lines.install(shell));
@@ -165,9 +169,7 @@ impl Inviter {
         }
         let shown = line.wrapped(columns);
         let below_code = format!("meetpoint: {explanation}\n{shown}");
-        if let Some(code) =
-            qr::draw(&line.wrapped(usize::MAX)).filter(|code| self.args.qr || fits(code, &below_code))
-        {
+        if let Some(code) = qr::draw(&line.text()).filter(|code| self.args.qr || fits(code, &below_code)) {
             output::print(code.trim_end())?;
         }
         output::complain(explanation);

@@ -123,7 +123,8 @@ async fn machine(args: &GuestArgs, command: &str) -> Result<Option<(Arc<Node>, O
         return Ok(None);
     };
     let lock = turn(&key).await;
-    let builder = join::builder(&args.join)?.name(name).key_file(&key).give_up_after(JOIN_TIMEOUT);
+    let builder =
+        join::builder(&args.join)?.name(name).renamable(true).key_file(&key).give_up_after(JOIN_TIMEOUT);
     match builder.metadata(COMMAND_METADATA, command).start().await {
         Ok(node) => {
             // The node works even if this fails; the folder's owner needs the key only next time.

@@ -161,6 +161,11 @@ impl Connections {
         }
     }
 
+    /// Makes all further streams use new connections, because a peer knows this node on each by the name that it had at the start.
+    pub(super) fn forget_all(&self) {
+        self.nodes.lock().clear();
+    }
+
     /// Makes the next stream use a new connection. Open streams continue, because perhaps only the server has lost the peer.
     fn forget(&self, peer: NodeId) {
         let is_to = |to_node: &ToNode| {

@@ -191,7 +191,7 @@ impl Manager {
 
     fn machines(&self) -> Machines {
         Machines {
-            own: self.node.name().to_owned(),
+            own: self.node.current_name(),
             offers: self.table.offers(),
             others: self.node.peers().into_iter().map(|peer| peer.name).collect(),
         }

@@ -43,7 +43,8 @@ impl Offered {
 
 /// The offers of this machine, and their uses.
 pub(super) struct OfferTable {
-    name: String,
+    /// The machine's name, which the operator may change.
+    name: Mutex<String>,
     inbox: Option<Inbox>,
     /// The nodes whose files are accepted. Files of others need the user's consent.
     accepted: BTreeSet<String>,
@@ -147,7 +148,7 @@ impl OfferTable {
         }
         let accepted = args.accepted.iter().cloned().collect();
         Ok(Self {
-            name: args.name().to_owned(),
+            name: Mutex::new(args.name().to_owned()),
             inbox,
             accepted,
             offers: Mutex::new(offers),
@@ -156,8 +157,13 @@ impl OfferTable {
         })
     }
 
-    pub(super) fn name(&self) -> &str {
-        &self.name
+    pub(super) fn name(&self) -> String {
+        self.name.lock().clone()
+    }
+
+    /// Sets the machine's name, and returns whether that was another one.
+    pub(super) fn set_name(&self, name: &str) -> bool {
+        std::mem::replace(&mut *self.name.lock(), name.to_owned()) != name
     }
 
     pub(super) fn summary(&self) -> String {
@@ -165,7 +171,7 @@ impl OfferTable {
         let offers = self.offers.lock();
         let offers: Vec<&str> = offers.keys().map(String::as_str).chain(inbox).collect();
         let offers = if offers.is_empty() { "nothing".to_owned() } else { offers.join(", ") };
-        format!("{} offers {offers}", self.name)
+        format!("{} offers {offers}", self.name())
     }
 
     /// Withdraws offers and adds others, atomically. Open connections continue.
@@ -177,7 +183,7 @@ impl OfferTable {
     ) -> Result<(), String> {
         let mut offers = self.offers.lock().clone();
         for name in removed {
-            remove(&mut offers, name).ok_or_else(|| format!("{} offers no {name}", self.name))?;
+            remove(&mut offers, name).ok_or_else(|| format!("{} offers no {name}", self.name()))?;
         }
         add(&mut offers, added, allowed)?;
         *self.offers.lock() = offers;
@@ -232,7 +238,7 @@ impl OfferTable {
 
     /// The inbox for a node's files, if they are accepted or the user can be asked.
     pub(super) fn inbox_for(&self, guest: &Guest) -> Result<(Inbox, Sender), String> {
-        let (name, sender) = (&self.name, &guest.name);
+        let (name, sender) = (self.name(), &guest.name);
         let is_accepted = guest.is_in(&self.accepted);
         let inbox = self.inbox.clone().filter(|_| is_accepted || terminal::can_ask());
         let inbox = inbox.ok_or_else(|| {
@@ -243,7 +249,7 @@ impl OfferTable {
 
     /// Finds an offer for a node that wants to use it now.
     pub(super) fn take(self: &Arc<Self>, guest: &Guest, offer: &str) -> Result<(UseGuard, Address), String> {
-        let (name, user) = (&self.name, &guest.name);
+        let (name, user) = (self.name(), &guest.name);
         let offers = self.offers.lock();
         let allowed = || offers.iter().filter(|(_, offered)| offered.is_for(guest));
         let named = allowed().find(|(known, _)| is_same_name(known, offer));
@@ -272,7 +278,7 @@ impl OfferTable {
         let offers = self.offers.lock();
         let has = |kind| network(&offers, kind).is_some_and(|offered| offered.is_for(guest));
         if !has(Network::Internet) {
-            let (name, user) = (&self.name, &guest.name);
+            let (name, user) = (self.name(), &guest.name);
             return Err(Cause::NotAllowed.because(format!(
                 "{name} does not offer {user} the internet: its owner can run `meetpoint offer internet --allow internet=NODE` there"
             )));
@@ -289,7 +295,7 @@ impl OfferTable {
         {
             return Err(Cause::Busy.because(format!(
                 "{} serves {} connections already",
-                self.name,
+                self.name(),
                 uses.len()
             )));
         }

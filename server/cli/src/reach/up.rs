@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint::{Builder, Connection, Node, Protocol, StartError};
+use meetpoint::{Builder, Connection, Event, Node, Protocol, StartError};
 use meetpoint_proto::Code;
 use meetpoint_proto::name::is_same_name;
 use tokio::sync::Notify;
@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::connections::Connections;
 use super::local::{Client, ControlSocket};
 use super::manage::Manager;
-use super::offer_table::{Guest, OfferTable};
+use super::offer_table::OfferTable;
 use super::own::OwnOffers;
 use super::publish::{Flags, Publisher};
 use super::stream::Framing;
@@ -95,7 +95,8 @@ async fn stay(
     if args.key.is_none() {
         check_alone(&login, args.name()).await?;
     }
-    let mut builder = join::builder(&args.join)?.name(args.name()).path_loss_timeout(SESSION_TIMEOUT);
+    let mut builder =
+        join::builder(&args.join)?.name(args.name()).renamable(true).path_loss_timeout(SESSION_TIMEOUT);
     builder = args.tags.iter().fold(builder, Builder::capability);
     let key = args.key.clone().or_else(|| own_key(args.name()));
     match &key {
@@ -110,9 +111,8 @@ async fn stay(
     };
     remember(args.name(), key.as_deref());
     let node = Arc::new(node);
-    let itself = Guest { name: node.name().to_owned(), id: node.id().to_string(), tags: args.tags.clone() };
-    let connections =
-        Connections::new(&node).map_err(Failure::failed)?.with_own(OwnOffers::new(table.clone(), itself));
+    let itself = OwnOffers::new(table.clone(), node.id().to_string(), args.tags.clone());
+    let connections = Connections::new(&node).map_err(Failure::failed)?.with_own(itself);
     let connections = Arc::new(connections);
     let manager = Arc::new(Manager {
         args: args.clone(),
@@ -125,6 +125,13 @@ async fn stay(
         tracing::warn!(%error, "other commands can't use this node, and join by themselves");
         None
     });
+    follow_name(&node, table, &connections);
+    let heard = |event: &Event| {
+        connections.heard(event);
+        if matches!(event, Event::Joined { .. } | Event::Missed(_)) {
+            follow_name(&node, table, &connections);
+        }
+    };
     output::print(table.summary())?;
     let mut publishing = AbortOnDropHandle::new(tokio::spawn(publisher.clone().run(node.clone())));
     let outcome = tokio::select! {
@@ -135,7 +142,7 @@ async fn stay(
         () = serve_commands(control_socket.as_ref(), &manager, &connections) => Ok(()),
         never = outage::report(node.events(), &login) => match never {},
         never = tell(&node, table) => match never {},
-        failure = join::ended(node.events(), |event| connections.heard(event)) => Err(failure),
+        failure = join::ended(node.events(), heard) => Err(failure),
         () = manager.restart.notified() => Err(Failure::restart("ending, so that the service starts with the new program")),
         _ = stop.wait() => Ok(()),
     };
@@ -150,6 +157,15 @@ async fn stay(
 fn publisher(args: &UpArgs, table: &Arc<OfferTable>) -> Result<Arc<Publisher>, Failure> {
     let key = args.key.clone().or_else(|| own_key(args.name()));
     Publisher::new(args, table.clone(), key.as_deref()).map(Arc::new).map_err(Failure::usage)
+}
+
+/// Takes the name that the operator has given this machine, if that has changed.
+fn follow_name(node: &Node, table: &OfferTable, connections: &Connections) {
+    let name = node.current_name();
+    if table.set_name(&name) {
+        connections.forget_all();
+        output::complain(format_args!("the operator has named this machine {name}"));
+    }
 }
 
 /// Fails if `meetpoint up` runs under this name already: two nodes with one key would keep replacing each other.
@@ -193,7 +209,7 @@ pub(super) fn own_key(name: &str) -> Option<PathBuf> {
 fn refused(args: &UpArgs, error: StartError) -> Failure {
     let is_unknown = matches!(
         &error,
-        StartError::Rejected(refusal) if matches!(refusal.code, Code::BadToken | Code::TokenRequired)
+        StartError::Rejected(refusal) if matches!(refusal.code, Code::BadToken | Code::TokenRequired | Code::NameTaken)
     );
     let is_copied = matches!(&error, StartError::Rejected(refusal) if refusal.code == Code::KeyInUse);
     let failure = join::refused(error);

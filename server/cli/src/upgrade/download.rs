@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use meetpoint::{Fingerprint, ServerUrl, open_stream};
 use meetpoint_io::http::{self, Request, StatusCode};
 use meetpoint_proto::url::segment;
 use meetpoint_server::programs::{Program, ProgramList};
@@ -11,6 +10,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::timeout;
 
 use crate::exit::Failure;
+use crate::home_server::HomeServer;
 use crate::progress::Progress;
 use crate::stored_login::Login;
 
@@ -21,28 +21,13 @@ const MAX_PROGRAM_BYTES: u64 = 1 << 30;
 /// Timeout for the head of a response, and for each part of its body.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A server that answers, with the way to trust it.
-pub(super) struct Source {
-    server: ServerUrl,
-    pin: Option<Fingerprint>,
-    insecure_http: bool,
-}
+/// A server from which programs are downloaded.
+pub(super) struct Source(HomeServer);
 
 impl Source {
     /// The first server of the login that answers.
     pub(super) async fn find(login: &Login) -> Result<Self, Failure> {
-        let pins: Vec<_> = login.pins().into_iter().map(Some).collect();
-        let mut failure = Failure::no_server("no server is known");
-        for url in &login.rendezvous {
-            let server: ServerUrl = url.parse().map_err(Failure::usage)?;
-            for &pin in if pins.is_empty() { &[None][..] } else { &pins } {
-                match open_stream(&server, pin, login.insecure_http).await {
-                    Ok(_) => return Ok(Self { server, pin, insecure_http: login.insecure_http }),
-                    Err(error) => failure = Failure::no_server(format!("{server}: {error}")),
-                }
-            }
-        }
-        Err(failure)
+        HomeServer::find(login).await.map(Self)
     }
 
     /// The programs, as the server itself lists them.
@@ -76,10 +61,9 @@ impl Source {
     }
 
     async fn get(&self, path: &str, max_bytes: u64, told: impl Fn(u64)) -> Result<Option<Vec<u8>>, Failure> {
-        let stream =
-            open_stream(&self.server, self.pin, self.insecure_http).await.map_err(Failure::no_server)?;
+        let stream = self.0.open().await?;
         let mut response =
-            self.in_time(http::send(stream, &Request::get(self.server.authority(), path).close())).await?;
+            self.in_time(http::send(stream, &Request::get(self.0.url.authority(), path).close())).await?;
         match response.status {
             StatusCode::OK => {}
             StatusCode::NOT_FOUND => return Ok(None),
@@ -105,7 +89,7 @@ impl Source {
     }
 
     fn failure(&self, cause: impl std::fmt::Display) -> Failure {
-        Failure::failed(format!("{}: {cause}", self.server))
+        Failure::failed(format!("{}: {cause}", self.0.url))
     }
 }
 

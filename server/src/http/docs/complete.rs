@@ -30,10 +30,13 @@ const PARAMETERS: [(&str, &str); 7] = [
 ];
 /// An example node id. [`IDS`] has the example identifier for each ending of a path.
 const NODE: &str = "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa";
-const IDS: [(&str, &str); 13] = [
+const IDS: &[(&str, &str)] = &[
     ("/nodes/{id}", NODE),
     ("/nodes/{id}/session", NODE),
     ("/revocations/{id}", NODE),
+    ("/pending/{id}/approve", NODE),
+    ("/pending/{id}/deny", NODE),
+    ("/invitations/{id}", "q3syxllr4vydoq5c"),
     ("/join-tokens/{id}", "q3syxllr4vydoq5c"),
     ("/join-tokens/{id}/nodes", "q3syxllr4vydoq5c"),
     ("/clusters/{cluster}/secrets/{id}", "hdtrfxtb456mki2m"),
@@ -202,6 +205,21 @@ fn of_publishing(id: &str) -> &'static [ProblemCode] {
         "put_publisher" => &[P::UnknownNode, P::UnknownToken, P::ClusterFull, P::ForeignCluster],
         "remove_publisher" => &[P::UnknownNode, P::UnknownToken, P::UnknownPublisher, P::ForeignCluster],
         "release_publication" => &[P::UnknownPublication, P::PublicationInUse, P::ForeignCluster],
+        _ => of_admission(id),
+    }
+}
+
+/// The specific problems of the operations that invite, approve and rename machines.
+fn of_admission(id: &str) -> &'static [ProblemCode] {
+    use ProblemCode as P;
+    match id {
+        "create_invitation" => &[P::ClusterFull, P::ForeignCluster],
+        "get_invitation" => &[P::BadTokenId, P::UnknownToken, P::ForeignCluster],
+        "log_in" => &[P::ApprovalPending, P::BadToken, P::NodeRemoved, P::ClusterFull, P::ForeignCluster],
+        "list_pending" => &[P::ForeignCluster],
+        "approve_pending" => &[P::BadNodeId, P::UnknownPending, P::ForeignCluster],
+        "deny_pending" => &[P::BadNodeId, P::UnknownPending, P::ClusterFull, P::ForeignCluster],
+        "rename_node" => &[P::BadNodeId, P::UnknownNode, P::NameTaken, P::NotRenamable, P::ForeignCluster],
         _ => of_relay(id),
     }
 }

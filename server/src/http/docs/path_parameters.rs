@@ -31,8 +31,12 @@ fn common(collection: &str, name: &str) -> Option<Parameter> {
     let text = ObjectBuilder::new().schema_type(Type::String);
     let (description, schema) = match (collection, name) {
         ("clusters", "cluster") => ("The cluster's name", text),
-        ("nodes" | "revocations", "id") => ("The node's id", text.pattern(<NodeId as Cursor>::PATTERN)),
-        ("join-tokens", "id") => ("The token's id", text.pattern(<TokenId as Cursor>::PATTERN)),
+        ("nodes" | "pending" | "revocations", "id") => {
+            ("The node's id", text.pattern(<NodeId as Cursor>::PATTERN))
+        }
+        ("invitations" | "join-tokens", "id") => {
+            ("The token's id", text.pattern(<TokenId as Cursor>::PATTERN))
+        }
         ("blocks", "block") => (
             "The block's id, with `/` as `%2F`: 256 bytes of UTF-8 at most",
             text.min_length(Some(1)).max_length(Some(256)).pattern(Some(r"^[^\x00-\x1f\x7f-\x9f]+$")),

@@ -28,7 +28,7 @@ async fn log(service: &Service) -> Vec<AuditRow> {
 
 fn new_token(label: &str) -> NewToken {
     let (scope, names) = (TokenScope::Node, Some("web-*".parse().unwrap()));
-    NewToken { label: label.to_owned(), scope, names, expires_ms: None, max_uses: Some(3) }
+    NewToken { scope, names, max_uses: Some(3), ..NewToken::unlimited(label) }
 }
 
 #[tokio::test]

@@ -286,7 +286,7 @@ async fn scoped(
     max_uses: Option<i64>,
 ) -> JoinToken {
     let names = names.map(|pattern| pattern.parse().unwrap());
-    let new = NewToken { label: String::new(), scope, names, expires_ms: None, max_uses };
+    let new = NewToken { scope, names, max_uses, ..NewToken::unlimited("") };
     let made = service.create_token(NOW, ACTOR, CLUSTER, new, Fingerprint::from_bytes([3; 32]));
     made.await.unwrap().1
 }

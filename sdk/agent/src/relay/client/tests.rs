@@ -60,6 +60,7 @@ fn env() -> Env {
         node_addr: None,
         expect: None,
         ephemeral: true,
+        renamable: false,
         version: "test".to_owned(),
         backoff: BackoffConfig::default(),
     };

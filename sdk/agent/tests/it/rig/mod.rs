@@ -59,6 +59,7 @@ pub fn config(n: u8) -> Config {
         node_addr: None,
         expect: None,
         ephemeral: true,
+        renamable: false,
         version: "test".to_owned(),
         backoff: BackoffConfig::default(),
     }

@@ -95,6 +95,7 @@ pub(crate) fn hello(n: u8, local: &str) -> Hello {
         profile: Profile::default(),
         revision: REVISION,
         instance: Some(InstanceId::from_bytes([n; 16])),
+        renamable: false,
         digest: FrameDigest::default(),
     }
 }
@@ -146,6 +147,7 @@ impl Rig {
                         StunCredential { username: "u".into(), password: "p".into(), stream_nonce: None };
                     Input::Admitted {
                         conn,
+                        given_name: None,
                         not_after_unix_s: 1_900_000_000,
                         credential: Some(credential),
                         resume_token: Some(ResumeToken::from_bytes([8; 32])),

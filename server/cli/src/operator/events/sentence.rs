@@ -73,6 +73,9 @@ fn sentence(event: &Value, names: &Names) -> String {
             format!("{node} asks for a path to {}", names.of(&data["peer"]))
         }
         "node:status" => format!("{node} is {}{because}", word("status").replace('_', " ")),
+        "node:approval" if data["status"] == "pending" => format!("{node} waits for approval"),
+        "node:approval" => format!("{node} is {}", word("status")),
+        "node:rename" => format!("{} is called {node} from now on", word("former")),
         "path:change" => {
             let rtt = data["rtt_ms"].as_f64().map(|ms| format!(", {ms:.0} ms")).unwrap_or_default();
             let how = match data["path"].as_str() {

@@ -2,11 +2,16 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
+use std::time::Duration;
 
+use meetpoint::{ServerUrl, open_stream};
+use meetpoint_proto::JoinToken;
 use meetpoint_proto::id::Nonce;
 use meetpoint_proto::url::segment;
 use meetpoint_proto::vouch::PROOF_PATH;
+use meetpoint_server::invitation::ServerAddress;
 use serde_json::Value;
+use tokio::time::timeout;
 
 use super::super::client::{Client, is_here};
 use crate::exit::Failure;
@@ -14,6 +19,8 @@ use crate::output;
 
 /// Files that Docker and Podman put into each container.
 const CONTAINER_MARKS: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
+/// Timeout for finding out whether a certificate authority vouches for the server.
+const TRUST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The best known URL: that of a seed, of --server, or of an address of this machine. The server confirms which of them are its own.
 pub(super) async fn best(client: &Client, cluster: &str) -> Result<String, Failure> {
@@ -58,6 +65,15 @@ pub(super) async fn near(client: &Client) -> Option<String> {
         }
     }
     None
+}
+
+/// The server at this URL, with the invitation's pin unless a certificate authority vouches for it.
+pub(super) async fn with_pin(url: &str, invitation: &JoinToken) -> Result<ServerAddress, Failure> {
+    let secure_url = format!("https://{}", url.parse::<ServerUrl>().map_err(Failure::usage)?.authority());
+    let server = secure_url.parse().map_err(Failure::usage)?;
+    let is_vouched_for = matches!(timeout(TRUST_TIMEOUT, open_stream(&server, None, false)).await, Ok(Ok(_)));
+    let pin = invitation.fingerprint().filter(|_| !is_vouched_for);
+    Ok(ServerAddress { url: url.to_owned(), secure_url, pin })
 }
 
 fn url(host: &str, port: u16) -> String {

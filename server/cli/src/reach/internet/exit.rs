@@ -76,7 +76,7 @@ pub(in crate::reach) async fn open(
         })?;
         let addresses = allowed(&found, widest);
         if addresses.is_empty() {
-            return Err(Cause::NotAllowed.because(refusal(name, guest, host, &found)));
+            return Err(Cause::NotAllowed.because(refusal(&name, guest, host, &found)));
         }
         connect(addresses)
             .await

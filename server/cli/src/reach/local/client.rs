@@ -74,7 +74,8 @@ impl Client {
     /// The id of the node that runs on this machine under a name.
     pub(in crate::reach) async fn id_of(login: &Login, name: &str) -> Option<String> {
         let (_, greeting) = connect(&socket(login)?).await.ok()?;
-        is_same_name(&greeting.name, name).then_some(greeting.id)
+        let mut names = greeting.started_as.iter().chain([&greeting.name]);
+        names.any(|own| is_same_name(own, name)).then_some(greeting.id)
     }
 
     /// Sends a request to `meetpoint up` itself.

@@ -51,7 +51,6 @@ impl ControlSocket {
         connections: Arc<Connections>,
         manager: Arc<Manager>,
     ) {
-        let greeting = Arc::new(Greeting { name: node.name().to_string(), id: node.id().to_string() });
         let mut commands = JoinSet::new();
         loop {
             let Ok(command) = self.listener.accept().await else {
@@ -59,8 +58,9 @@ impl ControlSocket {
                 continue;
             };
             if handover::is_own(&command, self.listener.path()) {
-                let (connections, greeting, manager) =
-                    (connections.clone(), greeting.clone(), manager.clone());
+                let (connections, manager) = (connections.clone(), manager.clone());
+                let started_as = Some(node.name().to_owned());
+                let greeting = Greeting { name: node.current_name(), started_as, id: node.id().to_string() };
                 commands.spawn(async move {
                     if let Err(error) = attend(command, &greeting, connections, &manager).await {
                         tracing::debug!(%error, "a command has gone");

@@ -30,7 +30,11 @@ pub(super) use handover::LentListener;
 /// The node's first message to each command.
 #[derive(Debug, Serialize, Deserialize)]
 struct Greeting {
+    /// The name by which the cluster knows the node.
     name: String,
+    /// The node's `--name`, which differs if the operator has renamed it.
+    #[serde(default)]
+    started_as: Option<String>,
     id: String,
 }
 

@@ -5,11 +5,12 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use meetpoint_server::shell;
+
 use super::settings::{self, Settings};
 use super::unix::{remove, run, write};
 use super::{DESCRIPTION, FLAG, Manager, NAME};
 use crate::exit::Failure;
-use crate::shell;
 
 const SCRIPT: &str = "/etc/init.d/meetpoint-up";
 const SETTINGS: &str = "/etc/meetpoint/up.json";

@@ -1,7 +1,8 @@
 //! Words of command lines that are printed for a shell.
 
 /// A word for a POSIX shell, quoted if it has to be.
-pub(crate) fn word(text: &str) -> String {
+#[must_use]
+pub fn word(text: &str) -> String {
     if is_plain(text) { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 

@@ -1,28 +1,39 @@
-//! The command lines of an invitation.
+//! The command lines of an invitation, as `meetpoint invite` prints them and REST returns them.
 
-use std::time::Duration;
-
+use clap::ValueEnum;
 use data_encoding::BASE64;
-use meetpoint::{Fingerprint, ServerUrl, open_stream};
 use meetpoint_proto::JoinToken;
-use serde_json::{Value, json};
-use tokio::time::timeout;
+use meetpoint_proto::id::Fingerprint;
+use qrcode::{Color, EcLevel, QrCode};
 
-use crate::args::{InviteArgs, Shell};
-use crate::exit::Failure;
 use crate::shell::{powershell_word, word};
 
+/// The cluster that a line need not name.
 const DEFAULT_CLUSTER: &str = "default";
-/// Timeout for finding out whether a certificate authority vouches for the server.
-const TRUST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The shell into which a line is pasted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Shell {
+    /// Linux and macOS.
+    Sh,
+    /// Windows.
+    Powershell,
+}
+
+/// The server as the invited machine reaches it.
+#[derive(Debug)]
+pub struct ServerAddress {
+    /// The URL as the operator has given it.
+    pub url: String,
+    /// The same URL with TLS.
+    pub secure_url: String,
+    /// The server's key; `None` if a certificate authority vouches for the server, or for a proxy in front of it.
+    pub pin: Option<Fingerprint>,
+}
 
 /// The parts of the lines.
-pub(super) struct Lines {
-    /// The URL as the operator has given it, and with TLS.
-    url: String,
-    secure_url: String,
-    /// The server's key; `None` if a certificate authority vouches for the server, or for a proxy in front of it.
-    pin: Option<Fingerprint>,
+pub struct Lines {
+    server: ServerAddress,
     /// The invitation in its short and its whole form.
     short: String,
     whole: String,
@@ -31,47 +42,43 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    pub(super) async fn new(args: &InviteArgs, url: &str, invitation: &JoinToken) -> Result<Self, Failure> {
-        let secure_url = format!("https://{}", url.parse::<ServerUrl>().map_err(Failure::usage)?.authority());
-        let server = secure_url.parse().map_err(Failure::usage)?;
-        let is_vouched_for =
-            matches!(timeout(TRUST_TIMEOUT, open_stream(&server, None, false)).await, Ok(Ok(_)));
+    /// `offers` are values of `meetpoint up --offer`, for a machine that installs the program.
+    #[must_use]
+    pub fn new(server: ServerAddress, invitation: &JoinToken, cluster: &str, offers: Vec<String>) -> Self {
         let whole = invitation.reveal().to_owned();
-        Ok(Self {
-            url: url.to_owned(),
-            secure_url,
-            pin: invitation.fingerprint().filter(|_| !is_vouched_for),
+        Self {
+            server,
             short: invitation.short().map_or_else(|| whole.clone(), |short| short.reveal()),
             whole,
-            cluster: Some(args.at.cluster.clone()).filter(|cluster| cluster != DEFAULT_CLUSTER),
-            offers: args.offers.iter().map(ToString::to_string).collect(),
-        })
+            cluster: (cluster != DEFAULT_CLUSTER).then(|| cluster.to_owned()),
+            offers,
+        }
     }
 
-    /// All lines, for programs. They may pass the whole token to a machine with an earlier release.
-    pub(super) fn json(&self) -> Value {
-        json!({
-            "command": format!("{} --invitation {}", self.login_command(), self.whole),
-            "install": self.install(Shell::Sh).wrapped(usize::MAX),
-            "install_powershell": self.install(Shell::Powershell).wrapped(usize::MAX),
-        })
+    /// The line with the whole token, which machines with an earlier release take too.
+    #[must_use]
+    pub fn whole_login(&self) -> String {
+        format!("{} --invitation {}", self.login_command(), self.whole)
     }
 
     /// The line for a machine that has the program.
-    pub(super) fn login(&self) -> Line {
+    #[must_use]
+    pub fn login(&self) -> Line {
         Line { parts: vec![self.login_command(), self.short.clone()], shell: Shell::Sh }
     }
 
     fn login_command(&self) -> String {
         let cluster = self.cluster.as_ref().map(|cluster| format!(" --cluster {cluster}"));
-        format!("meetpoint login {}{}", self.url, cluster.unwrap_or_default())
+        format!("meetpoint login {}{}", self.server.url, cluster.unwrap_or_default())
     }
 
     /// The line that gets the server's script and runs it.
-    pub(super) fn install(&self, shell: Shell) -> Line {
+    #[must_use]
+    pub fn install(&self, shell: Shell) -> Line {
         let quoted = if shell == Shell::Sh { word } else { powershell_word };
         // With -k no authority is asked, and curl still refuses another key.
-        let pin = self.pin.map(|pin| format!("--pinnedpubkey sha256//{}", BASE64.encode(pin.as_bytes())));
+        let pin =
+            self.server.pin.map(|pin| format!("--pinnedpubkey sha256//{}", BASE64.encode(pin.as_bytes())));
         let insecure = if pin.is_some() { "k" } else { "" };
         let (curl, script, after) = match shell {
             Shell::Sh => (format!("curl -fsS{insecure}"), "install", " | sh -s --"),
@@ -83,9 +90,9 @@ impl Lines {
             ),
         };
         let mut parts: Vec<String> = [curl].into_iter().chain(pin).collect();
-        parts.push(quoted(&format!("{}/{script}", self.secure_url)) + after);
+        parts.push(quoted(&format!("{}/{script}", self.server.secure_url)) + after);
         // A proxy may change the Host header, from which the script has its URL.
-        parts.extend(self.pin.is_none().then(|| quoted(&self.secure_url)));
+        parts.extend(self.server.pin.is_none().then(|| quoted(&self.server.secure_url)));
         parts.push(self.short.clone());
         parts.extend(self.cluster.iter().map(|cluster| format!("--cluster {}", quoted(cluster))));
         parts.extend(self.offers.iter().map(|offer| format!("--offer {}", quoted(offer))));
@@ -94,16 +101,23 @@ impl Lines {
 }
 
 /// A command line, in the parts between which it may be broken.
-pub(super) struct Line {
+pub struct Line {
     parts: Vec<String>,
     shell: Shell,
 }
 
 impl Line {
+    /// The text in one line.
+    #[must_use]
+    pub fn text(&self) -> String {
+        self.parts.join(" ")
+    }
+
     /// The text for a terminal of this width. A terminal that wraps a line itself may put a line break into a copy of it. The shell joins
     /// these lines.
-    pub(super) fn wrapped(&self, columns: usize) -> String {
-        let whole = self.parts.join(" ");
+    #[must_use]
+    pub fn wrapped(&self, columns: usize) -> String {
+        let whole = self.text();
         if whole.len() <= columns {
             return whole;
         }
@@ -120,4 +134,14 @@ impl Line {
         }
         rows.join(&format!("{continuation}\n"))
     }
+}
+
+/// A text as a QR code (ISO/IEC 18004) without its quiet zone: rows of modules, of which the dark ones are true. `None` if the text is
+/// too long for a code.
+#[must_use]
+pub fn qr_modules(text: &str) -> Option<Vec<Vec<bool>>> {
+    // A screen needs little error correction, and fewer modules can be drawn larger.
+    let code = QrCode::with_error_correction_level(text, EcLevel::L).ok()?;
+    let row = |y| (0..code.width()).map(|x| code[(x, y)] == Color::Dark).collect();
+    Some((0..code.width()).map(row).collect())
 }

@@ -1,0 +1,41 @@
+//! Waits for the outcome of a node's first join, and logs why it takes long.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+use crate::driver::Stage;
+
+/// The longest retry delay of a node that waits for approval, for which its deadline is moved.
+const MAX_APPROVAL_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// The stage at which the start is decided; `None` if the deadline has passed or the driver is gone. While the server says that the node
+/// waits for approval, the deadline is moved to `after_approval` after the next attempt.
+pub(super) async fn first_outcome(
+    stages: &mut watch::Receiver<Stage>,
+    mut deadline: Instant,
+    after_approval: Option<Duration>,
+) -> Option<Stage> {
+    let (mut is_absence_told, mut is_approval_told) = (false, false);
+    loop {
+        let stage = stages.borrow_and_update().clone();
+        let failures = match &stage {
+            Stage::Starting(failures) if failures.hopeless().is_none() => failures,
+            _ => return Some(stage),
+        };
+        if failures.are_refusals() && !std::mem::replace(&mut is_absence_told, true) {
+            tracing::warn!("no server yet, so the node tries again: {failures}");
+        }
+        if let Some(refusal) = failures.pending_approval() {
+            if !std::mem::replace(&mut is_approval_told, true) {
+                tracing::warn!("{}", refusal.detail.as_ref().unwrap_or(&refusal.hint));
+            }
+            let retry = Duration::from_millis(refusal.retry_after_ms.unwrap_or_default());
+            let moved =
+                after_approval.map(|timeout| timeout.saturating_add(retry.min(MAX_APPROVAL_RETRY_DELAY) * 2));
+            deadline = moved.and_then(|moved| Instant::now().checked_add(moved)).unwrap_or(deadline);
+        }
+        timeout_at(deadline, stages.changed()).await.ok()?.ok()?;
+    }
+}
