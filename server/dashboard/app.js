@@ -13,6 +13,7 @@ import { node } from './pages/node.js';
 import { nodes } from './pages/nodes.js';
 import { overview } from './pages/overview.js';
 import { between, paths } from './pages/paths.js';
+import { published } from './pages/published.js';
 import { relay } from './pages/relay.js';
 import { seeds } from './pages/seeds.js';
 import { tokens } from './pages/tokens.js';
@@ -25,7 +26,8 @@ const THEMES = ['auto', 'light', 'dark'];
  */
 const TABS = [
   ['', 'Overview', overview], ['nodes', 'Nodes', nodes], ['members', 'Members', members], ['paths', 'Paths', paths], ['latency', 'Latency', latency],
-  ['seeds', 'Seeds', seeds], ['relay', 'Relay', relay], ['tokens', 'Tokens', tokens], ['events', 'Events', events], ['audit', 'Audit', audit],
+  ['seeds', 'Seeds', seeds], ['relay', 'Relay', relay], ['published', 'Published', published], ['tokens', 'Tokens', tokens],
+  ['events', 'Events', events], ['audit', 'Audit', audit],
 ];
 
 const by = (id) => document.getElementById(id);

@@ -84,6 +84,9 @@ export function copyable(label, text, kind) {
   return h('div', { class: 'copyable', role: 'group', 'aria-label': label }, h('span', { class: 'soft' }, label), h('button', { type: 'button', class: 'quiet', 'aria-live': 'polite', onclick: copy }, 'Copy'), shown);
 }
 
+/** The words of a field that takes several. */
+export const listed = (text) => text.split(/[\s,]+/).filter(Boolean);
+
 /** A flag of a command, or nothing without a value. */
 export function flag(name, value) {
   if (!value) return [];

@@ -23,6 +23,9 @@ export const withActions = (heading, ...buttons) => h('div', { class: 'row top' 
 /** The column of a table with each row's buttons. */
 export const actionColumn = (store, cell) => store.mayChange() && { title: 'Actions', actions: true, cell };
 
+/** A page that a foreign server has no data for. */
+export const atHomeOnly = (title) => ({ title, element: [head(title), h('p', { class: 'empty' }, 'Only the home server of this cluster has this page.')] });
+
 /** The names of some nodes, for a sentence. */
 export function names(nodes) {
   const listed = nodes.slice(0, MAX_NAMES).map((node) => isolated(node.name)).join(', ');

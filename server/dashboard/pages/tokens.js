@@ -4,14 +4,14 @@ import { createToken, joinedBy, revokeToken, tokenName } from '../actions/tokens
 import { all } from '../api.js';
 import { action } from '../dialog.js';
 import { count, date, h, state } from '../dom.js';
-import { actionColumn, asking, filter, head, some, withActions } from '../parts.js';
+import { actionColumn, asking, atHomeOnly, filter, head, some, withActions } from '../parts.js';
 import { table } from '../table.js';
 
 /** The states of tokens, in the order of the list: their shape and their word. */
 const STATES = { active: ['good', 'active'], used_up: ['idle', 'used up'], expired: ['idle', 'expired'], revoked: ['bad', 'revoked'] };
 
 export function tokens(store) {
-  if (store.cluster.foreign) return { title: 'Tokens', element: [head('Tokens'), h('p', { class: 'empty' }, 'The home server of this cluster has its tokens.')] };
+  if (store.cluster.foreign) return atHomeOnly('Tokens');
   let known = [];
   const notes = h('div', {});
   const found = filter('Find', show);

@@ -72,6 +72,7 @@ files! {
     "/dashboard/store.js" = "store.js", SCRIPT, REVALIDATE;
     "/dashboard/table.js" = "table.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/nodes.js" = "actions/nodes.js", SCRIPT, REVALIDATE;
+    "/dashboard/actions/publishing.js" = "actions/publishing.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/seeds.js" = "actions/seeds.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/tokens.js" = "actions/tokens.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/audit.js" = "pages/audit.js", SCRIPT, REVALIDATE;
@@ -83,6 +84,7 @@ files! {
     "/dashboard/pages/nodes.js" = "pages/nodes.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/overview.js" = "pages/overview.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/paths.js" = "pages/paths.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/published.js" = "pages/published.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/relay.js" = "pages/relay.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/seeds.js" = "pages/seeds.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/tokens.js" = "pages/tokens.js", SCRIPT, REVALIDATE;

@@ -11,11 +11,14 @@ mod docs;
 mod fake;
 mod live;
 mod operator;
+mod publishing;
 mod rendering;
 
 use std::path::PathBuf;
+use std::process::Command;
 
-use meetpoint_tests::binary::Server;
+use meetpoint_lab::Process;
+use meetpoint_tests::binary::{Server, meetpoint};
 use meetpoint_tests::lab::{is_installed, skip};
 use meetpoint_tests::port::free_port;
 use serde_json::json;
@@ -43,6 +46,19 @@ fn server() -> (Server, TempDir) {
     let dir = tempfile::tempdir().expect("a directory");
     let args = ["--relay-ip", "127.0.0.1", "--stun-tcp", "off", "--stun-tls", "off"];
     (Server::on_loopback_at(free_port(), &dir.path().join("data"), &args), dir)
+}
+
+/// A command of a machine that knows only what it has stored.
+fn command_at(server: &Server, machine: &str, args: &[&str]) -> Command {
+    let mut command = Command::new(meetpoint());
+    command.env("XDG_CONFIG_HOME", server.data.with_file_name(machine)).args(args).args(["--name", machine]);
+    command
+}
+
+/// Starts `meetpoint up` on a machine.
+fn up(server: &Server, machine: &str, token: &str, args: &[&str]) -> Process {
+    let mut command = command_at(server, machine, &[&["up", "--rendezvous", &server.url()], args].concat());
+    Process::spawn(machine, command.env("MEETPOINT_JOIN_TOKEN", token)).expect("it starts")
 }
 
 fn token(server: &Server, name: &str) -> String {

@@ -189,7 +189,13 @@ fn viewers_and_other_pages_change_nothing() {
     let _bob = machine(&server, "bob", &server.join_token());
     let mut viewer = Operator::sign_in(&server, "viewer-token");
     assert_eq!(viewer.text("#role"), "viewer");
-    for (link, shown) in [("Tokens", "active"), ("Seeds", "--seed"), ("Nodes", "bob"), ("bob", "Loopback")] {
+    for (link, shown) in [
+        ("Tokens", "active"),
+        ("Published", "publishes nothing"),
+        ("Seeds", "--seed"),
+        ("Nodes", "bob"),
+        ("bob", "Loopback"),
+    ] {
         viewer.click(link);
         viewer.sees("main", shown);
         assert_eq!(viewer.page.eval("document.querySelectorAll('main [data-key], main .actions').length"), 0);

@@ -183,6 +183,7 @@ impl Page {
         let (code, text) = match key {
             "Tab" => (9, None),
             "Enter" => (13, Some("\r")),
+            "ArrowDown" => (40, None),
             "Escape" => (27, None),
             "Space" => (32, Some(" ")),
             "End" => (35, None),

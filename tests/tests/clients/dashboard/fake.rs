@@ -96,6 +96,8 @@ impl Cluster {
                 json!({ "version": "0.1.0", "effective": "PUBLIC", "warnings": [warning], "now_unix_ms": NOW_MS + 60_000 })
             }
             ["api-tokens"] => json!({ "items": [], "caller": "admin" }),
+            ["clusters", "default", "publications"] => publications(),
+            ["clusters", "default", "publishers"] => publishers(),
             ["audit"] => audit(after),
             ["clusters", "default", "join-tokens"] => page(&tokens()),
             ["clusters", "default", "revocations"] => {
@@ -266,6 +268,23 @@ fn tokens() -> Vec<Value> {
             "kind": "plain", "uses": at, "max_uses": (at > 0).then_some(10), "created_unix_ms": NOW_MS, "expires_unix_ms": (at > 0).then_some(NOW_MS) })
     };
     ["active", "used_up", "expired", "revoked"].into_iter().enumerate().map(token).collect()
+}
+
+fn publications() -> Value {
+    let items = [
+        json!({ "address": "photos.example.org", "url": "https://photos.example.org", "node": id(4), "name": name(4), "offer": "web", "mode": "https",
+            "password": true, "online": true, "connections": 12, "certificate_expires_unix_ms": NOW_MS }),
+        json!({ "address": "2222", "url": HOSTILE[3], "node": id(0), "name": name(0), "offer": HOSTILE[1], "mode": "tcp", "online": false,
+            "away_since_unix_ms": NOW_MS, "connections": 0, "certificate_error": HOSTILE[0] }),
+    ];
+    json!({ "domain": "example.org", "ports": "2222-2230", "https": true, "items": items })
+}
+
+fn publishers() -> Value {
+    json!({ "items": [
+        { "publisher": id(4), "name": name(4), "addresses": ["photos", "*.example.com"], "max_addresses": 10, "max_connections": 4096 },
+        { "publisher": "token:aaaaaaaaaaaaaaaa", "name": HOSTILE[0], "addresses": [], "max_addresses": 10, "max_connections": 4096 },
+    ] })
 }
 
 /// A page of an audit log of [`AUDIT_ENTRIES`].

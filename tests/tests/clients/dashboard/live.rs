@@ -91,7 +91,8 @@ fn sign_in(page: &mut Page, token: &str) {
 
 /// Goes to every page by the keyboard, and back.
 fn walk(page: &mut Page) {
-    let pages = ["nodes", "members", "paths", "latency", "seeds", "relay", "tokens", "events", "audit"];
+    let pages =
+        ["nodes", "members", "paths", "latency", "seeds", "relay", "published", "tokens", "events", "audit"];
     for name in pages {
         tab_to(page, &format!("#tabs a[href='#/{name}']"));
         page.press("Enter");
@@ -102,7 +103,7 @@ fn walk(page: &mut Page) {
         page.until("document.activeElement.id === 'main'");
         check_access(page, name);
     }
-    page.eval("history.go(-8)");
+    page.eval("history.go(-9)");
     page.until("document.title === 'Nodes · Meetpoint' && document.querySelector('#tabs [aria-current]').innerText === 'Nodes'");
     tab_to(page, "main td a");
     page.press("Enter");

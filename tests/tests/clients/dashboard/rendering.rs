@@ -59,6 +59,7 @@ fn each_page_renders_in_light_and_dark_on_desktop_and_phone() {
         ("latency", "latency"),
         ("seeds", "seeds"),
         ("relay", "relay"),
+        ("published", "published"),
         ("tokens", "tokens"),
         ("events", "events"),
         ("audit", "audit"),
@@ -290,7 +291,18 @@ fn hostile_names_are_only_names() {
     let mut page = open(serve(Cluster::of(14), server.http));
     let (node, pair) = (format!("nodes/{}", id(0)), format!("paths/{}/{}", id(0), id(1)));
     let routes = [
-        "", "nodes", &node, "members", "paths", &pair, "latency", "seeds", "relay", "tokens", "events",
+        "",
+        "nodes",
+        &node,
+        "members",
+        "paths",
+        &pair,
+        "latency",
+        "seeds",
+        "relay",
+        "published",
+        "tokens",
+        "events",
         "audit",
     ];
     for route in routes {
