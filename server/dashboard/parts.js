@@ -59,7 +59,7 @@ export const saving = (list) => h('button', { type: 'button', class: 'quiet', on
 export const moment = (unixMs) => new Date(unixMs).toISOString();
 
 /** Calls `ask` at once, after changes, and regularly; returns the function that stops it. A failure is shown in `notes`. */
-export function asking(store, notes, ask) {
+export function asking(store, notes, ask, everyMs = POLL_MS) {
   const stop = new AbortController();
   let attempt = null;
   async function once() {
@@ -73,7 +73,7 @@ export function asking(store, notes, ask) {
   // An answer that is under way may be from before the change.
   store.reloads.addEventListener('reload', () => { attempt?.abort(); attempt = null; once(); }, { signal: stop.signal });
   once();
-  const timer = setInterval(once, POLL_MS);
+  const timer = setInterval(once, everyMs);
   return () => { clearInterval(timer); stop.abort(); };
 }
 

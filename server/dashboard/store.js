@@ -48,6 +48,8 @@ export class Store {
   seeds = [];
   /** Nodes that were refused and have not joined since, also those that are not registered. */
   refusals = [];
+  /** Machines that wait for the operator's approval. */
+  pending = [];
   /** `null`: the server does not relay. */
   sessions = null;
   events = [];
@@ -229,7 +231,7 @@ export class Store {
     const own = (path) => (this.cluster.foreign ? [] : all(`${base}/${path}`, signal));
     const seeds = this.cluster.foreign ? { items: [] } : get(`${base}/seeds`, signal);
     const read = ++this.#reads.begun;
-    const lists = await Promise.all([own('nodes'), all(`${base}/paths`, signal), seeds, this.#relay(signal), own('refusals'), this.#readMembers(signal), this.#readBlocks(signal)]);
+    const lists = await Promise.all([own('nodes'), all(`${base}/paths`, signal), seeds, this.#relay(signal), own('refusals'), own('pending'), this.#readMembers(signal), this.#readBlocks(signal)]);
     // A slow answer must not bring back what a later one no longer has.
     if (read < this.#reads.ended) return;
     this.#reads.ended = read;
@@ -238,11 +240,17 @@ export class Store {
     this.seeds = lists[2].items;
     this.sessions = lists[3];
     this.refusals = lists[4];
+    this.pending = lists[5];
   }
 
   async #readRefusals(signal) {
     this.refusals = await all(`${this.base()}/refusals`, signal);
     for (const { id, refused } of this.refusals) if (this.nodes.has(id)) this.nodes.get(id).refused = refused;
+    this.changed();
+  }
+
+  async #readPending(signal) {
+    this.pending = await all(`${this.base()}/pending`, signal);
     this.changed();
   }
 
@@ -310,6 +318,12 @@ export class Store {
         break;
       case 'node:status':
         if (data.status === 'rejected') this.#readRefusals(signal).catch((error) => this.#failed(error));
+        break;
+      case 'node:approval':
+        this.#readPending(signal).catch((error) => this.#failed(error));
+        break;
+      case 'node:rename':
+        if (node) node.name = data.name;
         break;
       case 'node:leave':
         if (!node) break;

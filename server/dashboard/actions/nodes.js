@@ -1,13 +1,63 @@
-// Changes to nodes: removing one, locking out a lost machine, and lifting a removal.
+// Changes to nodes: approving, denying and renaming one, removing it, locking out a lost machine, and lifting a removal.
 
 import { all, change, seg, unlessGone } from '../api.js';
-import { confirm, notify } from '../dialog.js';
-import { h, isolated } from '../dom.js';
+import { confirm, field, notify } from '../dialog.js';
+import { h, isolated, sentence } from '../dom.js';
 import { names } from '../parts.js';
 import { tokenName, tokenPath } from './tokens.js';
 
 const removeNode = (store, { id }) => change('DELETE', `${store.base()}/nodes/${seg(id)}`);
 const REMOVAL = 'is disconnected, and its peers close their connections to it. Its key is refused until you lift the removal.';
+
+/** Who asks. The machine chooses its name, so only its id shows that it is the expected one. */
+const applicant = (one) => [h('b', {}, one.name), ' asks from ', h('code', {}, one.source), ', with the join token ', h('b', {}, one.token_label || one.join_token), '.'];
+
+export function approve(store, one) {
+  confirm(store, {
+    title: `Approve ${isolated(one.name)}`,
+    effects: () => [
+      applicant(one), ['Check that the machine shows the id ', h('code', {}, one.id.slice(0, 8)), '.'],
+      `It becomes a member of the cluster ${store.cluster.name}${one.login ? ', and gets a join token of its own' : ''}.`,
+    ],
+    command: () => ['nodes', 'approve', one.id],
+    verb: 'Approve',
+    async run() {
+      await change('POST', `${store.base()}/pending/${seg(one.id)}/approve`);
+      return `${isolated(one.name)} is approved.`;
+    },
+  });
+}
+
+export function deny(store, one) {
+  confirm(store, {
+    title: `Deny ${isolated(one.name)}`,
+    effects: () => [applicant(one), 'Its key is refused until you lift the removal. The join token stays valid.'],
+    command: () => ['nodes', 'deny', one.id],
+    verb: 'Deny',
+    danger: true,
+    async run() {
+      await change('POST', `${store.base()}/pending/${seg(one.id)}/deny`);
+      return `${isolated(one.name)} is denied.`;
+    },
+  });
+}
+
+export function rename(store, { id, name: former }) {
+  confirm(store, {
+    title: `Rename ${isolated(former)}`,
+    fields: [field('name', 'New name', { required: true, maxlength: 63, value: former })],
+    effects: () => [
+      'The node takes the name at once, or when it comes back. Its connections go on.',
+      sentence(`Lists of --allow and ssh settings that name ${isolated(former)} have to be changed: they would mean whoever is called ${isolated(former)} next. Ids and tags go on working.`),
+    ],
+    command: ({ name }) => ['nodes', 'rename', former, name || 'NAME'],
+    verb: 'Rename',
+    async run({ name }) {
+      const renamed = await change('PATCH', `${store.base()}/nodes/${seg(id)}`, { name });
+      return `${isolated(former)} is now ${isolated(renamed.name)}.`;
+    },
+  });
+}
 
 export function remove(store, node) {
   confirm(store, {

@@ -18,15 +18,20 @@ export function createToken(store) {
       field('label', 'Label', { maxlength: 100, help: 'Shown in the list of tokens.' }),
       h('div', { class: 'pair' }, field('lifetime', 'Expires in', { choices: LIFETIMES }), field('uses', 'Max. uses', { type: 'number', min: 1, max: 1_000_000, value: 1, placeholder: 'unlimited' })),
       h('div', { class: 'pair' }, field('pattern', 'Name pattern', { maxlength: 63, placeholder: '*' }), field('scope', 'Scope', { choices: [['node', 'node'], ['seed', 'seed']] })),
+      field('approval', 'Each machine needs my approval', { type: 'checkbox' }),
     ],
-    effects: ({ lifetime, uses, pattern, scope }) => [
+    effects: ({ lifetime, uses, pattern, scope, approval }) => [
       `Whoever has the token can join ${uses ? plural(Number(uses), scope) : `any number of ${scope}s`}${pattern && ` named ${pattern}`} to the cluster ${store.cluster.name}, ${lifetime ? `within ${span(Number(lifetime))}` : 'until you revoke it'}.`,
+      approval && 'A machine with it waits until you approve it, on the page Nodes.',
       'The server can show it only once.',
     ],
-    command: ({ label, lifetime, uses, pattern, scope }) => ['tokens', 'create', ...flag('label', label), ...flag('scope', scope !== 'node' && scope), ...flag('name-pattern', pattern), ...flag('expires-in', lifetime), ...flag('max-uses', Number(uses))],
+    command: ({ label, lifetime, uses, pattern, scope, approval }) => [
+      'tokens', 'create', flag('label', label), flag('scope', scope !== 'node' && scope), flag('name-pattern', pattern), flag('expires-in', lifetime),
+      flag('max-uses', Number(uses)), approval ? '--approval' : [],
+    ],
     verb: 'Create',
-    async run({ label, lifetime, uses, pattern, scope }) {
-      const body = { label, scope, name_pattern: pattern || undefined, expires_in_s: Number(lifetime) || undefined, max_uses: Number(uses) || undefined };
+    async run({ label, lifetime, uses, pattern, scope, approval }) {
+      const body = { label, scope, approval: Boolean(approval), name_pattern: pattern || undefined, expires_in_s: Number(lifetime) || undefined, max_uses: Number(uses) || undefined };
       const { secret } = await change('POST', `${store.base()}/join-tokens`, body);
       return { title: 'The join token is created', element: [h('p', {}, 'Copy it now: the server does not store it, and can’t show it again.'), copyable('Join token', secret, 'secret')] };
     },

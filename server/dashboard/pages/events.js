@@ -13,6 +13,8 @@ function describe(store, { type, data, cluster }) {
     case 'node:status':
       if (data.status === 'introduced') return [node, ' requested a connection to ', nodeLink(store, data.peer)];
       return [node, data.status === 'rejected' ? ' was rejected' : ' no longer meets the admission rules and has 60 s to comply', data.reason && [': ', h('code', {}, data.reason)]];
+    case 'node:approval': return [h('b', {}, data.name), data.status === 'pending' ? ' waits for approval' : ` was ${data.status}`];
+    case 'node:rename': return [h('b', {}, data.former), ' was renamed to ', nodeLink(store, data.node, data.name)];
     case 'node:class': return [node, ' was classified: ', kind(data.class), ` (${data.evidence})`, data.relayed && ', relayed only'];
     case 'path:change': {
       const [a, b] = data.nodes;
@@ -27,7 +29,7 @@ function describe(store, { type, data, cluster }) {
 }
 
 /** An event's content without its measurements. */
-const gist = ({ type, data }) => [type, data.node ?? data.nodes ?? data.name, data.peer, data.status, data.reason, data.class, data.path, data.graceful].join(' ');
+const gist = ({ type, data }) => [type, data.node ?? data.nodes ?? data.name, data.peer, data.status, data.reason, data.class, data.path, data.graceful, data.former].join(' ');
 
 /** The latest events. One that says the same as a later one is only counted, so that a node that comes and goes hides nothing else. */
 export function log(store, events, size) {

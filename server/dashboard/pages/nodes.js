@@ -1,10 +1,11 @@
-// The list of nodes, with those that are refused or removed.
+// The list of nodes, with those that wait for approval, are refused or are removed.
 
-import { lift } from '../actions/nodes.js';
+import { inviteButton } from '../actions/invite.js';
+import { approve, deny, lift } from '../actions/nodes.js';
 import { all } from '../api.js';
 import { action } from '../dialog.js';
 import { ago, card, h, kind, ms, set, short } from '../dom.js';
-import { actionColumn, asking, filter, head, moment, nodeLink, presence, refusal, saving, some } from '../parts.js';
+import { actionColumn, asking, filter, head, moment, nodeLink, presence, refusal, saving, some, withActions } from '../parts.js';
 import { table } from '../table.js';
 
 /** Refused nodes that are listed: strangers can cause more. */
@@ -25,7 +26,7 @@ export function firstSteps(store) {
   const at = `https://${location.host}`;
   const step = (words, command) => h('li', {}, words, h('pre', {}, command));
   return card('No nodes yet', null, h('div', { class: 'body' }, h('ol', { class: 'steps' },
-    step('On this server, invite a machine:', 'meetpoint invite'),
+    step(store.mayChange() ? 'Invite a machine with the button above, or on this server by:' : 'On this server, invite a machine:', 'meetpoint invite'),
     step('On that machine, type the line that this prints. Then offer what others may reach there, for example SSH:', 'meetpoint up --offer ssh=22')),
     h('p', {}, 'Or try a connection between two nodes, with the token in ', h('code', {}, 'meetpoint-data/join-token'), ':'),
     h('ol', { class: 'steps' },
@@ -55,10 +56,11 @@ export function nodes(store) {
     { title: 'Refused', minor: true, cell: (one) => ago(one.refused.last_unix_ms, store.skew), value: (one) => moment(one.refused.last_unix_ms) },
   ], '');
   const turnedAway = card('Refused nodes', h('p', { class: 'soft' }, 'Nodes that tried to join and are not connected, the latest first.'), refused.element);
-  const removed = removedNodes(store);
+  const [pending, removed] = [pendingNodes(store), removedNodes(store)];
   const steps = h('div', {});
   const rows = h('section', { class: 'card', 'aria-label': 'Nodes' }, h('header', {}, found.element, total, saving(list)), list.element);
   function show() {
+    pending.show();
     steps.hidden = store.nodes.size > 0;
     rows.hidden = store.nodes.size === 0;
     set(steps, store.nodes.size === 0 && firstSteps(store));
@@ -70,7 +72,25 @@ export function nodes(store) {
     total.textContent = some(fitting, every, 'node');
     list.show(fitting);
   }
-  return { title: 'Nodes', element: [head('Nodes'), steps, rows, turnedAway, removed.element], show, end: removed.end };
+  return { title: 'Nodes', element: [withActions(head('Nodes'), inviteButton(store)), pending.element, steps, rows, turnedAway, removed.element], show, end: removed.end };
+}
+
+/** The card of the machines that wait for approval. Hidden while there are none. */
+function pendingNodes(store) {
+  const list = table('Waiting for approval', [
+    { title: 'Name', cut: true, cell: (one) => h('b', {}, one.name) },
+    { title: 'Id', cell: (one) => short(one.id) },
+    { title: 'Address', cell: (one) => h('code', {}, one.source) },
+    { title: 'Join token', cut: true, cell: (one) => h('bdi', {}, one.token_label || one.join_token) },
+    { title: 'Last asked', minor: true, cell: (one) => ago(one.last_unix_ms, store.skew) },
+    actionColumn(store, (one) => [['Approve', approve], ['Deny', deny]].map(([words, ask]) => action(store, words, () => ask(store, one), { about: one.name, key: one.id }))),
+  ], '');
+  const element = card('Waiting for approval', null, list.element);
+  function show() {
+    element.hidden = store.pending.length === 0;
+    list.show(store.pending.toSorted((a, b) => a.since_unix_ms - b.since_unix_ms));
+  }
+  return { element, show };
 }
 
 /** The card of the nodes that may not come back. Hidden while there are none. */

@@ -1,9 +1,10 @@
 // The first page: key figures, what needs attention, the drawing of the cluster, and the latest events.
 
+import { inviteButton } from '../actions/invite.js';
 import { quantiles } from '../charts.js';
 import { card, count, h, ms, plural, sentence, set } from '../dom.js';
 import { graph } from '../graph.js';
-import { figure, head, refusal } from '../parts.js';
+import { figure, head, names, refusal, withActions } from '../parts.js';
 import { blocks } from './blocks.js';
 import { log } from './events.js';
 import { troubles } from './members.js';
@@ -19,7 +20,7 @@ export function overview(store) {
   const spread = blocks(store);
   const steps = h('div', {});
   const title = h('span', {});
-  const element = [head(title), notes, figures, steps, grid, spread.element];
+  const element = [withActions(head(title), inviteButton(store)), notes, figures, steps, grid, spread.element];
   function show() {
     const { cluster, nodes, paths } = store;
     title.textContent = `Cluster ${cluster.name}`;
@@ -30,7 +31,8 @@ export function overview(store) {
     const up = store.seeds.filter((seed) => seed.status === 'up').length;
     const trouble = troubles(store.members);
     const [refused, ...others] = store.refusals;
-    set(notes, refused && h('div', { class: 'note bad' }, h('b', {}, 'Refused'), h('p', {}, h('bdi', {}, refused.name), ': ', refusal(refused.refused), ' ',
+    set(notes, store.pending.length > 0 && h('div', { class: 'note' }, h('b', {}, 'Approval'), h('p', {}, h('a', { href: '#/nodes' }, `${plural(store.pending.length, 'machine waits', 'machines wait')} for approval`), ': ', names(store.pending), '.')),
+      refused && h('div', { class: 'note bad' }, h('b', {}, 'Refused'), h('p', {}, h('bdi', {}, refused.name), ': ', refusal(refused.refused), ' ',
       h('a', { href: '#/nodes' }, others.length ? `${plural(others.length, 'more node')} refused` : 'All nodes'))), trouble.length > 0 && h('div', { class: 'note bad' }, h('b', {}, 'Members'), h('p', {}, trouble.join(' '), ' ', h('a', { href: '#/members' }, 'All members'))),
       store.status.warnings.map((warning) => h('div', { class: 'note' }, h('b', {}, 'Warning'), h('p', {}, sentence(warning.message)))));
     notes.hidden = !notes.childElementCount;

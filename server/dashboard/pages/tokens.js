@@ -21,7 +21,7 @@ export function tokens(store) {
     { title: 'Id', cell: (one) => h('code', {}, one.id), value: (one) => one.id },
     { title: 'State', cell: (one) => state(...STATES[one.state]), value: (one) => one.state },
     { title: 'Uses', right: true, cell: (one) => count(one.uses) + (one.max_uses ? ` of ${count(one.max_uses)}` : ''), value: (one) => one.uses },
-    { title: 'Admits', minor: true, cell: (one) => [`${one.scope}s`, one.name_pattern && [' ', h('code', {}, one.name_pattern)]] },
+    { title: 'Admits', minor: true, cell: (one) => [one.kind === 'invitation' ? 'an invited machine' : `${one.scope}s`, one.name_pattern && [' ', h('code', {}, one.name_pattern)], one.kind === 'approval' && ', after approval'] },
     { title: 'Expires', cell: (one) => (one.expires_unix_ms ? date(one.expires_unix_ms) : 'never'), value: (one) => one.expires_unix_ms },
     { title: 'Created', minor: true, cell: (one) => date(one.created_unix_ms), value: (one) => one.created_unix_ms },
     actionColumn(store, (one) => revoking(store, one)),

@@ -71,6 +71,7 @@ files! {
     "/dashboard/parts.js" = "parts.js", SCRIPT, REVALIDATE;
     "/dashboard/store.js" = "store.js", SCRIPT, REVALIDATE;
     "/dashboard/table.js" = "table.js", SCRIPT, REVALIDATE;
+    "/dashboard/actions/invite.js" = "actions/invite.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/nodes.js" = "actions/nodes.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/publishing.js" = "actions/publishing.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/seeds.js" = "actions/seeds.js", SCRIPT, REVALIDATE;

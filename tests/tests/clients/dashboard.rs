@@ -10,6 +10,7 @@ mod cdp;
 mod docs;
 mod fake;
 mod live;
+mod machines;
 mod operator;
 mod publishing;
 mod rendering;

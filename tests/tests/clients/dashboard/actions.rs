@@ -65,7 +65,7 @@ fn creates_a_token(admin: &mut Operator) -> String {
     let secret = admin.text("dialog .secret");
     let made = admin.find("join-tokens", "label", "Ann's <b>");
     assert_eq!(made["max_uses"], 5);
-    assert_eq!(admin.new_entries(), [format!("join_token.create default/{}", word(&made["id"]))]);
+    assert_eq!(made["id"], admin.created_token());
     admin.page.press("Escape");
     admin.sees("tbody", "0 of 5");
     admin.page.until("document.activeElement.innerText === 'Create a token'");

@@ -42,6 +42,7 @@ pub(super) struct Cluster {
     seeds: Value,
     sessions: Vec<Value>,
     refusals: Vec<Value>,
+    pending: Vec<Value>,
 }
 
 /// A node's id: it only has to look like one.
@@ -76,7 +77,9 @@ impl Cluster {
         let away =
             away.map(|node| json!({ "id": node["id"], "name": node["name"], "refused": node["refused"] }));
         let refusals = if count > 9 { away.chain([stranger]).collect() } else { Vec::new() };
-        Self { nodes, paths, members, blocks: blocks(&here), seeds: seeds(), sessions, refusals }
+        let waiting = json!({ "id": id(count + 1), "name": HOSTILE[0], "source": "20.0.0.9", "token_label": HOSTILE[2], "last_unix_ms": NOW_MS });
+        let pending = if count == 14 { vec![waiting] } else { Vec::new() };
+        Self { nodes, paths, members, blocks: blocks(&here), seeds: seeds(), sessions, refusals, pending }
     }
 
     fn answer(&self, path: &str, query: &str) -> (u16, Value) {
@@ -98,6 +101,7 @@ impl Cluster {
             ["api-tokens"] => json!({ "items": [], "caller": "admin" }),
             ["clusters", "default", "publications"] => publications(),
             ["clusters", "default", "publishers"] => publishers(),
+            ["clusters", "default", "pending"] => page(&self.pending),
             ["audit"] => audit(after),
             ["clusters", "default", "join-tokens"] => page(&tokens()),
             ["clusters", "default", "revocations"] => {

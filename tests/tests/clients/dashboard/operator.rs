@@ -100,6 +100,13 @@ impl<'a> Operator<'a> {
         assert_eq!(self.new_entries(), entries.iter().map(AsRef::as_ref).collect::<Vec<_>>());
     }
 
+    /// Checks that the admin has created one join token and done nothing else, and returns its id.
+    pub(super) fn created_token(&mut self) -> String {
+        let entries = self.new_entries();
+        let [entry] = &entries[..] else { panic!("{entries:?}") };
+        entry.strip_prefix("join_token.create default/").expect("a token's entry").to_owned()
+    }
+
     /// The admin's entries since the last call, each as its action and target.
     pub(super) fn new_entries(&mut self) -> Vec<String> {
         let page = self.get(&format!("/v1/audit?after={}", self.audited));

@@ -324,7 +324,7 @@ fn hostile_names_are_only_names() {
         );
     }
     show(&mut page, "nodes");
-    let text = page.eval("document.querySelector('tbody').textContent");
+    let text = page.eval("document.querySelector('section[aria-label=Nodes] tbody').textContent");
     for name in HOSTILE {
         assert!(text.as_str().expect("text").contains(name), "{name}");
     }
@@ -403,9 +403,9 @@ fn a_thousand_nodes_render_within_the_cpu_limit() {
         before = now;
     }
     show(&mut page, "nodes");
-    page.until("document.querySelector('table').ariaRowCount === '1001'");
+    page.until("document.querySelector('.windowed table').ariaRowCount === '1001'");
     // Rows further down appear when they are scrolled to.
-    page.eval("document.querySelector('.frame').scrollTop = 38 * 500; 0");
+    page.eval("document.querySelector('.windowed').scrollTop = 38 * 500; 0");
     page.until("[...document.querySelectorAll('tbody tr')].some((row) => row.getAttribute('aria-rowindex') === '505')");
     page.eval("document.querySelector('input').focus(); 0");
     page.write("node-0777");
