@@ -100,7 +100,8 @@ impl Running<'_> {
             line.starts_with("Main benchmark duration is over").then_some(())
         })?;
         let cpu = self.cpu()? - before;
-        h2load.wait(timeout)?;
+        // With clients that are still connecting, h2load never ends by itself. It has written each answer already.
+        h2load.kill()?;
         let log = std::fs::read_to_string(log).map_err(BenchError::io("h2load's log"))?;
         let time = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
             [_, "200", micros, ..] => micros.parse().map_err(|_| BenchError::Unexpected(line.to_owned())),
@@ -134,13 +135,18 @@ impl Running<'_> {
         let slow = |_| Process::spawn("a slow visitor", &mut self.curl(&["--limit-rate", "20k"], "large"));
         let _slow = (0..SLOW_VISITORS).map(slow).collect::<Result<Vec<_>, _>>()?;
         let (times, _) = self.visit(CROWD_VISITORS, &["--rps=2"])?;
-        Ok(format!("{:.0}", times[times.len() * 99 / 100] as f64 / 1e3))
+        Ok(format!(
+            "{} | {:.0}",
+            times.len() as u64 / self.seconds,
+            times[times.len() * 99 / 100] as f64 / 1e3
+        ))
     }
 }
 
 /// Prints a row for each contestant, as Markdown.
 pub fn run(args: &DoorArgs) -> Result<(), BenchError> {
     let program = program(args.meetpoint.as_deref())?;
+    crate::run::prepare()?;
     let mut lab = Lab::new()?;
     let home = lab.node(NatKind::Open)?;
     let _switch = SlowSwitch::replace(&lab, Duration::from_millis(args.round_trip) / 2, None)?;
@@ -148,10 +154,10 @@ pub fn run(args: &DoorArgs) -> Result<(), BenchError> {
     let _site = machines.start_site(args.megabytes)?;
     println!("{}\n", machine());
     println!(
-        "| | first byte, ms | requests/s | CPU each, us | {} MB, s | CPU, s | crowd p99, ms |",
+        "| | first byte, ms | requests/s | CPU each, us | {} MB, s | CPU, s | crowd: answers/s | p99, ms |",
         args.megabytes
     );
-    println!("|---|---|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|---|---|");
     for contestant in
         Contestant::ALL.into_iter().filter(|one| args.only.is_empty() || args.only.contains(one))
     {

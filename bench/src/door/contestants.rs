@@ -18,7 +18,7 @@ const SITE_PORT: u16 = 8000;
 const TUNNEL_PORT: u16 = 8001;
 const SMALL_BYTES: u64 = 100;
 /// One process, so that its CPU time can be read, with room for all visitors.
-const NGINX: &str = "daemon off; master_process off; user root; error_log stderr; worker_rlimit_nofile 16384; \
+const NGINX: &str = "daemon off; master_process off; user root; error_log stderr; \
                      events { worker_connections 8192; } http { access_log off; keepalive_requests 1000000;";
 
 /// A way to make the site public.
@@ -144,8 +144,8 @@ impl Machines {
                  [{side}.transport.noise]\npattern = 'Noise_NN_25519_ChaChaPoly_BLAKE2s'\n[{side}.services.web]\n{service}\n",
                 SERVER_ADDRS[0]
             );
-            let mut rathole = host.command("prlimit");
-            rathole.env("RUST_LOG", "error").args(["--nofile=16384", "rathole", &self.write(side, &config)?]);
+            let mut rathole = host.command("rathole");
+            rathole.env("RUST_LOG", "error").arg(self.write(side, &config)?);
             Ok::<_, BenchError>(Process::spawn("rathole", &mut rathole)?)
         };
         let server =
@@ -157,9 +157,7 @@ impl Machines {
     }
 
     fn bore(&self) -> [Process; 2] {
-        let bore = |host: &Host, args: &[&str]| {
-            started(host.command("prlimit").args(["--nofile=16384", "bore"]).args(args), "listening")
-        };
+        let bore = |host: &Host, args: &[&str]| started(host.command("bore").args(args), "listening");
         let (to, port) = (format!("--to={}", SERVER_ADDRS[0]), format!("--port={TUNNEL_PORT}"));
         [
             bore(&self.server, &["server"]),
