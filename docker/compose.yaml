@@ -25,6 +25,8 @@ services:
       - MEETPOINT_EXTERNAL_IP
       - MEETPOINT_RELAY_IP
       - MEETPOINT_RELAY_PORTS
+      - MEETPOINT_PUBLIC_DOMAIN
+      - MEETPOINT_PUBLIC_PORTS
       - MEETPOINT_LOG
       - MEETPOINT_LOG_FORMAT
       # How long nodes have to move to another server after `docker compose stop`. Must be below stop_grace_period.

@@ -173,6 +173,22 @@ impl Publishing {
         self.rows.read().iter().filter_map(published).collect()
     }
 
+    /// The names whose certificates can't be ordered or renewed.
+    pub(crate) fn failing_certificates(&self) -> Vec<(HostName, CertificateStatus)> {
+        let rows = self.rows.read();
+        let names = rows
+            .iter()
+            .filter_map(|row| tls_name(&row.address, row.mode))
+            .chain(self.space.own_names.first());
+        let states = names.map(|name| (name.clone(), self.certificates.status(name)));
+        states.filter(|(_, status)| status.keeps_failing).collect()
+    }
+
+    /// The certificate of `--public-cert`.
+    pub(crate) fn given_certificate(&self) -> Option<&Identity> {
+        self.parts.given.as_deref()
+    }
+
     /// Frees the address of a node that is away.
     pub(crate) async fn release(
         &self,

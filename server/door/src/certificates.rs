@@ -97,6 +97,8 @@ pub struct CertificateStatus {
     pub not_after_s: Option<u64>,
     /// Why the last order has failed, or none is possible.
     pub error: Option<String>,
+    /// Whether orders have failed repeatedly, by each way of validation.
+    pub keeps_failing: bool,
 }
 
 /// The certificates of a door.

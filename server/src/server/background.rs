@@ -14,6 +14,7 @@ use crate::data_dir::DataDir;
 use crate::http::App;
 use crate::identity::{Identity, Reloader};
 use crate::notify::{Certificate, Notifier, Sources};
+use crate::publishing::Publishing;
 use crate::relay::ListenAddrs;
 use crate::seeds::Verdict;
 use crate::seeds::registrar::Registrar;
@@ -91,15 +92,30 @@ impl Background {
 /// The parts of the server that notifications are about.
 fn notify_sources(config: &ServeConfig, app: &App) -> Sources {
     let (identity, drain) = (Arc::clone(&app.keys.identity), app.lifecycle.drain.clone());
+    let publishing = app.publishing.clone();
     Sources {
         broker: app.broker.clone(),
         data: config.data.clone(),
         certificates: vec![
-            // The server's own.
             Box::new(move |now| own_certificate(&identity, now).into_iter().collect()),
+            Box::new(move |now| {
+                publishing.iter().flat_map(|publishing| door_certificates(publishing, now)).collect()
+            }),
         ],
         is_draining: Box::new(move || drain.is_on()),
     }
+}
+
+/// The certificates of published names that end soon, or can't be ordered.
+fn door_certificates(publishing: &Publishing, now: UnixMs) -> Vec<Certificate> {
+    let given = publishing.given_certificate().and_then(|given| own_certificate(given, now));
+    let given = given.map(|given| Certificate { name: "the published names".to_owned(), ..given });
+    let ordered = publishing.failing_certificates().into_iter().map(|(name, status)| Certificate {
+        name: name.to_string(),
+        not_after: status.not_after_s.map(|seconds| UnixMs(seconds.cast_signed() * 1_000)),
+        reason: status.error,
+    });
+    ordered.chain(given).collect()
 }
 
 /// The server's certificate, if it has ended or ends soon.

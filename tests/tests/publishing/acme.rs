@@ -144,6 +144,8 @@ impl Authority {
         let git = |folder: &Path, args: &[&str]| {
             let mut git = host.command("git");
             git.current_dir(folder).env("HOME", folder).env("GIT_SSL_CAINFO", self.file("root.pem"));
+            // With curl 7.88, git at times waits for more input after it has sent a large push by HTTP/2.
+            git.args(["-c", "http.version=HTTP/1.1"]);
             git.arg("-c").arg(format!("http.curloptResolve=web-home.{DOMAIN}:443:{}", SERVER_ADDRS[0]));
             succeeds(
                 git.args([

@@ -10,6 +10,8 @@ use crate::address::HostName;
 
 /// The delays after failed orders; the last one is repeated. Let's Encrypt allows five failures an hour for a name.
 const RETRY_DELAYS_S: [u64; 9] = [10, 60, 300, 900, 2_400, 3_600, 3_600, 7_200, 21_600];
+/// Failures in a row after which a name needs its operator.
+const REPEATED_FAILURES: usize = 3;
 /// The least time between two attempts with a restart between them.
 const RESTART_DELAY_S: u64 = 60;
 /// The least time from a certificate's issue to its renewal, in case the clock is far ahead.
@@ -83,7 +85,13 @@ impl Plan {
             Some(_) => entry.and_then(|entry| entry.error.clone()),
             None => Some("--acme-directory is off, and no given certificate covers this name".to_owned()),
         };
-        CertificateStatus { is_ready: not_after_s.is_some_and(|end_s| now_s < end_s), not_after_s, error }
+        let keeps_failing = entry.is_some_and(|entry| entry.failures >= REPEATED_FAILURES);
+        CertificateStatus {
+            is_ready: not_after_s.is_some_and(|end_s| now_s < end_s),
+            not_after_s,
+            error,
+            keeps_failing,
+        }
     }
 
     /// Whether a name waits for its first order, or that is under way.
@@ -210,6 +218,7 @@ mod tests {
             }
         }
         assert_eq!(attempts, 5);
+        assert!(plan.status(START_S, &name(0)).keeps_failing);
         plan.restore(START_S + 1, name(0), Record { tried_s: START_S, ..Record::default() });
         assert_eq!(plan.next_due_s(START_S + 1), Some(START_S + RESTART_DELAY_S));
     }

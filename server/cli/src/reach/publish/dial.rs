@@ -30,8 +30,13 @@ pub(super) async fn keep_linked(publisher: &Publisher, node: &Node) {
         let begun = Instant::now();
         match dial(node, former.as_ref()).await {
             Ok(Some((link, server))) => {
-                if former.is_none_or(|former| former.id() != link.tunnel().id()) {
+                let is_new = former.is_none_or(|former| former.id() != link.tunnel().id());
+                if is_new || matches!(*publisher.state.borrow(), State::Refused(_)) {
                     publisher.state.send_replace(State::Asking(server));
+                    // This sends the publications again.
+                    publisher.flags.send_modify(|_| {});
+                }
+                if is_new {
                     publisher.tunnel.send_replace(Some(link.tunnel().clone()));
                 }
                 carry(link, &mut events).await;
