@@ -103,6 +103,7 @@ pub(crate) enum NotifyKind {
     Offline,
     Online,
     Joined,
+    Pending,
     Refused,
     Certificate,
     Disk,

@@ -11,6 +11,7 @@ use super::watch::Report;
 use crate::clock::UnixMs;
 use crate::date::{rfc3339, span, utc};
 use crate::service::DEFAULT_CLUSTER;
+use crate::store::pending::Candidate;
 
 /// The subjects that `data` lists. Standard Webhooks recommends bodies below 20 KB.
 const MAX_LISTED: usize = 20;
@@ -81,6 +82,7 @@ impl Content {
             Report::Joined(all) => {
                 Self::list("node.joined", false, "nodes have joined", all.iter().map(joined))
             }
+            Report::Pending(all) => Self::list("node.pending", false, "nodes wait for approval", all.iter().map(pending)),
             Report::Refused(all) => {
                 Self::list("node.refused", true, "nodes were refused", all.iter().map(refused))
             }
@@ -157,6 +159,13 @@ fn joined(node: &Node) -> Item {
     let name = full_name(&node.cluster, &node.name);
     let line = format!("{name} has joined for the first time, with the id {}.", node.id);
     Item { title: format!("{name} has joined"), line, data: identity(node) }
+}
+
+fn pending((cluster, Candidate { id, name, source, .. }): &(ClusterName, Candidate)) -> Item {
+    let data = json!({ "cluster": cluster.as_str(), "name": name.as_str(), "id": id.to_string(), "source": source });
+    let name = full_name(cluster, name);
+    let line = format!("{name} at {source}, with the id {id}, waits for approval: see `meetpoint nodes pending`.");
+    Item { title: format!("{name} waits for approval"), line, data }
 }
 
 fn refused(Refusal { cluster, id, name, code, source }: &Refusal) -> Item {

@@ -12,6 +12,7 @@ use crate::metrics::process::free_bytes;
 use crate::service::{Service, ServiceError};
 use crate::store::StoreError;
 use crate::store::nodes::NodeRow;
+use crate::store::pending::Candidate;
 
 /// The key in a node's metadata by which a command says that it uses a machine's key only for a while. The value is the command's name.
 /// Such a node is not reported as offline when it leaves.
@@ -76,6 +77,8 @@ pub(super) struct Refusal {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Survey {
     pub(super) nodes: Vec<Node>,
+    /// The machines that wait for approval.
+    pub(super) pending: Vec<(ClusterName, Candidate)>,
     pub(super) refusals: Vec<Refusal>,
     pub(super) certificates: Vec<Certificate>,
     /// `None` if the system does not say.
@@ -104,6 +107,8 @@ impl Sources {
                     break;
                 }
             }
+            let waiting = service.pending(now, cluster.as_str(), None, NODES_PER_QUERY).await?.items;
+            survey.pending.extend(waiting.into_iter().map(|waiting| (cluster.clone(), waiting.row.candidate)));
             let room = MAX_REFUSALS - survey.refusals.len();
             survey.refusals.extend(self.ask(move |broker| refusals(broker, &cluster, room)).await?);
         }
@@ -148,10 +153,10 @@ fn refusals(broker: &Broker, cluster: &ClusterName, limit: usize) -> Vec<Refusal
 
 /// Whether a refusal needs a person. After the others the node comes back by itself, or the operator has caused them.
 fn matters(refused: &RefusedView) -> bool {
-    use Code::{ClusterChanged, HandshakeTimeout, RateLimited, Replaced, SessionRevoked, Shutdown, TooSlow};
+    use Code::{ClusterChanged, HandshakeTimeout, RateLimited, Renamed, Replaced, SessionRevoked, Shutdown, TooSlow};
     let passes = matches!(
         refused.code,
-        ClusterChanged | HandshakeTimeout | RateLimited | Replaced | SessionRevoked | Shutdown | TooSlow
+        ClusterChanged | HandshakeTimeout | RateLimited | Renamed | Replaced | SessionRevoked | Shutdown | TooSlow
     );
     !passes && !refused.ephemeral
 }

@@ -9,11 +9,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use meetpoint_proto::ClusterName;
+
 use super::survey::{Certificate, Node, Refusal, Survey};
 use super::tracked::Tracked;
 use crate::clock::UnixMs;
 use crate::config::{NotifyKind, NotifyRules};
 use crate::store::notifications::Mark;
+use crate::store::pending::Candidate;
 
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -30,19 +33,20 @@ const FLOOD_FACTOR: u32 = 8;
 const LAST_DAYS: Duration = Duration::from_secs(3 * 24 * 3600);
 /// A disk with less than this part of the limit is reported once more.
 const NEARLY_FULL_DIVISOR: u64 = 10;
-/// The marks of refusals. Further refusals count as new each time, so they keep the pause at its longest.
-const MAX_REFUSAL_MARKS: usize = 8192;
+/// The marks of refusals, and as many of machines that wait. Further ones count as new after each pause.
+const MAX_MARKS_OF_STRANGERS: usize = 8192;
 
 /// The subject whose mark has the time since which notifications are on. Nodes that are older than that have not just joined.
 const ENABLED: &str = "enabled";
 /// The prefixes of subjects.
 const NODE: &str = "node/";
+const PENDING: &str = "pending/";
 const REFUSAL: &str = "refusal/";
 const CERTIFICATE: &str = "certificate/";
 const DISK: &str = "disk/";
 /// How long a mark outlives its condition. A condition that returns within that time is not reported again.
-const RETENTION: [(&str, Duration); 3] =
-    [(REFUSAL, DAY.saturating_mul(7)), (CERTIFICATE, DAY.saturating_mul(30)), (DISK, DAY)];
+const RETENTION: [(&str, Duration); 4] =
+    [(PENDING, DAY), (REFUSAL, DAY.saturating_mul(7)), (CERTIFICATE, DAY.saturating_mul(30)), (DISK, DAY)];
 /// How often the time of a mark is renewed while its condition lasts.
 const RENEW_INTERVAL: Duration = HOUR.saturating_mul(3);
 
@@ -59,6 +63,7 @@ pub(super) enum Report {
     /// Nodes, each with the time since which it was absent.
     Online(Vec<(Node, UnixMs)>),
     Joined(Vec<Node>),
+    Pending(Vec<(ClusterName, Candidate)>),
     Refused(Vec<Refusal>),
     Certificates(Vec<Certificate>),
     Disk {
@@ -125,6 +130,7 @@ impl Watch {
         let settle_time = settle_time(rules);
         let changes = self.compare_nodes(now, rules, survey.nodes);
         let mut reports = self.report_nodes(now, settle_time, changes);
+        reports.extend(self.report_pending(now, settle_time, survey.pending));
         reports.extend(self.report_refusals(now, settle_time, survey.refusals));
         reports.extend(self.report_certificates(now, survey.certificates));
         reports.extend(survey.free_bytes.and_then(|free| self.report_disk(now, rules, free)));
@@ -199,6 +205,16 @@ impl Watch {
         has_ended
     }
 
+    fn report_pending(&mut self, now: UnixMs, pause: Duration, mut new: Vec<(ClusterName, Candidate)>) -> Option<Report> {
+        let subject = |(cluster, candidate): &(ClusterName, Candidate)| format!("{PENDING}{cluster}/{}", candidate.id);
+        new.retain(|waiting| !self.is_told(now, &subject(waiting), 0));
+        if new.is_empty() || !self.begin_pause(now, "pause/pending", pause) {
+            return None;
+        }
+        self.mark_strangers(now, PENDING, new.iter().map(subject));
+        Some(Report::Pending(new))
+    }
+
     /// A refusal is known by name and code, because a device that is set up again has a new key.
     fn report_refusals(
         &mut self,
@@ -221,11 +237,16 @@ impl Watch {
         }
         let is_flood = is_within(now, last.at, pause + HOUR);
         self.mark(PAUSE.to_owned(), if is_flood { last.stage + 1 } else { 0 }, now);
-        let marked = self.marks.keys().filter(|subject| subject.starts_with(REFUSAL)).count();
-        for subject in subjects.into_iter().take(MAX_REFUSAL_MARKS.saturating_sub(marked)) {
+        self.mark_strangers(now, REFUSAL, subjects.into_iter());
+        Some(Report::Refused(new))
+    }
+
+    /// Marks subjects whose number is not in the operator's hands, as far as there is room under their prefix.
+    fn mark_strangers(&mut self, now: UnixMs, prefix: &str, subjects: impl Iterator<Item = String>) {
+        let marked = self.marks.keys().filter(|subject| subject.starts_with(prefix)).count();
+        for subject in subjects.take(MAX_MARKS_OF_STRANGERS.saturating_sub(marked)) {
             self.mark(subject, 0, now);
         }
-        Some(Report::Refused(new))
     }
 
     fn report_certificates(&mut self, now: UnixMs, mut certificates: Vec<Certificate>) -> Option<Report> {
@@ -273,6 +294,7 @@ impl Report {
             Self::Offline(_) => NotifyKind::Offline,
             Self::Online(_) => NotifyKind::Online,
             Self::Joined(_) => NotifyKind::Joined,
+            Self::Pending(_) => NotifyKind::Pending,
             Self::Refused(_) => NotifyKind::Refused,
             Self::Certificates(_) => NotifyKind::Certificate,
             Self::Disk { .. } => NotifyKind::Disk,

@@ -84,14 +84,17 @@ fn each_change_of_a_machine_is_told_once_although_the_server_is_killed() {
     assert_eq!(hook.next_title(), "home is offline");
     assert_eq!(machine(dir, &url, "stranger", None).exit_code(), Some(3));
     assert_eq!(hook.next_title(), "stranger was refused");
-    wait_for_deliveries(&server, 3);
+    let (_, created) = server.operate_here("POST", "/v1/clusters/default/join-tokens", r#"{"approval":true}"#);
+    let _guest = machine(dir, &url, "guest", created["secret"].as_str());
+    assert_eq!(hook.next_title(), "guest waits for approval");
+    wait_for_deliveries(&server, 4);
 
     server.process.kill().expect("SIGKILL");
     let server = start();
     assert_eq!(machine(dir, &url, "stranger", None).exit_code(), Some(3));
     let _home = machine(dir, &url, "home", Some(&token));
     assert_eq!(hook.next_title(), "home is back");
-    wait_for_deliveries(&server, 4);
+    wait_for_deliveries(&server, 5);
 }
 
 #[test]
