@@ -37,7 +37,7 @@ use rules::{Request, Settlement, Verdict, grant_of};
 use sessions::{Session, Sessions};
 pub(crate) use sockets::PublicSockets;
 
-/// The longest time between two settlements, which also notice renamed and forgotten nodes, and a renewed `--public-cert`.
+/// The longest time between two settlements, which also notice forgotten nodes, and a renewed `--public-cert`.
 const SETTLE_INTERVAL: Duration = Duration::from_secs(30);
 /// The least time between two settlements that nodes cause, so that a returning crowd shares them.
 const SETTLE_PAUSE: Duration = Duration::from_millis(20);
@@ -126,7 +126,7 @@ impl Publishing {
         loop {
             tokio::select! {
                 () = self.sessions.changed.notified() => {}
-                () = self.parts.service.cache().node_cut_off.notified() => {}
+                () = self.parts.service.cache().node_changed.notified() => {}
                 _ = orders.changed() => {}
                 () = sleep(SETTLE_INTERVAL) => {}
             }

@@ -82,7 +82,9 @@ impl Content {
             Report::Joined(all) => {
                 Self::list("node.joined", false, "nodes have joined", all.iter().map(joined))
             }
-            Report::Pending(all) => Self::list("node.pending", false, "nodes wait for approval", all.iter().map(pending)),
+            Report::Pending(all) => {
+                Self::list("node.pending", false, "nodes wait for approval", all.iter().map(pending))
+            }
             Report::Refused(all) => {
                 Self::list("node.refused", true, "nodes were refused", all.iter().map(refused))
             }
@@ -162,9 +164,11 @@ fn joined(node: &Node) -> Item {
 }
 
 fn pending((cluster, Candidate { id, name, source, .. }): &(ClusterName, Candidate)) -> Item {
-    let data = json!({ "cluster": cluster.as_str(), "name": name.as_str(), "id": id.to_string(), "source": source });
+    let data =
+        json!({ "cluster": cluster.as_str(), "name": name.as_str(), "id": id.to_string(), "source": source });
     let name = full_name(cluster, name);
-    let line = format!("{name} at {source}, with the id {id}, waits for approval: see `meetpoint nodes pending`.");
+    let line =
+        format!("{name} at {source}, with the id {id}, waits for approval: see `meetpoint nodes pending`.");
     Item { title: format!("{name} waits for approval"), line, data }
 }
 

@@ -108,7 +108,9 @@ impl Sources {
                 }
             }
             let waiting = service.pending(now, cluster.as_str(), None, NODES_PER_QUERY).await?.items;
-            survey.pending.extend(waiting.into_iter().map(|waiting| (cluster.clone(), waiting.row.candidate)));
+            survey
+                .pending
+                .extend(waiting.into_iter().map(|waiting| (cluster.clone(), waiting.row.candidate)));
             let room = MAX_REFUSALS - survey.refusals.len();
             survey.refusals.extend(self.ask(move |broker| refusals(broker, &cluster, room)).await?);
         }
@@ -153,10 +155,19 @@ fn refusals(broker: &Broker, cluster: &ClusterName, limit: usize) -> Vec<Refusal
 
 /// Whether a refusal needs a person. After the others the node comes back by itself, or the operator has caused them.
 fn matters(refused: &RefusedView) -> bool {
-    use Code::{ClusterChanged, HandshakeTimeout, RateLimited, Renamed, Replaced, SessionRevoked, Shutdown, TooSlow};
+    use Code::{
+        ClusterChanged, HandshakeTimeout, RateLimited, Renamed, Replaced, SessionRevoked, Shutdown, TooSlow,
+    };
     let passes = matches!(
         refused.code,
-        ClusterChanged | HandshakeTimeout | RateLimited | Renamed | Replaced | SessionRevoked | Shutdown | TooSlow
+        ClusterChanged
+            | HandshakeTimeout
+            | RateLimited
+            | Renamed
+            | Replaced
+            | SessionRevoked
+            | Shutdown
+            | TooSlow
     );
     !passes && !refused.ephemeral
 }

@@ -205,8 +205,14 @@ impl Watch {
         has_ended
     }
 
-    fn report_pending(&mut self, now: UnixMs, pause: Duration, mut new: Vec<(ClusterName, Candidate)>) -> Option<Report> {
-        let subject = |(cluster, candidate): &(ClusterName, Candidate)| format!("{PENDING}{cluster}/{}", candidate.id);
+    fn report_pending(
+        &mut self,
+        now: UnixMs,
+        pause: Duration,
+        mut new: Vec<(ClusterName, Candidate)>,
+    ) -> Option<Report> {
+        let subject =
+            |(cluster, candidate): &(ClusterName, Candidate)| format!("{PENDING}{cluster}/{}", candidate.id);
         new.retain(|waiting| !self.is_told(now, &subject(waiting), 0));
         if new.is_empty() || !self.begin_pause(now, "pause/pending", pause) {
             return None;

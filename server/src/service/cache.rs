@@ -27,8 +27,8 @@ pub(crate) struct Cache {
     pub(crate) seeds_changed: Notify,
     /// Notified when a node was removed.
     pub(crate) node_removed: Notify,
-    /// Notified when a node was removed or its session was ended, for its tunnel.
-    pub(crate) node_cut_off: Notify,
+    /// Notified when a node was removed or renamed, or its session was ended, for its public addresses.
+    pub(crate) node_changed: Notify,
     stun: RwLock<Vec<StunServer>>,
 }
 
@@ -54,7 +54,7 @@ impl Cache {
             relay_keys: watch::Sender::new(keys),
             seeds_changed: Notify::new(),
             node_removed: Notify::new(),
-            node_cut_off: Notify::new(),
+            node_changed: Notify::new(),
             stun: RwLock::new(stun),
         })
     }

@@ -84,7 +84,7 @@ impl Publisher {
                 let cluster = self.cluster(cluster);
                 let end = cluster.map(|cluster| Input::EndPresence { cluster, node });
                 self.tell_broker(end.into_iter().collect()).await;
-                self.cache.node_cut_off.notify_one();
+                self.cache.node_changed.notify_one();
             }
             Rows::Node(cluster, node, change) => self.node(cluster, node, change).await,
             Rows::Leases(rows) => {
@@ -258,6 +258,7 @@ impl Publisher {
                 info!(%cluster, %node, %name, %former, "renamed");
                 self.events.publish(&cluster, Sender::Server, &Event::NodeRename { node, name, former });
                 self.tell_broker(vec![Input::Renamed { cluster, node }]).await;
+                self.cache.node_changed.notify_one();
             }
         }
     }
@@ -275,7 +276,7 @@ impl Publisher {
         self.tell_broker(rows.iter().filter_map(input).collect()).await;
         if rows.iter().any(|(.., until_s)| until_s.is_some()) {
             self.cache.node_removed.notify_one();
-            self.cache.node_cut_off.notify_one();
+            self.cache.node_changed.notify_one();
         }
     }
 }

@@ -84,7 +84,8 @@ fn each_change_of_a_machine_is_told_once_although_the_server_is_killed() {
     assert_eq!(hook.next_title(), "home is offline");
     assert_eq!(machine(dir, &url, "stranger", None).exit_code(), Some(3));
     assert_eq!(hook.next_title(), "stranger was refused");
-    let (_, created) = server.operate_here("POST", "/v1/clusters/default/join-tokens", r#"{"approval":true}"#);
+    let (_, created) =
+        server.operate_here("POST", "/v1/clusters/default/join-tokens", r#"{"approval":true}"#);
     let _guest = machine(dir, &url, "guest", created["secret"].as_str());
     assert_eq!(hook.next_title(), "guest waits for approval");
     wait_for_deliveries(&server, 4);

@@ -23,6 +23,10 @@ fn nothing_is_published_until_the_operator_allows_it_and_only_as_long() {
 
     succeeds(&mut rig.operator(&["publish", "allow", "HOME", "--address", "photos"]));
     expect_line(&mut up, "web is published at");
+    for (former, name) in [("home", "work"), ("work", "home")] {
+        succeeds(&mut rig.operator(&["nodes", "rename", former, name]));
+        expect_line(&mut up, &format!("web is published at https://web-{name}."));
+    }
     fails(&mut rig.command("home", &["offer", "--publish", "web=mail"]), "--address mail.example.test");
     fails(&mut rig.command("home", &["offer", "--publish", "web=links"]), "--publish-with web=links");
     assert_has(
