@@ -143,7 +143,7 @@ fn small_answer_goes_before_downloads() {
     let mut pair = Pair::new();
     let ids: Vec<u64> = (0..20).map(|_| pair.open()).collect();
     for id in &ids[1..] {
-        write(&mut pair.home, *id, &[0; 1 << 16]);
+        write(&mut pair.home, *id, &vec![0; 1 << 16]);
     }
     write(&mut pair.home, ids[0], b"200");
     let Poll::Ready(Some(first)) = pair.home.poll_transmit(&cx()) else { panic!("nothing to send") };
