@@ -7511,7 +7511,7 @@ components:
           type:
           - integer
           - 'null'
-          format: int32
+          format: int64
           description: 'The addresses that each machine may have. Default: 10.'
           maximum: 64
           minimum: 1
@@ -7519,8 +7519,9 @@ components:
           type:
           - integer
           - 'null'
-          format: int32
+          format: int64
           description: 'The requests and connections that the visitors of each machine may have open at a time. Default: 4096.'
+          maximum: 16384
           minimum: 1
       additionalProperties: false
     NewSecret:

@@ -15,8 +15,6 @@ use crate::protocol::Ends;
 use crate::route::{Full, Route, RoutePermit};
 use crate::tasks::Tasks;
 
-/// The connections of all visitors at a time, and likewise their requests.
-const MAX_CONNECTIONS: usize = 16_384;
 pub(crate) const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
 const DEFAULT_HTTPS_PORT: u16 = 443;
@@ -39,6 +37,9 @@ pub(crate) struct Permit {
 }
 
 impl Door {
+    /// The connections of all visitors at a time, and likewise their requests.
+    pub const MAX_CONNECTIONS: usize = 16_384;
+
     /// A door without routes. One source may have `max_per_source` requests and passed-on connections at a time.
     ///
     /// # Errors
@@ -60,10 +61,10 @@ impl Door {
             tls: Arc::new(tls),
             https_port: https_port.unwrap_or(DEFAULT_HTTPS_PORT),
             connections: ConnectionLimiter::new(
-                MAX_CONNECTIONS,
+                Self::MAX_CONNECTIONS,
                 Self::max_connections_per_source(max_per_source),
             ),
-            requests: ConnectionLimiter::new(MAX_CONNECTIONS, max_per_source),
+            requests: ConnectionLimiter::new(Self::MAX_CONNECTIONS, max_per_source),
             tasks,
         }))
     }

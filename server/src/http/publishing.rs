@@ -1,16 +1,14 @@
 //! REST: who may publish, and what is published.
 
-use std::num::NonZeroU32;
-
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use meetpoint_door::{AccessKeys, MAX_PUBLICATIONS};
+use meetpoint_door::{AccessKeys, Door, MAX_PUBLICATIONS};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::App;
-use super::extract::{Admin, Body, Path, Reader};
+use super::extract::{Admin, Body, Path, Reader, whole};
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
 use crate::publishing::{Published, unix_ms};
@@ -32,11 +30,13 @@ pub(super) struct NewPublisher {
     #[schema(max_items = 24)]
     addresses: Vec<String>,
     /// The addresses that each machine may have. Default: 10.
-    #[schema(value_type = Option<u32>, minimum = 1, maximum = 64)]
-    max_addresses: Option<NonZeroU32>,
+    #[serde(default, deserialize_with = "whole")]
+    #[schema(minimum = 1, maximum = 64)]
+    max_addresses: Option<u64>,
     /// The requests and connections that the visitors of each machine may have open at a time. Default: 4096.
-    #[schema(value_type = Option<u32>, minimum = 1)]
-    max_connections: Option<NonZeroU32>,
+    #[serde(default, deserialize_with = "whole")]
+    #[schema(minimum = 1, maximum = 16_384)]
+    max_connections: Option<u64>,
 }
 
 /// A machine that may publish, or a join token whose machines may.
@@ -139,18 +139,29 @@ impl TryFrom<NewPublisher> for Grant {
 
     fn try_from(body: NewPublisher) -> Result<Self, Problem> {
         let invalid = |detail: String| Problem::new(ProblemCode::Invalid, detail);
-        let max_addresses = body.max_addresses.map_or(DEFAULT_MAX_ADDRESSES, NonZeroU32::get);
-        if max_addresses as usize > MAX_PUBLICATIONS {
-            return Err(invalid(format!("max_addresses: at most {MAX_PUBLICATIONS}")));
-        }
+        let limit = |name: &str, given: Option<u64>, default: u32, max: usize| match given {
+            None => Ok(default),
+            Some(number) if (1..=max as u64).contains(&number) => Ok(number as u32),
+            Some(_) => Err(invalid(format!("{name}: expected 1 to {max}"))),
+        };
         if body.addresses.len() > MAX_PATTERNS {
             return Err(invalid(format!("addresses: at most {MAX_PATTERNS}; `*` in a name stands for many")));
         }
         let addresses = body.addresses.iter().map(|text| text.parse()).collect::<Result<_, _>>();
         Ok(Self {
             addresses: addresses.map_err(|error| invalid(format!("addresses: {error}")))?,
-            max_addresses,
-            max_connections: body.max_connections.map_or(DEFAULT_MAX_CONNECTIONS, NonZeroU32::get),
+            max_addresses: limit(
+                "max_addresses",
+                body.max_addresses,
+                DEFAULT_MAX_ADDRESSES,
+                MAX_PUBLICATIONS,
+            )?,
+            max_connections: limit(
+                "max_connections",
+                body.max_connections,
+                DEFAULT_MAX_CONNECTIONS,
+                Door::MAX_CONNECTIONS,
+            )?,
         })
     }
 }
