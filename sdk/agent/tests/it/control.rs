@@ -68,6 +68,8 @@ const RETRIED: &[Code] = &[
     Code::SourceFull,
     Code::SessionRevoked,
     Code::CertificateExpired,
+    Code::ApprovalPending,
+    Code::Renamed,
     // Not a verdict on this node's membership: a server that sends one is confused.
     Code::PublicSeedInPrivateCluster,
     Code::BadSeedInPublicCluster,
