@@ -7,6 +7,12 @@ import { ago, card, count, date, h, sentence, set, state } from '../dom.js';
 import { actionColumn, asking, atHomeOnly, head, nodeLink, withActions } from '../parts.js';
 import { table } from '../table.js';
 
+/** Who may visit an address. The server does not know that of a sealed offer, or while the machine is away. */
+function audience(one) {
+  if (!one.online || one.mode === 'sealed') return 'not known here';
+  return [one.password && 'password', one.links && 'links'].filter(Boolean).join(', ') || 'anybody';
+}
+
 export function published(store) {
   if (store.cluster.foreign) return atHomeOnly('Published');
   let allowed = [];
@@ -17,7 +23,7 @@ export function published(store) {
     { title: 'Address', cut: true, cell: address, value: (one) => one.address },
     { title: 'Offer', cut: true, cell: (one) => [nodeLink(store, one.node, one.name), ':', h('bdi', {}, one.offer)], value: (one) => `${one.name}:${one.offer}` },
     { title: 'State', cell: (one) => (one.online ? state('good', 'online') : state('idle', 'away', one.away_since_unix_ms && [', seen ', ago(one.away_since_unix_ms, store.skew)])) },
-    { title: 'Open to', cell: (one) => [one.password && 'password', one.links && 'links'].filter(Boolean).join(', ') || 'anybody' },
+    { title: 'Open to', cell: audience },
     { title: 'Mode', minor: true, cell: (one) => one.mode },
     { title: 'Certificate until', minor: true, cell: (one) => (one.certificate_expires_unix_ms ? date(one.certificate_expires_unix_ms) : '–') },
     { title: 'Connections', right: true, minor: true, cell: (one) => count(one.connections), value: (one) => one.connections },

@@ -201,11 +201,13 @@ impl Page {
 
     /// Waits until an expression gives an element that nothing covers, and clicks it with the mouse.
     pub(super) fn click(&mut self, element: &str) {
-        // Live updates may move the element between the look and the click, so the page reports what was hit.
+        // Live updates may move or replace the element between the look and the click, so the page reports what was hit.
         let aim = format!(
             "(() => {{ const one = {element}; one.scrollIntoView({{ block: 'nearest' }}); const box = one.getBoundingClientRect(); \
              const [x, y] = [box.x + box.width / 2, box.y + box.height / 2]; window.aim = {{ x, y }}; window.hit = false; \
-             one.addEventListener('click', () => {{ window.hit = true; }}); return one.contains(document.elementFromPoint(x, y)); }})()"
+             window.aiming?.abort(); window.aiming = new AbortController(); \
+             addEventListener('click', (event) => {{ window.hit = Boolean(({element})?.contains(event.target)); }}, \
+             {{ capture: true, once: true, signal: aiming.signal }}); return one.contains(document.elementFromPoint(x, y)); }})()"
         );
         for _ in 0..MAX_CLICKS {
             self.until(&aim);
