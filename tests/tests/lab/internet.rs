@@ -46,8 +46,10 @@ impl World {
         let laptop = lab.node(NatKind::Remap).expect("a hotel");
         lab.enable_ipv6().expect("IPv6");
         lab.add_ipv6(&home).expect("IPv6");
-        succeeds(lab.server().command("ip").args(["addr", "add", "2a0f:1::1/128", "dev", "lo"]));
+        succeeds(lab.server().command("ip").args(["addr", "add", "2a0f:1::1/128", "dev", "lo", "nodad"]));
         succeeds(home.command("ip").args(["route", "add", "2a0f:1::/64", "via", "2a0f::1"]));
+        // A new IPv6 address is not usable at once. This ends with the first answer.
+        succeeds(home.command("ping").args(["-6", "-n", "-c", "1", "-i", "0.2", "-w", "60", "2a0f:1::1"]));
         [lab.server(), &home, &nas, &lab.router(&router)].into_iter().for_each(serve_page);
         let data = tempfile::tempdir().expect("a directory");
         let server = Server::on_the_internet(lab, &data.path().join("data"), &[]);
