@@ -91,6 +91,7 @@ fn data_arrives_once_and_in_order_wherever_links_break() {
             transmit(&mut pair.home, &mut pair.to_door);
             transmit(&mut pair.door, &mut pair.to_home);
             cut += step;
+            assert!(cut < 1_000 * step, "the transfer has stalled at {} bytes", arrived.len());
             for (mux, link) in [(&mut pair.door, &mut pair.to_door), (&mut pair.home, &mut pair.to_home)] {
                 link.truncate(cut % (link.len() + 1));
                 mux.receive(link).unwrap();
