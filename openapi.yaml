@@ -6787,7 +6787,7 @@ components:
           description: Installs the program on Linux or macOS, and logs in.
         install_powershell:
           $ref: '#/components/schemas/LineView'
-          description: The same for Windows.
+          description: Installs the program on Windows, and logs in.
         invitation:
           $ref: '#/components/schemas/InvitationView'
           description: The invitation's public half.

@@ -25,7 +25,7 @@ pub enum Shell {
 pub struct ServerAddress {
     /// The URL as the operator has given it.
     pub url: String,
-    /// The same URL with TLS.
+    /// The server's URL with `https`.
     pub secure_url: String,
     /// The server's key; `None` if a certificate authority vouches for the server, or for a proxy in front of it.
     pub pin: Option<Fingerprint>,

@@ -33,7 +33,7 @@ use visitor::Visitor;
 
 /// Timeout for a request's head, and for a connection without requests.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The same at the port for plain HTTP, where each connection has one short request.
+/// Timeout for a whole connection at the port for plain HTTP, which has one short request.
 const PLAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an idle connection may take to close by agreement.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -84,7 +84,7 @@ pub(super) struct CreatedInvitation {
     login: LineView,
     /// Installs the program on Linux or macOS, and logs in.
     install: LineView,
-    /// The same for Windows.
+    /// Installs the program on Windows, and logs in.
     install_powershell: LineView,
 }
 

@@ -23,7 +23,7 @@ const MAX_QUOTE_CHARS: usize = 300;
 /// A notification, as webhooks and commands get it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Notification {
-    /// The same in each attempt and channel.
+    /// The notification's id, which all attempts and channels share.
     pub(crate) id: String,
     #[serde(rename = "type")]
     pub(crate) kind: String,

@@ -36,7 +36,7 @@ pub struct Info {
     pub metrics: Option<SocketAddr>,
     /// The bound address at which visitors reach published names by HTTPS, if there is one.
     pub public_https: Option<SocketAddr>,
-    /// The same for plain HTTP.
+    /// The bound address that redirects visitors from plain HTTP, if there is one.
     pub public_http: Option<SocketAddr>,
     /// The addresses of STUN and TURN over TCP.
     pub stun_tcp: Vec<SocketAddr>,

@@ -45,12 +45,12 @@ pub(super) struct Publisher {
     stop: CancellationToken,
 }
 
-/// What the server has said.
+/// The server's answer about the publications.
 #[derive(Debug, Clone)]
 enum State {
-    /// Nothing yet, about the present flags. The text is the server's host, if that is known.
+    /// The server has not answered the present flags yet. The text is the server's host, if that is known.
     Asking(String),
-    /// It gives no tunnel, for this reason.
+    /// The server gives no tunnel, for this reason.
     Refused(String),
     Answered(String, Vec<Outcome>),
 }
