@@ -3,8 +3,8 @@ info:
   title: Meetpoint events
   version: 0.1.0
   description: |-
-    A Meetpoint rendezvous server has two channels: `events` tells what happens, and by `messages` the nodes of a cluster use its
-    directory of blocks.
+    A Meetpoint rendezvous server has three channels: `events` tells what happens, by `messages` the nodes of a cluster use its
+    directory of blocks, and by `log` a program appends to a log and reads it.
 
     # Events
 
@@ -39,6 +39,15 @@ info:
     at most 64 KiB, and beyond 256 at once 100 are read a second; longer ones end the connection with the code 1009.
 
     **Events** come only if they are asked for, by `types` in the query.
+
+    # Logs
+
+    `GET /v1/clusters/{cluster}/logs/{log}/socket` opens a WebSocket with the admin token, and creates the log if it is new. Every text frame is
+    an object with a `type`, of up to 2 MiB. Each frame of the client gets one answer, in their order; it need not wait for that. With `from`
+    the server also sends all entries from that number on. With `group` it sends jobs, and the client has to answer the WebSocket's pings
+    within a second, or its jobs go to other readers.
+
+    The close codes 1001 and 1012 mean that the client should connect again. An append without an answer may be stored: repeat it with its `id`.
   license:
     name: MIT OR Apache-2.0
 defaultContentType: application/json
@@ -159,6 +168,45 @@ channels:
         $ref: '#/components/messages/metadataUpdate'
       missed:
         $ref: '#/components/messages/missed'
+  log:
+    address: /v1/clusters/{cluster}/logs/{log}/socket
+    description: One log of a cluster, by WebSocket.
+    parameters:
+      cluster:
+        description: The cluster's name.
+        default: default
+      log:
+        description: The log's name.
+    bindings:
+      ws:
+        method: GET
+        query:
+          type: object
+          properties:
+            from: {description: 'Reads from this number on; 0 is the oldest entry.', type: integer}
+            group: {description: Reads as one reader of this group., type: string}
+            prefetch: {description: The most jobs that the reader holds at a time., type: integer, default: 1}
+    messages:
+      logAppend:
+        $ref: '#/components/messages/logAppend'
+      logAck:
+        $ref: '#/components/messages/logAck'
+      logFail:
+        $ref: '#/components/messages/logFail'
+      logLater:
+        $ref: '#/components/messages/logLater'
+      logEntry:
+        $ref: '#/components/messages/logEntry'
+      logMissed:
+        $ref: '#/components/messages/logMissed'
+      logAppended:
+        $ref: '#/components/messages/logAppended'
+      logSettled:
+        $ref: '#/components/messages/logSettled'
+      logRefused:
+        $ref: '#/components/messages/logRefused'
+      logEnded:
+        $ref: '#/components/messages/logEnded'
 operations:
   tell:
     action: send
@@ -281,6 +329,28 @@ operations:
     - $ref: '#/channels/messages/messages/blockTemperature'
     - $ref: '#/channels/messages/messages/metadataUpdate'
     - $ref: '#/channels/messages/messages/missed'
+  useLog:
+    action: receive
+    summary: The client appends entries, and settles its jobs.
+    channel:
+      $ref: '#/channels/log'
+    messages:
+    - $ref: '#/channels/log/messages/logAppend'
+    - $ref: '#/channels/log/messages/logAck'
+    - $ref: '#/channels/log/messages/logFail'
+    - $ref: '#/channels/log/messages/logLater'
+  tellOfLog:
+    action: send
+    summary: The server sends entries and answers.
+    channel:
+      $ref: '#/channels/log'
+    messages:
+    - $ref: '#/channels/log/messages/logEntry'
+    - $ref: '#/channels/log/messages/logMissed'
+    - $ref: '#/channels/log/messages/logAppended'
+    - $ref: '#/channels/log/messages/logSettled'
+    - $ref: '#/channels/log/messages/logRefused'
+    - $ref: '#/channels/log/messages/logEnded'
 components:
   securitySchemes:
     token:
@@ -470,6 +540,109 @@ components:
       summary: More happened than the client has read. Read the state again by REST.
       payload:
         $ref: '#/components/schemas/Missed'
+    logAppend:
+      name: append
+      summary: Appends an entry, as `POST .../entries` does. Its payload is either `text` or `base64`.
+      payload:
+        type: object
+        required: [type]
+        properties:
+          type: {const: append}
+          text: {type: string}
+          base64: {type: string}
+          key: {type: string}
+          id: {type: string}
+          expected: {type: integer, minimum: 0}
+    logAck:
+      name: ack
+      summary: The job is done.
+      payload:
+        type: object
+        required: [type, number]
+        properties:
+          type: {const: ack}
+          number: {type: integer, minimum: 0}
+    logFail:
+      name: fail
+      summary: The job has failed. It comes again after a delay, or is set aside.
+      payload:
+        type: object
+        required: [type, number, reason]
+        properties:
+          type: {const: fail}
+          number: {type: integer, minimum: 0}
+          reason: {type: string}
+    logLater:
+      name: later
+      summary: The job is to come again after a delay, without a failure.
+      payload:
+        type: object
+        required: [type, number, delay_ms]
+        properties:
+          type: {const: later}
+          number: {type: integer, minimum: 0}
+          delay_ms: {type: integer, minimum: 0}
+    logEntry:
+      name: entry
+      summary: An entry, with `text` if it is UTF-8 and `base64` otherwise. A job also has the `failures` of its group so far.
+      payload:
+        type: object
+        required: [type, number, at_unix_ms, key]
+        properties:
+          type: {const: entry}
+          number: {type: integer, minimum: 0}
+          at_unix_ms: {type: integer, minimum: 0}
+          key: {type: [string, 'null']}
+          text: {type: string}
+          base64: {type: string}
+          failures: {type: integer, minimum: 0}
+    logMissed:
+      name: missed
+      summary: Retention has removed these entries before they were read.
+      payload:
+        type: object
+        required: [type, first, last]
+        properties:
+          type: {const: missed}
+          first: {type: integer, minimum: 0}
+          last: {type: integer, minimum: 0}
+    logAppended:
+      name: appended
+      summary: A majority of the servers has the entry on disk.
+      payload:
+        type: object
+        required: [type, number, repeated]
+        properties:
+          type: {const: appended}
+          number: {type: integer, minimum: 0}
+          repeated: {type: boolean}
+    logSettled:
+      name: settled
+      summary: The answer to `ack`, `fail` and `later`.
+      payload:
+        type: object
+        required: [type, number]
+        properties:
+          type: {const: settled}
+          number: {type: integer, minimum: 0}
+    logRefused:
+      name: refused
+      summary: The answer to a frame that has changed nothing.
+      payload:
+        type: object
+        required: [type, problem]
+        properties:
+          type: {const: refused}
+          problem: {description: Problem details as in the REST interface, type: object, required: [code, detail]}
+    logEnded:
+      name: ended
+      summary: The last frame, if the log or the group cannot be read on.
+      payload:
+        type: object
+        required: [type, problem]
+        properties:
+          type: {const: ended}
+          problem: {description: Problem details as in the REST interface, type: object, required: [code, detail]}
   schemas:
     Envelope:
       type: object

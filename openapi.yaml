@@ -1092,6 +1092,13 @@ paths:
           - relay_session.end
           - audit.shorten
           - lease.break
+          - log.configure
+          - log.delete
+          - log.trim
+          - log.delete_group
+          - log.retry
+          - log.dismiss
+          - mailbox.delete
           - block.update
           - publisher.put
           - publisher.remove
@@ -1155,7 +1162,7 @@ paths:
       tags:
       - backup
       summary: |-
-        Makes a backup: a SQLite database with a snapshot of the registry and the keys and tokens of the data
+        Makes a backup: a SQLite database with snapshots of the registry and the logs, and the keys and tokens of the data
         directory. With it anybody can impersonate this server and its clusters. `Repr-Digest` is its SHA-256.
         The server goes on meanwhile; one backup is made at a time.
       operationId: make_backup
@@ -2605,6 +2612,1022 @@ paths:
           $ref: '#/components/responses/disk_full'
         default:
           $ref: '#/components/responses/refused'
+  /v1/clusters/{cluster}/logs:
+    get:
+      tags:
+      - logs
+      summary: Lists the logs of a cluster, with their groups.
+      operationId: list_logs
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: limit
+        in: query
+        description: The maximum number of entries.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 100
+          maximum: 500
+          minimum: 1
+      - name: after
+        in: query
+        description: '`next` of the page before; leave it out for the first page.'
+        required: false
+        schema:
+          type: string
+      responses:
+        '200':
+          description: A page of logs
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LogPage'
+              example:
+                items:
+                - age_ms: null
+                  bytes: 1638
+                  created_unix_ms: 1795321568536
+                  entries: 42
+                  first: 1
+                  groups:
+                  - aside: 1
+                    behind: 3
+                    held: 2
+                    held_longest_ms: 40
+                    max_failures: 5
+                    missed: 0
+                    name: billing
+                    readers: 2
+                    retry_delay_ms: 1000
+                    timeout_ms: null
+                  last: 42
+                  name: orders
+                  settings:
+                    compacted: false
+                    id_window_ms: 86400000
+                    max_age_ms: 604800000
+                    max_bytes: null
+                    refuse_when_full: false
+                    until_read: false
+                next: null
+        '400':
+          $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+  /v1/clusters/{cluster}/logs/{log}:
+    get:
+      tags:
+      - logs
+      summary: Shows a log's length and settings, and how far each group is behind.
+      operationId: get_log
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      responses:
+        '200':
+          description: The log
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LogView'
+              example:
+                age_ms: null
+                bytes: 1638
+                created_unix_ms: 1795321568536
+                entries: 42
+                first: 1
+                groups:
+                - aside: 1
+                  behind: 3
+                  held: 2
+                  held_longest_ms: 40
+                  max_failures: 5
+                  missed: 0
+                  name: billing
+                  readers: 2
+                  retry_delay_ms: 1000
+                  timeout_ms: null
+                last: 42
+                name: orders
+                settings:
+                  compacted: false
+                  id_window_ms: 86400000
+                  max_age_ms: 604800000
+                  max_bytes: null
+                  refuse_when_full: false
+                  until_read: false
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+    put:
+      tags:
+      - logs
+      summary: Creates a log, or replaces its settings. Omitted settings get their defaults. Whether a log is compacted can't change.
+      operationId: put_log
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/LogSettings'
+            example:
+              compacted: false
+              id_window_ms: 86400000
+              max_age_ms: 604800000
+              max_bytes: null
+              refuse_when_full: false
+              until_read: false
+        required: true
+      responses:
+        '200':
+          description: The log as it is now
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LogView'
+              example:
+                age_ms: null
+                bytes: 1638
+                created_unix_ms: 1795321568536
+                entries: 42
+                first: 1
+                groups:
+                - aside: 1
+                  behind: 3
+                  held: 2
+                  held_longest_ms: 40
+                  max_failures: 5
+                  missed: 0
+                  name: billing
+                  readers: 2
+                  retry_delay_ms: 1000
+                  timeout_ms: null
+                last: 42
+                name: orders
+                settings:
+                  compacted: false
+                  id_window_ms: 86400000
+                  max_age_ms: 604800000
+                  max_bytes: null
+                  refuse_when_full: false
+                  until_read: false
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster-or-log_full'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+    delete:
+      tags:
+      - logs
+      summary: Deletes a log with its entries and groups.
+      operationId: delete_log
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      responses:
+        '204':
+          description: Deleted
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/logs/{log}/entries:
+    get:
+      tags:
+      - logs
+      summary: Reads entries. The answer has every entry that was acknowledged before the request, as far as it reaches, or tells its age.
+      operationId: read_entries
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      - name: from
+        in: query
+        description: 'The lowest number. Default: the oldest entry.'
+        required: false
+        schema:
+          type: integer
+          format: int64
+          maximum: 9007199254740991
+          minimum: 0
+      - name: limit
+        in: query
+        description: The most entries. A page also ends at half a MiB.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 100
+          maximum: 8192
+          minimum: 1
+      - name: wait
+        in: query
+        description: Waits up to five seconds if there is no such entry yet.
+        required: false
+        schema:
+          type: boolean
+      responses:
+        '200':
+          description: A page of entries
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/EntryPage'
+              example:
+                age_ms: null
+                items:
+                - at_unix_ms: 1795321568536
+                  key: null
+                  number: 42
+                  text: 1 apple
+                missed_below: 43
+                next: 43
+        '400':
+          $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          description: Conflict
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                foreign_cluster:
+                  $ref: '#/components/examples/foreign_cluster'
+                other_number:
+                  $ref: '#/components/examples/other_number'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+    post:
+      tags:
+      - logs
+      summary: |-
+        Appends an entry, and answers when a majority of the servers has it on disk. A log that is new gets the default settings. With an `id` the
+        request can be repeated safely.
+      operationId: append_entry
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/NewEntry'
+            example:
+              id: order-7
+              text: 1 apple
+        required: true
+      responses:
+        '200':
+          description: The entry is stored
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/AppendedView'
+              example:
+                number: 42
+                repeated: false
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          description: Conflict
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                foreign_cluster:
+                  $ref: '#/components/examples/foreign_cluster'
+                log_full:
+                  $ref: '#/components/examples/log_full'
+                other_number:
+                  $ref: '#/components/examples/other_number'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+    delete:
+      tags:
+      - logs
+      summary: Removes the oldest entries. If they are many, that goes on after the answer.
+      operationId: trim_log
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      - name: before
+        in: query
+        description: The lowest number that stays.
+        required: true
+        schema:
+          type: integer
+          format: int64
+          maximum: 9007199254740991
+          minimum: 0
+        example: '100'
+      responses:
+        '204':
+          description: The entries are being removed
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/logs/{log}/groups/{group}:
+    delete:
+      tags:
+      - logs
+      summary: Deletes a group. Its readers get an error, and the next one that joins creates it anew.
+      operationId: delete_group
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      - name: group
+        in: path
+        description: The group's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: billing
+      responses:
+        '204':
+          description: Deleted
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_group-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside:
+    get:
+      tags:
+      - logs
+      summary: Lists the entries that a group has set aside.
+      operationId: list_aside
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      - name: group
+        in: path
+        description: The group's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: billing
+      - name: limit
+        in: query
+        description: The maximum number of entries.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 100
+          maximum: 500
+          minimum: 1
+      - name: after
+        in: query
+        description: '`next` of the page before; leave it out for the first page.'
+        required: false
+        schema:
+          type: string
+          pattern: ^[0-9]{1,19}$
+      responses:
+        '200':
+          description: A page of entries
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/AsidePage'
+              example:
+                items:
+                - failures: 5
+                  number: 17
+                  reason: no such product
+                next: null
+        '400':
+          $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_group-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+    delete:
+      tags:
+      - logs
+      summary: Counts entries that are set aside as done.
+      operationId: dismiss_aside
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      - name: group
+        in: path
+        description: The group's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: billing
+      - name: number
+        in: query
+        description: 'The entry''s number. Default: all entries that are set aside.'
+        required: false
+        schema:
+          type: integer
+          format: int64
+          maximum: 1099511627775
+          minimum: 0
+      responses:
+        '204':
+          description: The entries count as done
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/not_aside-or-unknown_cluster-or-unknown_group-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside/retry:
+    post:
+      tags:
+      - logs
+      summary: Gives entries that are set aside to the group's readers again.
+      operationId: retry_aside
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      - name: group
+        in: path
+        description: The group's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: billing
+      - name: number
+        in: query
+        description: 'The entry''s number. Default: all entries that are set aside.'
+        required: false
+        schema:
+          type: integer
+          format: int64
+          maximum: 1099511627775
+          minimum: 0
+      responses:
+        '204':
+          description: The entries wait for a reader
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/not_aside-or-unknown_cluster-or-unknown_group-or-unknown_log'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/logs/{log}/socket:
+    get:
+      tags:
+      - logs
+      summary: |-
+        Opens a WebSocket that appends to a log, and reads it alone or in a group. A log that is new gets the default settings. `/asyncapi.yaml`
+        describes the messages.
+      operationId: open_log_socket
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: log
+        in: path
+        description: The log's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: orders
+      - name: from
+        in: query
+        description: Reads all entries from this number on, and then each new one. 0 is the oldest entry.
+        required: false
+        schema:
+          type: integer
+          format: int64
+          maximum: 9007199254740991
+          minimum: 0
+      - name: group
+        in: query
+        description: Reads as one reader of this group, which is created if it is new.
+        required: false
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: billing
+      - name: prefetch
+        in: query
+        description: The most jobs of the group that this reader holds at a time.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 1
+          maximum: 8192
+          minimum: 1
+      responses:
+        '101':
+          description: A WebSocket
+        '400':
+          $ref: '#/components/responses/bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster-or-log_full'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '426':
+          $ref: '#/components/responses/upgrade_required'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/mailboxes:
+    get:
+      tags:
+      - logs
+      summary: Lists how many messages are kept for which member. A mailbox disappears when it is empty and has got nothing for a day.
+      operationId: list_mailboxes
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: limit
+        in: query
+        description: The maximum number of entries.
+        required: false
+        schema:
+          type: integer
+          format: int32
+          default: 100
+          maximum: 500
+          minimum: 1
+      - name: after
+        in: query
+        description: '`next` of the page before; leave it out for the first page.'
+        required: false
+        schema:
+          type: string
+      responses:
+        '200':
+          description: A page of mailboxes
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/MailboxPage'
+              example:
+                items:
+                - bytes: 1140
+                  expired: 0
+                  member: worker1
+                  messages: 12
+                  name: job
+                  oldest_unix_ms: 1795321568536
+                next: null
+        '400':
+          $ref: '#/components/responses/bad_cursor-or-bad_limit-or-bad_query'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - viewer: []
+      - admin: []
+  /v1/clusters/{cluster}/mailboxes/{member}:
+    delete:
+      tags:
+      - logs
+      summary: Deletes all messages that are kept for a member. Their senders are not told.
+      operationId: delete_mailboxes
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: member
+        in: path
+        description: The member's name
+        required: true
+        schema:
+          type: string
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$
+        example: worker1
+      responses:
+        '204':
+          description: Nothing is kept for the member
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/foreign_cluster'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
   /v1/clusters/{cluster}/members:
     get:
       tags:
@@ -2803,6 +3826,7 @@ paths:
                   presence:
                     double_nat: false
                     filtering: address-dependent
+                    long_polling: false
                     mapping: endpoint-independent
                     nat_depth:
                       at_most: 1
@@ -2952,6 +3976,7 @@ paths:
                 presence:
                   double_nat: false
                   filtering: address-dependent
+                  long_polling: false
                   mapping: endpoint-independent
                   nat_depth:
                     at_most: 1
@@ -3097,6 +4122,7 @@ paths:
                 presence:
                   double_nat: false
                   filtering: address-dependent
+                  long_polling: false
                   mapping: endpoint-independent
                   nat_depth:
                     at_most: 1
@@ -5257,6 +6283,144 @@ paths:
       security:
       - viewer: []
       - admin: []
+  /v1/control/open:
+    post:
+      tags:
+      - control
+      summary: Opens a control channel without a WebSocket. The node has to join on it within 10 seconds.
+      operationId: open_channel
+      responses:
+        '200':
+          description: The channel's token, or the refusal
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/OpenedChannel'
+              example:
+                channel: f57u2euca7p6x55hwwr33gto6vxlkk7tqmj7n3swmmqf7bdwvhmq
+                rejected: null
+        '403':
+          description: Forbidden
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                secret_differs:
+                  $ref: '#/components/examples/secret_differs'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+  /v1/control/receive:
+    post:
+      tags:
+      - control
+      summary: Waits for messages on a control channel. The request can be repeated; an earlier one that still waits is answered at once.
+      operationId: receive_on_channel
+      parameters:
+      - name: meetpoint-channel
+        in: header
+        description: The channel's token
+        required: true
+        schema:
+          type: string
+        example: f57u2euca7p6x55hwwr33gto6vxlkk7tqmj7n3swmmqf7bdwvhmq
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/MessagePoll'
+            example:
+              received: 6
+              wait_ms: 20000
+        required: true
+      responses:
+        '200':
+          description: The messages that the node has not acknowledged, if any
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/ServerMessages'
+              example:
+                closed: false
+                first: 6
+                messages:
+                - '{"type":"pong","seq":1}'
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '404':
+          $ref: '#/components/responses/unknown_channel'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/overloaded'
+        default:
+          $ref: '#/components/responses/refused'
+  /v1/control/send:
+    post:
+      tags:
+      - control
+      summary: Sends messages on a control channel. The request can be repeated.
+      operationId: send_on_channel
+      parameters:
+      - name: meetpoint-channel
+        in: header
+        description: The channel's token
+        required: true
+        schema:
+          type: string
+        example: f57u2euca7p6x55hwwr33gto6vxlkk7tqmj7n3swmmqf7bdwvhmq
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/NodeMessages'
+            example:
+              close: false
+              first: 4
+              messages:
+              - '{"type":"ping","seq":1}'
+        required: true
+      responses:
+        '204':
+          description: The server has the messages
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '404':
+          $ref: '#/components/responses/unknown_channel'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal'
+        '503':
+          $ref: '#/components/responses/overloaded'
+        default:
+          $ref: '#/components/responses/refused'
   /v1/drain:
     post:
       tags:
@@ -6391,6 +7555,58 @@ components:
           type: string
           description: '`data` (a file of the data directory; can be replaced here), `file` (one that a flag names) or `flag`.'
           example: data
+    AppendedView:
+      type: object
+      description: An entry that a majority of the servers has on disk.
+      required:
+      - number
+      - repeated
+      properties:
+        number:
+          type: integer
+          format: int64
+          description: The entry's number.
+          minimum: 0
+        repeated:
+          type: boolean
+          description: An earlier append with the same id has stored the entry.
+    AsidePage:
+      type: object
+      description: A page of entries that are set aside.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/AsideView'
+          description: Ordered by number.
+        next:
+          type:
+          - string
+          - 'null'
+          description: Give it as `after` for the next page. `null` if no further one can follow.
+    AsideView:
+      type: object
+      description: An entry on which a group has failed too often.
+      required:
+      - number
+      - failures
+      - reason
+      properties:
+        failures:
+          type: integer
+          format: int32
+          description: How often the group has failed on it.
+          minimum: 0
+        number:
+          type: integer
+          format: int64
+          description: The entry's number.
+          minimum: 0
+        reason:
+          type: string
+          description: The reason of the last failure, as the reader gave it.
     AuditPage:
       type: object
       description: A page of the audit log.
@@ -6926,6 +8142,132 @@ components:
           type: integer
           format: int64
           description: When the server ends at the latest. It ends sooner if all nodes have left.
+    EntryPage:
+      type: object
+      description: Consecutive entries of a log.
+      required:
+      - items
+      - next
+      - missed_below
+      properties:
+        age_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: As `age_ms` of the log.
+          minimum: 0
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/EntryView'
+          description: Ordered by number. Empty at the end of the log.
+        missed_below:
+          type: integer
+          format: int64
+          description: A missing entry with a lower number was removed by retention. Others were replaced by a newer entry of their key.
+          minimum: 0
+        next:
+          type: integer
+          format: int64
+          description: Give it as `from` for the next page.
+          minimum: 0
+    EntryView:
+      type: object
+      description: An entry of a log. It has `text` if its payload is UTF-8, and `base64` otherwise.
+      required:
+      - number
+      - at_unix_ms
+      properties:
+        at_unix_ms:
+          type: integer
+          format: int64
+          description: When it was appended, in milliseconds since 1970.
+          minimum: 0
+        base64:
+          type:
+          - string
+          - 'null'
+          description: The payload, as base64.
+        key:
+          type:
+          - string
+          - 'null'
+          description: The key that it was appended with.
+        number:
+          type: integer
+          format: int64
+          description: The entry's place in its log, from 1.
+          minimum: 0
+        text:
+          type:
+          - string
+          - 'null'
+          description: The payload, as UTF-8.
+    GroupView:
+      type: object
+      description: A group of readers, of which one gets each entry.
+      required:
+      - name
+      - behind
+      - aside
+      - missed
+      - readers
+      - held
+      - held_longest_ms
+      - max_failures
+      - retry_delay_ms
+      properties:
+        aside:
+          type: integer
+          format: int64
+          description: The entries that are set aside because the group has failed on them too often.
+          minimum: 0
+        behind:
+          type: integer
+          format: int64
+          description: The entries that are neither done nor set aside.
+          minimum: 0
+        held:
+          type: integer
+          format: int32
+          description: The entries that readers are working on.
+          minimum: 0
+        held_longest_ms:
+          type: integer
+          format: int64
+          description: For how long the oldest of those has been held.
+          minimum: 0
+        max_failures:
+          type: integer
+          format: int32
+          description: After so many failures an entry is set aside.
+          minimum: 0
+        missed:
+          type: integer
+          format: int64
+          description: The entries that retention has removed before the group had finished with them.
+          minimum: 0
+        name:
+          type: string
+          description: The group's name.
+        readers:
+          type: integer
+          format: int32
+          description: The connected readers.
+          minimum: 0
+        retry_delay_ms:
+          type: integer
+          format: int64
+          description: The delay after an entry's first failure. It doubles with each further one.
+          minimum: 0
+        timeout_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: 'An entry that a reader holds for longer has failed. `null`: no limit.'
+          minimum: 0
     Health:
       type: object
       description: The answer of the liveness probe.
@@ -7117,6 +8459,116 @@ components:
           description: |-
             The text as a QR code without its quiet zone: a string for each row, in which `1` is a dark module and `0` a light one. `null` if
             the text is too long for a code.
+    LogPage:
+      type: object
+      description: A page of logs.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/LogView'
+          description: Ordered by name.
+        next:
+          type:
+          - string
+          - 'null'
+          description: Give it as `after` for the next page. `null` on the last one.
+    LogSettings:
+      type: object
+      description: The settings of a log. By default it keeps all entries.
+      properties:
+        compacted:
+          type: boolean
+          description: Only the newest entry of each key is kept.
+        id_window_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: 'How long the id of an entry is remembered. Default: a day.'
+          maximum: 3155760000000
+          minimum: 1
+        max_age_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: Older entries are removed, also if a group has not finished with them.
+          maximum: 3155760000000
+          minimum: 1
+        max_bytes:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: Beyond this size the oldest entries are removed. Each entry counts its payload, its key and 32 bytes.
+          maximum: 9007199254740991
+          minimum: 32
+        refuse_when_full:
+          type: boolean
+          description: At `max_bytes` appends are refused, and nothing is removed for them.
+        until_read:
+          type: boolean
+          description: An entry is removed when all groups have finished with it. Without groups all entries stay.
+      additionalProperties: false
+    LogView:
+      type: object
+      description: 'A log: entries that all readers get in the same order.'
+      required:
+      - name
+      - created_unix_ms
+      - settings
+      - last
+      - entries
+      - bytes
+      - groups
+      properties:
+        age_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: '`null` if a majority of the servers has confirmed this state. Otherwise the time for which this server has heard of no change.'
+          minimum: 0
+        bytes:
+          type: integer
+          format: int64
+          description: Their size, as it counts towards limits.
+          minimum: 0
+        created_unix_ms:
+          type: integer
+          format: int64
+          description: When the log was created, in milliseconds since 1970.
+          minimum: 0
+        entries:
+          type: integer
+          format: int64
+          description: The entries that the log still has.
+          minimum: 0
+        first:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: The lowest number that the log still has. `null` if it is empty.
+          minimum: 0
+        groups:
+          type: array
+          items:
+            $ref: '#/components/schemas/GroupView'
+          description: The groups, by name.
+        last:
+          type: integer
+          format: int64
+          description: The highest number that was given; 0 before the first entry.
+          minimum: 0
+        name:
+          type: string
+          description: The log's name.
+        settings:
+          $ref: '#/components/schemas/LogSettings'
     LoginBody:
       type: object
       description: |-
@@ -7161,6 +8613,60 @@ components:
           description: |-
             Whether the machine's own token is registered. If not, the token that it has shown is not one that is exchanged, and the machine
             tries to join with that.
+    MailboxPage:
+      type: object
+      description: A page of mailboxes.
+      required:
+      - items
+      properties:
+        items:
+          type: array
+          items:
+            $ref: '#/components/schemas/MailboxView'
+          description: Ordered by member and name.
+        next:
+          type:
+          - string
+          - 'null'
+          description: Give it as `after` for the next page. `null` if no further one can follow.
+    MailboxView:
+      type: object
+      description: The messages of one name that are kept for one member.
+      required:
+      - member
+      - name
+      - messages
+      - bytes
+      - expired
+      properties:
+        bytes:
+          type: integer
+          format: int64
+          description: Their size, as it counts towards limits.
+          minimum: 0
+        expired:
+          type: integer
+          format: int64
+          description: The messages that have expired.
+          minimum: 0
+        member:
+          type: string
+          description: The member's name.
+        messages:
+          type: integer
+          format: int64
+          description: The messages that wait.
+          minimum: 0
+        name:
+          type: string
+          description: The messages' name.
+        oldest_unix_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: When the oldest of them was sent, in milliseconds since 1970.
+          minimum: 0
     MemberPage:
       type: object
       description: A page of members.
@@ -7242,6 +8748,23 @@ components:
             The state that most of the other members report: `alive`; `suspect`: it does not answer; `parted`: it is on the other side of a
             partition; `dead`: it has not answered for too long.
           example: alive
+    MessagePoll:
+      type: object
+      description: A request for the server's messages.
+      required:
+      - received
+      - wait_ms
+      properties:
+        received:
+          type: integer
+          format: int64
+          description: How many messages the node has received so far. The server forgets these.
+          minimum: 0
+        wait_ms:
+          type: integer
+          format: int32
+          description: How long the server waits if it has no further message; 20,000 at most count.
+          minimum: 0
     MetadataSyncBody:
       type: object
       description: 'The state of a program''s copy of the metadata: a version up to which it is complete, or digests of ranges.'
@@ -7467,6 +8990,43 @@ components:
           maximum: 86400
           minimum: 1
       additionalProperties: false
+    NewEntry:
+      type: object
+      description: An entry to append. Its payload of up to 1 MiB is either `text` or `base64`.
+      properties:
+        base64:
+          type:
+          - string
+          - 'null'
+          description: The payload, as base64 with padding (RFC 4648, section 4).
+        expected:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: The append is refused unless the entry gets this number.
+          maximum: 9007199254740991
+          minimum: 0
+        id:
+          type:
+          - string
+          - 'null'
+          description: Up to 255 bytes. A further append with this id stores nothing, and gets the first one's number.
+          maxLength: 255
+          minLength: 1
+        key:
+          type:
+          - string
+          - 'null'
+          description: What the entry is about, in up to 255 bytes. In a compacted log it replaces the earlier entry of this key.
+          maxLength: 255
+          minLength: 1
+        text:
+          type:
+          - string
+          - 'null'
+          description: The payload, as UTF-8.
+      additionalProperties: false
     NewInvitation:
       type: object
       description: A new invitation.
@@ -7654,6 +9214,26 @@ components:
       - $ref: '#/components/schemas/SignedBody'
       - $ref: '#/components/schemas/NamedMessage'
       description: A message of a node, which signs it, or of an operator, who names the node.
+    NodeMessages:
+      type: object
+      description: Messages of the node.
+      required:
+      - first
+      - messages
+      properties:
+        close:
+          type: boolean
+          description: Closes the channel after these messages.
+        first:
+          type: integer
+          format: int64
+          description: The number of the first message. A node's messages count from 0; those that the server has already are skipped.
+          minimum: 0
+        messages:
+          type: array
+          items:
+            type: string
+          description: The text of each message.
     NodePage:
       type: object
       description: A page of nodes.
@@ -7847,6 +9427,20 @@ components:
           items:
             type: string
           description: 'The names of the nodes that use the offer now: at most 128 over all offers of a node.'
+    OpenedChannel:
+      type: object
+      description: A new channel, or the reason why the server takes no node now.
+      properties:
+        channel:
+          type:
+          - string
+          - 'null'
+          description: The secret token for the header `meetpoint-channel`; `null` if the node is refused.
+        rejected:
+          type:
+          - string
+          - 'null'
+          description: The text of the message `rejected`, if the node is refused.
     PairIntroduction:
       type: object
       description: An introduction.
@@ -8182,6 +9776,7 @@ components:
       - source
       - observed
       - udp_blocked
+      - long_polling
       - offers
       - since_unix_ms
       properties:
@@ -8195,6 +9790,9 @@ components:
           - string
           - 'null'
           description: The filtering behavior (RFC 4787) of the node's NAT, as the node has measured it.
+        long_polling:
+          type: boolean
+          description: Whether the control channel uses HTTP long polling, because no WebSocket passes.
         mapping:
           type:
           - string
@@ -8972,6 +10570,27 @@ components:
           items:
             $ref: '#/components/schemas/ServerView'
           description: Empty if this server is the only one.
+    ServerMessages:
+      type: object
+      description: Messages of the server.
+      required:
+      - first
+      - messages
+      - closed
+      properties:
+        closed:
+          type: boolean
+          description: The server has closed the channel, and these are its last messages.
+        first:
+          type: integer
+          format: int64
+          description: The number of the first message. A server's messages count from 0.
+          minimum: 0
+        messages:
+          type: array
+          items:
+            type: string
+          description: The text of each message.
     ServerView:
       type: object
       description: One of several servers.
@@ -9662,6 +11281,17 @@ components:
           examples:
             foreign_cluster:
               $ref: '#/components/examples/foreign_cluster'
+    foreign_cluster-or-log_full:
+      description: Conflict
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            foreign_cluster:
+              $ref: '#/components/examples/foreign_cluster'
+            log_full:
+              $ref: '#/components/examples/log_full'
     internal:
       description: Internal Server Error
       content:
@@ -9691,6 +11321,21 @@ components:
           examples:
             invalid:
               $ref: '#/components/examples/invalid'
+    not_aside-or-unknown_cluster-or-unknown_group-or-unknown_log:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            not_aside:
+              $ref: '#/components/examples/not_aside'
+            unknown_cluster:
+              $ref: '#/components/examples/unknown_cluster'
+            unknown_group:
+              $ref: '#/components/examples/unknown_group'
+            unknown_log:
+              $ref: '#/components/examples/unknown_log'
     not_leading-or-overloaded:
       description: Service Unavailable
       content:
@@ -9777,6 +11422,15 @@ components:
               $ref: '#/components/examples/unknown_block'
             unknown_node:
               $ref: '#/components/examples/unknown_node'
+    unknown_channel:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            unknown_channel:
+              $ref: '#/components/examples/unknown_channel'
     unknown_cluster:
       description: Not Found
       content:
@@ -9786,6 +11440,30 @@ components:
           examples:
             unknown_cluster:
               $ref: '#/components/examples/unknown_cluster'
+    unknown_cluster-or-unknown_group-or-unknown_log:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            unknown_cluster:
+              $ref: '#/components/examples/unknown_cluster'
+            unknown_group:
+              $ref: '#/components/examples/unknown_group'
+            unknown_log:
+              $ref: '#/components/examples/unknown_log'
+    unknown_cluster-or-unknown_log:
+      description: Not Found
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            unknown_cluster:
+              $ref: '#/components/examples/unknown_cluster'
+            unknown_log:
+              $ref: '#/components/examples/unknown_log'
     unknown_cluster-or-unknown_node:
       description: Not Found
       content:
@@ -10012,11 +11690,11 @@ components:
         title: Bad Request
         type: /problems/bad_token_id
     body_too_large:
-      summary: keep the body under 64 KiB; a sketch of blocks may have 256 KiB
+      summary: keep the body under 64 KiB; a sketch of blocks may have 256 KiB, the payload of a log's entry 1 MiB
       value:
         code: body_too_large
         detail: the particulars of the case
-        hint: keep the body under 64 KiB; a sketch of blocks may have 256 KiB
+        hint: keep the body under 64 KiB; a sketch of blocks may have 256 KiB, the payload of a log's entry 1 MiB
         status: 413
         title: Payload Too Large
         type: /problems/body_too_large
@@ -10182,6 +11860,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/known_secret
+    log_full:
+      summary: set a retention, remove entries, or raise the limit that the detail names
+      value:
+        code: log_full
+        detail: the particulars of the case
+        hint: set a retention, remove entries, or raise the limit that the detail names
+        status: 409
+        title: Conflict
+        type: /problems/log_full
     may_not_publish:
       summary: run `meetpoint publish allow NAME` where the server is
       value:
@@ -10245,6 +11932,15 @@ components:
         status: 406
         title: Not Acceptable
         type: /problems/not_acceptable
+    not_aside:
+      summary: GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside lists the entries
+      value:
+        code: not_aside
+        detail: the particulars of the case
+        hint: GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside lists the entries
+        status: 404
+        title: Not Found
+        type: /problems/not_aside
     not_found:
       summary: compare the path with /openapi.yaml
       value:
@@ -10290,6 +11986,15 @@ components:
         status: 409
         title: Conflict
         type: /problems/not_renamable
+    other_number:
+      summary: read the log up to its end, and use the number that follows
+      value:
+        code: other_number
+        detail: the particulars of the case
+        hint: read the log up to its end, and use the number that follows
+        status: 409
+        title: Conflict
+        type: /problems/other_number
     overloaded:
       summary: try again in a moment
       value:
@@ -10461,6 +12166,15 @@ components:
         status: 404
         title: Not Found
         type: /problems/unknown_block
+    unknown_channel:
+      summary: open a new channel by POST /v1/control/open, and join again
+      value:
+        code: unknown_channel
+        detail: the particulars of the case
+        hint: open a new channel by POST /v1/control/open, and join again
+        status: 404
+        title: Not Found
+        type: /problems/unknown_channel
     unknown_cluster:
       summary: GET /v1/status lists the server's clusters
       value:
@@ -10470,6 +12184,15 @@ components:
         status: 404
         title: Not Found
         type: /problems/unknown_cluster
+    unknown_group:
+      summary: GET /v1/clusters/{cluster}/logs/{log} lists the groups
+      value:
+        code: unknown_group
+        detail: the particulars of the case
+        hint: GET /v1/clusters/{cluster}/logs/{log} lists the groups
+        status: 404
+        title: Not Found
+        type: /problems/unknown_group
     unknown_lease:
       summary: GET /v1/clusters/{cluster}/leases lists the leases with their holders
       value:
@@ -10479,6 +12202,15 @@ components:
         status: 404
         title: Not Found
         type: /problems/unknown_lease
+    unknown_log:
+      summary: GET /v1/clusters/{cluster}/logs lists the logs
+      value:
+        code: unknown_log
+        detail: the particulars of the case
+        hint: GET /v1/clusters/{cluster}/logs lists the logs
+        status: 404
+        title: Not Found
+        type: /problems/unknown_log
     unknown_node:
       summary: GET /v1/clusters/{cluster}/nodes lists the registered nodes
       value:
@@ -10632,8 +12364,12 @@ tags:
   description: Clusters and their seeds.
 - name: nodes
   description: Registered nodes, and which of them are present.
+- name: control
+  description: The control channel by long polling, for nodes whose network breaks WebSockets.
 - name: blocks
   description: 'The directory: which node has which block, how hot it is, and which nodes are there.'
+- name: logs
+  description: Logs, whose entries all readers get in one order, and the messages that are kept for members.
 - name: join-tokens
   description: Tokens with which nodes join a cluster.
 - name: publishing
@@ -10643,7 +12379,7 @@ tags:
 - name: audit
   description: Who did what, when, from where.
 - name: backup
-  description: The registry, keys and tokens as one file, while the server runs.
+  description: The registry, logs, keys and tokens as one file, while the server runs.
 - name: api-tokens
   description: The tokens of this interface.
 - name: relay

@@ -14,8 +14,10 @@ use super::door::DoorArgs;
 use super::engine::Span;
 use super::etcd::EtcdArgs;
 use super::faults::FaultsArgs;
+use super::faults::kept::{KeptArgs, SenderArgs};
 use super::forgetful::ForgetfulArgs;
 use super::joins::JoinsArgs;
+use super::logs::LogsArgs;
 use super::matrix::MatrixArgs;
 use super::members::MembersArgs;
 use super::messages::MessagesArgs;
@@ -53,6 +55,14 @@ pub enum Command {
     /// Kill, stop and cut off servers that have one registry, and take their disks away, while clients write and read. Needs
     /// root.
     Faults(FaultsArgs),
+    /// Keep messages for a member that is away while senders and servers are killed, and count what is lost or comes twice. Needs
+    /// root.
+    Kept(KeptArgs),
+    /// Run one sender process of `kept`.
+    #[command(hide = true)]
+    Sender(SenderArgs),
+    /// Append to a log on three servers and read it, beside NATS JetStream. Over loopback.
+    Logs(LogsArgs),
     /// Let nodes behind all kinds of NAT meet, each kind with each, and print which pairs meet and how soon. Needs
     /// root.
     Matrix(MatrixArgs),

@@ -11,7 +11,8 @@
 //!   the output. [`program`]: which program is measured.
 //!
 //! The other commands: `joins` ([`joins`]) measures the control channel, `blocks` ([`blocks`]) the directory beside Redis,
-//! `faults` ([`faults`]) breaks servers that have one registry, `etcd` ([`etcd`]) measures what such servers are compared with,
+//! `faults` ([`faults`]) breaks servers that have one registry and a log, `etcd` ([`etcd`]) measures what such servers are compared with,
+//! `kept` ([`faults::kept`]) kills them while messages are kept, `logs` ([`logs`]) measures a log beside NATS JetStream,
 //! `matrix` ([`matrix`]) lets nodes behind all kinds of NAT meet, `members` ([`members`]) lets a cluster of many processes form,
 //! `messages` ([`messages`]) measures what members of a cluster send each other, `forgetful` ([`forgetful`]) leaves connected
 //! nodes idle behind NATs that forget mappings, `door` ([`door`]) measures public addresses beside tunnels and nginx,
@@ -34,13 +35,16 @@ pub mod engine;
 pub mod etcd;
 pub mod exchange;
 pub mod faults;
+mod followers;
 pub mod forgetful;
 pub mod histogram;
 pub mod joins;
+pub mod logs;
 pub mod matrix;
 pub mod members;
 pub mod messages;
 pub mod meter;
+mod nats;
 pub mod priority;
 pub mod program;
 pub mod reach;
@@ -76,6 +80,15 @@ pub enum BenchError {
     /// A server did not start.
     #[error(transparent)]
     Process(#[from] ProcessError),
+    /// A node did not join.
+    #[error(transparent)]
+    Node(#[from] meetpoint::StartError),
+    /// A call on a log failed.
+    #[error(transparent)]
+    Log(#[from] meetpoint::logs::LogError),
+    /// A task panicked.
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
 }
 
 /// Runs a command, and returns its output.

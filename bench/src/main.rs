@@ -7,8 +7,8 @@ fn main() -> ExitCode {
     use clap::Parser as _;
     use meetpoint_bench::args::{Cli, Command};
     use meetpoint_bench::{
-        blocks, detours, door, etcd, faults, forgetful, joins, matrix, members, messages, reach, run, sdk,
-        services, socket,
+        blocks, detours, door, etcd, faults, forgetful, joins, logs, matrix, members, messages, reach, run,
+        sdk, services, socket,
     };
 
     let outcome = match Cli::parse().command {
@@ -19,6 +19,9 @@ fn main() -> ExitCode {
         Command::Detours(args) => detours::run(&args),
         Command::Etcd(args) => etcd::run(&args),
         Command::Faults(args) => faults::run(&args),
+        Command::Kept(args) => faults::kept::run(&args),
+        Command::Sender(args) => faults::kept::send(&args),
+        Command::Logs(args) => logs::run(&args),
         Command::Matrix(args) => matrix::run(&args),
         Command::Kills(args) => messages::kills::run(&args),
         Command::Member(args) => messages::kills::member(&args),

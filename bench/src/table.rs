@@ -26,6 +26,18 @@ pub fn table(workload: Workload, series: &[Series]) -> String {
     text
 }
 
+/// One measurement: a row a contestant, medians over the rounds, each with its least and greatest.
+pub fn medians(title: &str, series: &[Series]) -> String {
+    let names = columns(series);
+    let mut text =
+        format!("### {title}\n\n| | {} |\n|---|{}\n", names.join(" | "), "---|".repeat(names.len()));
+    for one in series {
+        let cells: Vec<_> = names.iter().map(|name| cell(one, name, true)).collect();
+        let _ = writeln!(text, "| {} | {} |", one.name, cells.join(" | "));
+    }
+    text
+}
+
 /// One measurement, a line a figure.
 pub fn list(figures: &[Figure]) -> String {
     figures.iter().fold(String::new(), |mut text, figure| {

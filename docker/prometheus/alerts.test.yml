@@ -201,3 +201,44 @@ tests:
           - { labels: '{alertname="MeetpointEventsLost",instance="a"}', value: 1 }
           - { labels: '{alertname="MeetpointDescriptorsRunOut",instance="a"}', value: 1 }
           - { labels: '{alertname="MeetpointDraining",instance="a"}', value: 1 }
+
+  - name: logs that work, with a follower and a group that catches up
+    interval: 1m
+    input_series:
+      - { series: 'up{job="meetpoint",instance="a"}', values: '1x60' }
+      - { series: 'meetpoint_leading{job="meetpoint",instance="a"}', values: '1x60' }
+      - { series: 'meetpoint_leading{job="meetpoint",instance="b"}', values: '0x60' }
+      - { series: 'meetpoint_logs_writable{job="meetpoint",instance="a"}', values: '1x60' }
+      - { series: 'meetpoint_logs_writable{job="meetpoint",instance="b"}', values: '0x60' }
+      - { series: 'meetpoint_logs{job="meetpoint",instance="b"}', values: '3x60' }
+      - { series: 'meetpoint_kept_messages{job="meetpoint",instance="b"}', values: '0x60' }
+      - { series: 'meetpoint_logs_most_behind{job="meetpoint",instance="a"}', values: '90000-1000x60' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples: []
+
+  - name: logs are full, and nobody reads them
+    interval: 1m
+    input_series:
+      - { series: 'up{job="meetpoint",instance="a"}', values: '1x60' }
+      - { series: 'meetpoint_leading{job="meetpoint",instance="a"}', values: '1x60' }
+      - { series: 'meetpoint_logs_writable{job="meetpoint",instance="a"}', values: '0x60' }
+      - { series: 'meetpoint_logs{job="meetpoint",instance="a"}', values: '3x60' }
+      - { series: 'meetpoint_kept_messages{job="meetpoint",instance="a"}', values: '0x60' }
+      - { series: 'meetpoint_logs_largest_cluster_bytes{job="meetpoint",instance="a"}', values: '9e9x60' }
+      - { series: 'meetpoint_logs_quota_bytes{job="meetpoint",instance="a"}', values: '1e10x60' }
+      - { series: 'meetpoint_logs_refused_full_total{job="meetpoint",instance="a"}', values: '0x55 1x5' }
+      - { series: 'meetpoint_logs_most_behind{job="meetpoint",instance="a"}', values: '5000x60' }
+      - { series: 'meetpoint_logs_aside{job="meetpoint",instance="a"}', values: '1x60' }
+      - { series: 'meetpoint_kept_messages_expired_total{job="meetpoint",instance="a"}', values: '0x55 1x5' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - { labels: '{alertname="MeetpointLogsReadOnly"}', value: 1 }
+          - { labels: '{alertname="MeetpointLogsNearQuota"}', value: 1 }
+          - { labels: '{alertname="MeetpointLogsFull"}', value: 1 }
+          - { labels: '{alertname="MeetpointGroupFallsBehind"}', value: 1 }
+          - { labels: '{alertname="MeetpointEntriesSetAside"}', value: 1 }
+          - { labels: '{alertname="MeetpointKeptMessagesExpire"}', value: 1 }

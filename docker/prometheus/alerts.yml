@@ -132,3 +132,44 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has been draining for half an hour"
           action: "It stops at the drain timeout, or at once on a second SIGTERM."
+      - alert: MeetpointLogsReadOnly
+        # Only the leader takes entries. Without a leader MeetpointNoLeader fires.
+        expr: meetpoint_logs_writable == 0 and meetpoint_leading == 1 and meetpoint_logs + meetpoint_kept_messages > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} leads, but takes no entries and keeps no messages"
+          action: "Free disk space, or start the servers that are down. The error of `meetpoint log append` names the cause."
+      - alert: MeetpointLogsNearQuota
+        expr: max by (job) (meetpoint_logs_largest_cluster_bytes / meetpoint_logs_quota_bytes) > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The logs of a cluster use {{ $value | humanizePercentage }} of --logs-quota"
+          action: "`meetpoint log list` shows their sizes. Set a retention by `meetpoint log configure`, or raise the quota."
+      - alert: MeetpointLogsFull
+        expr: sum by (job) (increase(meetpoint_logs_refused_full_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Entries or kept messages are refused because a limit is reached"
+          action: "The sender's error names the limit. `meetpoint log list` and `meetpoint log mailboxes` show the sizes."
+      - alert: MeetpointGroupFallsBehind
+        expr: max by (job) (min_over_time(meetpoint_logs_most_behind[30m]) > 1000 and delta(meetpoint_logs_most_behind[30m]) >= 0)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A group is at least {{ $value | humanize }} entries behind, and does not catch up"
+          action: "`meetpoint log list` shows in which log. Start more readers, or delete a group that nobody uses."
+      - alert: MeetpointEntriesSetAside
+        expr: max by (job) (meetpoint_logs_aside) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Groups have failed on {{ $value }} entries, and set them aside"
+          action: "`meetpoint log aside LOG GROUP` has the reasons. Then retry or dismiss the entries."
+      - alert: MeetpointKeptMessagesExpire
+        expr: sum by (job) (increase(meetpoint_kept_messages_expired_total[1h])) > 0
+        labels: { severity: info }
+        annotations:
+          summary: "Kept messages have expired before their member took them"
+          action: "`meetpoint log mailboxes` shows for which member and name. Start that member, or check the name."

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_agent::{Agent, Ended, Input, Socket};
+use meetpoint_proto::secret::channel::MAX_SEEDS;
 use meetpoint_proto::wire::ServerMessage;
-use meetpoint_proto::{NodeId, addr};
+use meetpoint_proto::{NodeId, SeedAddr, addr};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
@@ -91,6 +92,8 @@ pub(crate) struct Parts {
     pub(crate) quic: Quic,
     /// How long the router is asked to keep a mapping.
     pub(crate) port_lease: Duration,
+    /// Whether the router is asked at all.
+    pub(crate) maps_port: bool,
     /// Paths may lead through other nodes, once that has been quicker for so long.
     pub(crate) detours: Option<Duration>,
 }
@@ -105,6 +108,10 @@ pub(crate) struct Driver {
     channel_number: u64,
     /// The server that the channel goes to.
     server: usize,
+    /// The newest channel is a WebSocket on which nothing has arrived: some proxies let one open and then drop its frames.
+    is_websocket_mute: bool,
+    /// The seeds in the newest welcome, until the agent has verified it.
+    welcome_seeds: Vec<String>,
     /// Where the newest channel went.
     server_addr: Option<SocketAddr>,
     /// The route to it, when last read.
@@ -145,6 +152,8 @@ impl Driver {
             channel: None,
             channel_number: 0,
             server: 0,
+            is_websocket_mute: false,
+            welcome_seeds: Vec::new(),
             server_addr: None,
             route: (None, None),
             tried,
@@ -326,7 +335,9 @@ impl Driver {
             return;
         }
         match event {
-            ControlEvent::Opened { local, remote, seeds } => {
+            ControlEvent::Opened { local, remote, seeds, polls } => {
+                self.is_websocket_mute = !polls;
+                self.parts.shared.set_polls(polls);
                 // Before the server can say that this node has to join elsewhere.
                 seeds.into_iter().for_each(|seed| self.heard_of(&SourceEvent::of_seed(seed)));
                 self.report_interfaces();
@@ -336,11 +347,8 @@ impl Driver {
                 self.feed(Input::ControlOpened { local, remote });
             }
             ControlEvent::Message(message) => {
-                if let ServerMessage::Introduction(introduction) = &message
-                    && let Some(behavior) = introduction.peer
-                {
-                    self.parts.shared.set_peer_behavior(introduction.certificate.node_id, behavior);
-                }
+                self.is_websocket_mute = false;
+                self.note(&message);
                 self.feed(Input::ControlMessage(message));
             }
             ControlEvent::Closed(error) => {
@@ -356,6 +364,23 @@ impl Driver {
                 self.report_interfaces();
                 self.feed(if is_intercepted { Input::ControlIntercepted } else { Input::ControlClosed });
             }
+        }
+    }
+
+    /// Keeps the parts of a server's message that are for the shell.
+    fn note(&mut self, message: &ServerMessage) {
+        match message {
+            ServerMessage::Welcome(welcome) => self.welcome_seeds.clone_from(&welcome.seeds),
+            ServerMessage::Introduction(introduction) => {
+                let peer = introduction.certificate.node_id;
+                if let Some(behavior) = introduction.peer {
+                    self.parts.shared.set_peer_behavior(peer, behavior);
+                }
+                if let Some(traceparent) = &introduction.traceparent {
+                    self.parts.shared.traced_introductions.note(peer, traceparent);
+                }
+            }
+            _ => {}
         }
     }
 
@@ -426,6 +451,7 @@ impl Driver {
         if route != self.route {
             let source = route.0;
             self.route = route;
+            self.is_websocket_mute = false;
             tracing::info!(?source, "the way to the server has changed");
             if let Some(portmap) = &self.portmap {
                 portmap.recheck_gateway();
@@ -450,6 +476,19 @@ impl Driver {
                 PathActivity::Quiet => self.parts.mux.paths().unwatch(&peer),
             }
         }
+    }
+
+    /// Takes the seeds of a verified welcome in place of the earlier ones. Foreign servers and earlier releases name none.
+    fn learn_servers(&mut self) {
+        let seeds = std::mem::take(&mut self.welcome_seeds);
+        let Some(current) = self.parts.servers.get(self.server).filter(|_| !seeds.is_empty()) else { return };
+        let seeds = seeds.iter().take(MAX_SEEDS).filter_map(|seed| seed.parse::<SeedAddr>().ok());
+        let urls: Vec<String> = seeds.map(|seed| current.server.sibling(&seed).to_string()).collect();
+        let former = self.parts.shared.replace_known_servers(urls.clone());
+        for url in former.into_iter().filter(|url| !urls.contains(url)) {
+            self.heard_of(&SourceEvent::left_out_of_welcome(url));
+        }
+        urls.into_iter().for_each(|url| self.heard_of(&SourceEvent::of_welcome(url)));
     }
 
     /// A source tells of a server.

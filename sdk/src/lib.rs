@@ -25,7 +25,7 @@
 //! package `meetpoint-tests`).
 //!
 //! * `node`: the node, how it starts, and why a peer is reached as it is.
-//! * `directory`: which node has which block, and getting blocks from each other.
+//! * `directory`: which node has which block, and getting blocks from each other. `logs`: entries in one order, at the servers.
 //! * `driver`: the task that owns the agent (`meetpoint-agent`, which decides) and carries out what it decides. Introductions by peers
 //!   while no server can be reached.
 //! * `api`: the types that the application holds and reads: connections, protocols, leases, events. The state and the commands that it
@@ -37,7 +37,8 @@
 //! * `server`: the control channel to a server, and why a node trusts it.
 //! * `network`: the gate that everything passes which leaves a node; the machine's addresses, the routers on the way, its NAT; one request
 //!   by HTTP.
-//! * `key`: the node's identity; `clock`: whether the machine's clock was set; `tasks`: supervision of background tasks.
+//! * `key`: the node's identity; `clock`: whether the machine's clock was set; `tasks`: supervision of background tasks;
+//!   `trace`: spans of OpenTelemetry.
 //!
 //! Deliberately absent: decisions. The agent decides whom to send to, when, and by which path.
 
@@ -50,6 +51,7 @@ mod driver;
 #[doc(hidden)]
 pub mod fuzzing;
 mod key;
+pub mod logs;
 mod network;
 mod node;
 #[cfg_attr(not(feature = "portmap"), path = "portmap/none.rs")]
@@ -60,6 +62,8 @@ mod socket;
 pub mod sources;
 #[doc(hidden)]
 pub mod tasks;
+#[doc(hidden)]
+pub mod trace;
 
 pub use api::connection::{Connection, ConnectionStats};
 pub use api::event::{Classification, Event, Events, Peer};
@@ -92,7 +96,7 @@ pub use quinn::{
 };
 #[doc(hidden)]
 pub use server::signed_request::SignedRequest;
-pub use server::stream::{OpenError, OpenStage, ServerStream, open_stream};
+pub use server::stream::{OpenError, OpenStage, ServerStream, open_private_stream, open_stream};
 pub use server::tls::Pins;
 pub use server::url::{ServerUrl, UrlError};
 pub use socket::mux::SocketStats;

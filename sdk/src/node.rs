@@ -19,6 +19,7 @@ use crate::api::shared::Shared;
 use crate::directory::Directory;
 use crate::driver::Stage;
 use crate::key::NodeKey;
+use crate::logs::Logs;
 use crate::node::start_error::{StartError, parse_secrets};
 use crate::quic::ProtocolError;
 use crate::server::signed_request::SignedRequest;
@@ -46,6 +47,7 @@ pub struct Node {
     /// The protocol of [`Node::connect`] and [`Node::accept`].
     protocol: Protocol,
     directory: Directory,
+    logs: Logs,
     mux: Arc<Mux>,
     stage: watch::Receiver<Stage>,
     cancel: CancellationToken,
@@ -62,6 +64,7 @@ pub(crate) struct Started {
     pub(crate) key: NodeKey,
     pub(crate) protocol: Protocol,
     pub(crate) directory: Directory,
+    pub(crate) logs: Logs,
     pub(crate) mux: Arc<Mux>,
     pub(crate) stage: watch::Receiver<Stage>,
     pub(crate) cancel: CancellationToken,
@@ -69,10 +72,10 @@ pub(crate) struct Started {
 
 impl Node {
     pub(crate) fn new(started: Started) -> Self {
-        let Started { name, cluster, key, protocol, directory, mux, stage, cancel } = started;
+        let Started { name, cluster, key, protocol, directory, logs, mux, stage, cancel } = started;
         let _ends_with_node = Arc::new(cancel.clone().drop_guard());
         let (name, cluster, key) = (name.into(), cluster.into(), key.into());
-        Self { name, cluster, key, protocol, directory, mux, stage, cancel, _ends_with_node }
+        Self { name, cluster, key, protocol, directory, logs, mux, stage, cancel, _ends_with_node }
     }
 
     /// This node's key.
@@ -172,6 +175,14 @@ impl Node {
     /// judge of whether to trust it. Nothing happens if the node has ended or the text is no URL.
     pub async fn add_server(&self, url: impl Into<String>) {
         let _ = self.commands().send(Command::Server(url.into())).await;
+    }
+
+    /// The URLs of the cluster's servers, as its server has named them; none if the cluster has only one. The node goes to these when it
+    /// loses its server. They change only with an [`Event::Joined`](crate::Event::Joined). Store them for
+    /// [`Builder::known_servers`](crate::Builder::known_servers).
+    #[must_use]
+    pub fn known_servers(&self) -> Vec<String> {
+        self.shared().known_servers()
     }
 
     /// Tells the server that this node is a member of a cluster layer, such as `meetpoint-cluster`, and how the other members look
@@ -310,10 +321,21 @@ impl Node {
         self.directory.clone()
     }
 
+    /// The cluster's logs: entries that all nodes read in the same order, on the disks of a majority of the servers.
+    #[must_use]
+    pub fn logs(&self) -> Logs {
+        self.logs.clone()
+    }
+
     /// Leaves the cluster: closes all connections, says goodbye to the server and ends. Events and [`Node::accept`]
     /// then come to their end.
     pub async fn leave(&self) {
         self.tasks().begin_shutdown();
+        if timeout(LEAVE_TIMEOUT, self.logs.flush()).await.is_err() {
+            tracing::warn!(
+                "the server has not confirmed the last changes of logs: some entries or messages may come again"
+            );
+        }
         self.protocol.connector().quic.close("the node leaves the cluster").await;
         let mut stage = self.stage.clone();
         let goodbye = async {

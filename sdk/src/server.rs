@@ -1,9 +1,11 @@
 //! Connections to a rendezvous server, and why a node trusts it.
 
 pub(crate) mod control;
+pub(crate) mod polling;
 pub(crate) mod secret_trust;
 pub(crate) mod signed_request;
 pub(crate) mod stream;
 pub(crate) mod tls;
+mod transport;
 pub(crate) mod url;
 pub(crate) mod websocket;

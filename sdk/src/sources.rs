@@ -227,6 +227,9 @@ impl Seeds {
     }
 }
 
+/// The label of the servers that welcomes name.
+const WELCOME_SOURCE: &str = "a seed of the cluster";
+
 /// A change that a source reports.
 #[derive(Debug)]
 pub(crate) struct SourceEvent {
@@ -238,9 +241,23 @@ pub(crate) struct SourceEvent {
 impl SourceEvent {
     /// A server that a seed or another member names. Those that the user names are preferred.
     pub(crate) fn of_seed(url: String) -> Self {
+        Self::fallback("the cluster", url)
+    }
+
+    /// A server that a welcome names.
+    pub(crate) fn of_welcome(url: String) -> Self {
+        Self::fallback(WELCOME_SOURCE, url)
+    }
+
+    /// A server that an earlier welcome has named, and the newest does not.
+    pub(crate) fn left_out_of_welcome(address: String) -> Self {
+        Self { source: WELCOME_SOURCE.to_owned(), change: SeedChange::Withdrawn { address } }
+    }
+
+    fn fallback(source: &str, url: String) -> Self {
         let seed = FoundSeed { priority: 1, ..FoundSeed::new(url) };
         Self {
-            source: "the cluster".to_owned(),
+            source: source.to_owned(),
             change: SeedChange::Found { seed, weight: ServerRank::default().weight },
         }
     }

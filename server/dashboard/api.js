@@ -65,15 +65,15 @@ export async function change(method, path, body) {
 /** For `catch`: turns the refusal "not found" into `null`. */
 export const unlessGone = (error) => (error.status === 404 ? null : Promise.reject(error));
 
-/** All pages of a list. */
-export async function all(path, signal) {
+/** All pages of a list, or as many as have `most` items. */
+export async function all(path, signal, most = Infinity) {
   const items = [];
   let next = '';
   do {
     const page = await get(`${path}?limit=${PAGE}${next}`, signal);
     items.push(...page.items);
     next = page.next ? `&after=${encodeURIComponent(page.next)}` : '';
-  } while (next);
+  } while (next && items.length < most);
   return items;
 }
 

@@ -8,6 +8,7 @@ import { h, set, span, state } from './dom.js';
 import { audit } from './pages/audit.js';
 import { events } from './pages/events.js';
 import { latency } from './pages/latency.js';
+import { logs, setAside } from './pages/logs.js';
 import { members } from './pages/members.js';
 import { node } from './pages/node.js';
 import { nodes } from './pages/nodes.js';
@@ -25,8 +26,8 @@ const THEMES = ['auto', 'light', 'dark'];
  * its element, and optionally `show` to update it, `theme`, called after a change of the theme, and `end`, called when it is left.
  */
 const TABS = [
-  ['', 'Overview', overview], ['nodes', 'Nodes', nodes], ['members', 'Members', members], ['paths', 'Paths', paths], ['latency', 'Latency', latency],
-  ['seeds', 'Seeds', seeds], ['relay', 'Relay', relay], ['published', 'Published', published], ['tokens', 'Tokens', tokens],
+  ['', 'Overview', overview], ['nodes', 'Nodes', nodes], ['members', 'Members', members], ['logs', 'Logs', logs], ['paths', 'Paths', paths],
+  ['latency', 'Latency', latency], ['seeds', 'Seeds', seeds], ['relay', 'Relay', relay], ['published', 'Published', published], ['tokens', 'Tokens', tokens],
   ['events', 'Events', events], ['audit', 'Audit', audit],
 ];
 
@@ -44,6 +45,7 @@ function route() {
 
 function page([first = '', ...rest]) {
   if (first === 'nodes' && rest.length === 1) return node;
+  if (first === 'logs' && rest.length === 2) return setAside;
   if (first === 'paths' && rest.length === 2) return between;
   return rest.length === 0 ? TABS.find(([name]) => name === first)?.[2] : undefined;
 }

@@ -8,6 +8,7 @@ mod events;
 mod limiters;
 mod registry;
 mod stun;
+mod traces;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use meetpoint_broker::{Broker, ConnId, Input, Limits, Output, RelayAccess};
 use meetpoint_proto::rate::TokenBucket;
-use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
+use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage, Welcome};
 use meetpoint_proto::{ClusterName, Code, NodeId};
 use meetpoint_relay::{StunChannels, StunObservation};
 use tokio::sync::mpsc;
@@ -36,6 +37,7 @@ pub(crate) use events::{elapsed_ms, path_word};
 use limiters::Limiters;
 use registry::Answer;
 use stun::StunQueue;
+use traces::Traces;
 
 /// Answers of the registry that wait for the broker.
 const MAX_WAITING_ANSWERS: usize = 256;
@@ -76,6 +78,7 @@ pub(crate) struct BrokerTask {
     logged_secrets: TokenBucket,
     limiters: Limiters,
     meetings: Meetings,
+    traces: Traces,
 }
 
 impl BrokerTask {
@@ -104,6 +107,7 @@ impl BrokerTask {
             logged_secrets: TokenBucket::new(AUDITED_REFUSAL_BURST, AUDITED_REFUSAL_INTERVAL),
             limiters: Limiters::new(access),
             meetings: Meetings::default(),
+            traces: Traces::default(),
         }
     }
 
@@ -175,10 +179,14 @@ impl BrokerTask {
             }
             Request::Message { conn, message } => match self.held_back(conn, &message) {
                 Some(answer) => return self.deliver(conn, Outgoing::Message(Box::new(answer))),
-                None => Input::Message { conn, message },
+                None => {
+                    self.traces.message(&self.broker, conn, &message);
+                    Input::Message { conn, message }
+                }
             },
             Request::Malformed { conn, error } => Input::Malformed { conn, error },
             Request::Closed { conn } => {
+                self.traces.closed(conn);
                 self.connections.remove(&conn);
                 Input::Closed { conn }
             }
@@ -234,9 +242,14 @@ impl BrokerTask {
     }
 
     fn flush(&mut self) {
-        while let Some(output) = self.broker.poll_output() {
+        while let Some(output) = self.traces.poll_output(&mut self.broker) {
             match output {
-                Output::Send { conn, message } => self.deliver(conn, Outgoing::Message(Box::new(message))),
+                Output::Send { conn, mut message } => {
+                    if let ServerMessage::Welcome(welcome) = &mut message {
+                        self.name_seeds(welcome);
+                    }
+                    self.deliver(conn, Outgoing::Message(Box::new(message)));
+                }
                 Output::SendFrame { conn, frame } => self.deliver(conn, Outgoing::Frame(frame)),
                 Output::Close { conn } => {
                     self.connections.remove(&conn);
@@ -255,6 +268,14 @@ impl BrokerTask {
                 Output::Forget { cluster, node } => self.forget(&cluster, node),
                 Output::Event(event) => self.event(event),
             }
+        }
+    }
+
+    /// Adds the cluster's seeds to a welcome. A single seed is left out: it is this server, perhaps at an address that the node can't reach.
+    fn name_seeds(&self, welcome: &mut Welcome) {
+        let Ok(cluster) = self.service.cluster(&welcome.certificate.cluster) else { return };
+        if cluster.seeds.iter().filter(|seed| seed.approved).count() > 1 {
+            welcome.seeds = cluster.seeds_for(welcome.observed.ip());
         }
     }
 

@@ -136,7 +136,7 @@ pub fn is_of_server(file: &Path) -> bool {
 pub(crate) fn check_files(path: &Path) -> Result<(), DataError> {
     owner::check(path, true)?;
     let log = path.join(RAFT_FOLDER).join(RAFT_LOG);
-    let written = REGISTRY_FILES.into_iter().chain([LOCK, RAFT_FOLDER, BLOCKS_FOLDER]);
+    let written = REGISTRY_FILES.into_iter().chain([LOCK, RAFT_FOLDER, BLOCKS_FOLDER, files::LOGS_FOLDER]);
     written.map(|name| path.join(name)).chain([log]).try_for_each(|file| owner::check(&file, true))?;
     ENCLOSED_FILES.into_iter().try_for_each(|name| owner::check(&path.join(name), false))
 }

@@ -182,6 +182,15 @@ problems! {
         ],
         hint: "GET /v1/clusters/{cluster}/nodes lists the registered nodes",
     }
+    UnknownChannel = NOT_FOUND, "unknown_channel" {
+        meaning: "The request names no open control channel.",
+        causes: [
+            "The channel has ended, or the server has restarted.",
+            "A proxy drops the header meetpoint-channel.",
+            "A load balancer spreads a node's requests over servers that do not share a registry.",
+        ],
+        hint: "open a new channel by POST /v1/control/open, and join again",
+    }
     UnknownSeed = NOT_FOUND, "unknown_seed" {
         meaning: "The cluster has no seed of that name.",
         causes: ["The name has a typing error.", "The seed was deleted."],
@@ -239,6 +248,31 @@ problems! {
         meaning: "No node of the cluster holds a lease of that name.",
         causes: ["The name has a typing error.", "Its holder has released it.", "It was not renewed in time."],
         hint: "GET /v1/clusters/{cluster}/leases lists the leases with their holders",
+    }
+    UnknownLog = NOT_FOUND, "unknown_log" {
+        meaning: "The cluster has no log of that name.",
+        causes: ["The name has a typing error.", "No member has opened the log yet.", "The log was deleted."],
+        hint: "GET /v1/clusters/{cluster}/logs lists the logs",
+    }
+    UnknownGroup = NOT_FOUND, "unknown_group" {
+        meaning: "The log has no group of that name.",
+        causes: ["The name has a typing error.", "No reader has joined the group yet.", "The group was deleted."],
+        hint: "GET /v1/clusters/{cluster}/logs/{log} lists the groups",
+    }
+    NotAside = NOT_FOUND, "not_aside" {
+        meaning: "The group has not set the entry with that number aside.",
+        causes: ["The entry was retried or dismissed already.", "Retention has removed the entry."],
+        hint: "GET /v1/clusters/{cluster}/logs/{log}/groups/{group}/aside lists the entries",
+    }
+    OtherNumber = CONFLICT, "other_number" {
+        meaning: "The log's next number does not fit the request.",
+        causes: ["Another writer has appended first.", "The log was deleted and created again, or restored from a backup."],
+        hint: "read the log up to its end, and use the number that follows",
+    }
+    LogFull = CONFLICT, "log_full" {
+        meaning: "A limit of the log or of its cluster is reached.",
+        causes: ["The log refuses appends at its `max_bytes`.", "The cluster's logs have reached `--logs-quota`."],
+        hint: "set a retention, remove entries, or raise the limit that the detail names",
     }
     UnknownSecret = NOT_FOUND, "unknown_secret" {
         meaning: "The cluster has no secret of that id in use.",
@@ -464,7 +498,7 @@ problems! {
     TooLarge = PAYLOAD_TOO_LARGE, "body_too_large" {
         meaning: "The request's body is too long.",
         causes: ["A file was sent instead of a small object."],
-        hint: "keep the body under 64 KiB; a sketch of blocks may have 256 KiB",
+        hint: "keep the body under 64 KiB; a sketch of blocks may have 256 KiB, the payload of a log's entry 1 MiB",
     }
     UrlTooLong = URI_TOO_LONG, "url_too_long" {
         meaning: "Path and query are too long.",

@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::audit_chain::AuditHead;
 use crate::clock::UnixMs;
-use crate::data_dir::files::{ENCLOSED_FILES, REGISTRY, restored_files};
+use crate::data_dir::files::{ENCLOSED_FILES, LOGS_FOLDER, REGISTRY, restored_files};
 use crate::data_dir::{self, DataDir, DataError, Replacement};
 use crate::service::audit::verify_chain;
 use crate::service::{self, Action, Actor, AuditError, DEFAULT_CLUSTER};
@@ -47,6 +47,8 @@ pub struct BackupInfo {
     pub files: Vec<String>,
     /// The numbers of rows in the registry, by kind.
     pub counts: [(&'static str, i64); 3],
+    /// The number of entries of logs, and of kept messages.
+    pub entries: u64,
 }
 
 /// The result of a restoration.
@@ -164,6 +166,8 @@ pub async fn verify_backup(path: &Path) -> Result<BackupInfo, BackupError> {
         audit_head,
         files,
         counts: opened.counts().await.map_err(damaged)?,
+        entries: meetpoint_logs::count_in_backup(path)
+            .map_err(|source| BackupError::Io { path: path.into(), source })?,
         server_version: label.server_version,
     })
 }
@@ -195,6 +199,12 @@ pub async fn restore(
     for enclosed in Opened::read(&registry).await.map_err(broken)?.files().await.map_err(broken)? {
         new.write(&enclosed.name, &enclosed.content)?;
     }
+    let (copy, logs) = (registry.clone(), new.file(LOGS_FOLDER));
+    let moved = tokio::task::spawn_blocking(move || meetpoint_logs::move_from_backup(&copy, &logs)).await;
+    moved
+        .map_err(io::Error::other)
+        .flatten()
+        .map_err(|source| BackupError::Io { path: data.into(), source })?;
     make_registry(&registry, &info).await?;
     progress("checking the registry", 0, 0);
     let mut made = Opened::read(&registry).await.map_err(broken)?;

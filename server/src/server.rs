@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use meetpoint_logs::{Logs, Replica, Servers, Single};
 use meetpoint_proto::seed::Host;
 use serde_json::json;
 use tokio::time::timeout;
@@ -46,7 +47,7 @@ use crate::random;
 use crate::relay::{self, TurnEnds, TurnServer};
 use crate::reload_handle::ReloadHandle;
 use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Service};
-use crate::store::{self, Store};
+use crate::store::{self, Store, StoreError};
 
 use background::Background;
 pub(crate) use door::DoorSockets;
@@ -80,6 +81,8 @@ pub struct Server {
     broker: BrokerTask,
     listeners: Vec<Listener>,
     background: Background,
+    /// The servers that have the logs.
+    log_servers: Arc<dyn Servers>,
     reload: ReloadHandle,
     tasks: Tasks,
     _data: Arc<DataDir>,
@@ -133,7 +136,7 @@ impl Server {
         let Sockets { http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, door, .. } =
             sockets;
         let publishing = door.publish((&config, host), &service, &keys.identity, &raft_group, &tasks).await?;
-        let (turn, TurnEnds { handle: relay_handle, relay, channels }) =
+        let (turn, TurnEnds { handle: machines, relay, channels }) =
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
         let (limits, access, work) = (config.limits, &config.access_limits, tasks.work.clone());
         let mut broker =
@@ -142,17 +145,13 @@ impl Server {
 
         let metrics =
             Metrics::new(store.times(), service.events().lag(), broker.meetings(), config.data.clone());
+        let (probe_addr, ports) = (probe_address(&listen_addrs), stun_ports(&info));
         let app = App::new(AppState {
             blocks: blocks(&config.data, &raft_group, &service, &handle),
+            logs: logs(&config, &raft_group),
             notifier: open_notifier(&config, &service, &decision.verdict, http_addr).await?,
             config_reloader: config_reloader(&config, &keys, &data, &service),
-            stun: Stun {
-                machines: relay_handle,
-                is_relaying: config.relay.is_some(),
-                probe_addr: probe_address(&listen_addrs),
-                ports: stun_ports(&info),
-                addresses,
-            },
+            stun: Stun { machines, is_relaying: config.relay.is_some(), probe_addr, ports, addresses },
             access: Access::new(access),
             diagnostics: Diagnostics::new(metrics, info.warnings.clone()),
             lifecycle: tasks.lifecycle(Drain::new(config.drain_timeout)),
@@ -177,6 +176,7 @@ impl Server {
             broker,
             listeners,
             background,
+            log_servers: Arc::new(Single),
             reload: ReloadHandle::default(),
             tasks,
             _data: data,
@@ -198,6 +198,11 @@ impl Server {
     /// Sets where a reload reads the configuration from. Without it a reload reads only the certificate and the tokens.
     pub fn set_source(&self, source: ConfigSource) {
         self.app.config_reloader.set_source(source);
+    }
+
+    /// Has this server replicate the logs to others.
+    pub(crate) fn set_log_servers(&mut self, servers: Arc<dyn Servers>) {
+        self.log_servers = servers;
     }
 
     pub(crate) fn app(&self) -> &App {
@@ -224,7 +229,18 @@ impl Server {
     /// [`RunError`] if a part of the server ended by itself or did not end when told.
     pub async fn run(self, shutdown: CancellationToken) -> Result<(), RunError> {
         let Self {
-            app, store, writer_ended, turn, broker, listeners, background, reload, tasks, _data, ..
+            app,
+            store,
+            writer_ended,
+            turn,
+            broker,
+            listeners,
+            background,
+            log_servers,
+            reload,
+            tasks,
+            _data,
+            ..
         } = self;
         let Tasks { core, work, soft, hard } = tasks;
         let mut supervisor = Supervisor::new(&core);
@@ -241,6 +257,13 @@ impl Server {
         if let Some(publishing) = app.publishing.clone() {
             supervisor.spawn("door", publishing.run(Arc::clone(&app.access.proxies)));
         }
+        if app.raft_group.leaderless_since.is_none() {
+            let logs = app.logs.clone();
+            let lead = async move { logs.lead(log_servers).await };
+            supervisor.spawn("leader of the logs", hard.clone().run_until_cancelled_owned(lead).map(drop));
+        } else {
+            app.logs.only_read(&StoreError::NoLeader.to_string());
+        }
         background.spawn(&mut supervisor, &soft);
         let drained = core.spawn(draining(&app).run(soft.clone()));
         let outcome = tokio::select! {
@@ -256,6 +279,9 @@ impl Server {
         }
         hard.cancel();
         note_stop(&app.service, &outcome).await;
+        if app.raft_group.logs.is_none() {
+            app.logs.replica().close().await;
+        }
         // The writer ends when the last reference to the registry is dropped.
         drop(app);
         store.close().await;
@@ -291,6 +317,11 @@ fn blocks(data: &Path, raft_group: &RaftGroup, service: &Arc<Service>, broker: &
         raft_group.blocks.set(&blocks);
     }
     blocks
+}
+
+fn logs(config: &ServeConfig, raft_group: &RaftGroup) -> Logs {
+    let single = || Replica::single(&config.data.join(files::LOGS_FOLDER));
+    Logs::new(raft_group.logs.clone().unwrap_or_else(single), config.logs_quota)
 }
 
 fn config_reloader(

@@ -17,7 +17,12 @@ static RESERVATIONS: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
 
 /// Returns a port that is free for TCP and UDP. No other caller gets it, in any process, while this process runs.
 pub fn free_port() -> u16 {
-    PORTS.into_iter().find(|port| reserve(*port)).expect("a free port")
+    free_ports(1)
+}
+
+/// Returns the first of `count` consecutive ports, each as from [`free_port`].
+pub fn free_ports(count: u16) -> u16 {
+    PORTS.step_by(count.into()).find(|first| (*first..first + count).all(reserve)).expect("free ports")
 }
 
 fn reserve(port: u16) -> bool {

@@ -11,7 +11,7 @@ use std::process::Command;
 use serde_json::Value;
 
 /// Each crate's modules, from the lowest layer to the highest.
-const CRATES: [(&str, &[&str]); 8] = [
+const CRATES: [(&str, &[&str]); 9] = [
     (
         "server/src",
         &[
@@ -64,6 +64,21 @@ const CRATES: [(&str, &[&str]); 8] = [
         ],
     ),
     (
+        "server/logs/src",
+        &[
+            "batch claims quorum",
+            "error",
+            "store",
+            "replica",
+            "group link",
+            "follower servers term",
+            "leader",
+            "logs",
+            "reader",
+            "session",
+        ],
+    ),
+    (
         "server/relay/src",
         &[
             "addresses keys proxy_protocol source stun_channel",
@@ -76,12 +91,12 @@ const CRATES: [(&str, &[&str]); 8] = [
     (
         "sdk/src",
         &[
-            "clock key tasks",
+            "clock key tasks trace",
             "network",
             "server socket",
             "portmap quic sources",
             "api",
-            "directory driver",
+            "directory driver logs",
             "node",
             "fuzzing",
         ],
@@ -118,7 +133,7 @@ const CRATES: [(&str, &[&str]); 8] = [
             "messages",
             "driver",
             "core",
-            "health seeds services sessions transactions",
+            "health quorum seeds services sessions transactions",
             "error recovery report",
             "secrets seed",
             "cluster",

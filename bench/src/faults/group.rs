@@ -8,6 +8,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use meetpoint::{Builder, Node};
 use meetpoint_lab::{Host, Lab, NatKind, Process, ProcessError};
 use meetpoint_tests::binary::STEP_TIMEOUT;
 use meetpoint_tests::registry::rows;
@@ -33,6 +34,8 @@ pub(super) struct Group {
     pub(super) program: PathBuf,
     secret: PathBuf,
     pub(super) servers: Vec<Server>,
+    /// The value of `--seed`: all servers, also those that have not started yet.
+    seeds: String,
     token: String,
 }
 
@@ -116,14 +119,17 @@ impl Group {
     ) -> Result<Self, BenchError> {
         let secret = folder.join("secret");
         fs::write(&secret, "a phrase that all servers share").map_err(BenchError::io("the secret"))?;
+        let hosts = (0..count).map(|_| lab.node(NatKind::Open)).collect::<Result<Vec<_>, _>>()?;
+        let seed = |(number, host): (usize, &Host)| format!("server{number}@{}:{HTTP_PORT}", host.addr());
+        let seeds = hosts.iter().enumerate().map(seed).collect::<Vec<_>>().join(",");
         let mut group =
-            Self { program: program.to_owned(), secret, servers: Vec::new(), token: String::new() };
-        for number in 0..count {
+            Self { program: program.to_owned(), secret, servers: Vec::new(), seeds, token: String::new() };
+        for (number, host) in hosts.into_iter().enumerate() {
             let disk = Disk::new(&folder.join(number.to_string()), has_disks)?;
-            group.servers.push(Server { host: lab.node(NatKind::Open)?, disk, process: None });
+            group.servers.push(Server { host, disk, process: None });
             group.run(number)?;
             if number == 0 {
-                group.token = group.await_token()?;
+                group.token = group.await_token("admin-token")?;
             }
         }
         group.await_all()?;
@@ -132,6 +138,15 @@ impl Group {
 
     pub(super) fn addresses(&self) -> Vec<SocketAddr> {
         self.servers.iter().map(Server::http).collect()
+    }
+
+    /// The URLs that nodes use.
+    pub(super) fn urls(&self) -> Vec<String> {
+        self.servers.iter().map(|server| format!("https://{}", server.http())).collect()
+    }
+
+    pub(super) fn join_token(&self) -> Result<String, BenchError> {
+        self.await_token("join-token")
     }
 
     pub(super) fn token(&self) -> &str {
@@ -169,6 +184,7 @@ impl Group {
         command.arg("serve").arg("--data").arg(server.disk.data()).arg("--secret-file").arg(&self.secret);
         command.args(["--http", &server.http().to_string(), "--raft-addr", &server.raft()]);
         command.args(["--stun", &format!("{}:3478", server.host.addr()), "--stun-alt-port", "0"]);
+        command.args(["--seed", &self.seeds]);
         // All requests come from one address.
         command.args(["--limit-rest", "1000000/1s", "--limit-connections", "100000"]);
         if !others.is_empty() {
@@ -182,10 +198,10 @@ impl Group {
         self.secret.with_file_name(name)
     }
 
-    /// Waits for the admin token, which the first server creates once it leads.
-    fn await_token(&self) -> Result<String, BenchError> {
+    /// Waits for the file of a token, which the first server creates once it leads.
+    fn await_token(&self, file: &str) -> Result<String, BenchError> {
         let Server { disk, .. } = &self.servers[0];
-        let path = disk.seen_from_here(self.servers[0].pid()?, &disk.data().join("admin-token"));
+        let path = disk.seen_from_here(self.servers[0].pid()?, &disk.data().join(file));
         let token = await_some(|| fs::read_to_string(&path).ok());
         token
             .map(|token| token.trim().to_owned())
@@ -193,7 +209,7 @@ impl Group {
     }
 
     /// Waits until each server says that all have all changes.
-    fn await_all(&self) -> Result<(), BenchError> {
+    pub(super) fn await_all(&self) -> Result<(), BenchError> {
         let is_well = |server: &Server| {
             let list = client::servers(server.http(), &self.token).unwrap_or_default();
             list.len() == self.servers.len()
@@ -309,6 +325,12 @@ impl Group {
         }
         BenchError::Unexpected(text)
     }
+}
+
+/// A node that begins at one server, and soon tries again when it has lost it.
+pub(super) fn node(url: &str, name: &str, token: &str) -> Builder {
+    let node = Node::builder(url).name(name).join_token(token).port_mapping(false);
+    node.backoff(Duration::from_millis(100), Duration::from_secs(1)).start_timeout(RECOVERY_TIMEOUT)
 }
 
 /// Polls until there is an answer, or the recovery timeout has passed.

@@ -2,13 +2,15 @@
 //! while clients write and read.
 //!
 //! After each round all servers must have the same registry, with every acknowledged write in it, and there must be an order
-//! that explains all answers that clients got. Servers and clients run in the lab, on machines of their own.
+//! that explains all answers that clients got. The same holds for a log that nodes append to and read (`logs`). Servers and clients run in the lab, on machines of their own.
 
 mod client;
 mod disk;
 mod fault;
 mod group;
 pub mod history;
+pub mod kept;
+mod logs;
 mod operator;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +29,7 @@ pub use self::fault::Kind;
 use self::fault::{Fault, Faults, Victim};
 use self::group::{Group, Rows};
 use self::history::{NotLinearizable, Operation, Value};
+use self::logs::{Counts, Workload};
 use super::BenchError;
 use super::program::program;
 
@@ -73,6 +76,9 @@ pub struct Summary {
     pub age: Duration,
     /// The longest time without an accepted write, for each leading server that was killed.
     gaps: Vec<Duration>,
+    pub log: Counts,
+    /// As `gaps`, for appends to the log.
+    append_gaps: Vec<Duration>,
 }
 
 impl fmt::Display for Summary {
@@ -87,12 +93,15 @@ impl fmt::Display for Summary {
             Duration::ZERO => writeln!(f, "all answers are linearizable")?,
             age => writeln!(f, "all answers are linearizable, but for reads that were up to {age:.1?} old")?,
         }
-        let mut gaps = self.gaps.clone();
-        gaps.sort_unstable();
-        if let (Some(median), Some(longest)) = (gaps.get(gaps.len() / 2), gaps.last()) {
-            let count = gaps.len();
-            write!(f, "no accepted write after the leading server was killed ({count} times): ")?;
-            writeln!(f, "median {median:.1?}, longest {longest:.1?}")?;
+        writeln!(f, "{}", self.log)?;
+        for (what, gaps) in [("write", &self.gaps), ("append", &self.append_gaps)] {
+            let mut gaps = gaps.clone();
+            gaps.sort_unstable();
+            if let (Some(median), Some(longest)) = (gaps.get(gaps.len() / 2), gaps.last()) {
+                let count = gaps.len();
+                write!(f, "no accepted {what} after the leading server was killed ({count} times): ")?;
+                writeln!(f, "median {median:.1?}, longest {longest:.1?}")?;
+            }
         }
         Ok(())
     }
@@ -149,7 +158,9 @@ fn run_rounds(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summa
     let outage = Duration::try_from_secs_f64(args.outage)
         .map_err(|error| BenchError::Unexpected(format!("--outage {}: {error}", args.outage)))?;
     let clients = Clients::new(group.addresses(), group.token().to_owned());
-    let mut rounds = Rounds { group, clients: &clients, outage, summary: Summary::default() };
+    let log = Workload::start(&group, args.seed)
+        .map_err(|error| group.failed(&format!("before any fault: {error}")))?;
+    let mut rounds = Rounds { log, group, clients: &clients, outage, summary: Summary::default() };
     let (mut faults, mut rng) = (Faults::new(args.seed, kinds), SeededRng::new(!args.seed));
     thread::scope(|scope| {
         for server in rounds.group.addresses() {
@@ -164,7 +175,9 @@ fn run_rounds(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summa
             (1..=args.rounds).try_for_each(|round| {
                 let fault = faults.next();
                 let what = |error| format!("seed {}, round {round}, {fault}: {error}", args.seed);
-                rounds.play(fault, rng.next_u64()).map_err(|error| BenchError::Unexpected(what(error)))
+                rounds
+                    .play(fault, rng.next_u64(), round == args.rounds)
+                    .map_err(|error| BenchError::Unexpected(what(error)))
             })
         } else {
             Err(rounds.group.failed("no server accepts a write, before any fault"))
@@ -176,6 +189,7 @@ fn run_rounds(args: &FaultsArgs, group: Group, kinds: Vec<Kind>) -> Result<Summa
 }
 
 struct Rounds<'a> {
+    log: Workload,
     group: Group,
     clients: &'a Clients,
     outage: Duration,
@@ -184,7 +198,7 @@ struct Rounds<'a> {
 
 impl Rounds<'_> {
     /// Injects one fault, and then checks all servers.
-    fn play(&mut self, fault: Fault, choice: u64) -> Result<(), BenchError> {
+    fn play(&mut self, fault: Fault, choice: u64, is_last: bool) -> Result<(), BenchError> {
         let began = Instant::now();
         self.group.inject(fault, choice, self.outage)?;
         self.group.restart_ended()?;
@@ -198,11 +212,17 @@ impl Rounds<'_> {
             return Err(self.group.failed("a server does not answer"));
         }
         let Observations { histories, acknowledged: writes, unclear } = self.clients.learnt();
+        let append_gap = self.log.check(is_last).map_err(|error| self.group.failed(&error.to_string()))?;
         drop(paused);
+        self.summary.log = self.log.counts();
         let gap = longest_gap(&writes, began);
-        eprintln!("{fault}: {} writes acknowledged so far, none for {gap:.1?}", writes.len());
+        let (count, entries) = (writes.len(), self.summary.log.entries);
+        eprintln!(
+            "{fault}: {count} writes so far, none for {gap:.1?}; {entries} entries, none for {append_gap:.1?}"
+        );
         if fault.victim == Victim::Leader && matches!(fault.kind, Kind::Kill | Kind::PowerCut) {
             self.summary.gaps.push(gap);
+            self.summary.append_gaps.push(append_gap);
         }
         *self.summary.faults.entry(fault).or_default() += 1;
         (self.summary.acknowledged, self.summary.unclear) = (writes.len(), unclear);

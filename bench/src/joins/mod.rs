@@ -23,12 +23,12 @@ use tokio::task::JoinSet;
 use self::disk::Disk;
 use self::node::{Node, Server};
 use self::stats::JoinStats;
-use super::BenchError;
 use super::histogram::Histogram;
 use super::meter::{Meter, machine};
 use super::program::program;
 use super::table::list;
 use super::workload::{Figure, figure};
+use super::{BenchError, followers};
 
 /// Timeout for servers to start or stop, and for all nodes to be there. With a registry of this size that takes less than a tenth of it.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -225,7 +225,9 @@ impl Host {
         let parent = args.data.clone().unwrap_or_else(std::env::temp_dir);
         let data = tempfile::tempdir_in(parent).map_err(BenchError::io("a directory for the server"))?;
         let mut server = serve(args, &data, "127.0.0.1:0")?;
-        let followers = followers(args, &mut server, &data)?;
+        let followers = followers::start(&mut server, args.followers, |data, more| {
+            start(args, data, "127.0.0.1:0", more)
+        })?;
         Ok(Self { meter: Meter::new(server.process.id())?, server, followers, data })
     }
 
@@ -245,9 +247,8 @@ impl Host {
 }
 
 fn serve(args: &JoinsArgs, data: &TempDir, http: &str) -> Result<binary::Server, BenchError> {
-    let secret = secret(data)?;
-    let more: &[&str] =
-        if args.followers > 0 { &["--raft-addr", "127.0.0.1:0", "--secret-file", &secret] } else { &[] };
+    let secret = followers::secret(data.path())?;
+    let more: &[&str] = if args.followers > 0 { &followers::flags(&secret) } else { &[] };
     start(args, data.path(), http, more)
 }
 
@@ -255,44 +256,4 @@ fn start(args: &JoinsArgs, data: &Path, http: &str, more: &[&str]) -> Result<bin
     let mut flags = vec!["--http", http, "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
     flags.extend(args.meetpoint_arg.iter().map(String::as_str).chain(more.iter().copied()));
     Ok(binary::Server::start(Command::new(program(args.meetpoint.as_deref())?), data, &flags))
-}
-
-/// The file with the secret of all servers.
-fn secret(data: &TempDir) -> Result<String, BenchError> {
-    let file = data.path().join("servers-secret");
-    std::fs::write(&file, "a phrase that all servers share").map_err(BenchError::io("the secret"))?;
-    Ok(file.display().to_string())
-}
-
-/// Starts the other servers, and waits until they have all that the first one has.
-fn followers(
-    args: &JoinsArgs,
-    first: &mut binary::Server,
-    data: &TempDir,
-) -> Result<Vec<binary::Server>, BenchError> {
-    if args.followers == 0 {
-        return Ok(Vec::new());
-    }
-    let addr = |line: &str| Some(line.strip_prefix("listening raft ")?.to_owned());
-    let addr = first.process.expect_line("its address for servers", START_TIMEOUT, addr)?;
-    let secret = secret(data)?;
-    let more = ["--raft-addr", "127.0.0.1:0", "--secret-file", &secret, "--join", &addr];
-    let join =
-        |number: usize| start(args, &data.path().join(format!("follower{number}")), "127.0.0.1:0", &more);
-    let followers = (0..args.followers).map(join).collect::<Result<Vec<_>, _>>()?;
-    let until = Instant::now() + START_TIMEOUT;
-    loop {
-        // The server has created its tokens once it leads.
-        let leads = data.path().join("admin-token").exists();
-        let (_, list) = if leads { first.operate_here("GET", "/v1/servers", "") } else { Default::default() };
-        let is_follower = |server: &&serde_json::Value| server["role"] == "follower" && server["behind"] == 0;
-        let ready = list["items"].as_array().map_or(0, |servers| servers.iter().filter(is_follower).count());
-        if ready == args.followers {
-            return Ok(followers);
-        }
-        if Instant::now() > until {
-            return Err(BenchError::Unexpected(format!("the servers are {list}")));
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
 }

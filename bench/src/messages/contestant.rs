@@ -10,8 +10,8 @@ use tempfile::TempDir;
 use tokio::sync::Mutex;
 
 use super::MessagesArgs;
-use super::nats::Client;
 use crate::BenchError;
+use crate::nats::Client;
 use crate::program::program;
 
 /// In the order in which they are measured.
@@ -144,7 +144,7 @@ impl Contestant {
             Self::Members { from, payload, .. } => {
                 from.request("bea", "echo", payload.clone()).await.map(drop).map_err(failed)
             }
-            Self::Nats { from, payload, .. } => from.request("job", payload).await,
+            Self::Nats { from, payload, .. } => from.request("job", payload).await.map(drop),
             Self::Streams { streams, next, payload, .. } => {
                 let at = next.fetch_add(1, std::sync::atomic::Ordering::Relaxed) % streams.len();
                 let (send, recv) = &mut *streams[at].lock().await;

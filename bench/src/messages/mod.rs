@@ -5,7 +5,6 @@
 
 mod contestant;
 pub mod kills;
-mod nats;
 pub mod spread;
 
 use std::path::PathBuf;

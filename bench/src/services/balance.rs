@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_cluster::Strategy;
+use meetpoint_cluster::{Strategy, Weights};
 use tokio::time::sleep;
 
 use super::ServicesArgs;
@@ -36,6 +36,7 @@ pub(super) async fn run(args: &ServicesArgs) -> Result<(), BenchError> {
     let by_proxy = Arc::new(Caller::Proxy(Clients::new(proxy.port)));
     for (name, strategy) in [
         ("Meetpoint, adaptive", Some(Strategy::Adaptive)),
+        ("Meetpoint, fixed weights", Some(Strategy::Weighing(Weights::default()))),
         ("Meetpoint, fewest calls", Some(Strategy::LeastConnections)),
         ("Meetpoint, better of two", Some(Strategy::TwoChoices)),
         ("Meetpoint, in turn", Some(Strategy::RoundRobin)),

@@ -21,4 +21,5 @@ fn no_fault_loses_an_acknowledged_write() {
     };
     let summary = play(&args, meetpoint(), &mut lab).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(summary.age, Duration::ZERO, "{summary}");
+    assert!(summary.log.entries > 0, "{summary}");
 }

@@ -53,7 +53,12 @@ impl Request {
     }
 
     pub(crate) fn message(&self, number: u32) -> ClientMessage {
-        ClientMessage::Connect { request: number, peer: self.peer.clone(), wait: self.wait }
+        ClientMessage::Connect {
+            request: number,
+            peer: self.peer.clone(),
+            wait: self.wait,
+            traceparent: None,
+        }
     }
 }
 

@@ -37,7 +37,8 @@ impl Broker {
             self.outputs.push_back(Output::Close { conn });
             return;
         }
-        self.conns.insert(conn, Conn { source, site: None, last_heard: now, phase: Phase::Greeting });
+        self.conns
+            .insert(conn, Conn { source, site: None, polls: false, last_heard: now, phase: Phase::Greeting });
         self.timers.set(Timer::Handshake(conn), Some(now + self.limits.handshake_timeout));
     }
 
@@ -67,7 +68,7 @@ impl Broker {
             ClientMessage::DialBackSeen { nonce } => self.dial_back_seen(now, conn, nonce),
             ClientMessage::Unsolicited { ticket } => self.unsolicited(now, conn, ticket),
             ClientMessage::Behavior { behavior } => self.behavior_told(now, conn, behavior),
-            ClientMessage::Connect { request, peer, wait } => {
+            ClientMessage::Connect { request, peer, wait, .. } => {
                 self.connect(now, conn, request, Request { peer, wait });
             }
             ClientMessage::CancelConnect { request } => self.cancel(conn, request),

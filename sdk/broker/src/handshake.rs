@@ -273,6 +273,8 @@ impl Broker {
             revoked,
             hint,
             leases: cluster.config.home.is_none(),
+            // The shell adds them, because it has the registry.
+            seeds: Vec::new(),
         };
         let lacks_credential = welcome.effective == EffectiveNetwork::Public && welcome.stun.is_none();
         self.replace_older(now, &joining);

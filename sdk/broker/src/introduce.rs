@@ -53,6 +53,7 @@ impl Broker {
             window: window(effective, peer),
             peer_rtt_ms: peer.ping.rtt.and_then(|rtt| u32::try_from(millis(rtt)).ok()),
             probe: false,
+            traceparent: None,
         };
         // If both are reachable, the one that has asked sends.
         let asker_active = !asker.proven_reachable() || target.proven_reachable();

@@ -132,6 +132,11 @@ impl Broker {
                     state.site = Some(site);
                 }
             }
+            Input::LongPolling { conn } => {
+                if let Some(state) = self.conns.get_mut(&conn) {
+                    state.polls = true;
+                }
+            }
             Input::Message { conn, message } => self.message(now, conn, message),
             Input::Malformed { conn, error } => self.refuse(now, conn, error.refusal()),
             Input::Closed { conn } => self.drop_conn(now, conn, Departure::Closed),

@@ -33,6 +33,8 @@ pub(crate) struct Conn {
     pub(crate) source: SocketAddr,
     /// The site of the server through which the node came. `None`: this server's own.
     pub(crate) site: Option<Arc<Site>>,
+    /// The connection uses long polling.
+    pub(crate) polls: bool,
     pub(crate) last_heard: Instant,
     pub(crate) phase: Phase,
 }

@@ -20,14 +20,14 @@ impl Broker {
     #[must_use]
     pub fn presence_of(&self, cluster: &ClusterName, node: &NodeId) -> Option<PresenceView> {
         let conn = *self.clusters.get(cluster)?.members.get(node)?;
-        Some(self.presence(conn)?.view(self.conns.get(&conn)?.source))
+        Some(self.presence(conn)?.view(self.conns.get(&conn)?))
     }
 
     /// The present member with this name or id.
     #[must_use]
     pub fn find(&self, cluster: &ClusterName, peer: &str) -> Option<PresenceView> {
         let conn = self.clusters.get(cluster)?.find(peer)?;
-        Some(self.presence(conn)?.view(self.conns.get(&conn)?.source))
+        Some(self.presence(conn)?.view(self.conns.get(&conn)?))
     }
 
     /// The member whose connection this is.

@@ -1,8 +1,10 @@
 //! The public API: a member of a cluster. Here is how a member is put together and ends; the rest of the API is in the files of this
 //! folder, by subject.
 
+mod broadcast;
 mod health;
 mod leases;
+mod logs;
 mod messages;
 mod metadata;
 mod metrics;
@@ -37,6 +39,7 @@ use crate::services::Services;
 use crate::sessions::Keeper;
 use crate::transactions::Transactions;
 
+pub use broadcast::Broadcast;
 pub use nodes::{AddError, RemoveError};
 pub use restart::{Ending, RestartError, RestartStep, RollingRestart};
 pub use services::Service;
@@ -117,6 +120,7 @@ impl Inner {
         let (services, keeper, health) = (&self.services, &self.keeper, &self.health);
         let tasks = &self.core.tasks;
         tasks.spawn_essential("seeds", seeds::follow(core(), events(), new_founder));
+        tasks.spawn_essential("quorum", crate::quorum::follow(core(), events(), self.core.node.events()));
         tasks.spawn_essential("sessions", keeper.clone().follow(core(), events()));
         tasks.spawn_essential("services", services.clone().follow(core(), events()));
         tasks.spawn_essential(

@@ -30,7 +30,7 @@ const MAX_EVENTS: usize = 1_024;
 const MAX_COMMANDS: usize = 16;
 /// How long a founder that has started again waits for its members.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Once one member has answered, this one waits so long for the others that it was told of.
+/// Once one member has answered, this one waits so long for the others that it was told of, and for the quorum rule.
 const CONTACTS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between two checks whether another member has answered.
 const JOIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -81,6 +81,7 @@ impl Core {
         let now = Instant::now();
         let profile = profile(&node, clock.unix_ms(), &metadata);
         let mut machine = Membership::new(now, config, node.id(), profile, rng_seed);
+        machine.handle(now, Input::AwaitQuorumRecord);
         if awaits_others {
             machine.handle(now, Input::Return(RETURN_TIMEOUT));
         }
@@ -98,20 +99,14 @@ impl Core {
             machine.clone(),
             protocol,
             inputs,
-            sender,
+            sender.clone(),
             gossip.clone(),
             new_founder,
             tasks.clone(),
         );
         let (paths, end_reason) = (driver.paths(), driver.end_reason());
-        let messenger = Messenger::start(
-            &node,
-            process,
-            machine.clone(),
-            events.resubscribe(),
-            gossip,
-            tasks.new_group(),
-        )?;
+        let messenger =
+            Messenger::start(&node, process, machine.clone(), &sender, gossip, tasks.new_group())?;
         tasks.spawn("shutdown", driver.run());
         let core = Arc::new(Self {
             node,
@@ -133,6 +128,13 @@ impl Core {
     /// Locks the membership machine.
     pub(crate) fn machine(&self) -> MutexGuard<'_, Membership> {
         self.machine.lock()
+    }
+
+    /// Gives the machine an input, and has the driver carry out its outputs.
+    pub(crate) async fn handle(&self, input: Input<'_>) {
+        self.machine().handle(Instant::now(), input);
+        // The driver has ended if the node has; then there is nobody to tell.
+        let _ = self.commands.send(Command::Wake).await;
     }
 
     /// Events from now on.
@@ -167,7 +169,8 @@ impl Core {
     pub(crate) async fn joined(&self) {
         self.wait_until(Membership::has_joined).await;
         // A node that does not answer may be no member.
-        let _ = timeout(CONTACTS_TIMEOUT, self.wait_until(Membership::knows_contacts)).await;
+        let knows_all = |machine: &Membership| machine.knows_contacts() && machine.quorum_record().is_some();
+        let _ = timeout(CONTACTS_TIMEOUT, self.wait_until(knows_all)).await;
     }
 
     async fn wait_until(&self, is_so: fn(&Membership) -> bool) {

@@ -303,6 +303,9 @@ fn event(now: Instant, machine: &Membership, told: &MachineEvent) -> Option<Even
         MachineEvent::Partition { here, there } => Event::Partition { here: *here, there: *there },
         MachineEvent::Healed => Event::Healed,
         MachineEvent::Quorum(has_quorum) => Event::Quorum(*has_quorum),
+        MachineEvent::QuorumRule { rule, previous } => {
+            Event::QuorumRule { rule: rule.clone(), previous: previous.clone() }
+        }
         MachineEvent::NameTaken { by, started_unix_ms } => {
             Event::NameTaken { by: *by, started_unix_ms: *started_unix_ms }
         }

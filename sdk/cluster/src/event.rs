@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use meetpoint_cluster_machine::Reason;
+use meetpoint_cluster_machine::{Quorum, Reason};
 
 use crate::member::Member;
 
@@ -43,6 +43,13 @@ pub enum Event {
     Healed,
     /// This side of the cluster has the quorum (`true`) or has lost it.
     Quorum(bool),
+    /// The cluster has another [quorum rule](crate::Cluster::set_quorum).
+    QuorumRule {
+        /// The rule.
+        rule: Quorum,
+        /// The previous rule, as long as a side needs that too. Another event follows when all members have confirmed the change.
+        previous: Option<Quorum>,
+    },
     /// A member was lost, and this one has taken over its share of the work. Calls go to others since the member was suspected.
     Recovered {
         /// The member that was lost.
@@ -64,6 +71,15 @@ pub enum Event {
         calls_per_second: u32,
         /// The number of members that share the calls.
         members: u8,
+    },
+    /// Messages that this member's name had [kept](crate::Message::keep) have expired before they were taken.
+    Expired {
+        /// The member for which they were kept.
+        to: String,
+        /// The messages' name.
+        name: String,
+        /// Their number.
+        count: u64,
     },
     /// A living member that started earlier has this member's name. This one has left the cluster again.
     NameTaken {

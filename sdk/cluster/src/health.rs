@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use meetpoint::{Detour, NodeId};
-use meetpoint_cluster_machine::{Link, LinkHealth, LinkTraffic};
+use meetpoint_cluster_machine::{Link, LinkHealth, LinkTraffic, listed};
 use parking_lot::Mutex;
 
 use crate::clock::ClockError;
@@ -29,6 +29,12 @@ pub enum Problem {
         /// Members that answer, this one included.
         alive: usize,
     },
+    /// Neither a member nor the server has told this member the quorum rule, so it has no quorum.
+    QuorumRuleUnknown,
+    /// A change of the quorum rule waits for these members.
+    QuorumRuleUnconfirmed(Vec<String>),
+    /// These members run an earlier release, and ignore the quorum rule that was set for the cluster.
+    QuorumRuleIgnored(Vec<String>),
     /// Members are on the other side of a partition.
     Parted(usize),
     /// A member does not answer, and may be dead.
@@ -60,9 +66,22 @@ impl fmt::Display for Problem {
             Self::NoQuorum { alive } => {
                 write!(
                     f,
-                    "only {alive} members answer, which is no majority: what only one side may do rests"
+                    "this side has no quorum with {alive} of the members, so work that needs it has stopped: start the others, or remove those that are gone for good"
                 )
             }
+            Self::QuorumRuleUnknown => f.write_str(
+                "neither a member nor the server has told this member the quorum rule, so it has no quorum: is the server running?",
+            ),
+            Self::QuorumRuleUnconfirmed(members) => write!(
+                f,
+                "a change of the quorum rule waits for {}: start, upgrade or remove each. Until then a side needs both rules",
+                listed(members)
+            ),
+            Self::QuorumRuleIgnored(members) => write!(
+                f,
+                "an earlier release ignores the cluster's quorum rule, so two sides may have the quorum: upgrade {}",
+                listed(members)
+            ),
             Self::Parted(members) => {
                 write!(
                     f,

@@ -1,9 +1,10 @@
 //! A member's HTTP interfaces. `/health` and `/metrics` are for load balancers and Prometheus, at any address. A socket file adds the
-//! routes for operators and scripts: the members and their events (`status`), and messages (`send`, `receive`). Only the user that the
+//! routes for operators and scripts: the members and their events (`status`), the `quorum`, and messages (`send`, `receive`). Only the user that the
 //! member runs as can open it.
 //!
 //! Deliberately absent: TLS and tokens. The answers of `/health` and `/metrics` name no member.
 
+mod quorum;
 mod receive;
 mod reply;
 mod send;
@@ -60,7 +61,8 @@ impl Cluster {
     /// If the file can't be made, or another process answers there.
     pub async fn serve_control(&self, file: impl Into<PathBuf>) -> io::Result<()> {
         let listener = local::Listener::bind(file.into()).await?;
-        let routes = status::for_anyone().merge(status::for_operator()).merge(send::routes());
+        let routes =
+            status::for_anyone().merge(status::for_operator()).merge(quorum::routes()).merge(send::routes());
         self.listen("control socket", Listener::Operator(listener), routes);
         Ok(())
     }

@@ -31,6 +31,7 @@
 //! * `services`: calls that any of several members can answer, and their routing.
 //! * `sessions`: state that outlives any one member.
 //! * `transactions`: two-phase commit over several members.
+//! * `quorum`: the quorum rule in the registry.
 //! * `health`: the quality of the connections. `recovery`: measures the recovery from the loss of a member.
 //! * `report`: reports to the server, for its dashboard.
 //! * `http`: routes for load balancers, Prometheus, operators and scripts.
@@ -49,6 +50,7 @@ mod http;
 mod links;
 mod member;
 mod messages;
+mod quorum;
 mod reader;
 mod recovery;
 mod report;
@@ -64,18 +66,18 @@ mod transactions;
 pub use builder::{Builder, DEFAULT_PORT};
 pub use clock::ClockError;
 pub use cluster::{
-    AddError, Cluster, Ending, RemoveError, RestartError, RestartStep, RollingRestart, Service, Sessions,
-    Status, Transaction, Watch,
+    AddError, Broadcast, Cluster, Ending, RemoveError, RestartError, RestartStep, RollingRestart, Service,
+    Sessions, Status, Transaction, Watch,
 };
 pub use details::{Details, MetadataError};
 pub use driver::NewFounder;
 pub use error::StartError;
 pub use event::Event;
 pub use health::Problem;
-pub use meetpoint::{Detour, Directory, Lease, LeaseError, TaskFailure};
+pub use meetpoint::{Detour, Directory, Lease, LeaseError, TaskFailure, logs};
 pub use meetpoint_cluster_machine::{
-    Candidate, Config, Counters, LinkHealth, Nearness, Quorum, Reason, SessionCounters, Strategy, Weights,
-    WriteError,
+    Candidate, Config, Counters, LinkHealth, Nearness, ParseQuorumError, Quorum, QuorumRefusal, QuorumStatus,
+    Reason, SessionCounters, Strategy, Weights, WriteError,
 };
 pub use member::{Member, State};
 pub use messages::{
@@ -83,6 +85,7 @@ pub use messages::{
     NameInUse, NotSent, Priority, Received, Refusal, RequestError, SendError, SharedState, StateChange,
     StateChanges, Streams, Subscription, TopicMessage, TransferError,
 };
+pub use quorum::QuorumError;
 pub use services::{Call, CallError, OfferError, OfferedService, ServiceCounters};
 pub use sessions::{SessionError, Stored};
 pub use transactions::{
@@ -93,6 +96,11 @@ pub use transactions::{
 #[cfg(all(doctest, feature = "seed"))]
 #[doc = include_str!("../../../docs/cluster.md")]
 struct Guide;
+
+/// The examples of the guide to logs compile.
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/logs.md")]
+struct LogsGuide;
 
 /// The examples of the reference page compile.
 #[cfg(all(doctest, feature = "seed"))]

@@ -102,6 +102,28 @@ impl Member {
         }
     }
 
+    /// A member that this one has never known, from its own description.
+    pub(crate) fn gone(id: NodeId, name: &str, details: &[u8]) -> Self {
+        let Details { datacenter, rack, capacity, processes, metadata } = Details::read(details);
+        Self {
+            id,
+            name: name.to_owned(),
+            address: None,
+            state: State::Left,
+            in_state_for: Duration::ZERO,
+            incarnation: 0,
+            started_unix_ms: 0,
+            last_heard: None,
+            datacenter,
+            rack,
+            capacity,
+            processes,
+            metadata,
+            detour: None,
+            link: None,
+        }
+    }
+
     /// How long the member's process has been running, as far as both clocks agree. For a member that is gone: the time since its start.
     #[must_use]
     pub fn uptime(&self) -> Duration {

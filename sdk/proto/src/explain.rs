@@ -18,6 +18,8 @@ pub struct Party<'a> {
     pub class: Option<NetworkClass>,
     /// The behavior of the node's NAT.
     pub behavior: Option<NatBehavior>,
+    /// Whether the node's control channel uses long polling.
+    pub polls: bool,
 }
 
 /// The outcome of an introduction.
@@ -232,7 +234,8 @@ pub fn sentence(evidence: &Evidence<'_>) -> String {
 
 fn side(party: &Party<'_>) -> String {
     let away = if party.present { "" } else { ", not present" };
-    format!("{}: {}{away}", party.name, place(party))
+    let polls = if party.present && party.polls { ", joined by HTTP long polling" } else { "" };
+    format!("{}: {}{away}{polls}", party.name, place(party))
 }
 
 /// Why the nodes do not meet directly, or would not.
@@ -306,7 +309,7 @@ mod tests {
         behavior(Mapping::AddressAndPortDependent, Filtering::AddressAndPortDependent);
 
     fn party(name: &str, behavior: Option<NatBehavior>) -> Party<'_> {
-        Party { name, present: true, class: Some(NetworkClass::Private), behavior }
+        Party { name, present: true, class: Some(NetworkClass::Private), behavior, polls: false }
     }
 
     /// Which pairs can meet directly, by mapping and filtering alone.

@@ -11,7 +11,7 @@
 //! * [`vouch`][]: the messages that a seed signs.
 //! * [`meet`][]: how a peer introducer introduces two nodes while no server can be reached.
 //! * [`wire`][]: the control channel's messages; the only types here that derive serde.
-//! * [`directory`][]: which node has which block.
+//! * [`directory`][]: which node has which block. [`logs`][]: logs and kept messages.
 //! * [`explain`][]: why two nodes are connected as they are, in a sentence.
 //! * [`text`][]: text as people type and save it; [`shown`][]: secrets hidden in messages; [`number`][]: numbers as other languages
 //!   write them.
@@ -28,6 +28,7 @@ pub mod explain;
 pub mod id;
 pub mod join;
 pub mod login;
+pub mod logs;
 pub mod meet;
 pub mod name;
 pub mod network;
@@ -42,6 +43,8 @@ pub mod stun;
 pub mod text;
 pub mod timers;
 pub mod token;
+#[cfg(feature = "opentelemetry")]
+pub mod trace;
 pub mod url;
 pub mod vouch;
 pub mod wire;

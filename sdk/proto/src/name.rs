@@ -79,7 +79,7 @@ fn without_final_dot(text: &str) -> &str {
     text.strip_suffix('.').unwrap_or(text)
 }
 
-fn check(text: &str) -> Result<(), NameError> {
+pub(crate) fn check(text: &str) -> Result<(), NameError> {
     if text.is_empty() {
         return Err(NameError::Empty);
     }

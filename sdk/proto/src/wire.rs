@@ -1,4 +1,4 @@
-//! The control channel's messages: JSON, one message a WebSocket text frame.
+//! The control channel's messages: JSON, one message a WebSocket text frame, or by [`polling`].
 //!
 //! The dialogue: node `hello`, server `challenge`, node `proof`, server `welcome`; then either
 //! side speaks as it needs. Wire types hold raw words; the machines turn them into domain types.
@@ -8,6 +8,7 @@ mod handshake;
 mod introduction;
 mod lease;
 mod offers;
+pub mod polling;
 mod report;
 
 use std::net::{IpAddr, SocketAddr};
@@ -112,6 +113,9 @@ pub enum ClientMessage {
         peer: String,
         /// Wait for the peer to join, rather than fail with [`Code::PeerOffline`].
         wait: bool,
+        /// The sampled trace that this request is part of (W3C Trace Context).
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        traceparent: Option<String>,
     },
     /// No longer interested in [`ClientMessage::Connect`].
     CancelConnect {

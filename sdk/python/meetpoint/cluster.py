@@ -23,6 +23,7 @@ from .errors import (
     MessageRefused,
     NotSent,
     OutcomeUnknown,
+    QuorumError,
     RequestError,
     SendError,
     SessionError,
@@ -30,8 +31,10 @@ from .errors import (
 )
 from .events import Event
 from .lease import Lease
+from .logs import Log, LogInfo, Settings
 from .members import (
     Down,
+    Expired,
     FoundedAnew,
     Healed,
     Member,
@@ -39,6 +42,7 @@ from .members import (
     NameTaken,
     Partition,
     Quorum,
+    QuorumRule,
     Rejected,
     Suspected,
     TaskFailed,
@@ -47,16 +51,18 @@ from .members import (
     Updated,
     event,
 )
-from .messages import Handler, Payload, Received, Subscription, TopicMessage, handle, payload_bytes
+from .messages import Broadcast, Handler, Payload, Received, Subscription, TopicMessage, handle, payload_bytes
 from .node import Node, Protocol
 from .start import NotStarted, Texts, pairs
 from .transactions import Participant, Transaction, take_part
 
 __all__ = [
+    "Broadcast",
     "CallError",
     "Cluster",
     "Down",
     "Event",
+    "Expired",
     "Failed",
     "FoundedAnew",
     "Healed",
@@ -72,6 +78,8 @@ __all__ = [
     "Participant",
     "Partition",
     "Quorum",
+    "QuorumError",
+    "QuorumRule",
     "Received",
     "Rejected",
     "RequestError",
@@ -167,16 +175,51 @@ class Cluster:
         has_quorum: bool = self._native.has_quorum()
         return has_quorum
 
+    @property
+    def quorum_rule(self) -> str | None:
+        """The rule by which one side of a partition may go on. None until a member or the server has told this one."""
+        rule: str | None = self._native.quorum_rule()
+        return rule
+
+    async def set_quorum(self, rule: str) -> None:
+        """Sets the quorum rule for all members, also for those that start later, and waits until all have confirmed it.
+
+        `rule` is `majority`, `members NUMBER`, `with MEMBER` or `always`. Raises QuorumError.
+        """
+        await self._native.set_quorum(rule)
+
     def watch(self) -> AsyncIterator[Event]:
         """The events from now on. They end with this member."""
         return Arrivals(self._native.events(), event)
 
-    async def send(self, to: str, name: str, payload: Payload, *, priority: str = "normal") -> None:
+    async def send(
+        self,
+        to: str,
+        name: str,
+        payload: Payload,
+        *,
+        priority: str = "normal",
+        keep: float | None = None,
+        id: str | None = None,
+    ) -> None:
         """Sends a message to a member, by its name or id, and waits until its program has taken it.
 
         `priority` is `critical`, `high`, `normal` or `low`. Raises SendError, which says whether it may have been delivered.
+
+        With `keep` the member may be away: the servers keep the message for up to so many seconds, and this waits only until they have
+        stored it. A further kept message with the same member, name and `id` is not stored.
         """
-        await self._native.send(to, name, payload_bytes(payload), priority)
+        await self._native.send(to, name, payload_bytes(payload), priority, (keep, id))
+
+    async def broadcast(
+        self, name: str, payload: Payload, *, priority: str = "normal", keep: float | None = None, id: str | None = None
+    ) -> Broadcast:
+        """Sends a message to every living member, this one included, and waits for all of them.
+
+        With `keep` it is also kept for the members that are dead or have left. A member that is not reached raises nothing: see `failed`.
+        """
+        reached, failed = await self._native.broadcast(name, payload_bytes(payload), priority, (keep, id))
+        return Broadcast(reached, dict(failed))
 
     async def request(
         self, to: str, name: str, payload: Payload, *, priority: str = "normal", within: float = DEADLINE
@@ -186,7 +229,7 @@ class Cluster:
         return answer
 
     def receive(self, name: str) -> AsyncIterator[Received]:
-        """Messages and requests of this name from now on. Those of a name that nobody takes are refused."""
+        """Messages and requests of this name from now on, and those that were kept. Others of a name that nobody takes are refused."""
         return Arrivals(self._native.receive(name), Received)
 
     def serve(self, name: str, handler: Handler) -> None:
@@ -250,6 +293,14 @@ class Cluster:
         """Takes part in transactions under this name. Ends those of an earlier run in the background."""
         steps = await self._native.participant(name, list(await participant.unfinished()))
         self._handle(steps, partial(take_part, participant))
+
+    async def log(self, name: str, settings: Settings | None = None) -> Log:
+        """Opens a log, as `Node.log` does."""
+        return await self.node.log(name, settings)
+
+    async def logs(self) -> list[LogInfo]:
+        """The state of all logs of the cluster, by name."""
+        return await self.node.logs()
 
     async def lease(self, name: str, ttl: float) -> Lease:
         """Takes a lease, as `Node.lease` does."""

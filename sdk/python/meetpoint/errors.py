@@ -92,6 +92,10 @@ class LeaseError(Error):
     """This node does not hold the lease: another one does, or the server refuses it."""
 
 
+class QuorumError(Error):
+    """The quorum rule was not changed, or not all members have confirmed the change yet. The text says which."""
+
+
 class SessionError(Error):
     """No member has answered for the session, or there is no room for it. What was to be stored may be."""
 
@@ -102,3 +106,33 @@ class TransactionError(Error):
 
 class OutcomeUnknown(TransactionError):
     """No server says whether the transaction is committed. The participants find out, and all do the same."""
+
+
+class LogError(Error):
+    """A call on a log has failed. Nothing was changed, unless it is a `ChangeUnknown`."""
+
+
+class Conflict(LogError):
+    """The entry would not have got the expected number."""
+
+    next: int
+    """The number that the next entry gets."""
+
+
+class LogFull(LogError):
+    """A limit of the log, of its cluster or of the server's disk is reached."""
+
+
+class LogUnavailable(LogError):
+    """No server has taken the request within 30 seconds. Try again later."""
+
+
+class ChangeUnknown(LogError):
+    """The change was sent, and no answer came. It may have been made: repeat an append with the same `id`."""
+
+
+class EntriesMissed(LogError):
+    """Retention has removed the entries `first` to `last` before the reader got to them. It can go on with the next one."""
+
+    first: int
+    last: int

@@ -9,6 +9,7 @@ from .events import Event, Missed, Rejected, TaskFailed, made
 
 __all__ = [
     "Down",
+    "Expired",
     "FoundedAnew",
     "Healed",
     "Member",
@@ -16,6 +17,7 @@ __all__ = [
     "NameTaken",
     "Partition",
     "Quorum",
+    "QuorumRule",
     "Rejected",
     "Suspected",
     "TaskFailed",
@@ -98,6 +100,25 @@ class Quorum(Event):
     """This side of the cluster has the quorum, or has lost it."""
 
     has_quorum: bool
+
+
+@dataclass(frozen=True)
+class QuorumRule(Event):
+    """The cluster has another quorum rule."""
+
+    rule: str
+    previous: str | None
+    """The previous rule, as long as a side needs that too. Another event follows when all members have confirmed the change."""
+
+
+@dataclass(frozen=True)
+class Expired(Event):
+    """Messages that this member's name had kept have expired before they were taken."""
+
+    to: str
+    """The member for which they were kept."""
+    name: str
+    count: int
 
 
 @dataclass(frozen=True)

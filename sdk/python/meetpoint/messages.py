@@ -9,7 +9,7 @@ from typing import Any, Callable, Optional, TypeVar, Union
 
 from . import _native
 from .arrivals import Arrivals
-from .errors import ArgumentError, Failed
+from .errors import ArgumentError, Error, Failed
 from .streams import Data, as_bytes
 
 T = TypeVar("T")
@@ -30,11 +30,13 @@ class Received:
     from_name: str
     name: str
     payload: bytes
+    kept_number: int | None = None
+    """The number of a kept message. If a program crashes just after it has taken one, its successor may get that again, with this number."""
     _reply: Optional[_native.Reply] = field(default=None, repr=False, compare=False)
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Another process gets what it brings. Only this one can answer."""
-        return Received, (self.from_, self.from_name, self.name, self.payload)
+        return Received, (self.from_, self.from_name, self.name, self.payload, self.kept_number)
 
     def answer(self, payload: Payload) -> None:
         """Answers a request. Nothing happens if it is none, if it has an answer, or if nobody waits any more."""
@@ -48,6 +50,16 @@ class Received:
         if self._reply is None:
             raise ArgumentError("this is a copy: answer the request in the process that has received it")
         return self._reply
+
+
+@dataclass(frozen=True)
+class Broadcast:
+    """The outcome of `Cluster.broadcast`, by the members' names."""
+
+    reached: list[str]
+    """The members that have taken the message, or for which it is kept."""
+    failed: dict[str, Error]
+    """The other members, each with the exception that `send` would have raised."""
 
 
 @dataclass(frozen=True)

@@ -12,6 +12,7 @@ from .arrivals import Arrivals, next_of
 from .connection import Connection
 from .events import Event, Peer, event
 from .lease import Lease
+from .logs import Log, LogInfo, Settings, log_info
 from .start import NotStarted, Texts, pairs
 
 _NOT_STARTED: Any = NotStarted("node")
@@ -126,6 +127,14 @@ class Node(Protocol):
     async def try_lease(self, name: str, ttl: float) -> Lease:
         """Like `lease`, but does not wait: raises LeaseError, which says who holds the lease."""
         return Lease(await self._endpoint.lease(name, ttl, False))
+
+    async def log(self, name: str, settings: Settings | None = None) -> Log:
+        """Opens a log, and creates it with these settings if it is new. An existing log keeps its own."""
+        return Log(name, await self._endpoint.log(name, settings))
+
+    async def logs(self) -> list[LogInfo]:
+        """The state of all logs of the cluster, by name."""
+        return [log_info(fields) for fields in json.loads(await self._endpoint.logs())]
 
     def events(self) -> AsyncIterator[Event]:
         """The events from now on, after those that describe the present state. They end with the node."""

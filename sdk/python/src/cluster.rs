@@ -25,7 +25,7 @@ use tokio::sync::{Mutex, mpsc};
 use crate::arrivals::{Arrivals, arrival};
 use crate::futures::{Exception, Make, exception, future_or_exception};
 use crate::lease::Lease;
-use crate::node::{Endpoint, duration};
+use crate::node::{Endpoint, duration, exact_duration};
 use participant::Participant;
 pub(crate) use reply::Reply;
 
@@ -48,6 +48,19 @@ fn message(name: &str, payload: &[u8], priority: &str) -> Result<Message, Except
     let priority = serde_json::from_value(Value::from(priority));
     let priority = priority.map_err(|error| Exception::new("ArgumentError", error))?;
     Ok(Message::new(name, Bytes::copy_from_slice(payload)).priority(priority))
+}
+
+/// The seconds for which the servers keep a message, and its id.
+type Keep = (Option<f64>, Option<String>);
+
+fn kept(message: Message, keep: Keep) -> Result<Message, Exception> {
+    match keep {
+        (None, None) => Ok(message),
+        (None, Some(_)) => {
+            Err(Exception::new("ArgumentError", "only a kept message has an id: give `keep` too"))
+        }
+        (Some(seconds), id) => Ok(id.into_iter().fold(message.keep(exact_duration(seconds)?), Message::id)),
+    }
 }
 
 /// Says also why the member was not reached, if that is known.
@@ -103,6 +116,14 @@ impl Cluster {
         self.0.has_quorum()
     }
 
+    fn quorum_rule(&self) -> Option<String> {
+        self.0.quorum().map(|status| status.rule.to_string())
+    }
+
+    fn set_quorum<'py>(&self, py: Python<'py>, rule: String) -> PyResult<Bound<'py, PyAny>> {
+        self.future(py, |cluster| async move { Ok(cluster.set_quorum(rule.parse()?).await?) })
+    }
+
     /// The cluster's events: each has a name, and its fields as JSON.
     fn events(&self) -> Arrivals {
         Arrivals::new(Arc::new(Mutex::new(self.0.watch())), async |events| {
@@ -127,9 +148,30 @@ impl Cluster {
         name: &str,
         payload: &[u8],
         priority: &str,
+        keep: Keep,
     ) -> PyResult<Bound<'py, PyAny>> {
-        let message = message(name, payload, priority).map_err(|error| exception(py, error))?;
-        self.future(py, |cluster| async move { reached(&cluster, &to, cluster.send(&to, message).await) })
+        let (message, is_kept) = (message(name, payload, priority), keep.0.is_some());
+        self.future(py, |cluster| async move {
+            let sent = cluster.send(&to, kept(message?, keep)?).await;
+            if is_kept { Ok(sent?) } else { reached(&cluster, &to, sent) }
+        })
+    }
+
+    /// A future of the members that were reached, and of the others, each with its exception.
+    fn broadcast<'py>(
+        &self,
+        py: Python<'py>,
+        name: &str,
+        payload: &[u8],
+        priority: &str,
+        keep: Keep,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let message = message(name, payload, priority);
+        self.future(py, |cluster| async move {
+            let outcome = cluster.broadcast(kept(message?, keep)?).await;
+            let failed = outcome.failed.into_iter().map(|(member, error)| (member, Exception::from(error)));
+            Ok((outcome.reached, failed.collect::<Vec<_>>()))
+        })
     }
 
     fn request<'py>(

@@ -1,5 +1,6 @@
 //! Rust's futures as futures of `asyncio`, and errors as exceptions.
 
+use std::convert::Infallible;
 use std::fmt::Display;
 use std::panic::AssertUnwindSafe;
 
@@ -8,6 +9,7 @@ use meetpoint::Code;
 use meetpoint_bindings::{Failure, Kind, runtime};
 use parking_lot::Mutex;
 use pyo3::IntoPyObjectExt;
+use pyo3::exceptions::PyBaseException;
 use pyo3::prelude::*;
 use tokio::task::AbortHandle;
 
@@ -21,18 +23,31 @@ pub(crate) struct Exception {
     pub(crate) class: &'static str,
     pub(crate) code: Option<Code>,
     pub(crate) text: String,
+    /// Further attributes.
+    pub(crate) numbers: Vec<(&'static str, u64)>,
 }
 
 impl Exception {
     /// An exception without a code.
     pub(crate) fn new(class: &'static str, text: impl Display) -> Self {
-        Self { class, code: None, text: text.to_string() }
+        Self { class, code: None, text: text.to_string(), numbers: Vec::new() }
+    }
+}
+
+/// The exception as a value, which is not raised.
+impl<'py> IntoPyObject<'py> for Exception {
+    type Target = PyBaseException;
+    type Output = Bound<'py, PyBaseException>;
+    type Error = Infallible;
+
+    fn into_pyobject(self, py: Python<'py>) -> Result<Self::Output, Infallible> {
+        Ok(exception(py, self).into_value(py).into_bound(py))
     }
 }
 
 impl From<Failure> for Exception {
     fn from(Failure { kind, code, text }: Failure) -> Self {
-        Self { class: class(kind), code, text }
+        Self { class: class(kind), code, text, numbers: Vec::new() }
     }
 }
 
@@ -113,10 +128,13 @@ impl Abort {
 
 /// The exception that stands for this error.
 pub(crate) fn exception(py: Python<'_>, error: impl Into<Exception>) -> PyErr {
-    let Exception { class, code, text } = error.into();
+    let Exception { class, code, text, numbers } = error.into();
     let made = py
         .import("meetpoint.errors")
-        .and_then(|errors| errors.getattr(class)?.call1((text, code.map(|code| code.as_str()))));
+        .and_then(|errors| errors.getattr(class)?.call1((text, code.map(|code| code.as_str()))))
+        .and_then(|made| {
+            numbers.into_iter().try_for_each(|(name, number)| made.setattr(name, number)).map(|()| made)
+        });
     made.map_or_else(|error| error, PyErr::from_value)
 }
 

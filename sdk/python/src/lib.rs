@@ -11,6 +11,7 @@ mod connection;
 mod events;
 mod futures;
 mod lease;
+mod logs;
 mod node;
 mod python_thread;
 
@@ -29,6 +30,8 @@ mod _native {
     use crate::connection::{Connection, Receiver, Sender};
     #[pymodule_export]
     use crate::lease::Lease;
+    #[pymodule_export]
+    use crate::logs::{Job, Log};
     #[pymodule_export]
     use crate::node::{Endpoint, start};
     #[pymodule_export]

@@ -12,6 +12,7 @@ use crate::connection::Connection;
 use crate::events;
 use crate::futures::{Exception, exception, future, future_or_exception};
 use crate::lease::Lease;
+use crate::logs::{self, Log, Settings};
 
 /// A year. The clock can't count as many seconds as a float can.
 const MAX_SECONDS: f64 = 365.0 * 24.0 * 3600.0;
@@ -19,8 +20,13 @@ const MAX_SECONDS: f64 = 365.0 * 24.0 * 3600.0;
 /// A time in Python.
 pub(crate) fn duration(py: Python<'_>, seconds: f64) -> PyResult<Duration> {
     let limited = if seconds > MAX_SECONDS { MAX_SECONDS } else { seconds };
+    exact_duration(limited).map_err(|error| exception(py, error))
+}
+
+/// A time in Python that must not be shortened, such as how long data is kept.
+pub(crate) fn exact_duration(seconds: f64) -> Result<Duration, Exception> {
     let wrong = |_| Exception::new("ArgumentError", format_args!("{seconds} is no number of seconds"));
-    Duration::try_from_secs_f64(limited).map_err(wrong).map_err(|error| exception(py, error))
+    Duration::try_from_secs_f64(seconds).map_err(wrong)
 }
 
 /// Joins a cluster. The settings are those of `meetpoint_bindings::builder`.
@@ -90,6 +96,21 @@ impl Endpoint {
             let lease = if wait { node.lease(&name, ttl).await? } else { node.try_lease(&name, ttl).await? };
             Ok(Lease::new(lease))
         })
+    }
+
+    fn log<'py>(
+        &self,
+        py: Python<'py>,
+        name: String,
+        settings: Option<Settings>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        future_or_exception(py, Log::open(self.0.node.logs(), name, settings))
+    }
+
+    /// A future of the state of all logs, as JSON.
+    fn logs<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let all = self.0.node.logs();
+        future_or_exception(py, async move { Ok(logs::infos(&all.list().await?)) })
     }
 
     fn leave<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {

@@ -16,11 +16,14 @@ from meetpoint.cluster import (
     CallError,
     Cluster,
     Down,
+    Expired,
     Failed,
     Late,
     Member,
     NotSent,
     Participant,
+    QuorumError,
+    QuorumRule,
     Received,
     RequestError,
     TopicMessage,
@@ -87,6 +90,40 @@ class Members(unittest.IsolatedAsyncioTestCase):
         for sending in (self.bob.send("alice", "x", b""), self.bob.publish("x", b"")):
             with self.assertRaisesRegex(NotSent, "has left"):
                 await sending
+
+    async def test_the_quorum_rule_is_changed(self) -> None:
+        seen = self.bob.watch()
+        with self.assertRaisesRegex(ValueError, "a quorum rule is"):
+            await self.alice.set_quorum("most")
+        with self.assertRaisesRegex(QuorumError, "all work would stop"):
+            await self.alice.set_quorum("members 3")
+        for rule in ("with bob", "majority"):
+            await self.alice.set_quorum(rule)
+            while await soon(seen.__anext__()) != QuorumRule(rule=rule, previous=None):
+                pass
+            self.assertEqual(self.bob.quorum_rule, rule)
+
+    async def test_kept_messages_wait_or_expire(self) -> None:
+        seen = self.alice.watch()
+        for text in ("first", "first", "second"):
+            await self.alice.send("bob", "later", text, keep=3600, id=text)
+        later = self.bob.receive("later")
+        kept = [await soon(later.__anext__()) for _ in range(2)]
+        self.assertEqual([(one.kept_number, one.payload) for one in kept], [(1, b"first"), (2, b"second")])
+        with self.assertRaisesRegex(meetpoint.ArgumentError, "keep"):
+            await self.alice.send("bob", "later", "x", id="not kept")
+        await self.alice.send("carol", "later", "x", keep=0.001)
+        while not isinstance(event := await soon(seen.__anext__()), Expired):
+            pass
+        self.assertEqual(event, Expired("carol", "later", 1))
+
+    async def test_a_broadcast_names_who_has_it(self) -> None:
+        news = [member.receive("news").__anext__() for member in (self.alice, self.bob)]
+        outcome, _, received = await soon(asyncio.gather(self.alice.broadcast("news", "x"), *news))
+        self.assertEqual((outcome.reached, outcome.failed, received.kept_number), (["alice", "bob"], {}, None))
+        too_long = await self.alice.broadcast("news", bytes(2 << 20), keep=60)
+        self.assertEqual((too_long.reached, list(too_long.failed)), ([], ["alice", "bob"]))
+        self.assertIsInstance(too_long.failed["bob"], meetpoint.ArgumentError)
 
     async def test_messages_and_requests(self) -> None:
         jobs = self.bob.receive("job")

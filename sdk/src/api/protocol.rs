@@ -34,6 +34,7 @@ use super::path_info::{PathInfo, PathKind};
 use super::shared::{PeerUse, Shared};
 use crate::quic::{Accepting, ConnectError as QuicError, Liveness, ProtocolError, Quic};
 use crate::tasks::Tasks;
+use crate::trace::Span;
 
 /// A peer that leaves closes its connections and refuses new ones, but is present until it has said goodbye to the server. A connect
 /// that waits for the peer repeats such a failed handshake this many times, because it may come from the presence that ends.
@@ -94,7 +95,7 @@ impl Protocol {
     /// [`Connection::peer`] and [`Connection::peer_name`] tell whose it is. 64 connections wait at most; a peer whose
     /// connection finds no place is told so.
     pub async fn accept(&self) -> Option<Connection> {
-        let Inner { connector, accepting, .. } = &*self.0;
+        let Inner { name, connector, accepting } = &*self.0;
         let mut accepting = accepting.lock().await;
         loop {
             let (peer, quic) = tokio::select! {
@@ -104,6 +105,9 @@ impl Protocol {
             let in_use = connector.shared.use_peer(peer);
             // A path that went away in this moment takes its connection with it.
             if let Ok(connection) = connector.connection(peer, quic, in_use) {
+                if let Some(span) = connector.shared.traced_introductions.accepted(&peer) {
+                    describe(&span, name, &connection);
+                }
                 return Some(connection);
             }
         }
@@ -205,9 +209,27 @@ impl Connector {
         peer: PeerRef,
         wait: bool,
     ) -> Result<Connection, ConnectError> {
-        if !wait {
-            return self.try_connect(protocol, peer, false).await;
+        let span = Span::client("connect");
+        let outcome = match wait {
+            true => self.connect_when_present(protocol, &peer, &span).await,
+            false => self.try_connect(protocol, &peer, false, &span).await,
+        };
+        match &outcome {
+            Ok(connection) => describe(&span, protocol, connection),
+            Err(error) => {
+                span.set("meetpoint.peer", &peer.0);
+                span.fail(error);
+            }
         }
+        outcome
+    }
+
+    async fn connect_when_present(
+        &self,
+        protocol: &str,
+        peer: &PeerRef,
+        span: &Span,
+    ) -> Result<Connection, ConnectError> {
         let mut retries = 0;
         loop {
             let mut has_left = false;
@@ -220,7 +242,7 @@ impl Connector {
             let outcome = tokio::select! {
                 biased;
                 never = watching => never,
-                outcome = self.try_connect(protocol, peer.clone(), true) => outcome,
+                outcome = self.try_connect(protocol, peer, true, span) => outcome,
             };
             match outcome {
                 // The failure concerns a presence that has ended, so wait for the next one.
@@ -239,8 +261,9 @@ impl Connector {
     async fn try_connect(
         &self,
         protocol: &str,
-        peer: PeerRef,
+        peer: &PeerRef,
         wait: bool,
+        span: &Span,
     ) -> Result<Connection, ConnectError> {
         if self.cancel.is_cancelled() {
             return Err(ConnectError::NodeEnded);
@@ -249,6 +272,7 @@ impl Connector {
         let (reply, answer) = oneshot::channel();
         // Servers of earlier releases find a node only by the spelling that its owner has chosen.
         let word = self.shared.spelling(trim(&peer.0));
+        let _traced = self.shared.traced_connects.note(&word, span);
         let command = Command::Connect { request, peer: word.clone(), wait, reply };
         self.commands.send(command).await.map_err(|_| ConnectError::NodeEnded)?;
         let mut pending = Pending { commands: &self.commands, request, answered: false };
@@ -289,6 +313,12 @@ impl Connector {
         let watch = self.quic.watch(peer, &quic);
         Ok(Connection::new(self.id, (peer, identity), quic, path, (in_use, watch)))
     }
+}
+
+fn describe(span: &Span, protocol: &str, connection: &Connection) {
+    span.set("meetpoint.peer", connection.peer_name());
+    span.set("meetpoint.protocol", protocol);
+    span.set("meetpoint.path", connection.path().borrow().kind.as_str());
 }
 
 /// Waits until the peer with this name or id leaves its server. Never returns if the events end first.

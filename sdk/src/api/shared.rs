@@ -13,6 +13,7 @@ use super::connect_history::ConnectHistory;
 use super::event::{Classification, Event, Events, Peer};
 use super::path_info::PathInfo;
 use crate::server::stream::OpenOptions;
+use crate::trace::{Causes, Introductions};
 
 /// Events that a slow reader may be behind before it misses some.
 const EVENT_QUEUE: usize = 256;
@@ -25,6 +26,9 @@ pub(crate) struct Shared {
     server: watch::Sender<Option<OpenOptions>>,
     /// Tells the driver which peers are no longer used.
     unused: mpsc::UnboundedSender<Unused>,
+    /// The traced connects, by the word that names their peer.
+    pub(crate) traced_connects: Causes<String>,
+    pub(crate) traced_introductions: Introductions,
 }
 
 #[derive(Debug)]
@@ -44,6 +48,10 @@ struct State {
     server_error: Option<String>,
     /// The server that the node is present at, if that is its cluster's home.
     home: Option<OpenOptions>,
+    /// The control channel uses long polling.
+    polls: bool,
+    /// The URLs of the cluster's servers, as a server has last named them.
+    known_servers: Vec<String>,
     peers: BTreeMap<NodeId, Peer>,
     /// The NAT behavior of present peers, from introductions.
     peer_behaviors: HashMap<NodeId, NatBehavior>,
@@ -120,12 +128,23 @@ impl Shared {
             clock_ahead_ms: None,
             server_error: None,
             home: None,
+            polls: false,
+            known_servers: Vec::new(),
             peers: BTreeMap::new(),
             peer_behaviors: HashMap::new(),
             paths: HashMap::new(),
             uses: HashMap::new(),
         };
-        (Arc::new(Self { state: Mutex::new(state), server: watch::Sender::new(None), unused }), receiver)
+        (
+            Arc::new(Self {
+                state: Mutex::new(state),
+                server: watch::Sender::new(None),
+                unused,
+                traced_connects: Causes::default(),
+                traced_introductions: Introductions::default(),
+            }),
+            receiver,
+        )
     }
 
     /// Changes the state by an event and sends it to the readers, under one lock: so a new reader gets each event once.
@@ -179,6 +198,23 @@ impl Shared {
 
     pub(crate) fn home(&self) -> Option<OpenOptions> {
         self.state.lock().home.clone()
+    }
+
+    pub(crate) fn set_polls(&self, polls: bool) {
+        self.state.lock().polls = polls;
+    }
+
+    pub(crate) fn polls(&self) -> bool {
+        self.state.lock().polls
+    }
+
+    /// Replaces the cluster's servers, and returns the former ones.
+    pub(crate) fn replace_known_servers(&self, urls: Vec<String>) -> Vec<String> {
+        std::mem::replace(&mut self.state.lock().known_servers, urls)
+    }
+
+    pub(crate) fn known_servers(&self) -> Vec<String> {
+        self.state.lock().known_servers.clone()
     }
 
     pub(crate) fn set_server_error(&self, error: Option<String>) {

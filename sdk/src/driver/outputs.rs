@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use meetpoint_agent::{Base, CandidatePair, Ended, Input, Output, Socket, StreamId};
 use meetpoint_proto::NodeId;
-use meetpoint_proto::wire::Refusal;
+use meetpoint_proto::wire::{ClientMessage, Refusal};
 
 use super::probe::Probe;
 use super::relay_stream;
@@ -30,7 +30,10 @@ impl Driver {
                     self.channel = None;
                     self.channel_number += 1;
                 }
-                Output::SendControl(message) => {
+                Output::SendControl(mut message) => {
+                    if let ClientMessage::Connect { peer, traceparent, .. } = &mut message {
+                        *traceparent = self.parts.shared.traced_connects.of(peer);
+                    }
                     if self.channel.as_ref().is_some_and(|channel| !channel.send(message)) {
                         // The channel is stuck or has ended. To the agent it is closed.
                         self.channel = None;
@@ -46,7 +49,7 @@ impl Driver {
                 Output::CloseSockets { keep } => self.parts.mux.punch_sockets().close_others(&keep),
                 Output::MapPort { wanted } => {
                     if let Some(portmap) = &self.portmap {
-                        portmap.want(wanted);
+                        portmap.want(wanted && self.parts.maps_port);
                     }
                 }
                 Output::TraceRoute { number, to, payload, most } => {
@@ -92,7 +95,9 @@ impl Driver {
             return self.feed(Input::ControlClosed);
         }
         let Some(options) = self.parts.servers.get(server).cloned() else { return };
-        let (channel, task) = Channel::open(options, self.channel_number, self.control_events.clone());
+        let polling_first = std::mem::take(&mut self.is_websocket_mute);
+        let (channel, task) =
+            Channel::open(options, polling_first, self.channel_number, self.control_events.clone());
         self.spawn("control channel", task);
         self.channel = Some(channel);
     }
@@ -196,6 +201,7 @@ impl Driver {
         match &event {
             AgentEvent::Joined { .. } => {
                 self.set_failure(None);
+                self.learn_servers();
                 let server = self.parts.servers.get(self.server).cloned();
                 self.parts.shared.set_server(server, self.parts.agent.is_at_home());
                 self.parts.stage.send_replace(Stage::Joined);

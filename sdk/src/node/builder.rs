@@ -23,6 +23,7 @@ use crate::api::shared::Shared;
 use crate::directory::{self, Directory};
 use crate::driver::{Driver, Parts, Stage};
 use crate::key::NodeKey;
+use crate::logs::Logs;
 use crate::network::egress::Egress;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::quic::{DEFAULT_PROTOCOL, PATH_LOSS_TIMEOUT, Quic};
@@ -60,6 +61,7 @@ const MAX_PATH_LOSS_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 #[must_use = "a node begins with start()"]
 pub struct Builder {
     servers: Vec<ConfiguredServer>,
+    known_servers: Vec<String>,
     sources: Vec<Arc<dyn SeedSource>>,
     cluster: String,
     name: String,
@@ -77,6 +79,7 @@ pub struct Builder {
     backoff: BackoffConfig,
     start_timeout: Duration,
     port_lease: Duration,
+    maps_port: bool,
     path_loss_timeout: Duration,
     detours: Option<Duration>,
     renamable: bool,
@@ -98,6 +101,7 @@ impl Default for Builder {
     fn default() -> Self {
         Self {
             servers: Vec::new(),
+            known_servers: Vec::new(),
             sources: Vec::new(),
             cluster: "default".to_owned(),
             name: String::new(),
@@ -115,6 +119,7 @@ impl Default for Builder {
             backoff: BackoffConfig::default(),
             start_timeout: START_TIMEOUT,
             port_lease: PORT_LEASE,
+            maps_port: true,
             path_loss_timeout: PATH_LOSS_TIMEOUT,
             detours: None,
             renamable: false,
@@ -136,6 +141,13 @@ impl Builder {
     #[allow(clippy::needless_pass_by_value, reason = "text and addresses alike")]
     pub fn seed(mut self, seed: impl ToString) -> Self {
         self.servers.push(ConfiguredServer::Seed(seed.to_string()));
+        self
+    }
+
+    /// The servers that [`Node::known_servers`] gave in an earlier run, so that the node can start while its own server is away. They are
+    /// tried after the others, and dropped when the cluster no longer names them. Texts that are no URLs are ignored.
+    pub fn known_servers(mut self, urls: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.known_servers = urls.into_iter().map(Into::into).collect();
         self
     }
 
@@ -286,6 +298,13 @@ impl Builder {
         self
     }
 
+    /// Whether the node asks its router for a port (PCP, NAT-PMP, UPnP) where that is of use: yes, if not set. Without the feature
+    /// `portmap` it never does.
+    pub fn port_mapping(mut self, allow: bool) -> Self {
+        self.maps_port = allow;
+        self
+    }
+
     /// How long the router is asked to map a port to the node, where that is of use. If the node crashes the port stays open for
     /// so long. A mapping is renewed at half of its time, and removed when the node leaves. 20 minutes if not set; at least 4 s
     /// and at most a day.
@@ -373,6 +392,7 @@ impl Builder {
             return Err(StartError::NoServer { last: failures.join("; ") });
         }
         nearest::prefer_nearest(&mut servers, &egress).await;
+        pool::add_known(&mut servers, &self.known_servers, self.insecure_http);
         let (started, driver) = self.assemble(&servers, sources, egress)?;
         let (mut stage, cancel) = (started.stage.clone(), started.cancel.clone());
         let node = Node::new(started);
@@ -410,10 +430,7 @@ impl Builder {
         let membership = self.membership.as_deref().map(|membership| trim(membership).parse()).transpose()?;
         self.profile.check()?;
         let datacenter = self.profile.datacenter.clone();
-        let key = match &self.key_file {
-            Some(path) => NodeKey::load_or_create(path)?,
-            None => NodeKey::ephemeral()?,
-        };
+        let key = self.key_file.as_deref().map_or_else(NodeKey::ephemeral, NodeKey::load_or_create)?;
         let io = |error: &dyn std::fmt::Display| StartError::Io(error.to_string());
         let sealed = self.expect == Some(ClusterNetwork::Private);
         let of_token = token.as_ref().and_then(JoinToken::fingerprint);
@@ -443,6 +460,7 @@ impl Builder {
         };
         let seed = random_seed().map_err(|e| io(&e))?;
         let (shared, unused) = Shared::new();
+        shared.replace_known_servers(self.known_servers);
         let (commands, command_queue) = mpsc::channel(COMMAND_QUEUE);
         let failures = ConnectFailures::new(servers, !self.sources.is_empty());
         let (stage, stages) = watch::channel(Stage::Starting(failures.clone()));
@@ -465,6 +483,7 @@ impl Builder {
             cluster: own_cluster.clone(),
             quic: quic.clone(),
             port_lease: self.port_lease,
+            maps_port: self.maps_port,
             detours: self.detours,
         };
         let connector = Connector::new(key.id(), shared, commands, quic, tasks.clone(), cancel.clone());
@@ -472,7 +491,8 @@ impl Builder {
         let directory = (&self.directory, key.signing_key().clone(), cluster);
         let directory = Directory::start(directory, datacenter, connector, &cancel).map_err(|e| io(&e))?;
         let (name, cluster) = (own_name, own_cluster);
-        let started = Started { name, cluster, key, protocol, directory, mux, stage: stages, cancel };
+        let logs = Logs::start(protocol.connector(), key.clone(), &cluster, &cancel).map_err(|e| io(&e))?;
+        let started = Started { name, cluster, key, protocol, directory, logs, mux, stage: stages, cancel };
         Ok((started, Driver::new(parts, acceptor, tasks.new_group())))
     }
 }

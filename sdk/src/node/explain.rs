@@ -31,12 +31,14 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
         present: shared.network().is_some(),
         class: shared.classification().map(|found| found.class),
         behavior: shared.behavior(),
+        polls: shared.polls(),
     };
     let peer = Party {
         name: found.as_ref().map_or(word, |peer| &peer.name),
         present: found.is_some(),
         class: found.as_ref().and_then(|peer| peer.class),
         behavior: id.as_ref().and_then(|id| shared.peer_behavior(id)),
+        polls: false,
     };
     let attempts =
         id.map(|id| shared.with_connect_history(|history| history.of(now, &id))).unwrap_or_default();

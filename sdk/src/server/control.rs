@@ -1,4 +1,4 @@
-//! The control channel's task: carries the agent's messages over the WebSocket to a server, without knowing what they mean.
+//! The control channel's task: carries the agent's messages to and from a server, without knowing what they mean.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,7 +10,8 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::stream::{OpenError, OpenOptions};
-use super::websocket::{self, Control};
+use super::transport::{self, Transport};
+use super::websocket::Control;
 
 /// Messages waiting to be sent. The agent sends a handful at a time; if so many wait the channel is stuck.
 const OUTGOING_QUEUE: usize = 256;
@@ -22,7 +23,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) enum ControlEvent {
     /// The channel is open. The server may name other seeds, by URL.
-    Opened { local: SocketAddr, remote: SocketAddr, seeds: Vec<String> },
+    Opened { local: SocketAddr, remote: SocketAddr, seeds: Vec<String>, polls: bool },
     /// The server said something.
     Message(ServerMessage),
     /// The channel has ended, or never opened.
@@ -37,17 +38,28 @@ pub(crate) struct Channel {
 
 impl Channel {
     /// Starts opening a channel; what happens to it comes by `events`, marked with `number`, because an older
-    /// channel may still speak when a newer one is there.
+    /// channel may still speak when a newer one is there. `polling_first` is as for [`transport::open`].
     pub(crate) fn open(
         options: OpenOptions,
+        polling_first: bool,
         number: u64,
         events: mpsc::Sender<(u64, ControlEvent)>,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (outgoing, messages) = mpsc::channel(OUTGOING_QUEUE);
         let task = async move {
-            let end = match websocket::open(&options).await {
-                Ok(control) => {
-                    converse(control, messages, number, &events).await;
+            let end = match transport::open(&options, polling_first).await {
+                Ok(Transport::WebSocket(control)) => {
+                    converse(*control, messages, number, &events).await;
+                    None
+                }
+                Ok(Transport::Polling(polling)) => {
+                    let (local, remote, seeds) = (polling.local, polling.remote, polling.seeds.clone());
+                    let opened = ControlEvent::Opened { local, remote, seeds, polls: true };
+                    if events.send((number, opened)).await.is_ok() {
+                        let events = &events;
+                        let take = |text: String| async move { deliver(&text, number, events).await };
+                        polling.converse(messages, take).await;
+                    }
                     None
                 }
                 Err(error) => Some(error),
@@ -67,8 +79,12 @@ impl Channel {
 
 /// True if a server opens a control channel, which is closed at once.
 pub(crate) async fn try_open(options: OpenOptions) -> bool {
-    match websocket::open(&options).await {
-        Ok(mut control) => {
+    match transport::open(&options, false).await {
+        Ok(Transport::Polling(polling)) => {
+            polling.close().await;
+            true
+        }
+        Ok(Transport::WebSocket(mut control)) => {
             // The channel has opened, whether or not the goodbye succeeds.
             let _ = timeout(SEND_TIMEOUT, control.socket.close(None)).await;
             true
@@ -80,7 +96,18 @@ pub(crate) async fn try_open(options: OpenOptions) -> bool {
     }
 }
 
-/// Carries messages until either side ends it.
+/// Passes a message of the server on to the driver. False if the channel has to end.
+async fn deliver(text: &str, number: u64, events: &mpsc::Sender<(u64, ControlEvent)>) -> bool {
+    match wire::decode_server(text) {
+        Ok(message) => events.send((number, ControlEvent::Message(message))).await.is_ok(),
+        Err(error) => {
+            tracing::warn!(%error, "the server does not speak this protocol");
+            false
+        }
+    }
+}
+
+/// Carries messages on a WebSocket until either side ends it.
 async fn converse(
     control: Control,
     mut messages: mpsc::Receiver<ClientMessage>,
@@ -89,7 +116,7 @@ async fn converse(
 ) {
     let Control { mut socket, local, remote, secure, seeds } = control;
     tracing::debug!(%local, %remote, secure, "control channel open");
-    if events.send((number, ControlEvent::Opened { local, remote, seeds })).await.is_err() {
+    if events.send((number, ControlEvent::Opened { local, remote, seeds, polls: false })).await.is_err() {
         return;
     }
     loop {
@@ -105,17 +132,11 @@ async fn converse(
                 }
             }
             frame = socket.next() => match frame {
-                Some(Ok(Message::Text(text))) => match wire::decode_server(&text) {
-                    Ok(message) => {
-                        if events.send((number, ControlEvent::Message(message))).await.is_err() {
-                            return;
-                        }
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "the server does not speak this protocol");
+                Some(Ok(Message::Text(text))) => {
+                    if !deliver(&text, number, events).await {
                         return;
                     }
-                },
+                }
                 // Pings are answered by the library; anything else but text has no meaning here.
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
                 Some(Ok(_)) | None => return,

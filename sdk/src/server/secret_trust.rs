@@ -8,15 +8,19 @@
 //! such proof, and so that a member can come back when its secret has been replaced meanwhile. A server that comes back with
 //! another certificate proves the secret again.
 
+use meetpoint_io::http::HeaderMap;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::secret::SecretKey;
-use meetpoint_proto::secret::channel::{ChannelBinding, EXPORTER_LABEL};
-use meetpoint_proto::{ClusterName, ClusterSecret};
+use meetpoint_proto::secret::channel::{
+    ChannelBinding, DIFFERS, EXPORTER_LABEL, MAX_SEEDS, PROOF_HEADER, SEEDS_HEADER,
+};
+use meetpoint_proto::{ClusterName, ClusterSecret, SeedAddr};
 use parking_lot::Mutex;
 use rustls::{ClientConnection, ProtocolVersion};
 
+use super::stream::OpenError;
 use super::tls::Pins;
-use super::url::MAX_SERVERS;
+use super::url::{MAX_SERVERS, ServerUrl};
 
 /// The secrets' keys, and the servers that have proven one. Shared by all connections of a node.
 #[derive(Debug, Default)]
@@ -59,8 +63,28 @@ impl SecretTrust {
         self.state.lock().keys.clone()
     }
 
+    /// Checks the server's answer to the proofs of `keys`, and trusts its certificate from now on. Returns the seeds that it names, as
+    /// URLs: also a seed on this machine has to prove the secret by TLS.
+    pub(crate) fn verify(
+        &self,
+        server: &ServerUrl,
+        unproven: &Unproven,
+        keys: &[SecretKey],
+        answer: &HeaderMap,
+    ) -> Result<Vec<String>, OpenError> {
+        let text = |name: &str| answer.get(name).and_then(|value| value.to_str().ok());
+        match text(PROOF_HEADER) {
+            Some(proof) if unproven.binding.is_answered(proof, keys) => self.remember(unproven.fingerprint),
+            Some(_) => return Err(OpenError::SecretDiffers { server: server.clone() }),
+            None => return Err(OpenError::SecretUnproven { server: server.clone() }),
+        }
+        let named = text(SEEDS_HEADER).unwrap_or_default().split(',').take(MAX_SEEDS);
+        let seeds = named.filter_map(|seed| seed.trim().parse::<SeedAddr>().ok());
+        Ok(seeds.map(|seed| format!("https://{}:{}", seed.host, seed.port)).collect())
+    }
+
     /// A server with this certificate has proven the secret.
-    pub(crate) fn remember(&self, fingerprint: Fingerprint) {
+    fn remember(&self, fingerprint: Fingerprint) {
         let proven = &mut self.state.lock().proven;
         if !proven.contains(&fingerprint) {
             if proven.len() >= MAX_SERVERS {
@@ -79,6 +103,11 @@ impl SecretTrust {
     pub(crate) fn proven(&self) -> Pins {
         self.state.lock().proven.iter().copied().collect()
     }
+}
+
+/// Whether the headers of a refusal say that the server has another secret.
+pub(crate) fn differs(answer: &HeaderMap) -> bool {
+    answer.get(PROOF_HEADER).is_some_and(|proof| proof == DIFFERS)
 }
 
 /// The channel on which the server has to prove the secret; `None` if the channel is not of TLS 1.3.

@@ -88,6 +88,24 @@ pub async fn open_stream(
     pin: Option<Fingerprint>,
     insecure_http: bool,
 ) -> Result<ServerStream, OpenError> {
+    open_through(Arc::default(), server, pin, insecure_http).await
+}
+
+/// [`open_stream`] for the program of a node that requires a PRIVATE cluster: nothing leaves the private network. Plain HTTP is allowed.
+///
+/// # Errors
+/// See [`OpenError`].
+#[doc(hidden)]
+pub async fn open_private_stream(server: &ServerUrl) -> Result<ServerStream, OpenError> {
+    open_through(Arc::new(Egress::new(true)), server, None, true).await
+}
+
+async fn open_through(
+    egress: Arc<Egress>,
+    server: &ServerUrl,
+    pin: Option<Fingerprint>,
+    insecure_http: bool,
+) -> Result<ServerStream, OpenError> {
     let options = OpenOptions {
         server: server.clone(),
         tls_name: None,
@@ -95,7 +113,7 @@ pub async fn open_stream(
         insecure_http,
         roots: Roots::Native,
         secrets: Arc::default(),
-        egress: Arc::default(),
+        egress,
     };
     let link = connect_by(&options, Instant::now() + OPEN_TIMEOUT).await?;
     Ok(ServerStream(link.stream))

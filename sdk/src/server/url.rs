@@ -79,6 +79,11 @@ impl ServerUrl {
         Self::of_host(!is_here && !insecure_http, host, seed.port)
     }
 
+    /// The URL of another server of this one's cluster, with the same scheme.
+    pub(crate) fn sibling(&self, seed: &SeedAddr) -> Self {
+        Self { tls: self.tls, ..Self::of_seed(seed, false) }
+    }
+
     /// A URL from parts that are already checked.
     pub(crate) fn of_host(tls: bool, host: String, port: u16) -> Self {
         Self { tls, host, port }

@@ -4,16 +4,15 @@
 
 use std::net::SocketAddr;
 
-use meetpoint_proto::SeedAddr;
-use meetpoint_proto::secret::channel::{DIFFERS, MAX_SEEDS, PROOF_HEADER, SEEDS_HEADER};
+use meetpoint_proto::secret::channel::PROOF_HEADER;
 use tokio::time::{Instant, timeout_at};
 use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
-use tokio_tungstenite::tungstenite::http::{HeaderMap, HeaderValue};
+use tokio_tungstenite::tungstenite::http::HeaderValue;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-use super::secret_trust::Unproven;
+use super::secret_trust::{self, Unproven};
 use super::stream::{
     ByteStream, CONTROL_PATH, Link, OPEN_TIMEOUT, OpenError, OpenOptions, OpenStage, connect_by,
 };
@@ -53,8 +52,17 @@ pub(crate) async fn open(options: &OpenOptions) -> Result<Control, OpenError> {
 }
 
 async fn open_by(options: &OpenOptions, deadline: Instant) -> Result<Control, OpenError> {
+    upgrade_by(options, connect_by(options, deadline).await?, deadline).await
+}
+
+/// Upgrades a connection to the server before the deadline.
+pub(crate) async fn upgrade_by(
+    options: &OpenOptions,
+    link: Link,
+    deadline: Instant,
+) -> Result<Control, OpenError> {
     let server = &options.server;
-    let Link { stream, local, remote, secure, unproven } = connect_by(options, deadline).await?;
+    let Link { stream, local, remote, secure, unproven } = link;
     let late = |_elapsed| OpenError::TimedOut { server: server.clone(), stage: OpenStage::Upgrade };
     let (socket, seeds) = timeout_at(deadline, upgrade(options, stream, unproven)).await.map_err(late)??;
     Ok(Control { socket, local, remote, secure, seeds })
@@ -83,17 +91,10 @@ async fn upgrade(
     }
     match client_async_with_config(request, stream, Some(config)).await {
         Ok((socket, response)) => {
-            let Some(Unproven { binding, fingerprint }) = unproven else { return Ok((socket, Vec::new())) };
-            match proof(response.headers()) {
-                Some(answer) if binding.is_answered(answer, &keys) => {
-                    options.secrets.remember(fingerprint);
-                    Ok((socket, seeds(response.headers())))
-                }
-                Some(_) => Err(OpenError::SecretDiffers { server: server.clone() }),
-                None => Err(OpenError::SecretUnproven { server: server.clone() }),
-            }
+            let Some(unproven) = unproven else { return Ok((socket, Vec::new())) };
+            Ok((socket, options.secrets.verify(server, &unproven, &keys, response.headers())?))
         }
-        Err(tungstenite::Error::Http(response)) if proof(response.headers()) == Some(DIFFERS) => {
+        Err(tungstenite::Error::Http(response)) if secret_trust::differs(response.headers()) => {
             Err(OpenError::SecretDiffers { server: server.clone() })
         }
         Err(tungstenite::Error::Http(response)) => {
@@ -101,17 +102,6 @@ async fn upgrade(
         }
         Err(source) => Err(failed(source)),
     }
-}
-
-/// The seeds that a server names, as URLs: also a seed on this machine has to prove the secret by TLS.
-fn seeds(headers: &HeaderMap) -> Vec<String> {
-    let named = headers.get(SEEDS_HEADER).and_then(|seeds| seeds.to_str().ok()).unwrap_or_default();
-    let seeds = named.split(',').take(MAX_SEEDS).filter_map(|seed| seed.trim().parse::<SeedAddr>().ok());
-    seeds.map(|seed| format!("https://{}:{}", seed.host, seed.port)).collect()
-}
-
-fn proof(headers: &HeaderMap) -> Option<&str> {
-    headers.get(PROOF_HEADER)?.to_str().ok()
 }
 
 #[cfg(test)]

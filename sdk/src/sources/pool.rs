@@ -98,6 +98,16 @@ pub(crate) async fn all(
     }
 }
 
+/// Adds the servers that an earlier run has learnt of, as far as there is room.
+pub(crate) fn add_known(servers: &mut Vec<Server>, urls: &[String], insecure_http: bool) {
+    let events = urls.iter().cloned().map(SourceEvent::of_welcome);
+    for known in events.filter_map(|event| Server::of_event(&event, insecure_http)) {
+        if servers.len() < MAX_SERVERS && !servers.iter().any(|server| server.url == known.url) {
+            servers.push(known);
+        }
+    }
+}
+
 impl InitialServers {
     #[cfg(feature = "dns")]
     async fn look_up(&mut self, domains: Vec<Dns>, insecure_http: bool, egress: &Egress) {

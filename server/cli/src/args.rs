@@ -10,6 +10,7 @@ mod identity;
 mod invite;
 mod leases;
 mod local;
+mod logs;
 mod node;
 mod notifications;
 mod operator;
@@ -26,9 +27,9 @@ use crate::log::LogFormat;
 pub(crate) use backup::{BackupArgs, BundleArgs, RestoreArgs};
 pub(crate) use ca::{CaArgs, CaCommand};
 pub(crate) use cluster::{
-    AtMemberArgs, ListenArgs, MemberArgs, MemberCommand, MemberPriority, OnNewFounder, PublishArgs,
-    ReceiveArgs, RequestArgs, RestartArgs, SendArgs, SocketArgs, StartArgs, StateArgs, StateCommand,
-    SubscribeArgs,
+    AtMemberArgs, BroadcastArgs, KeepArgs, ListenArgs, MemberArgs, MemberCommand, MemberPriority,
+    MessageArgs, OnNewFounder, PublishArgs, QuorumArgs, QuorumCommand, ReceiveArgs, RequestArgs, RestartArgs,
+    SendArgs, SocketArgs, StartArgs, StateArgs, StateCommand, SubscribeArgs,
 };
 pub(crate) use config::{CompletionsArgs, ConfigArgs, ConfigCommand, ExplainedCommand, ManArgs};
 pub(crate) use identity::{
@@ -38,6 +39,10 @@ pub(crate) use identity::{
 pub(crate) use invite::InviteArgs;
 pub(crate) use leases::{LeasesArgs, LeasesCommand};
 pub(crate) use local::{DemoArgs, NetcheckArgs};
+pub(crate) use logs::{
+    AppendArgs, AsideArgs, ConfigureArgs, GroupArgs, LogArgs, LogCommand, MailboxesArgs, MailboxesCommand,
+    OneLogArgs, ReadArgs,
+};
 pub(crate) use node::{Discover, NodeArgs, SeedOrUrl};
 pub(crate) use notifications::{NotificationsArgs, NotificationsCommand};
 pub(crate) use operator::{
@@ -127,6 +132,8 @@ pub(crate) enum Command {
     Publish(PublishingArgs),
     /// List the leases of a cluster and the nodes that hold them, and break leases.
     Leases(LeasesArgs),
+    /// Append to the logs of a cluster, read them, and manage their groups and the messages that are kept for members.
+    Log(LogArgs),
     /// Manage the users, credential secrets and allocations of a server's relay.
     Relay(RelayArgs),
     /// Verify the server's audit log.
@@ -135,7 +142,7 @@ pub(crate) enum Command {
     Events(EventsArgs),
     /// List the notifications that a server has sent, with the reasons of failures; send a test.
     Notifications(NotificationsArgs),
-    /// Back up a running server to one file: its registry, keys and tokens.
+    /// Back up a running server to one file: its registry, logs, keys and tokens.
     Backup(BackupArgs),
     /// Restore a server's data directory from a backup.
     Restore(RestoreArgs),

@@ -2,13 +2,14 @@
 
 mod members;
 mod messages;
+mod quorum;
 mod receive;
 mod socket;
 
 use std::path::PathBuf;
 
 use meetpoint_cluster::{Builder, Cluster, Config, Ending, NewFounder, StartError};
-use meetpoint_proto::NodeName;
+use meetpoint_proto::{Code, NodeName};
 
 use crate::args::{MemberArgs, MemberCommand, OnNewFounder, SocketArgs, StartArgs};
 use crate::exit::Failure;
@@ -25,10 +26,12 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), Failure> {
         MemberCommand::Watch(at) => members::watch(&at).await,
         MemberCommand::Check(at) => members::check(&at).await,
         MemberCommand::Explain { name, member } => members::explain(&name, &member).await,
+        MemberCommand::Quorum(args) => quorum::run(args).await,
         MemberCommand::Restart(args) => members::restart(&args).await,
         MemberCommand::Remove { name, member } => members::remove(&name, &member).await,
         MemberCommand::Leave(at) => members::leave(&at).await,
         MemberCommand::Send(args) => messages::send(args).await,
+        MemberCommand::Broadcast(args) => messages::broadcast(args).await,
         MemberCommand::Request(args) => messages::request(args).await,
         MemberCommand::Receive(args) => receive::receive(args).await,
         MemberCommand::Publish(args) => messages::publish(args).await,
@@ -79,7 +82,9 @@ async fn start(args: StartArgs) -> Result<(), Failure> {
 
 /// The member's settings, from the flags and the environment.
 fn builder(name: &str, args: &StartArgs) -> Result<Builder, Failure> {
-    let mut builder = Cluster::builder(name).seeds(&args.seeds).node(|node| describe(node, args));
+    let mut builder = Cluster::builder(name)
+        .seeds(&args.seeds)
+        .node(|node| describe(node, args).port_mapping(!args.no_port_mapping));
     if let Some(port) = args.port {
         builder = builder.port(port);
     }
@@ -126,6 +131,12 @@ fn describe(mut node: meetpoint::Builder, args: &StartArgs) -> meetpoint::Builde
 fn refused(error: StartError) -> Failure {
     match error {
         StartError::Node(meetpoint::StartError::NoServer { .. }) => Failure::no_server(error),
+        // The server's own hint names a join token, which this command does not take.
+        StartError::Node(meetpoint::StartError::Rejected(refusal)) if refusal.code == Code::TokenRequired => {
+            Failure::rejected(
+                "rejected: token_required: the cluster has a secret: give it by --cluster-secret-file or CLUSTER_SECRET",
+            )
+        }
         StartError::NameTaken(_) | StartError::Node(meetpoint::StartError::Rejected(_)) => {
             Failure::rejected(error)
         }

@@ -40,8 +40,9 @@ pub(crate) fn is_temporary(name: &str) -> bool {
 
 /// The builder of a node, without a name yet.
 pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
-    let Login { rendezvous, cluster, join_token, fingerprints, insecure_http, .. } = known(args)?;
-    let mut builder = Builder::default().insecure_http(insecure_http);
+    let Login { rendezvous, cluster, join_token, fingerprints, insecure_http, known_servers, .. } =
+        known(args)?;
+    let mut builder = Builder::default().insecure_http(insecure_http).known_servers(known_servers);
     if let Some(cluster) = cluster {
         builder = builder.cluster(cluster);
     }

@@ -30,6 +30,7 @@ mod operator;
 mod outage;
 mod output;
 mod own_token;
+mod payload;
 mod ping;
 mod program;
 mod progress;
@@ -41,6 +42,7 @@ mod signals;
 mod stderr;
 mod stored_login;
 mod terminal;
+mod traces;
 mod typed_invitation;
 mod upgrade;
 
@@ -93,6 +95,7 @@ fn run(args: Vec<OsString>) -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return Failure::failed(format!("no async runtime: {error}")).report(cli.log_format),
     };
+    let traces = traces::Traces::start(&cli.command);
     let summaries = runtime.spawn(log.clone().summarize_each_minute());
     let command = async {
         match cli.command {
@@ -123,6 +126,7 @@ fn run(args: Vec<OsString>) -> ExitCode {
             Command::Nodes(args) => operator::nodes(args).await,
             Command::Publish(args) => operator::publishing::publish(args).await,
             Command::Leases(args) => operator::leases::leases(args).await,
+            Command::Log(args) => operator::logs::log(args).await,
             Command::Notifications(args) => operator::notifications::notifications(args).await,
             Command::Relay(args) => operator::relay(args).await,
             Command::Audit(args) => operator::audit(args).await,
@@ -148,6 +152,7 @@ fn run(args: Vec<OsString>) -> ExitCode {
         }
     });
     runtime.shutdown_timeout(THREAD_EXIT_TIMEOUT);
+    drop(traces);
     log.summarize();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

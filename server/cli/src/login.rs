@@ -57,7 +57,7 @@ async fn run(args: LoginArgs) -> Result<(), Failure> {
         args.right.join_token = Some(invitation::accept(&args, invitation, &name).await?);
     }
     let node = join::temporary(&args, "login", JOIN_TIMEOUT)?.start().await.map_err(join::refused)?;
-    let cluster = node.cluster().to_owned();
+    let (cluster, known_servers) = (node.cluster().to_owned(), node.known_servers());
     node.leave().await;
     let JoinArgs { rendezvous, right } = args;
     let login = Login {
@@ -67,6 +67,7 @@ async fn run(args: LoginArgs) -> Result<(), Failure> {
         fingerprints: right.fingerprints,
         insecure_http: right.insecure_http,
         name: Some(name.clone()),
+        known_servers,
     };
     stored_login::keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))?;
     output::print(format_args!(

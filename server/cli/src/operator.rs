@@ -24,6 +24,7 @@ pub(crate) mod healthcheck;
 pub(crate) mod identity;
 pub(crate) mod invite;
 pub(crate) mod leases;
+pub(crate) mod logs;
 mod machines;
 pub(crate) mod notifications;
 pub(crate) mod publishing;
@@ -202,6 +203,16 @@ fn text(value: &Value, field: &str) -> String {
     }
 }
 
+/// A number of bytes for people.
+fn size(bytes: u64) -> String {
+    match bytes {
+        ..1_000 => format!("{bytes} B"),
+        1_000..1_000_000 => format!("{} kB", bytes.div_ceil(1_000)),
+        1_000_000..1_000_000_000 => format!("{:.1} MB", bytes as f64 / 1e6),
+        _ => format!("{:.1} GB", bytes as f64 / 1e9),
+    }
+}
+
 fn token_table(list: &[Value]) -> String {
     let mut table = Table::new(&["ID", "LABEL", "SCOPE", "NAMES", "STATE", "USES", "MAX", "KIND"]);
     for token in list {
@@ -261,6 +272,10 @@ fn details(node: &Value) -> String {
         ("last seen", when("last_seen_unix_ms")),
         ("join token", text(node, "join_token")),
     ];
+    if presence["long_polling"] == true {
+        lines
+            .push(("channel", "HTTP long polling: no WebSocket passes between it and the server".to_owned()));
+    }
     for offer in presence["offers"].as_array().into_iter().flatten() {
         let users: Vec<&str> =
             offer["used_by"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();

@@ -27,8 +27,13 @@ fn unwritten(error: &io::Error) -> Failure {
     }
 }
 
-/// Prints a payload from another member on a line of its own. Control characters could manipulate a terminal.
+/// Prints a payload from another member on a line of its own.
 pub(crate) fn print_payload(payload: &[u8]) -> Result<(), Failure> {
+    print_bytes(payload, if payload.ends_with(b"\n") { b"" } else { b"\n" })
+}
+
+/// Prints a payload and `end`. A terminal gets no control characters, which could manipulate it.
+pub(crate) fn print_bytes(payload: &[u8], end: &[u8]) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     let clean = |c: char| if c.is_control() && c != '\n' && c != '\t' { '\u{FFFD}' } else { c };
     let written = if out.is_terminal() {
@@ -37,7 +42,6 @@ pub(crate) fn print_payload(payload: &[u8]) -> Result<(), Failure> {
     } else {
         out.write_all(payload)
     };
-    let end: &[u8] = if payload.ends_with(b"\n") { b"" } else { b"\n" };
     written.and_then(|()| out.write_all(end)).and_then(|()| out.flush()).map_err(|error| unwritten(&error))
 }
 

@@ -70,6 +70,7 @@ export function node(store, [id]) {
     set(presenceBox, here ? facts([
       ['Connected for', span((Date.now() + store.skew - here.since_unix_ms) / 1000)], ['Source address', h('code', {}, here.source)],
       ['Observed mappings', here.observed.length ? here.observed.map((address) => h('div', {}, h('code', {}, address))) : 'none'],
+      ['Control channel', here.long_polling ? 'HTTP long polling' : 'WebSocket'],
       ['Round trip', ms(here.rtt_ms)], ['Presence ID', h('code', {}, here.session)],
     ]) : h('p', { class: 'soft' }, known.announced_unix_ms ? 'None: it speaks only HTTP. Last seen ' : 'Offline. Last seen ', ago(known.announced_unix_ms ?? known.last_seen_unix_ms, store.skew), '.'));
     set(offered, offerList(store, known));

@@ -13,7 +13,7 @@ use tracing::{error, warn};
 
 use crate::channel::{Channel, Credentials};
 use crate::codec::failed;
-use crate::handle::{Raft, until};
+use crate::handle::{Raft, state, until};
 use crate::log::Log;
 use crate::peer::Network;
 use crate::proposer::Proposer;
@@ -133,6 +133,18 @@ impl Consensus {
         &self.address
     }
 
+    /// The id by which the others know this server.
+    #[must_use]
+    pub fn own_id(&self) -> u64 {
+        self.id
+    }
+
+    /// The entry of a server in the membership.
+    #[must_use]
+    pub fn address_of(&self, server: u64) -> Option<Address> {
+        state(&self.raft).membership_config.get_node(&server).cloned()
+    }
+
     /// Does the background work without which this server neither votes nor accepts entries. Returns when the server has to end.
     pub async fn run(&self) -> Ended {
         tokio::select! {
@@ -209,6 +221,23 @@ impl Consensus {
     pub async fn connect_stun(&self, leader: &Address) -> io::Result<Channel> {
         let mut channel = self.network.connect(leader).await?;
         channel.send(&Request::Stun(self.id)).await?;
+        Ok(channel)
+    }
+
+    /// Opens the connection on which this server, as the leader, replicates the logs to another one.
+    ///
+    /// # Errors
+    /// The server can't be reached, or is of a release without logs.
+    pub async fn connect_logs(&self, server: u64) -> io::Result<Channel> {
+        let address = self.address_of(server).ok_or_else(|| failed("it is removed"))?;
+        let mut channel = self.network.reach(server, &address).await?;
+        if !channel.release().speaks(Request::Logs.since()) {
+            return Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                "it is of a release without logs: upgrade it",
+            ));
+        }
+        channel.send(&Request::Logs).await?;
         Ok(channel)
     }
 

@@ -63,6 +63,13 @@ impl Consensus {
         others.map(|(id, address)| (address.name.clone(), self.network.schema(*id))).collect()
     }
 
+    /// The ids of the servers that vote, and those of all servers.
+    #[must_use]
+    pub fn server_ids(&self) -> (BTreeSet<u64>, BTreeSet<u64>) {
+        let members = state(&self.raft).membership_config;
+        (members.voter_ids().collect(), members.nodes().map(|(id, _)| *id).collect())
+    }
+
     /// Lists all servers. Only the leader knows the lag of the others.
     #[must_use]
     pub fn servers(&self) -> Vec<ServerState> {

@@ -28,7 +28,7 @@ pub(crate) struct Release {
 impl Release {
     /// The release of this server.
     pub(crate) fn own(schema: i64) -> Self {
-        Self { version: env!("CARGO_PKG_VERSION").to_owned(), oldest: 1, newest: 2, schema }
+        Self { version: env!("CARGO_PKG_VERSION").to_owned(), oldest: 1, newest: 3, schema }
     }
 
     /// The release of servers that do not announce one.

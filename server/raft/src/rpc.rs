@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Address, Confirmed, LogId, Membership, Types};
 
-/// A request. Each gets one response, except [`Request::Clients`], [`Request::Stun`] and [`Request::Blocks`], which take over the
-/// connection.
+/// A request. Each gets one response, except [`Request::Clients`], [`Request::Stun`], [`Request::Blocks`] and [`Request::Logs`],
+/// which take over the connection.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     Append(Box<AppendEntriesRequest<Types>>),
@@ -53,6 +53,8 @@ pub(crate) enum Request {
     Process(String),
     /// Asks for the newest confirmation of the server with this id.
     Confirmed(u64),
+    /// The leader's messages about the logs follow.
+    Logs,
 }
 
 impl Request {
@@ -72,6 +74,7 @@ impl Request {
             | Self::Blocks
             | Self::HasBlocks => 1,
             Self::Process(_) | Self::Confirmed(_) => 2,
+            Self::Logs => 3,
         }
     }
 }

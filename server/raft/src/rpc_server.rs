@@ -38,6 +38,9 @@ pub trait Handler: Send + Sync {
     /// Sends the changes of the block directory; the other end of [`Consensus::connect_blocks`].
     fn serve_blocks(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>>;
 
+    /// Stores the logs as the leader says; the other end of [`Consensus::connect_logs`].
+    fn serve_logs(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>>;
+
     /// Whether this server has a complete copy of the block directory. Leadership is preferably transferred to such a server.
     fn has_blocks(&self) -> BoxFuture<'_, bool>;
 
@@ -133,6 +136,7 @@ impl RpcServer {
                 }
                 Request::Stun(server) => return self.handler.serve_stun(channel, server).await,
                 Request::Blocks => return self.handler.serve_blocks(channel).await,
+                Request::Logs => return self.handler.serve_logs(channel).await,
                 Request::HasBlocks if self.handler.has_blocks().await => Ok(Response::Done),
                 Request::HasBlocks => Err(failed("it has no whole directory of blocks")),
                 Request::Process(path) => {

@@ -168,7 +168,7 @@ async fn stun_server_gets_pairs_in_order() {
     }
     let peer = NodeId::from(&SigningKey::from_bytes(&[2; 32])).to_string();
     for request in 0..PAIRS {
-        let connect = ClientMessage::Connect { request, peer: peer.clone(), wait: false };
+        let connect = ClientMessage::Connect { request, peer: peer.clone(), wait: false, traceparent: None };
         rig.handle.message(asker.id, connect).await.unwrap();
     }
     let mut introductions = 0;

@@ -32,6 +32,9 @@ pub struct ServeArgs {
     /// How long entries of the audit log are kept, in days, as in 365d. Default: for ever.
     #[arg(long, env = "MEETPOINT_AUDIT_RETENTION", value_name = "TIME", value_parser = days)]
     pub audit_retention: Option<Duration>,
+    /// Bytes of the logs and kept messages of one cluster, with the suffix k, M or G. Beyond them new entries are refused.
+    #[arg(long, env = "MEETPOINT_LOGS_QUOTA", value_name = "BYTES", default_value = "10G", value_parser = super::quotas::parse_size)]
+    pub logs_quota: u64,
     /// Folder with the programs that /install and `meetpoint upgrade` hand out, as a release has it, or `off`. Without one for its own
     /// system, the server hands out itself.
     #[arg(long, env = "MEETPOINT_PROGRAMS", value_name = "DIR")]

@@ -40,6 +40,7 @@ pub(crate) use notify::{Channel, ChannelKind, Email, HttpFormat, NotifyKind, Not
 pub use notify::{NotifyArgs, NotifySettings};
 pub use public::{PublicArgs, PublicSettings};
 pub use quotas::QuotaArgs;
+pub use quotas::parse_size;
 pub(crate) use settings::ListensByDefault;
 pub use settings::{
     GivenToken, ProgramSources, RaftSettings, RegisterWith, RelaySettings, SeedTiming, ServeConfig, TlsFiles,
@@ -109,6 +110,7 @@ impl ServeArgs {
             programs: ProgramSources::of_flag(self.programs)?,
             drain_timeout: self.drain_timeout,
             audit_retention: self.audit_retention,
+            logs_quota: self.logs_quota,
             limits: meetpoint_broker::Limits {
                 members_per_source: self.access.nodes_per_source.get() as usize,
                 ..Default::default()

@@ -99,6 +99,16 @@ fn grace(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "expected a time up to 168h, for example 24h or 0s".to_owned())
 }
 
+/// Parses a size in bytes, with an optional decimal suffix: `500k`, `12.5M`, `20G`.
+///
+/// # Errors
+/// A text that names the allowed values.
+pub fn parse_size(text: &str) -> Result<u64, String> {
+    bytes(text)
+        .map(NonZeroU64::get)
+        .map_err(|_| "expected bytes, at least 1, for example 500M or 20G".to_owned())
+}
+
 /// A number of bytes with an optional decimal suffix: `500k`, `12.5M`.
 pub(super) fn bytes(text: &str) -> Result<NonZeroU64, String> {
     let units = [(['k', 'K'], 1_000), (['m', 'M'], 1_000_000), (['g', 'G'], 1_000_000_000)];

@@ -73,6 +73,8 @@ pub struct ServeConfig {
     pub drain_timeout: Duration,
     /// How long entries of the audit log are kept; `None`: forever.
     pub audit_retention: Option<Duration>,
+    /// The most bytes of the logs and kept messages of one cluster.
+    pub logs_quota: u64,
     /// The broker's limits.
     pub limits: meetpoint_broker::Limits,
     /// Notifications to the operator.

@@ -11,6 +11,8 @@ pub(crate) const RAFT_FOLDER: &str = "raft";
 pub(crate) const RAFT_LOG: &str = meetpoint_raft::LOG_FILE;
 /// The folder of the directory of blocks.
 pub(crate) const BLOCKS_FOLDER: &str = "blocks";
+/// The folder of logs and kept messages.
+pub(crate) const LOGS_FOLDER: &str = "entries";
 
 /// The join token that the server has made.
 pub(crate) const JOIN_TOKEN: &str = "join-token";
@@ -48,5 +50,5 @@ pub(crate) const ENCLOSED_FILES: [&str; 9] = [
 
 /// The files that a restoration replaces. The Raft log is among them, because it refers to the old registry.
 pub(crate) fn restored_files() -> Vec<&'static str> {
-    REGISTRY_FILES.into_iter().chain([RAFT_FOLDER]).chain(ENCLOSED_FILES).collect()
+    REGISTRY_FILES.into_iter().chain([RAFT_FOLDER, LOGS_FOLDER]).chain(ENCLOSED_FILES).collect()
 }

@@ -175,6 +175,9 @@ pub(super) async fn remove(
     Path(cluster): Path<String>,
 ) -> Result<StatusCode, Problem> {
     app.service.remove_cluster(UnixMs::now(), &actor, &cluster).await?;
+    if let Err(error) = app.logs.retain_clusters(|key| app.service.has_logs_of(key)).await {
+        tracing::warn!(%error, "the logs of a removed cluster still take space; they are deleted within a day");
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -4,8 +4,10 @@
 //! timeout. A node that sends too much is read more slowly, so that TCP's flow control slows it down. A refused node gets the
 //! refusal, and a moment to read it, before the connection closes.
 //!
-//! A node that trusts the server by the cluster secret alone proves it in a header of its request ([`secret_proof`]).
+//! A node that trusts the server by the cluster secret alone proves it in a header of its request ([`secret_proof`]). Where no
+//! WebSocket passes, [`polling`] carries the same messages.
 
+pub(super) mod polling;
 mod secret_proof;
 
 use std::net::SocketAddr;
@@ -24,7 +26,7 @@ use meetpoint_broker::ConnId;
 use meetpoint_proto::Code;
 use meetpoint_proto::addr;
 use meetpoint_proto::rate::TokenBucket;
-use meetpoint_proto::secret::channel::{ChannelBinding, PROOF_HEADER};
+use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::{DecodeError, MAX_FRAME_BYTES, Refusal, ServerMessage, decode_client, encode};
 use meetpoint_relay::ConnectionPermit;
 use tokio::sync::mpsc;
@@ -34,7 +36,7 @@ use tracing::debug;
 use super::App;
 use super::frames::{error_text, is_too_long};
 use super::problem::{Problem, ProblemCode};
-use crate::broker_channel::{BrokerHandle, Connection, Outgoing, Via};
+use crate::broker_channel::{BrokerHandle, Connection, Gone, Outgoing, Via};
 use crate::clock::millis;
 
 /// The initial size of a connection's read buffer; most messages have a few hundred bytes.
@@ -64,10 +66,7 @@ pub(super) async fn upgrade(
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Response> {
     let upgrade = upgrade.map_err(|error| NoUpgrade(error.body_text()).into_response())?;
-    let proof = match headers.get(PROOF_HEADER) {
-        Some(proofs) => Some(secret_proof::answer(&app, source, binding, proofs).await?),
-        None => None,
-    };
+    let proof = secret_proof::answer(&app, source, binding, &headers).await?;
     let upgrade = upgrade
         .read_buffer_size(READ_BUFFER_BYTES)
         .write_buffer_size(WRITE_BUFFER_BYTES)
@@ -82,7 +81,7 @@ pub(super) async fn upgrade(
             halt.run_until_cancelled_owned(served).await;
         })
     });
-    response.headers_mut().extend(proof.into_iter().flatten());
+    response.headers_mut().extend(proof);
     Ok(response)
 }
 
@@ -238,10 +237,7 @@ impl Reader {
             let told = match self.stream.next().await {
                 None | Some(Ok(Message::Close(_))) => return ReadEnd::Gone,
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => Ok(()),
-                Some(Ok(Message::Text(text))) => match decode_client(&text) {
-                    Ok(message) => broker.message(conn, message).await,
-                    Err(error) => broker.malformed(conn, error).await,
-                },
+                Some(Ok(Message::Text(text))) => pass_on(broker, conn, &text).await,
                 Some(Ok(Message::Binary(_))) => {
                     let error = DecodeError::Malformed("a binary frame; messages are text".to_owned());
                     broker.malformed(conn, error).await
@@ -261,6 +257,14 @@ impl Reader {
                 tokio::time::sleep(delay).await;
             }
         }
+    }
+}
+
+/// Passes the text of a node's message on to the broker.
+async fn pass_on(broker: &BrokerHandle, conn: ConnId, text: &str) -> Result<(), Gone> {
+    match decode_client(text) {
+        Ok(message) => broker.message(conn, message).await,
+        Err(error) => broker.malformed(conn, error).await,
     }
 }
 

@@ -72,6 +72,7 @@ files! {
     "/dashboard/store.js" = "store.js", SCRIPT, REVALIDATE;
     "/dashboard/table.js" = "table.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/invite.js" = "actions/invite.js", SCRIPT, REVALIDATE;
+    "/dashboard/actions/logs.js" = "actions/logs.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/nodes.js" = "actions/nodes.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/publishing.js" = "actions/publishing.js", SCRIPT, REVALIDATE;
     "/dashboard/actions/seeds.js" = "actions/seeds.js", SCRIPT, REVALIDATE;
@@ -80,6 +81,7 @@ files! {
     "/dashboard/pages/blocks.js" = "pages/blocks.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/events.js" = "pages/events.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/latency.js" = "pages/latency.js", SCRIPT, REVALIDATE;
+    "/dashboard/pages/logs.js" = "pages/logs.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/members.js" = "pages/members.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/node.js" = "pages/node.js", SCRIPT, REVALIDATE;
     "/dashboard/pages/nodes.js" = "pages/nodes.js", SCRIPT, REVALIDATE;

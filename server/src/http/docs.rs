@@ -52,12 +52,14 @@ static CONTRACT: LazyLock<String> = LazyLock::new(super::contract);
         (name = "status", description = "The server's state (public, without addresses), reload and drain."),
         (name = "clusters", description = "Clusters and their seeds."),
         (name = "nodes", description = "Registered nodes, and which of them are present."),
+        (name = "control", description = "The control channel by long polling, for nodes whose network breaks WebSockets."),
         (name = "blocks", description = "The directory: which node has which block, how hot it is, and which nodes are there."),
+        (name = "logs", description = "Logs, whose entries all readers get in one order, and the messages that are kept for members."),
         (name = "join-tokens", description = "Tokens with which nodes join a cluster."),
         (name = "publishing", description = "Public addresses for the offers of machines, and who may have them."),
         (name = "events", description = "A stream of events. `/asyncapi.yaml` describes them."),
         (name = "audit", description = "Who did what, when, from where."),
-        (name = "backup", description = "The registry, keys and tokens as one file, while the server runs."),
+        (name = "backup", description = "The registry, logs, keys and tokens as one file, while the server runs."),
         (name = "api-tokens", description = "The tokens of this interface."),
         (name = "relay", description = "TURN: credentials and allocations. Needs --relay-ip.")
     )

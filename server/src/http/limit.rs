@@ -12,6 +12,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::wire::CONTROL_PATH;
+use meetpoint_proto::wire::polling::{OPEN_PATH, RECEIVE_PATH, SEND_PATH};
 use parking_lot::Mutex;
 
 use super::App;
@@ -24,7 +25,7 @@ use crate::limits::{Block, Key, Limiter, Policy, Quota, Verdict};
 
 /// Paths that are not rate limited: the probes, which a load balancer may send from an address that others misuse, and the control
 /// channel, whose failed joins are counted elsewhere.
-const UNLIMITED_PATHS: [&str; 3] = ["/healthz", "/readyz", CONTROL_PATH];
+const UNLIMITED_PATHS: [&str; 6] = ["/healthz", "/readyz", CONTROL_PATH, OPEN_PATH, SEND_PATH, RECEIVE_PATH];
 /// The longest path and query. The contract's longest path with the longest names has under 300 bytes.
 const MAX_URL_BYTES: usize = 4 * 1024;
 /// The total size of all headers: enough for a bearer token and a browser's cookies for localhost.
@@ -115,6 +116,13 @@ impl UnauthenticatedLimiter {
     }
 }
 
+/// Whether a node asks for its session for logs. Like control channels, those of all nodes behind one address are opened at once.
+fn is_session(path: &str) -> bool {
+    path.split('/')
+        .nth(3)
+        .is_some_and(|cluster| path.starts_with(&meetpoint_proto::logs::session_path(cluster)))
+}
+
 /// Counts a request, and refuses it if there were too many.
 pub(super) async fn rest(
     State(app): State<App>,
@@ -122,7 +130,7 @@ pub(super) async fn rest(
     request: Request,
     next: Next,
 ) -> Response {
-    if UNLIMITED_PATHS.contains(&request.uri().path()) {
+    if UNLIMITED_PATHS.contains(&request.uri().path()) || is_session(request.uri().path()) {
         return next.run(request).await;
     }
     match app.access.rest.count(Instant::now(), key(&app, client, request.headers())) {

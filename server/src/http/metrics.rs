@@ -109,6 +109,7 @@ async fn scrape(State(app): State<App>, headers: HeaderMap) -> Result<Response, 
         is_draining: app.lifecycle.drain.is_on(),
         is_leading,
         certificate_ends_s,
+        logs: app.logs.metrics().await.ok(),
     };
     let format = wanted(&headers);
     text_response(format, app.diagnostics.metrics.text(format, &snapshot))

@@ -1,4 +1,4 @@
-//! HTTP: the REST interface, its contract and documentation, the dashboard, and the control channel's WebSockets.
+//! HTTP: the REST interface, its contract and documentation, the dashboard, and the control channel.
 //!
 //! A handler extracts, authorises and maps, and has no SQL and no rules: the service and the broker decide. One list of routes
 //! makes both the router and the OpenAPI contract.
@@ -25,6 +25,7 @@ mod invitations;
 mod leases;
 mod limit;
 mod logins;
+mod logs;
 mod members;
 mod messages;
 mod metrics;
@@ -73,7 +74,8 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{any, get};
 use meetpoint_door::tunnel_path;
-use meetpoint_proto::wire::CONTROL_PATH;
+use meetpoint_proto::logs::session_path;
+use meetpoint_proto::wire::{CONTROL_PATH, polling};
 use tower::ServiceBuilder;
 use tower::limit::GlobalConcurrencyLimitLayer;
 use tower_http::catch_panic::CatchPanicLayer;
@@ -91,6 +93,8 @@ pub(crate) use self::state::App;
 const MAX_BODY_BYTES: usize = 64 * 1024;
 /// The largest body of a request that syncs blocks.
 const MAX_SYNC_BYTES: usize = meetpoint_proto::directory::sync::MAX_QUESTION_LEN;
+/// The largest body or WebSocket message with an entry of a log, whose payload may be base64.
+const MAX_ENTRY_BYTES: usize = 2 * meetpoint_proto::logs::MAX_PAYLOAD_LEN;
 /// Time from the request's headers to the response's headers. The body does not count, so event streams stay open.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Concurrent requests, each counted until its response begins. They are short, so further ones are refused instead of queued.
@@ -99,6 +103,8 @@ const MAX_REQUESTS: usize = 512;
 const SLOW_REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// Concurrent slow requests. The handler of backups refuses one while another is running.
 const MAX_SLOW_REQUESTS: usize = 4;
+/// Timeout of the requests of long-polling channels: the longest wait for messages, and time to read the request.
+const POLL_TIMEOUT: Duration = Duration::from_millis(polling::MAX_WAIT_MS as u64 + 5_000);
 /// Concurrent requests on the `--metrics` listener.
 const MAX_SCRAPES: usize = 4;
 
@@ -123,6 +129,14 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(paths::explain))
         .routes(routes!(leases::list))
         .routes(routes!(leases::remove))
+        .routes(routes!(logs::list))
+        .routes(routes!(logs::get, logs::put, logs::delete))
+        .routes(routes!(logs::socket::open))
+        .routes(routes!(logs::groups::delete))
+        .routes(routes!(logs::groups::aside, logs::groups::dismiss))
+        .routes(routes!(logs::groups::retry))
+        .routes(routes!(logs::mailboxes::list))
+        .routes(routes!(logs::mailboxes::delete))
         .routes(routes!(blocks::health::list, blocks::report))
         .merge(path_alias::with_alias(routes!(blocks::get)))
         .merge(path_alias::with_alias(routes!(blocks::metadata)))
@@ -186,9 +200,23 @@ fn sync_api() -> OpenApiRouter<App> {
         .merge(path_alias::with_alias(routes!(blocks::copies::temperature)))
 }
 
+/// The contract's routes for control channels by long polling. Each such node has a request that waits.
+fn polling_api() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(control::polling::open))
+        .routes(routes!(control::polling::send))
+        .routes(routes!(control::polling::receive))
+}
+
+/// The contract's routes for the entries of logs. They have a body limit of their own, and wait for no request about the registry.
+fn entries_api() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(logs::entries::append, logs::entries::read, logs::entries::trim))
+}
+
 /// The REST contract, as YAML.
 pub(crate) fn contract() -> String {
-    let (_, mut contract) = api().merge(slow_api()).merge(sync_api()).split_for_parts();
+    let (_, mut contract) =
+        api().merge(slow_api()).merge(sync_api()).merge(polling_api()).merge(entries_api()).split_for_parts();
     docs::complete(&mut contract);
     docs::yaml(&contract)
 }
@@ -199,8 +227,14 @@ fn router(app: App) -> Router {
     let api = Router::from(api()).layer(from_fn_with_state(app.clone(), servers::confirm));
     let api = api.layer(from_fn_with_state(app.clone(), servers::ask_forwarding_server));
     let sync = Router::from(sync_api()).layer(from_fn_with_state(app.clone(), servers::confirm));
-    let [api, sync, slow] =
-        [api, sync, Router::from(slow_api())].map(|routes| routes.layer(no_store.clone()));
+    let [api, sync, slow, polls, entries] = [
+        api,
+        sync,
+        Router::from(slow_api()),
+        Router::from(polling_api()).merge(logs::polling::routes()),
+        Router::from(entries_api()),
+    ]
+    .map(|routes| routes.layer(no_store.clone()));
     let outer = ServiceBuilder::new()
         .layer(from_fn_with_state(app.clone(), metrics::count))
         .layer(SetRequestIdLayer::x_request_id(MakeRequestUuid))
@@ -218,6 +252,7 @@ fn router(app: App) -> Router {
         .merge(install::routes())
         .merge(problem::pages::routes())
         .route(&tunnel_path("{cluster}"), get(tunnel::upgrade))
+        .route(&session_path("{cluster}"), get(logs::session::upgrade))
         .route(CONTROL_PATH, any(control::upgrade));
     let caller = ServiceBuilder::new()
         .layer(from_fn(limit::head))
@@ -226,7 +261,9 @@ fn router(app: App) -> Router {
     let routes = bounded(routes, MAX_REQUESTS, REQUEST_TIMEOUT, MAX_BODY_BYTES);
     routes
         .merge(bounded(sync, MAX_REQUESTS, REQUEST_TIMEOUT, MAX_SYNC_BYTES))
+        .merge(bounded(entries, MAX_REQUESTS, REQUEST_TIMEOUT, MAX_ENTRY_BYTES))
         .merge(bounded(slow, MAX_SLOW_REQUESTS, SLOW_REQUEST_TIMEOUT, MAX_BODY_BYTES))
+        .merge(bounded(polls, serve::MAX_CONNECTIONS, POLL_TIMEOUT, polling::MAX_BODY_BYTES))
         .layer(caller)
         .layer(outer)
         .with_state(app)

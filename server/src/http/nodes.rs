@@ -116,6 +116,8 @@ pub(super) struct Presence {
     nat_depth: Option<Depth>,
     /// Whether the node reports that its UDP does not reach this server.
     udp_blocked: bool,
+    /// Whether the control channel uses HTTP long polling, because no WebSocket passes.
+    long_polling: bool,
     /// The control channel's smoothed round trip.
     rtt_ms: Option<f64>,
     /// The offers that the node declares, for example by `meetpoint up --offer`: at most 64.
@@ -199,6 +201,7 @@ impl Presence {
             double_nat: behavior.double_nat,
             nat_depth: behavior.depth.map(|depth| Depth { at_most: depth.at_most, proven: depth.proven }),
             udp_blocked: behavior.udp_blocked,
+            long_polling: view.polls,
             rtt_ms: view.rtt.map(|rtt| rtt.as_secs_f64() * 1000.0),
             offers: view.offers.iter().map(OfferView::from).collect(),
             since_unix_ms: now.minus(view.since.elapsed()).0,

@@ -163,11 +163,16 @@ fn by_status(status: StatusCode) -> ProblemCode {
     }
 }
 
+/// The answer to `POST /join`, by which other clustered programs take a new member.
+const NO_JOIN_ROUTE: &str = "there is no request for joining: start a further server with `meetpoint serve --join HOST:PORT`, a member with \
+    `meetpoint cluster start --seed NAME@HOST:PORT`, and a node with `meetpoint node --rendezvous URL`";
+
 /// Turns the refusals of libraries (an unknown path, a wrong method, a body over the limit, a
 /// timeout) into problem details. Their headers stay: Allow is one of them.
 pub(super) async fn normalise(request: Request, next: Next) -> Response {
     let asks_for_methods = request.method() == Method::OPTIONS;
     let is_for_server = request.uri().path() == "*";
+    let asks_to_join = request.uri().path().trim_end_matches('/').ends_with("/join");
     let mut response = next.run(request).await;
     let status = response.status();
     if asks_for_methods && (is_for_server || status == StatusCode::METHOD_NOT_ALLOWED) {
@@ -182,6 +187,7 @@ pub(super) async fn normalise(request: Request, next: Next) -> Response {
         return response;
     }
     let detail = match status {
+        StatusCode::NOT_FOUND if asks_to_join => NO_JOIN_ROUTE.to_owned(),
         StatusCode::NOT_FOUND => "there is nothing at this path".to_owned(),
         StatusCode::METHOD_NOT_ALLOWED => "this path does not have this method".to_owned(),
         _ => format!("the request was refused: {status}"),

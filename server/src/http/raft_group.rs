@@ -24,6 +24,8 @@ pub(crate) struct RaftGroup {
     pub(crate) leaderless_since: Option<Instant>,
     /// The directory of blocks, for the other servers to follow.
     pub(crate) blocks: LedBlocks,
+    /// This server's copy of the logs, which it has whether it leads or not.
+    pub(crate) logs: Option<meetpoint_logs::Replica>,
 }
 
 /// The operator's view of the servers, and the changes that an operator can make. Only the leader has the full view.

@@ -8,11 +8,12 @@ use meetpoint_relay::{ConnectionLimiter, RelayHandle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::control::polling::PollingChannels;
 use super::node::Member;
 use super::problem::{Problem, ProblemCode};
 use super::raft_group::RaftGroup;
 use super::status::StunPorts;
-use super::{events, health, limit, messages, plain, retry_after, serve, signed};
+use super::{events, health, limit, logs, messages, plain, retry_after, serve, signed};
 use crate::addresses::AddressWatch;
 use crate::api_tokens::ApiTokens;
 use crate::blocks::Blocks;
@@ -46,6 +47,7 @@ pub(crate) struct AppState {
     pub(crate) service: Arc<Service>,
     pub(crate) broker: BrokerHandle,
     pub(crate) blocks: Arc<Blocks>,
+    pub(crate) logs: meetpoint_logs::Logs,
     pub(crate) raft_group: RaftGroup,
     pub(crate) config_reloader: Arc<ConfigReloader>,
     pub(crate) notifier: Arc<Notifier>,
@@ -85,6 +87,7 @@ pub(crate) struct Access {
     pub(super) connections: Arc<ConnectionLimiter>,
     /// Limits the control connections whose nodes have not joined yet.
     pub(super) joining_connections: Arc<ConnectionLimiter>,
+    pub(super) polling: PollingChannels,
     /// Limits the downloads of programs.
     pub(super) downloads: Arc<ConnectionLimiter>,
     /// Spreads the retries of the nodes that `joining_connections` refuses.
@@ -94,6 +97,8 @@ pub(crate) struct Access {
     pub(super) unauthenticated: limit::UnauthenticatedLimiter,
     pub(super) streams: events::Streams,
     pub(super) unsubscribed: messages::UnsubscribedPermits,
+    pub(super) node_sessions: logs::session::NodeSessions,
+    pub(super) polling_sessions: logs::polling::PollingSessions,
     pub(super) signatures: signed::SignatureCache,
     pub(crate) proxies: Arc<TrustedProxies>,
 }
@@ -158,12 +163,15 @@ impl Access {
         Self {
             connections: ConnectionLimiter::new(serve::MAX_CONNECTIONS, limits.connections_per_source),
             joining_connections: ConnectionLimiter::new(MAX_JOINING_CONNECTIONS, limits.joins_per_source),
+            polling: PollingChannels::default(),
             downloads: ConnectionLimiter::new(MAX_DOWNLOADS, MAX_DOWNLOADS_PER_SOURCE),
             retry_after: retry_after::RetryScheduler::default(),
             rest: limit::RestLimiter::new(limits),
             unauthenticated: limit::UnauthenticatedLimiter::default(),
             streams: events::Streams::new(),
             unsubscribed: messages::UnsubscribedPermits::default(),
+            node_sessions: logs::session::NodeSessions::default(),
+            polling_sessions: logs::polling::PollingSessions::default(),
             signatures: signed::SignatureCache::default(),
             proxies: Arc::new(TrustedProxies::new(limits.trusted_proxies.clone())),
         }

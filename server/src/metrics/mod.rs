@@ -7,6 +7,7 @@
 
 mod format;
 pub(crate) mod instruments;
+mod logs;
 mod machines;
 mod nat;
 pub(crate) mod process;
@@ -44,6 +45,8 @@ pub(crate) struct Snapshot {
     /// Whether this server can change the registry. Of several servers only the leader can.
     pub(crate) is_leading: bool,
     pub(crate) certificate_ends_s: Option<u64>,
+    /// `None` if the logs can't be read.
+    pub(crate) logs: Option<meetpoint_logs::Metrics>,
 }
 
 /// The numbers of connected members, by class.
@@ -113,6 +116,7 @@ impl Metrics {
         draining.set(i64::from(snapshot.is_draining));
         state.register("draining", "1 while the server drains before it stops", draining);
         process::register_certificate(&mut state, snapshot.certificate_ends_s);
+        snapshot.logs.inspect(|metrics| logs::register(&mut state, metrics));
         let [own, process] = process_registries(&snapshot.machines, &self.data, snapshot.is_leading);
         encode(format, [&self.instruments, &state, &own, &process])
     }

@@ -38,6 +38,7 @@ fn text(format: Format, metrics: &Metrics) -> String {
         2
     ];
     let snapshot = Snapshot {
+        logs: Some(meetpoint_logs::Metrics::default()),
         machines,
         members: Members::default(),
         is_draining: false,

@@ -26,6 +26,7 @@ pub(super) struct PeerHandler {
     pub(super) stun_router: StunRouter,
     pub(super) blocks: LedBlocks,
     pub(super) blocks_copy: BlocksCopy,
+    pub(super) logs: meetpoint_logs::Replica,
     pub(super) process: Process,
     pub(super) tasks: Tasks,
 }
@@ -53,6 +54,10 @@ impl Handler for PeerHandler {
 
     fn serve_blocks(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>> {
         blocks::serve(&self.blocks, channel).boxed()
+    }
+
+    fn serve_logs(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>> {
+        self.logs.follow(channel.into_inner()).boxed()
     }
 
     fn has_blocks(&self) -> BoxFuture<'_, bool> {

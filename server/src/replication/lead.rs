@@ -1,11 +1,13 @@
 //! Serving as the leader, from the election until another server takes over.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use super::logs::LogServers;
 use super::{RaftServer, upgrade};
 use crate::server::{Server, StartError};
 
@@ -20,7 +22,7 @@ impl RaftServer {
         }
         let _registry = self.consensus.lock_registry().await?;
         self.replicas.begin();
-        let server = match Server::bind_leading(self.config.clone(), self.leader_context.clone()).await {
+        let mut server = match Server::bind_leading(self.config.clone(), self.leader_context.clone()).await {
             Ok(server) => server,
             Err(error) if error.exit_code() == 2 => return Err(error),
             Err(error) => {
@@ -28,6 +30,10 @@ impl RaftServer {
                 return Ok(());
             }
         };
+        server.set_log_servers(Arc::new(LogServers {
+            consensus: self.consensus.clone(),
+            store: server.store().clone(),
+        }));
         info!(http = %self.config.http, "this server leads");
         let keys = server.service().cache().relay_keys();
         // The upgrade uses the registry until this server leads no longer.

@@ -8,12 +8,14 @@
 //! * `registry`: the registry as the consensus uses it. `replicas`: the consensus as the leader's store uses it.
 //! * `leader_proxy`, `visitors`, `mux`: passing clients and visitors on to the leader. `handler`: the requests of other servers, and of operators about them.
 //! * `relay`, `stun_router`: each server's STUN and TURN server, and its connection to the leader's broker.
-//! * `blocks`: the copies of the block directory. `upgrade`: servers of different releases. `recover`: continuing without a majority.
+//! * `blocks`: the copies of the block directory. `logs`: the servers, as the logs' leader sees them.
+//! * `upgrade`: servers of different releases. `recover`: continuing without a majority.
 
 mod blocks;
 mod handler;
 mod lead;
 mod leader_proxy;
+mod logs;
 mod mux;
 mod no_leader;
 mod recover;
@@ -117,7 +119,9 @@ impl RaftServer {
         let (blocks, led_blocks) = (BlocksCopy::new(&config.data), LedBlocks::new(&config.data));
         let tls = TlsAcceptor::from(identity.server_config(&PROTOCOLS)?);
         let process = process_of(&config, &relay.running, consensus.clone(), tls);
+        let logs = meetpoint_logs::Replica::replicated(&config.data.join(files::LOGS_FOLDER));
         let handler = PeerHandler {
+            logs: logs.clone(),
             handoff: handoff.clone(),
             door: door.subscribe(),
             stun_router: relay.stun_router.clone(),
@@ -136,6 +140,7 @@ impl RaftServer {
                 servers: Some(Arc::new(consensus.clone())),
                 leaderless_since: None,
                 blocks: led_blocks,
+                logs: Some(logs),
             },
             http: Arc::new(http),
             metrics: metrics.map(Arc::new),

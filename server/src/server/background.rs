@@ -55,6 +55,7 @@ impl Background {
             upkeep: Upkeep {
                 service: Arc::clone(service),
                 blocks: Arc::clone(&app.blocks),
+                logs: app.logs.clone(),
                 started,
                 audit_retention: config.audit_retention,
             },

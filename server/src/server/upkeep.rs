@@ -29,6 +29,8 @@ const TIDY_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the last-seen time of present nodes with blocks is stored. Without it, a node that has been present for weeks would count
 /// as absent for weeks after a crash of the server.
 const NOTE_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+/// How often to look for logs whose cluster is gone.
+const ORPHAN_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The delay of the full registry check, because all nodes rejoin after a start.
 const CHECK_DELAY: Duration = Duration::from_secs(60);
@@ -37,6 +39,7 @@ const CHECK_DELAY: Duration = Duration::from_secs(60);
 pub(super) struct Upkeep {
     pub(super) service: Arc<Service>,
     pub(super) blocks: Arc<Blocks>,
+    pub(super) logs: meetpoint_logs::Logs,
     /// When the server started.
     pub(super) started: UnixMs,
     /// How long entries of the audit log are kept; `None`: for ever.
@@ -55,6 +58,7 @@ impl Upkeep {
                 self.forget_locations(),
                 self.note_holders(),
                 self.check_registry(),
+                self.delete_orphaned_logs(),
             )
         };
         stop.run_until_cancelled(work).await;
@@ -125,6 +129,17 @@ impl Upkeep {
                 Err(error) => {
                     warn!(%error, "the directory of blocks still has locations at nodes that are gone");
                 }
+            }
+        }
+    }
+
+    /// Deletes the logs that the removal of their cluster has left behind. The first day's delay protects the logs of a server that was started
+    /// without its registry by mistake.
+    async fn delete_orphaned_logs(&self) {
+        loop {
+            sleep(ORPHAN_INTERVAL).await;
+            if let Err(error) = self.logs.retain_clusters(|key| self.service.has_logs_of(key)).await {
+                warn!(%error, "the logs of removed clusters may still take space");
             }
         }
     }

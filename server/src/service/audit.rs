@@ -142,6 +142,13 @@ actions! {
     RelaySessionEnd = "relay_session.end";
     AuditShorten = "audit.shorten";
     LeaseBreak = "lease.break";
+    LogConfigure = "log.configure";
+    LogDelete = "log.delete";
+    LogTrim = "log.trim";
+    LogDeleteGroup = "log.delete_group";
+    LogRetry = "log.retry";
+    LogDismiss = "log.dismiss";
+    MailboxDelete = "mailbox.delete";
     BlockUpdate = "block.update";
     PublisherPut = "publisher.put";
     PublisherRemove = "publisher.remove";

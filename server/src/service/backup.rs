@@ -1,4 +1,4 @@
-//! Backups: a snapshot of the registry with the keys and tokens of the data directory, as one SQLite database.
+//! Backups: snapshots of the registry and the logs, with the keys and tokens of the data directory, as one SQLite database.
 //!
 //! The snapshot is one long read (`VACUUM INTO`), for which neither readers nor the writer wait. The files are a table in it, so
 //! SQLite's own check covers all of it. The backup's file is unlinked before its first byte is sent, so a client that reads
@@ -18,7 +18,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::audit::{Action, Actor};
 use super::{DEFAULT_CLUSTER, Service, ServiceError};
 use crate::clock::UnixMs;
-use crate::data_dir::files::ENCLOSED_FILES;
+use crate::data_dir::files::{ENCLOSED_FILES, LOGS_FOLDER};
 use crate::data_dir::{DataDir, DataError};
 use crate::secrets;
 use crate::store::StoreError;
@@ -40,7 +40,7 @@ pub(crate) struct Backup {
 }
 
 impl Service {
-    /// Makes a backup. Only one exists at a time, because each takes as much disk space as the registry.
+    /// Makes a backup. Only one exists at a time, because each takes as much disk space as the registry and the logs.
     pub(crate) async fn backup(
         &self,
         now: UnixMs,
@@ -64,7 +64,9 @@ impl Service {
             fingerprint: fingerprint.to_string(),
         };
         backup::enclose(&draft.0, &label, files).await?;
-        let finished = tokio::task::spawn_blocking(move || draft.finish()).await;
+        let logs = self.data.file(LOGS_FOLDER);
+        let finish = move || meetpoint_logs::add_to_backup(&logs, &draft.0).and_then(|()| draft.finish());
+        let finished = tokio::task::spawn_blocking(finish).await;
         let (file, bytes, sha256) =
             finished.map_err(|_| StoreError::Closed)?.map_err(ServiceError::BackupFile)?;
         Ok(Backup { file, bytes, sha256, permit })

@@ -1,10 +1,13 @@
 //! Clusters that this server is the home of.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
 use meetpoint_proto::name::is_same_name;
+use meetpoint_proto::secret::channel;
+use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork, PublicKey, SeedName, SeedOrigin};
 use serde_json::json;
 use tracing::{error, warn};
@@ -75,6 +78,15 @@ impl Cluster {
     /// The key that verifies the cluster's certificates.
     pub(crate) fn public_key(&self) -> PublicKey {
         PublicKey::from(&self.key)
+    }
+
+    /// The approved seeds as `name@host:port`, for a node at `source`. Those with a loopback address are named only on this machine.
+    pub(crate) fn seeds_for(&self, source: IpAddr) -> Vec<String> {
+        let is_here = source.to_canonical().is_loopback();
+        let leads_there =
+            |host: &Host| is_here || !matches!(host, Host::Ip(ip) if ip.to_canonical().is_loopback());
+        let seeds = self.seeds.iter().filter(|seed| seed.approved && leads_there(&seed.addr.host));
+        seeds.take(channel::MAX_SEEDS).map(|seed| seed.addr.to_string()).collect()
     }
 
     /// The seed with this name, in any case. An exact match is preferred.

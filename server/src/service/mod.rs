@@ -20,6 +20,7 @@ mod foreign;
 mod joins;
 mod leases;
 mod logins;
+mod logs;
 mod notifications;
 mod publisher;
 mod publishing;

@@ -14,6 +14,7 @@ pub(crate) mod decisions;
 pub(crate) mod foreign;
 pub(crate) mod image;
 pub(crate) mod leases;
+pub(crate) mod log_holders;
 pub(crate) mod nodes;
 pub(crate) mod notifications;
 pub(crate) mod older_schema;

@@ -207,7 +207,8 @@ async fn a_forgotten_device_does_not_lock_its_home_out() {
 }
 
 async fn asks(control: &mut Control, request: u32) -> Refusal {
-    let connect = ClientMessage::Connect { request, peer: "nobody".to_owned(), wait: false };
+    let connect =
+        ClientMessage::Connect { request, peer: "nobody".to_owned(), wait: false, traceparent: None };
     control.send(&connect).await;
     control
         .until(|message| match message {

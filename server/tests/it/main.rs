@@ -17,6 +17,7 @@ mod hangup;
 mod identity;
 mod lifecycle;
 mod limits;
+mod logs;
 mod messages;
 mod names;
 mod node;

@@ -82,7 +82,9 @@ async fn path_is_explained_by_its_introductions() {
             .await;
         settled(control).await;
     }
-    alice.send(&ClientMessage::Connect { request: 1, peer: "bob".to_owned(), wait: false }).await;
+    alice
+        .send(&ClientMessage::Connect { request: 1, peer: "bob".to_owned(), wait: false, traceparent: None })
+        .await;
     let introduced = |message| match message {
         ServerMessage::Introduction(introduction) => Some(introduction.ticket),
         _ => None,

@@ -61,11 +61,11 @@ async fn all_but_the_public_operations_want_a_token() {
     let (server, _dir) = Running::fresh(&[]).await;
     // Metrics are for this machine too, where this test is.
     let public = ["/healthz", "/readyz", "/metrics", "/v1/status", "/v1/seed-proof"];
-    // A seed registers itself by its own signature, a cluster signs its revocations, and nodes sign their reports and logins.
+    // A seed registers itself by its own signature, a cluster signs its revocations, and nodes sign their joins, reports and logins.
     let signed = ["/seeds", "/revocations", "/logins"].map(|end| format!("/v1/clusters/default{end}"));
     let is_signed = |path: &str| {
         signed.iter().any(|signed| signed == path)
-            || ["/blocks", "/peers/", "/sync/request"].iter().any(|part| path.contains(part))
+            || ["/blocks", "/peers/", "/sync/request", "/v1/control/"].iter().any(|part| path.contains(part))
     };
     let is_public =
         |method: &Method, path: &str| public.contains(&path) || (method == Method::POST && is_signed(path));
@@ -90,7 +90,9 @@ async fn all_but_the_public_operations_want_a_token() {
         assert!(![401, 403].contains(&reply.status.as_u16()), "{method} {path}");
         let reply = with(&server.viewer_token()).send(server.info.http).await;
         let is_read = method == Method::GET || path == "/v1/events/tickets" || path.contains("/sync/");
-        if is_read {
+        let has_payloads = path.contains("/logs/")
+            && ["/entries", "/socket", "/aside"].iter().any(|end| path.ends_with(end));
+        if is_read && !has_payloads {
             assert!(![401, 403].contains(&reply.status.as_u16()), "{method} {path}");
         } else {
             reply.assert_problem(403, "forbidden");
@@ -154,6 +156,16 @@ async fn bad_bodies_are_problems() {
         request.admin(&server).await.assert_problem(status, code);
     }
     server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_request_to_join_is_told_the_flags() {
+    let (server, _dir) = Running::fresh(&[]).await;
+    for path in ["/join", "/v1/cluster/join/"] {
+        let reply = call(Method::POST, path).admin(&server).await;
+        reply.assert_problem(404, "not_found");
+        assert!(reply.json()["detail"].as_str().unwrap().contains("meetpoint serve --join"), "{path}");
+    }
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ mod cdp;
 mod docs;
 mod fake;
 mod live;
+mod logs;
 mod machines;
 mod operator;
 mod publishing;

@@ -23,4 +23,5 @@ mod rendezvous;
 mod roam;
 mod self_test;
 mod servers;
+mod traces;
 mod wireguard;

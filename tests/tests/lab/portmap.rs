@@ -163,6 +163,22 @@ fn all<T>(of: [Option<T>; 2]) -> Option<[T; 2]> {
     Some([first?, second?])
 }
 
+#[test]
+fn no_router_is_asked_with_no_port_mapping() {
+    let Some(mut lab) = lab_or_skip("no_router_is_asked_with_no_port_mapping") else { return };
+    let Some((host, router)) = home(&mut lab, NatKind::UpnpRouter) else { return };
+    let data = tempfile::tempdir().expect("a directory");
+    let server = Server::on_the_internet(&lab, data.path(), &[]);
+    let (url, token) = (server.url(), server.join_token());
+    let mut closed =
+        Node::start(host.command(meetpoint()), &url, "closed", Some(&token), &["--no-port-mapping"]);
+    closed.event("classified");
+    // A node that starts later has its port after the first one would have had its own.
+    let mut open = Node::start(host.command(meetpoint()), &url, "open", Some(&token), &[]);
+    until_reachable(&mut open);
+    assert_eq!(mappings(&router).len(), 1, "{:?}", mappings(&router));
+}
+
 /// A node of a PRIVATE cluster asks no router for anything.
 #[test]
 fn no_router_is_asked_in_a_private_cluster() {

@@ -112,6 +112,49 @@ fn shells_send_ask_and_answer() {
 }
 
 #[test]
+fn the_quorum_rule_is_changed_from_the_shell() {
+    let members = Members::start();
+    let own = "rule      majority (this member's own; none is set for the cluster)\nquorum    true\n";
+    members.until("bea", &["quorum"], own);
+    for (rule, code, reason) in [("most", 2, "a quorum rule is"), ("with eve", 1, "its members are ada, bea")]
+    {
+        let refused = members.run("ada", &["quorum", "set", rule]);
+        assert_eq!(refused.status.code(), Some(code), "{refused:?}");
+        assert!(String::from_utf8_lossy(&refused.stderr).contains(reason), "{refused:?}");
+    }
+    let set = members.says("bea", &["quorum", "set", "Members", "1"]);
+    assert!(set.contains("members 1 (set for the cluster)") && set.contains("both sides"), "{set}");
+    members.until("ada", &["quorum", "show"], &set);
+    assert!(members.says("ada", &["status"]).contains("rule     members 1\n"));
+}
+
+#[test]
+fn shells_keep_and_broadcast_messages() {
+    let mut members = Members::start();
+    for text in ["first", "first", "second"] {
+        members.says("ada", &["send", "bea", "job", text, "--keep", "1h", "--id", text]);
+    }
+    assert_eq!(members.says("ada", &["broadcast", "job", "third", "--keep", "1h"]), "ada\nbea\n");
+    assert_eq!(members.says("bea", &["receive", "job", "--count", "3"]), "first\nsecond\nthird\n");
+    assert!(
+        members.says("ada", &["receive", "job", "--count", "1", "--json"]).contains(r#""kept_number":1"#)
+    );
+
+    let mut news = members.listen("bea", &["receive", "news"]);
+    let partly = members.run("ada", &["broadcast", "news", "for all"]);
+    assert_eq!((partly.status.code(), &partly.stdout[..]), (Some(1), &b"bea\n"[..]));
+    assert!(String::from_utf8_lossy(&partly.stderr).contains("ada: the member refused"), "{partly:?}");
+    expect(&mut news, "for all");
+
+    members.says("ada", &["send", "eve", "job", "x", "--keep", "1ms"]);
+    let has_expired =
+        |line: &str| (line.contains(r#""event":"expired""#) && line.contains("eve")).then_some(());
+    members.running[0]
+        .expect_line("expired", STEP_TIMEOUT, has_expired)
+        .unwrap_or_else(|error| panic!("{error}"));
+}
+
+#[test]
 fn shells_share_topics_and_state() {
     let members = Members::start();
     members.says("ada", &["publish", "prices", "1.20"]);

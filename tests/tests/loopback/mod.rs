@@ -10,6 +10,7 @@ mod install;
 mod invite;
 mod leases;
 mod notifications;
+pub(crate) mod polling;
 mod protocols;
 mod proxy;
 mod reach;

@@ -13,6 +13,8 @@ mod blocks;
 mod disks;
 mod doors;
 mod failover;
+mod joining;
+mod logs;
 mod membership;
 mod notifications;
 

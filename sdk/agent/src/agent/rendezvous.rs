@@ -355,6 +355,7 @@ impl Agent {
             window: None,
             peer_rtt_ms: None,
             probe: false,
+            traceparent: None,
         };
         self.introduced_by_peer(now, introduction);
         Some(())

@@ -40,6 +40,11 @@ pub enum Input {
         /// The other server's STUN servers and relay.
         site: Arc<Site>,
     },
+    /// A connection is made of HTTP requests instead of a WebSocket. Follows [`Input::Opened`].
+    LongPolling {
+        /// The connection.
+        conn: ConnId,
+    },
     /// A control message arrived.
     Message {
         /// The connection.

@@ -102,6 +102,8 @@ pub struct PresenceView {
     pub name: NodeName,
     /// The source address of its control connection.
     pub source: SocketAddr,
+    /// Whether its control channel uses long polling.
+    pub polls: bool,
     /// The node's class; `None` until that is determined.
     pub class: Option<(NetworkClass, Evidence)>,
     /// Whether the node can only be relayed.

@@ -275,13 +275,14 @@ impl Presence {
         self.class.is_some_and(|found| found.evidence == Evidence::Proven)
     }
 
-    pub(crate) fn view(&self, source: SocketAddr) -> PresenceView {
+    pub(crate) fn view(&self, conn: &super::Conn) -> PresenceView {
         PresenceView {
             id: self.id,
             cluster: self.cluster.clone(),
             node: self.node,
             name: self.name.clone(),
-            source,
+            source: conn.source,
+            polls: conn.polls,
             class: self.class.map(|found| (found.class, found.evidence)),
             relayed: self.class.is_some_and(|found| found.relayed),
             on_probation: self.probation.is_some_and(|probation| probation.failing.is_some()),

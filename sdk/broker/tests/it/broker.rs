@@ -455,7 +455,7 @@ fn introductions_and_ends_name_the_sessions() {
 fn tickets_and_requests_are_capped() {
     let (mut rig, a, b) = two_behind_nats();
     for request in 0..100 {
-        rig.say(a, ClientMessage::Connect { request, peer: "node-2".into(), wait: false });
+        rig.say(a, ClientMessage::Connect { request, peer: "node-2".into(), wait: false, traceparent: None });
     }
     assert_eq!(rig.introductions(b).len(), Limits::default().tickets_per_asker);
     assert_eq!(rig.connect_failure(a), Some(Code::TooManyIntroductions));
@@ -465,7 +465,7 @@ fn tickets_and_requests_are_capped() {
 
     let (mut rig, a, _) = two_behind_nats();
     for request in 0..100 {
-        rig.say(a, ClientMessage::Connect { request, peer: "nobody".into(), wait: true });
+        rig.say(a, ClientMessage::Connect { request, peer: "nobody".into(), wait: true, traceparent: None });
     }
     assert_eq!(rig.connect_failure(a), Some(Code::TooManyIntroductions));
 }

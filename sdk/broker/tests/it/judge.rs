@@ -34,7 +34,7 @@ fn join_as(rig: &mut Rig, n: u8, source: &str, local: &str, change: impl FnOnce(
 }
 
 fn connect(peer: &str) -> ClientMessage {
-    ClientMessage::Connect { request: 1, peer: peer.into(), wait: false }
+    ClientMessage::Connect { request: 1, peer: peer.into(), wait: false, traceparent: None }
 }
 
 fn prove(rig: &mut Rig, conn: ConnId) {

@@ -3,14 +3,15 @@
 use std::path::Path;
 use std::time::Duration;
 
+use meetpoint_cluster::logs::NewEntry;
 use meetpoint_cluster::{Builder, Cluster, Received};
 use tokio::time::sleep;
 
 use crate::Failure;
 use crate::book::Book;
 
-pub(crate) async fn run(folder: &Path) -> Result<(), Failure> {
-    let member = Builder::from_env()?.host("127.0.0.1").start().await?;
+pub(crate) async fn run(builder: Builder, folder: &Path) -> Result<(), Failure> {
+    let member = builder.start().await?;
     let name = member.node().name().to_owned();
     for kind in ["shelf", "till"] {
         member.participant(kind, Book::open(folder.join(format!("{name}-{kind}")))?).await?;
@@ -21,9 +22,25 @@ pub(crate) async fn run(folder: &Path) -> Result<(), Failure> {
         async move { fill(&member, call).await.unwrap_or_else(|error| error.to_string()) }
     };
     member.service("cart").serve(cart).await?;
+    tokio::try_join!(pack(&member), lead_at_night(&member)).map(drop)
+}
+
+/// Packs a parcel for each order that this member gets. If it is killed before its acknowledgement, another member gets the order too; the id
+/// makes one parcel of both.
+async fn pack(member: &Cluster) -> Result<(), Failure> {
+    let (mut orders, parcels) =
+        (member.log("orders").await?.group("packing").await?, member.log("parcels").await?);
+    loop {
+        let order = orders.next().await?;
+        parcels.append(NewEntry::new(order.payload.clone()).id(order.number.to_string())).await?;
+        order.ack().await?;
+    }
+}
+
+async fn lead_at_night(member: &Cluster) -> Result<(), Failure> {
     loop {
         let shift = member.leader("night-shift").await?;
-        member.state().set("night-shift", name.clone()).await?;
+        member.state().set("night-shift", member.node().name().to_owned()).await?;
         tokio::select! {
             () = shift.lost() => {}
             // Somebody else may have the next one.

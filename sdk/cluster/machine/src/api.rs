@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use meetpoint_proto::NodeId;
 
+use crate::quorum::{Quorum, QuorumRecord};
+
 /// An input to a [`Membership`](crate::Membership).
 #[derive(Debug)]
 pub enum Input<'a> {
@@ -31,6 +33,11 @@ pub enum Input<'a> {
     /// The program changes this member's details; at most [`MAX_DETAILS`](crate::MAX_DETAILS) bytes. The others learn of a change
     /// at most once a period.
     Details(Vec<u8>),
+    /// The cluster may have agreed on a quorum rule. This member has no quorum until another member or [`Input::QuorumRecord`] tells it
+    /// the record. Only for a member that has just started.
+    AwaitQuorumRecord,
+    /// A record from the registry. It counts if it is later than this member's.
+    QuorumRecord(QuorumRecord),
     /// Leave the cluster gracefully.
     Leave,
 }
@@ -86,6 +93,13 @@ pub enum Event {
     Healed,
     /// This side of the cluster has the quorum, or has it no longer.
     Quorum(bool),
+    /// The cluster has another quorum rule.
+    QuorumRule {
+        /// The rule.
+        rule: Quorum,
+        /// The previous rule, as long as a side needs that too. Another event follows when all members have confirmed the change.
+        previous: Option<Quorum>,
+    },
     /// Another living member had this member's name before: this one has left again.
     NameTaken {
         /// The member that has the name.
@@ -104,7 +118,11 @@ impl Event {
             | Self::Trusted(node)
             | Self::Down { node, .. }
             | Self::Updated(node) => Some(*node),
-            Self::Partition { .. } | Self::Healed | Self::Quorum(_) | Self::NameTaken { .. } => None,
+            Self::Partition { .. }
+            | Self::Healed
+            | Self::Quorum(_)
+            | Self::QuorumRule { .. }
+            | Self::NameTaken { .. } => None,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use meetpoint_proto::NodeName;
+use crate::quorum::Quorum;
 
 /// Settings of one member. All members of a cluster should have the same.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,22 +25,8 @@ pub struct Config {
     pub fan_out: usize,
     /// How long dead members are tried again.
     pub retry_dead_for: Duration,
-    /// The rule by which one side of a partition may go on.
+    /// The rule by which one side of a partition may go on, until one is set for the whole cluster.
     pub quorum: Quorum,
-}
-
-/// Which side of a partition has the quorum.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Quorum {
-    /// More than half of the registered members: those that have neither left gracefully nor been removed.
-    #[default]
-    Majority,
-    /// At least this many members, this one included.
-    Members(usize),
-    /// The side with this member.
-    With(NodeName),
-    /// Every side.
-    Always,
 }
 
 impl Default for Config {

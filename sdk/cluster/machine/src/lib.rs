@@ -20,7 +20,8 @@
 //! * `indirect`: the probes that this member makes for others.
 //! * `gossip`: changes travel on probes and, while there are any, to three neighbours five times a second. Now and then two
 //!   neighbours compare digests of their views, which repairs losses.
-//! * `partition`: when many members go silent together that counts as a network failure, and a quorum decides which side goes on.
+//! * `partition`: when many members go silent together that counts as a network failure.
+//! * `quorum`: the rule that decides which side goes on then, and how all members change it together.
 //! * `machine`: puts them together. `wire`: the frames.
 //!
 //! # Invariants
@@ -45,6 +46,7 @@ mod link;
 mod machine;
 mod overlay;
 mod partition;
+mod quorum;
 mod rank;
 mod record;
 mod routing;
@@ -58,14 +60,16 @@ mod view;
 mod wire;
 
 pub use api::{Counters, Event, Input, Output, Reason};
-pub use config::{Config, Quorum};
+pub use config::Config;
 pub use delivery::{AckRanges, DeliveryOutcome, Inbox, Outbox};
 pub use link::{Link, LinkHealth, LinkTraffic};
 pub use machine::Membership;
 pub use overlay::RINGS;
+pub use quorum::{ParseQuorumError, Quorum, QuorumRecord, QuorumRefusal, QuorumStatus, listed};
 pub use record::{MAX_DETAILS, Member, Profile, Standing};
 pub use routing::{
-    Candidate, Choice, Hotspot, Hotspots, Key, Nearness, Offer, Outcome, Router, Strategy, Target, Weights,
+    Assessment, Candidate, Choice, History, Hotspot, Hotspots, Key, Nearness, Offer, Outcome, Router,
+    Strategy, Target, Weights,
 };
 pub use sessions::{
     Host, Presence, SessionAnswer, SessionCounters, SessionMessage, SessionOutput, SessionRequest, Sessions,

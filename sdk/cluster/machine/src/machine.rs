@@ -5,6 +5,7 @@ mod claims;
 mod exchange;
 mod frames;
 mod names;
+mod quorum;
 mod suspects;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -20,7 +21,8 @@ use crate::detector::Detector;
 use crate::gossip::GossipQueue;
 use crate::indirect::IndirectProbes;
 use crate::overlay::Overlay;
-use crate::partition::{Partition, has_quorum};
+use crate::partition::Partition;
+use crate::quorum::QuorumRecord;
 use crate::record::{Claim, Member, Profile, Standing};
 use crate::view::View;
 
@@ -37,6 +39,8 @@ enum Timer {
     Contacts,
     /// Dead members are tried again.
     Retry,
+    /// The confirmations of a change of the quorum rule are counted.
+    Confirmations,
     /// The deadline for refuting a suspicion.
     Suspicion(NodeId),
     /// An earlier member with this one's name has had its time to answer.
@@ -72,6 +76,10 @@ pub struct Membership {
     unannounced: BTreeSet<NodeId>,
     /// The details that the program has set, until they may be announced.
     pending_details: Option<Vec<u8>>,
+    /// See [`Input::AwaitQuorumRecord`] for `None`.
+    record: Option<QuorumRecord>,
+    /// The record is the first that this member has had.
+    started_in_change: bool,
     has_quorum: bool,
     has_left: bool,
     timers: Timers<Timer>,
@@ -87,8 +95,14 @@ impl Membership {
         let mut rng = ChaCha8Rng::from_seed(seed);
         let detector = Detector::new(&config, ChaCha8Rng::from_rng(&mut rng));
         let incarnation = profile.started_unix_ms;
-        let own =
-            Claim { node: id, incarnation, standing: Standing::Alive, accusers: BTreeSet::new(), profile };
+        let own = Claim {
+            node: id,
+            incarnation,
+            standing: Standing::Alive,
+            accusers: BTreeSet::new(),
+            profile,
+            confirmation: None,
+        };
         let mut membership = Self {
             config,
             view: View::new(now, own),
@@ -106,6 +120,8 @@ impl Membership {
             name_conflicts: BTreeSet::new(),
             unannounced: BTreeSet::new(),
             pending_details: None,
+            record: Some(QuorumRecord::default()),
+            started_in_change: false,
             has_quorum: false,
             has_left: false,
             timers: Timers::new(),
@@ -136,6 +152,11 @@ impl Membership {
             Input::Removed(node) => self.remove(now, node),
             Input::Gone(node) => self.give_up(now, node),
             Input::Details(details) => self.describe(now, details),
+            Input::AwaitQuorumRecord => {
+                self.record = None;
+                self.look_at_quorum();
+            }
+            Input::QuorumRecord(record) => self.adopt(now, record),
             Input::Leave => self.leave(now),
         }
         self.settle(now);
@@ -155,6 +176,7 @@ impl Membership {
                 Timer::Compare => self.compare(now),
                 Timer::Contacts => self.ask_contacts(now),
                 Timer::Retry => self.retry_dead(now),
+                Timer::Confirmations => self.count_confirmations(now),
                 Timer::Suspicion(node) => self.suspicion_ends(now, node),
                 Timer::NameConflict(node) => self.replace(now, node),
                 Timer::Forget(node) => self.view.forget(&node),
@@ -222,12 +244,6 @@ impl Membership {
         self.has_left
     }
 
-    /// Whether this side of the cluster may go on by [`Config::quorum`].
-    #[must_use]
-    pub const fn has_quorum(&self) -> bool {
-        self.has_quorum
-    }
-
     /// How many members are on the other side of a partition now; 0 without one.
     #[must_use]
     pub fn parted(&self) -> usize {
@@ -269,14 +285,6 @@ impl Membership {
         }
         if self.view.take_change() {
             self.look_at_quorum();
-        }
-    }
-
-    fn look_at_quorum(&mut self) {
-        let has_quorum = self.has_joined() && has_quorum(&self.config.quorum, &self.view);
-        if has_quorum != self.has_quorum {
-            self.has_quorum = has_quorum;
-            self.event(Event::Quorum(has_quorum));
         }
     }
 

@@ -1,13 +1,9 @@
-//! Partition detection and quorum: whether members or the network have failed, and which side may go on.
+//! Partition detection: whether members or the network have failed.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::NodeId;
-use meetpoint_proto::name::is_same_name;
-
-use crate::config::Quorum;
-use crate::view::View;
 
 /// The fewest members that go silent together in a partition.
 const MIN_SILENT: usize = 3;
@@ -62,17 +58,5 @@ impl Partition {
             *self = Self::default();
         }
         is_healed
-    }
-}
-
-/// Whether the members that this one sees may go on.
-pub(crate) fn has_quorum(quorum: &Quorum, view: &View) -> bool {
-    match quorum {
-        Quorum::Majority => view.present() * 2 > view.registered(),
-        Quorum::Members(count) => view.present() >= *count,
-        Quorum::With(name) => view.iter().any(|member| {
-            member.standing.is_present() && is_same_name(member.profile.name.as_str(), name.as_str())
-        }),
-        Quorum::Always => true,
     }
 }

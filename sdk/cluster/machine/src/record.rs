@@ -58,6 +58,15 @@ pub(crate) type Accuser = u32;
 /// The confirmations after which a suspicion has its shortest duration (Lifeguard, section 4.2).
 pub(crate) const CONFIRMATIONS: usize = 3;
 
+/// A member's word that it is in the joint phase of a change of the quorum rule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Confirmation {
+    /// The version of the change.
+    pub(crate) version: u64,
+    /// A digest of the registered members that it knows.
+    pub(crate) roster: u64,
+}
+
 /// A claim about a member, as it travels.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Claim {
@@ -67,6 +76,7 @@ pub(crate) struct Claim {
     /// The members that suspect this one.
     pub(crate) accusers: BTreeSet<Accuser>,
     pub(crate) profile: Profile,
+    pub(crate) confirmation: Option<Confirmation>,
 }
 
 /// One member, as this member sees it.
@@ -76,7 +86,7 @@ pub struct Member {
     pub id: NodeId,
     /// The member's description of itself.
     pub profile: Profile,
-    /// Rises with each start of the member's process, each change of its profile and each refutation.
+    /// Rises with each start of the member's process, each change of its profile, each refutation and each confirmation of a quorum rule.
     pub incarnation: u64,
     /// The member's state.
     pub standing: Standing,
@@ -85,6 +95,9 @@ pub struct Member {
     /// When the member was last heard directly. Only its neighbours hear from it.
     pub last_heard: Option<Instant>,
     pub(crate) accusers: BTreeSet<Accuser>,
+    pub(crate) confirmation: Option<Confirmation>,
+    /// The member's last frame to this one was of a release without agreed quorum rules.
+    pub(crate) is_outdated: bool,
 }
 
 /// The change that a claim has made.
@@ -100,8 +113,18 @@ pub(crate) enum Change {
 
 impl Member {
     pub(crate) fn new(now: Instant, claim: Claim) -> Self {
-        let Claim { node: id, incarnation, standing, accusers, profile } = claim;
-        Self { id, profile, incarnation, standing, since: now, last_heard: None, accusers }
+        let Claim { node: id, incarnation, standing, accusers, profile, confirmation } = claim;
+        Self {
+            id,
+            profile,
+            incarnation,
+            standing,
+            since: now,
+            last_heard: None,
+            accusers,
+            confirmation,
+            is_outdated: false,
+        }
     }
 
     pub(crate) fn claim(&self) -> Claim {
@@ -111,6 +134,7 @@ impl Member {
             standing: self.standing,
             accusers: self.accusers.clone(),
             profile: self.profile.clone(),
+            confirmation: self.confirmation,
         }
     }
 
@@ -127,7 +151,9 @@ impl Member {
         }
         let former = self.standing;
         if claim.incarnation > self.incarnation {
+            self.is_outdated &= self.profile.started_unix_ms == claim.profile.started_unix_ms;
             self.profile = claim.profile;
+            self.confirmation = claim.confirmation;
         }
         (self.incarnation, self.standing) = told;
         self.accusers.clear();

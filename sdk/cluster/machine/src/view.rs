@@ -169,6 +169,19 @@ impl View {
         }
     }
 
+    pub(crate) fn set_outdated(&mut self, node: &NodeId, is_outdated: bool) {
+        if let Some(member) = self.members.get_mut(&key(node)) {
+            member.is_outdated = is_outdated;
+        }
+    }
+
+    /// A digest of the processes of the registered members, whatever their standing is.
+    pub(crate) fn roster(&self) -> u64 {
+        let registered = self.iter().filter(|member| member.standing.is_registered());
+        registered
+            .fold(0, |sum, member| sum ^ mixed(key(&member.id).0 ^ mixed(member.profile.started_unix_ms)))
+    }
+
     /// One digest for each group of members, equal where two views agree. Suspicions come and go and are left out.
     pub(crate) const fn digests(&self) -> [u64; GROUPS] {
         self.digests

@@ -1,8 +1,8 @@
 //! The frames that members send each other.
 //!
-//! A frame is a version, a kind, and a list of claims, each with its own length. Later versions may append fields to the
-//! frame and to each claim, and add kinds: a member ignores what it does not know. The sender is known by the connection
-//! that brings the frame.
+//! A frame is a version, a kind, a list of claims, each with its own length, and the epoch of the sender's quorum record. Later
+//! versions may append fields to the frame and to each claim, and add kinds: a member ignores what it does not know. The epoch and
+//! a claim's confirmation were appended so. The sender is known by the connection that brings the frame.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,8 @@ use meetpoint_proto::NodeId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use thiserror::Error;
 
-use crate::record::{CONFIRMATIONS, Claim, MAX_DETAILS, Member, Profile, Standing};
+use crate::quorum::QuorumRecord;
+use crate::record::{CONFIRMATIONS, Claim, Confirmation, MAX_DETAILS, Member, Profile, Standing};
 
 /// The version that this code writes. This code also reads all later versions of the same form.
 const VERSION: u8 = 1;
@@ -18,6 +19,8 @@ const VERSION: u8 = 1;
 pub const MAX_FRAME: usize = 1_000;
 /// Claims in one frame; fewer fit into a datagram.
 const MAX_CLAIMS: u8 = 64;
+/// Bytes that a frame keeps free for its epoch.
+const MAX_EPOCH_LEN: usize = 10;
 /// Groups that a view is compared by.
 pub(crate) const GROUPS: usize = 16;
 
@@ -38,6 +41,8 @@ pub(crate) enum Kind {
     Digests([u64; GROUPS]),
     /// The sender's entries in the groups that differ; several frames if necessary.
     Difference,
+    /// The sender's [`QuorumRecord`], for a member that may have an earlier one.
+    QuorumRecord,
 }
 
 /// Why a frame was not read.
@@ -97,6 +102,7 @@ impl Kind {
             Self::Gossip => (4, Vec::new()),
             Self::Digests(digests) => (5, digests.iter().flat_map(|digest| digest.to_be_bytes()).collect()),
             Self::Difference => (6, Vec::new()),
+            Self::QuorumRecord => (7, Vec::new()),
         }
     }
 
@@ -113,6 +119,7 @@ impl Kind {
                 Self::Digests(std::array::from_fn(|group| u64::from_be_bytes(digests[group])))
             }),
             6 => Some(Self::Difference),
+            7 => Some(Self::QuorumRecord),
             _ => return Err(FrameError::Unknown),
         };
         kind.ok_or(FrameError::Malformed)
@@ -130,6 +137,14 @@ pub(crate) struct Writer {
 impl Writer {
     pub(crate) fn new(kind: Kind) -> Self {
         let (kind, body) = kind.encode();
+        Self::with_body(kind, body)
+    }
+
+    pub(crate) fn with_record(record: &QuorumRecord) -> Self {
+        Self::with_body(Kind::QuorumRecord.encode().0, record.encode())
+    }
+
+    fn with_body(kind: u8, body: Vec<u8>) -> Self {
         let mut frame = Vec::with_capacity(MAX_FRAME);
         frame.extend([VERSION, kind]);
         push_len(&mut frame, body.len());
@@ -149,11 +164,12 @@ impl Writer {
             details: Bytes(&member.profile.details),
         };
         let mut buffer = [0; MAX_FRAME];
-        let Ok(text) = postcard::to_slice(&text, &mut buffer) else { return false };
+        let confirmation = member.confirmation.map(|Confirmation { version, roster }| (version, roster));
+        let Ok(text) = postcard::to_slice(&(text, confirmation), &mut buffer) else { return false };
         let id = member.id.as_bytes();
         let len = id.len() + text.len();
         // The length takes two bytes at most.
-        if self.frame.len() + 2 + len > MAX_FRAME || self.frame[self.count_at] >= MAX_CLAIMS {
+        if self.frame.len() + 2 + len + MAX_EPOCH_LEN > MAX_FRAME || self.frame[self.count_at] >= MAX_CLAIMS {
             return false;
         }
         push_len(&mut self.frame, len);
@@ -163,8 +179,8 @@ impl Writer {
         true
     }
 
-    pub(crate) fn finish(self) -> Vec<u8> {
-        self.frame
+    pub(crate) fn finish(self, epoch: u64) -> Vec<u8> {
+        postcard::to_extend(&epoch, self.frame).unwrap_or_default()
     }
 }
 
@@ -178,14 +194,23 @@ fn push_len(frame: &mut Vec<u8>, len: usize) {
 #[derive(Debug)]
 pub(crate) struct Frame<'a> {
     pub(crate) kind: Kind,
+    /// `None`: the sender is of a release without agreed quorum rules.
+    pub(crate) epoch: Option<u64>,
+    body: &'a [u8],
     claims: Vec<&'a [u8]>,
 }
 
 impl<'a> Frame<'a> {
     pub(crate) fn read(bytes: &'a [u8]) -> Result<Self, FrameError> {
-        let (text, _later) =
+        let (text, rest) =
             postcard::take_from_bytes::<FrameText<'_>>(bytes).map_err(|_| FrameError::Malformed)?;
-        Ok(Self { kind: Kind::decode(text.kind, text.body)?, claims: text.claims })
+        let epoch = postcard::take_from_bytes(rest).ok().map(|(epoch, _later)| epoch);
+        Ok(Self { kind: Kind::decode(text.kind, text.body)?, epoch, body: text.body, claims: text.claims })
+    }
+
+    /// The record that a frame of [`Kind::QuorumRecord`] brings.
+    pub(crate) fn record(&self) -> Option<QuorumRecord> {
+        (self.kind == Kind::QuorumRecord).then(|| QuorumRecord::decode(self.body)).flatten()
     }
 
     /// The claims. Those that this version can't read are left out.
@@ -199,12 +224,14 @@ pub(crate) struct ReadClaim<'a> {
     pub(crate) node: NodeId,
     pub(crate) standing: Standing,
     text: ClaimText<'a>,
+    /// The fields that were appended.
+    rest: &'a [u8],
 }
 
 impl<'a> ReadClaim<'a> {
     fn read(bytes: &'a [u8]) -> Option<Self> {
         let (node, text) = bytes.split_first_chunk()?;
-        let (text, _later) = postcard::take_from_bytes::<ClaimText<'_>>(text).ok()?;
+        let (text, rest) = postcard::take_from_bytes::<ClaimText<'_>>(text).ok()?;
         let standing = match text.standing {
             0 => Standing::Alive,
             1 => Standing::Suspect,
@@ -217,6 +244,7 @@ impl<'a> ReadClaim<'a> {
             node: NodeId::from_bytes(*node),
             standing,
             text,
+            rest,
         })
     }
 
@@ -228,7 +256,10 @@ impl<'a> ReadClaim<'a> {
 
     pub(crate) fn into_claim(self) -> Option<Claim> {
         let ClaimText { incarnation, accusers, name, started_unix_ms, details, .. } = self.text;
+        let confirmation =
+            postcard::take_from_bytes(self.rest).ok().and_then(|(told, _later): (Option<_>, _)| told);
         Some(Claim {
+            confirmation: confirmation.map(|(version, roster)| Confirmation { version, roster }),
             node: self.node,
             incarnation,
             standing: self.standing,

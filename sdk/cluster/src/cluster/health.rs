@@ -13,11 +13,15 @@ const POOR_SCORE: u8 = 30;
 
 impl Cluster {
     /// How this member is connected to another one, and why not better, in a sentence for people. Tells also what a detour saves, and
-    /// what [`Cluster::why_unreachable`] does.
+    /// what [`Cluster::why_unreachable`] does. A further line for each service that this member has called there has the weight that
+    /// routing has learned, and its reasons.
     #[must_use]
     pub fn explain(&self, member: &str) -> String {
         let path = self.node().explain(member);
-        self.why_unreachable(member).map_or(path.clone(), |why| format!("{why}; {path}"))
+        let mut lines =
+            vec![self.why_unreachable(member).map_or(path.clone(), |why| format!("{why}; {path}"))];
+        lines.extend(self.messenger().find(member).iter().flat_map(|id| self.0.services.explain(id)));
+        lines.join("\n")
     }
 
     /// Why messages don't reach a member, by its name or id, in words: it is dead, cut off, has left, or no connection can be made. `None`
@@ -61,8 +65,17 @@ impl Cluster {
             State::Left => problems.push(Problem::Leaving),
             State::Alive | State::Suspect | State::Dead => {}
         }
-        if !has_quorum {
-            problems.push(Problem::NoQuorum { alive });
+        match self.quorum() {
+            Some(quorum) => {
+                problems.extend((!has_quorum).then_some(Problem::NoQuorum { alive }));
+                if !quorum.waiting_for.is_empty() {
+                    problems.push(Problem::QuorumRuleUnconfirmed(quorum.waiting_for));
+                }
+                if quorum.is_agreed && !quorum.outdated.is_empty() {
+                    problems.push(Problem::QuorumRuleIgnored(quorum.outdated));
+                }
+            }
+            None => problems.push(Problem::QuorumRuleUnknown),
         }
         if parted > 0 {
             problems.push(Problem::Parted(parted));

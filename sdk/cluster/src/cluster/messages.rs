@@ -24,11 +24,16 @@ impl Cluster {
     /// Sends a message to a member, by its name or id, and waits until its program has taken it. It is delivered once, and
     /// after those of its priority that were sent before. If the connection is lost it is sent again, three times at most.
     ///
+    /// With [`Message::keep`] the member need not be there, and this waits only until the servers have stored the message.
+    ///
     /// # Errors
     /// [`SendError`] says whether it may have been delivered.
     pub async fn send(&self, to: &str, message: Message) -> Result<(), SendError> {
         let messenger = self.messenger();
-        messenger.send(messenger.find(to)?, message, None).await
+        match message.keep {
+            Some(time) => messenger.keep(to, message, time).await,
+            None => messenger.send(messenger.find(to)?, message, None).await,
+        }
     }
 
     /// Sends a message and does not wait: it may get lost with the member. It is delivered at most once.
@@ -66,12 +71,12 @@ impl Cluster {
         self.messenger().request(peer, message, within).await
     }
 
-    /// Takes messages and requests of this name from now on. Those of a name that nobody takes are refused.
+    /// Takes messages and requests of this name from now on, and those that were kept. Others of a name that nobody takes are refused.
     ///
     /// # Errors
     /// [`NameInUse`].
     pub fn receive(&self, name: &str) -> Result<Mailbox, NameInUse> {
-        self.messenger().receive(name)
+        self.messenger().receive(name).inspect(|_| self.messenger().receive_kept(name))
     }
 
     /// Runs a handler for requests and messages of this name, up to 100 concurrently. A handler is cancelled when nobody waits for its

@@ -111,7 +111,7 @@ impl Cluster {
     /// # Errors
     /// [`NameInUse`]: the program waits for it elsewhere.
     pub async fn ending_requested(&self) -> Result<Ending, NameInUse> {
-        let mut requests = self.receive(ENDING)?;
+        let mut requests = self.messenger().receive(ENDING)?;
         while let Some(request) = requests.next().await {
             if let Ok(ending) = request.decode() {
                 request.answer("");

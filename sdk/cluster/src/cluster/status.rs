@@ -65,7 +65,7 @@ impl Cluster {
         self.members().into_iter().filter(|member| member.state == State::Alive).collect()
     }
 
-    /// This side of the cluster may go on ([`Config::quorum`](crate::Config::quorum)).
+    /// This side of the cluster may go on by its [rule](Cluster::quorum).
     #[must_use]
     pub fn has_quorum(&self) -> bool {
         self.core().machine().has_quorum()

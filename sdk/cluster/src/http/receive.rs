@@ -183,6 +183,9 @@ impl Script {
         let held = self.mailbox.next_held().await?;
         let received = held.received();
         let mut message = reply::with_payload(json!({ "from": received.from_name }), &received.payload);
+        if let Some(number) = received.kept_number() {
+            message["kept_number"] = number.into();
+        }
         let is_asked = self.answers && received.is_request();
         let number = self.messages.with(Table::next);
         if is_asked {

@@ -111,6 +111,10 @@ pub(super) fn event(event: &Event) -> Value {
         Event::Partition { here, there } => json!({ "event": "partition", "here": here, "there": there }),
         Event::Healed => json!({ "event": "healed" }),
         Event::Quorum(has_quorum) => json!({ "event": "quorum", "quorum": has_quorum }),
+        Event::QuorumRule { rule, previous } => {
+            let previous = previous.as_ref().map(ToString::to_string);
+            json!({ "event": "quorum_rule", "rule": rule.to_string(), "previous": previous })
+        }
         Event::Recovered { member: lost, dead_after, recovered_after, sessions } => json!({
             "event": "recovered",
             "member": member(lost),
@@ -127,6 +131,9 @@ pub(super) fn event(event: &Event) -> Value {
         }),
         Event::NameTaken { by, started_unix_ms } => {
             json!({ "event": "name_taken", "by": by.to_string(), "started_unix_ms": started_unix_ms })
+        }
+        Event::Expired { to, name, count } => {
+            json!({ "event": "expired", "to": to, "name": name, "count": count })
         }
         Event::FoundedAnew => json!({ "event": "founded_anew" }),
         Event::Rejected(refusal) => {

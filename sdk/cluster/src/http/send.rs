@@ -17,12 +17,15 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{CurrentMember, receive, reply};
-use crate::cluster::{Cluster, Inner};
+use crate::cluster::{Broadcast, Cluster, Inner};
 use crate::messages::{MAX_PAYLOAD_LEN, Message, Priority, REQUEST_TIMEOUT, TopicMessage};
 
 pub(super) fn routes() -> Router<Weak<Inner>> {
     Router::new()
         .route("/send", post(send))
+        // A route of its own: a member of an earlier release would ignore `keep_ms` at `/send`, and keep nothing.
+        .route("/keep", post(keep))
+        .route("/broadcast", post(broadcast))
         .route("/request", post(request))
         .route("/publish", post(publish))
         .route("/subscribe", get(subscribe))
@@ -57,29 +60,68 @@ fn reached<T>(cluster: &Cluster, to: &str, outcome: Result<T, impl Error>) -> Re
 }
 
 #[derive(Deserialize)]
-struct Outgoing {
+struct Recipient {
     to: String,
+    within_ms: Option<u64>,
+}
+
+#[derive(Deserialize)]
+struct Outgoing {
     name: String,
     #[serde(default)]
     priority: Priority,
-    within_ms: Option<u64>,
+    keep_ms: Option<u64>,
+    id: Option<String>,
+}
+
+impl Outgoing {
+    fn message(self, payload: Bytes) -> Message {
+        let mut message = Message::new(&self.name, payload).priority(self.priority);
+        if let Some(keep_ms) = self.keep_ms {
+            message = message.keep(Duration::from_millis(keep_ms));
+        }
+        if let Some(id) = self.id {
+            message = message.id(id);
+        }
+        message
+    }
 }
 
 async fn send(
     CurrentMember(cluster): CurrentMember,
-    Query(to): Query<Outgoing>,
+    Query(to): Query<Recipient>,
+    Query(outgoing): Query<Outgoing>,
     payload: Bytes,
 ) -> Result<(), Failure> {
-    let message = Message::new(&to.name, payload).priority(to.priority);
-    reached(&cluster, &to.to, cluster.send(&to.to, message).await)
+    reached(&cluster, &to.to, cluster.send(&to.to, outgoing.message(payload)).await)
+}
+
+async fn keep(
+    CurrentMember(cluster): CurrentMember,
+    Query(to): Query<Recipient>,
+    Query(outgoing): Query<Outgoing>,
+    payload: Bytes,
+) -> Result<(), Failure> {
+    Ok(cluster.send(&to.to, outgoing.message(payload)).await?)
+}
+
+async fn broadcast(
+    CurrentMember(cluster): CurrentMember,
+    Query(outgoing): Query<Outgoing>,
+    payload: Bytes,
+) -> Json<Value> {
+    let Broadcast { reached, failed } = cluster.broadcast(outgoing.message(payload)).await;
+    let failed = failed.iter().map(|(member, error)| json!({ "member": member, "error": error.to_string() }));
+    Json(json!({ "reached": reached, "failed": failed.collect::<Value>() }))
 }
 
 async fn request(
     CurrentMember(cluster): CurrentMember,
-    Query(to): Query<Outgoing>,
+    Query(to): Query<Recipient>,
+    Query(outgoing): Query<Outgoing>,
     payload: Bytes,
 ) -> Result<Bytes, Failure> {
-    let message = Message::new(&to.name, payload).priority(to.priority);
+    let message = outgoing.message(payload);
     let within = to.within_ms.map_or(REQUEST_TIMEOUT, Duration::from_millis);
     reached(&cluster, &to.to, cluster.request_within(&to.to, message, within).await)
 }

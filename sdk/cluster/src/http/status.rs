@@ -18,6 +18,9 @@ use tokio::sync::mpsc;
 use super::{CurrentMember, reply};
 use crate::cluster::Inner;
 
+const NOT_FOUND: &str = "there are /health and /metrics. `meetpoint cluster` lists and manages the members, through a member's socket \
+    file; a new member joins by `meetpoint cluster start --seed NAME@HOST:PORT`\n";
+
 pub(super) fn for_anyone() -> Router<Weak<Inner>> {
     Router::new()
         .route("/health", get(health))
@@ -25,7 +28,7 @@ pub(super) fn for_anyone() -> Router<Weak<Inner>> {
         // Some monitoring programs append a slash to each path.
         .route("/health/", get(health))
         .route("/metrics/", get(metrics))
-        .fallback(async || (StatusCode::NOT_FOUND, "there are /health and /metrics\n"))
+        .fallback(async || (StatusCode::NOT_FOUND, NOT_FOUND))
 }
 
 pub(super) fn for_operator() -> Router<Weak<Inner>> {
@@ -34,10 +37,7 @@ pub(super) fn for_operator() -> Router<Weak<Inner>> {
             "/members",
             get(async |CurrentMember(cluster): CurrentMember| Json(reply::members(&cluster.members()))),
         )
-        .route(
-            "/status",
-            get(async |CurrentMember(cluster): CurrentMember| Json(reply::status(&cluster.status()))),
-        )
+        .route("/status", get(status))
         .route("/check", get(check))
         .route(
             "/explain",
@@ -54,6 +54,13 @@ async fn health(CurrentMember(cluster): CurrentMember) -> (StatusCode, Json<Valu
     cluster.health_checked(status.is_healthy());
     let code = if status.is_healthy() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (code, Json(reply::status(&status)))
+}
+
+/// The answer of `/health` with the quorum rule, which may name a member.
+async fn status(CurrentMember(cluster): CurrentMember) -> Json<Value> {
+    let mut status = reply::status(&cluster.status());
+    status["rule"] = cluster.quorum().map(|quorum| quorum.rule.to_string()).into();
+    Json(status)
 }
 
 /// The problems of the member and its cluster, in words.

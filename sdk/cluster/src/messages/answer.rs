@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use meetpoint::NodeId;
+use meetpoint::trace::Span;
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::oneshot;
@@ -80,6 +81,14 @@ impl Messenger {
         message: Message,
         within: Duration,
     ) -> Result<Bytes, RequestError> {
+        let span = Span::client("request");
+        span.set("meetpoint.message", &message.name);
+        span.set("meetpoint.peer", peer);
+        let _traced = self.connections().traced.note(&peer, &span);
+        span.within(self.ask(peer, message, within)).await.inspect_err(|error| span.fail(error))
+    }
+
+    async fn ask(&self, peer: NodeId, message: Message, within: Duration) -> Result<Bytes, RequestError> {
         let (id, answer) = self.waiting().open(peer);
         let asked = OutboundRequest { messenger: self.clone(), to: peer, id, priority: message.priority };
         let answered = async {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use meetpoint::trace::{self, Causes};
 use meetpoint::{ConnectError, Connection, ConnectionStats, Node, NodeId, PathInfo, Protocol, ProtocolError};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
@@ -42,13 +43,15 @@ pub(super) struct Connections {
     slots: Mutex<HashMap<(NodeId, bool), Slot>>,
     /// Members to which there is something to send, and no connection, and since when.
     missing: Mutex<HashMap<NodeId, Instant>>,
+    /// The traced requests under way. A connection that is opened for one is part of its trace.
+    pub(super) traced: Causes<NodeId>,
 }
 
 impl Connections {
     pub(super) fn new(node: &Node) -> Result<Self, ProtocolError> {
         let [urgent, low] = PROTOCOLS;
         let protocols = [node.protocol(urgent)?, node.protocol(low)?];
-        Ok(Self { protocols, slots: Mutex::default(), missing: Mutex::default() })
+        Ok(Self { protocols, slots: Mutex::default(), missing: Mutex::default(), traced: Causes::default() })
     }
 
     fn slot(&self, peer: NodeId, is_low: bool) -> Slot {
@@ -69,7 +72,8 @@ impl Connections {
             return Ok(shared.clone());
         }
         self.missing.lock().entry(peer).or_insert_with(Instant::now);
-        let connecting = self.protocols[usize::from(is_low)].connect(peer).await;
+        let connecting = self.protocols[usize::from(is_low)].connect(peer);
+        let connecting = trace::resume(self.traced.of(&peer).as_deref(), connecting).await;
         let connection = connecting.inspect_err(|_| {
             messenger.counters().connection_errors.fetch_add(1, Relaxed);
         })?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::Stream;
+use meetpoint::logs::kept::Removal;
 use meetpoint_cluster_machine::Inbox;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
@@ -23,6 +24,8 @@ pub(super) struct Receipt(Option<Source>);
 enum Source {
     /// This member itself.
     Own(oneshot::Sender<Result<(), Refusal>>),
+    /// The servers.
+    Kept(Removal, oneshot::Sender<Result<(), Refusal>>),
     Stream {
         inbox: Arc<Mutex<Inbox>>,
         series: u64,
@@ -37,6 +40,10 @@ pub(super) type Outcomes = mpsc::UnboundedSender<(u64, Result<(), Refusal>)>;
 impl Receipt {
     pub(super) fn own(done: oneshot::Sender<Result<(), Refusal>>) -> Self {
         Self(Some(Source::Own(done)))
+    }
+
+    pub(super) fn kept(removal: Removal, done: oneshot::Sender<Result<(), Refusal>>) -> Self {
+        Self(Some(Source::Kept(removal, done)))
     }
 
     pub(super) fn new(inbox: Arc<Mutex<Inbox>>, series: u64, number: u64, outcomes: Outcomes) -> Self {
@@ -55,6 +62,12 @@ impl Receipt {
         match self.0.take() {
             // The sender may have stopped waiting.
             Some(Source::Own(done)) => drop(done.send(outcome)),
+            Some(Source::Kept(removal, done)) => {
+                if outcome.is_ok() {
+                    removal.send();
+                }
+                let _ = done.send(outcome);
+            }
             Some(Source::Stream { inbox, series, number, outcomes }) => {
                 inbox.lock().take(series, number);
                 // If the stream is gone, the next one begins with what was taken.
@@ -118,7 +131,7 @@ impl Stream for Mailbox {
     }
 }
 
-/// A message whose sender waits. If it is dropped, the sender learns that it was refused.
+/// A message whose sender waits. If it is dropped, the sender learns that it was refused; a kept message comes again after a second.
 #[derive(Debug)]
 pub struct Held(Delivery);
 

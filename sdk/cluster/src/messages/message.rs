@@ -73,13 +73,22 @@ pub struct Message {
     pub(super) payload: Bytes,
     pub(super) priority: Priority,
     pub(super) key: Option<SharedKey>,
+    pub(crate) keep: Option<Duration>,
+    pub(super) id: Option<String>,
 }
 
 impl Message {
     /// A message of normal priority. The receiver's program gets it where it [receives](crate::Cluster::receive) this name.
     #[must_use]
     pub fn new(name: &str, payload: impl Into<Bytes>) -> Self {
-        Self { name: name.to_owned(), payload: payload.into(), priority: Priority::Normal, key: None }
+        Self {
+            name: name.to_owned(),
+            payload: payload.into(),
+            priority: Priority::Normal,
+            key: None,
+            keep: None,
+            id: None,
+        }
     }
 
     /// A message whose payload is a value that serde knows, in postcard's format. [`Received::decode`] reads it.
@@ -100,6 +109,21 @@ impl Message {
     pub fn priority(self, priority: Priority) -> Self {
         Self { priority, ..self }
     }
+
+    /// Has the servers keep the message for up to this time, until a member of the addressed name takes it.
+    /// [`Cluster::send`](crate::Cluster::send) then returns when a majority of them has it on disk, whether the member is there or not. Kept
+    /// messages of one name arrive in the order in which they were stored, and have up to 1 MiB.
+    #[must_use]
+    pub fn keep(self, time: Duration) -> Self {
+        Self { keep: Some(time), ..self }
+    }
+
+    /// An id of up to 255 bytes for a [kept](Self::keep) message. Another one with the same member, name and id is not stored, for a day or
+    /// for as long as the first one could be kept. So a sender can repeat a message after its own restart.
+    #[must_use]
+    pub fn id(self, id: impl Into<String>) -> Self {
+        Self { id: Some(id.into()), ..self }
+    }
 }
 
 /// A message or a request that another member has sent.
@@ -117,6 +141,7 @@ pub struct Received {
     pub key: Option<Bytes>,
     pub(crate) shared_by: u8,
     pub(super) answer: Option<Answer>,
+    pub(super) kept: Option<u64>,
     pub(crate) trace: Trace,
 }
 
@@ -136,6 +161,13 @@ impl Received {
     pub fn answer_with<T: Serialize + ?Sized>(self, value: &T) -> Result<(), CodecError> {
         let payload = to_bytes(value)?;
         self.reply(payload).map_err(|error| CodecError(error.to_string()))
+    }
+
+    /// The number of a [kept](Message::keep) message, which grows with each one of its name. If this program crashes just after it has taken
+    /// a message, its successor may get that again, with the same number.
+    #[must_use]
+    pub fn kept_number(&self) -> Option<u64> {
+        self.kept
     }
 
     /// The sender waits for an answer.
@@ -161,7 +193,7 @@ impl Received {
         let (from_name, name) = (self.from_name.clone(), self.name.clone());
         let (answer, trace) = (self.answer.take(), self.trace.clone());
         let (payload, key, shared_by) = (Bytes::new(), None, self.shared_by);
-        Self { from: self.from, from_name, name, payload, key, shared_by, answer, trace }
+        Self { from: self.from, from_name, name, payload, key, shared_by, answer, kept: None, trace }
     }
 
     /// Answers a request by an error, which its sender gets as [`RequestError::Failed`]. Nothing happens if it is none, or if nobody waits
@@ -254,6 +286,12 @@ pub enum NotSent {
     /// The queue of messages to the member is full.
     #[error("too many messages wait for the member")]
     Full,
+    /// The servers have not kept the message.
+    #[error(transparent)]
+    NotKept(meetpoint::logs::LogError),
+    /// Only `send` and `broadcast` take a message with [`Message::keep`].
+    #[error("only `send` and `broadcast` can keep a message")]
+    CannotKeep,
     /// This member has left.
     #[error("this member has left the cluster")]
     Left,
@@ -269,8 +307,9 @@ pub enum SendError {
     /// The message was never sent: sending it again can't deliver it twice.
     #[error("the message was not sent: {0}")]
     NotSent(NotSent),
-    /// The message was sent, and the member was lost before it said whether its program has taken it.
-    #[error("the message was sent, and the member was lost before it acknowledged it")]
+    /// The message was sent, and the member was lost before it said whether its program has taken it. For a kept message:
+    /// the servers were lost before they said whether they have stored it.
+    #[error("the message was sent, and its receiver was lost before it acknowledged it")]
     Unknown,
     /// The receiver did not take it.
     #[error("the member refused the message: {0}")]

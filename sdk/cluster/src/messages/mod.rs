@@ -4,7 +4,7 @@
 //! * `mailbox`: where a program takes messages of one name.
 //! * `sender`, `receiver`: the two ends of a stream. Which message is sent again, and which came before, is decided in
 //!   `meetpoint_cluster_machine` (`delivery`).
-//! * `answer`: requests.
+//! * `answer`: requests. `kept`: messages that the servers keep.
 //! * `connections`: the QUIC connections that carry the streams.
 //! * `transfer`: streams for data that is longer than a message.
 //! * `gossip`: topics and shared state.
@@ -20,6 +20,7 @@ mod connections;
 mod counters;
 mod frame;
 mod gossip;
+mod kept;
 mod mailbox;
 mod message;
 mod names;
@@ -53,6 +54,7 @@ pub use counters::MessageCounters;
 use frame::Head;
 pub(crate) use gossip::Gossip;
 pub use gossip::{State as SharedState, StateChange, StateChanges, Subscription, TopicMessage};
+use kept::Kept;
 use mailbox::{Delivery, Receipt};
 pub use mailbox::{Held, Mailbox};
 use message::Lane;
@@ -107,6 +109,7 @@ struct Inner {
     waiting: PendingRequests,
     asked: InboundRequests,
     gossip: Arc<Gossip>,
+    kept: Kept,
     tasks: Tasks,
     drain_guard: DrainGuard,
     is_leaving: AtomicBool,
@@ -117,7 +120,7 @@ impl Messenger {
         node: &Node,
         process: u64,
         members: SharedMembership,
-        events: broadcast::Receiver<Event>,
+        events: &broadcast::Sender<Event>,
         gossip: Arc<Gossip>,
         tasks: Tasks,
     ) -> Result<Self, ProtocolError> {
@@ -137,6 +140,7 @@ impl Messenger {
             waiting: PendingRequests::default(),
             asked: InboundRequests::default(),
             gossip: gossip.clone(),
+            kept: Kept::new(node.logs(), events.downgrade()),
             tasks,
             drain_guard: DrainGuard::default(),
             is_leaving: AtomicBool::new(false),
@@ -147,7 +151,7 @@ impl Messenger {
         }
         tasks.spawn_essential("unclaimed messages", messenger.0.mailboxes.clone().drop_unclaimed());
         tasks.spawn_essential("unclaimed streams", messenger.0.streams.clone().drop_unclaimed());
-        tasks.spawn_essential("messages", follow(messenger.clone(), events));
+        tasks.spawn_essential("messages", follow(messenger.clone(), events.subscribe()));
         tasks.spawn_essential("gossip", gossip.run(messenger.clone()));
         Ok(messenger)
     }
@@ -417,7 +421,7 @@ impl Messenger {
 
     /// Sends a message without waiting for anything.
     pub(crate) fn try_send(&self, to: &str, message: Message) -> Result<(), NotSent> {
-        check(&message.name, &message.payload)?;
+        check_unkept(&message)?;
         let to = self.find(to)?;
         if to == self.0.own.0 {
             let own = self.clone();
@@ -441,11 +445,11 @@ impl Messenger {
         message: Message,
         request: Option<(u64, Duration)>,
     ) -> Result<(), SendError> {
-        check(&message.name, &message.payload)?;
+        check_unkept(&message)?;
         if to == self.0.own.0 {
             return self.send_to_own(message, request).await.map_err(|error| self.with_task_failure(error));
         }
-        let Message { name, payload, priority, key } = message;
+        let Message { name, payload, priority, key, .. } = message;
         let head = match request {
             Some((id, within)) => {
                 let within_ms = within.as_millis().min(u32::MAX.into()) as u32;
@@ -464,7 +468,7 @@ impl Messenger {
     }
 
     async fn send_to_own(&self, message: Message, request: Option<(u64, Duration)>) -> Result<(), SendError> {
-        let Message { name, payload, priority, key } = message;
+        let Message { name, payload, priority, key, .. } = message;
         let (own, own_name) = &self.0.own;
         let answer =
             request.map(|(id, within)| Answer::new(self, (*own, id), priority, Instant::now() + within));
@@ -473,7 +477,8 @@ impl Messenger {
         let (from_name, trace) = (own_name.clone(), Trace::current());
         let (key, shared_by) = key.unzip();
         let shared_by = shared_by.unwrap_or(1);
-        let received = Received { from: *own, from_name, name, payload, key, shared_by, answer, trace };
+        let received =
+            Received { from: *own, from_name, name, payload, key, shared_by, answer, kept: None, trace };
         let (to, receipt) = (received.name.clone(), Receipt::own(done));
         self.mailboxes().put(&to, Delivery { received, receipt, _room: room }).await;
         match outcome.await {
@@ -481,6 +486,10 @@ impl Messenger {
             Err(_) => Err(NotSent::Left.into()),
         }
     }
+}
+
+fn check_unkept(message: &Message) -> Result<(), NotSent> {
+    if message.keep.is_some() { Err(NotSent::CannotKeep) } else { check(&message.name, &message.payload) }
 }
 
 fn check(name: &str, payload: &Bytes) -> Result<(), NotSent> {

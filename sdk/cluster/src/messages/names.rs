@@ -139,6 +139,22 @@ impl<T> Names<T> {
         }
     }
 
+    /// Whether the name has a receiver, or waits for one.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.queues.lock().as_ref().is_some_and(|queues| queues.contains_key(name))
+    }
+
+    /// Waits until [`Names::has`] is false.
+    pub(super) async fn wait_until_gone(&self, name: &str) {
+        loop {
+            let changed = self.changed.notified();
+            if !self.has(name) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
     /// Drops what has waited for a receiver in vain, for as long as the member runs.
     pub(super) async fn drop_unclaimed(self: Arc<Self>) {
         loop {
@@ -167,6 +183,7 @@ impl<T> Names<T> {
         };
         // Dropping the items notifies their senders, which needs the lock.
         drop(dropped);
+        self.changed.notify_waiters();
     }
 
     /// The member is about to leave: nothing waits for a receiver any more.

@@ -19,6 +19,7 @@ use super::mailbox::{Delivery, Outcomes, Receipt};
 use super::message::{Lane, Priority, Received, Refusal, RequestError};
 use super::trace::Trace;
 use super::{Messenger, transfer};
+use crate::member::Member;
 
 /// The maximum number of outcomes in one notice.
 const MAX_OUTCOMES_PER_NOTICE: usize = 1_024;
@@ -138,7 +139,9 @@ impl IncomingLane<'_> {
         if self.messenger.is_leaving() {
             return receipt.refuse(Refusal::Leaving);
         }
-        if !self.messenger.rules().allow(self.messenger, from, &name) {
+        let sender =
+            || self.messenger.members().lock().member(&from).map(|known| Member::new(Instant::now(), known));
+        if !self.messenger.rules().allow(&name, sender) {
             return receipt.refuse(Refusal::NotAllowed);
         }
         self.messenger.counters().received(self.priority, payload.len());
@@ -150,7 +153,7 @@ impl IncomingLane<'_> {
         };
         let (key, shared_by) = key.unzip();
         let shared_by = shared_by.unwrap_or(1);
-        let received = Received { from, from_name, name, payload, key, shared_by, answer, trace };
+        let received = Received { from, from_name, name, payload, key, shared_by, answer, kept: None, trace };
         let name = received.name.clone();
         self.messenger.mailboxes().put(&name, Delivery { received, receipt, _room: room }).await;
     }

@@ -2,12 +2,9 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Instant;
 
-use meetpoint::NodeId;
 use parking_lot::Mutex;
 
-use super::Messenger;
 use crate::member::Member;
 
 type Rule = Arc<dyn Fn(&Member) -> bool + Send + Sync>;
@@ -28,7 +25,7 @@ impl Rules {
     }
 
     /// One of the rules for this name has to accept the sender, if there are any.
-    pub(super) fn allow(&self, messenger: &Messenger, from: NodeId, name: &str) -> bool {
+    pub(super) fn allow(&self, name: &str, sender: impl FnOnce() -> Option<Member>) -> bool {
         let rules: Vec<Rule> = self
             .0
             .lock()
@@ -39,10 +36,7 @@ impl Rules {
         if rules.is_empty() {
             return true;
         }
-        let members = messenger.members().lock();
-        let sender = members.member(&from).map(|known| Member::new(Instant::now(), known));
-        drop(members);
-        sender.is_some_and(|sender| rules.iter().any(|rule| rule(&sender)))
+        sender().is_some_and(|sender| rules.iter().any(|rule| rule(&sender)))
     }
 }
 

@@ -7,6 +7,8 @@ use std::collections::HashMap;
 #[cfg(feature = "opentelemetry")]
 use opentelemetry::context::{FutureExt as _, WithContext};
 #[cfg(feature = "opentelemetry")]
+use opentelemetry::trace::{SpanBuilder, SpanKind, TraceContextExt as _};
+#[cfg(feature = "opentelemetry")]
 use opentelemetry::{Context, global};
 
 /// A longer context stays behind: it would not fit in front of a message.
@@ -67,9 +69,13 @@ impl Trace {
         })
     }
 
-    /// Runs a handler within this context.
+    /// Runs a handler within this context, in a span of its own if the caller has one.
     pub(crate) fn carry<F>(self, handle: impl FnOnce() -> F) -> WithContext<F> {
-        let context = self.context();
+        let mut context = self.context();
+        if context.has_active_span() {
+            let span = SpanBuilder::from_name("handle").with_kind(SpanKind::Server);
+            context = context.with_span(span.start_with_context(&global::tracer("meetpoint"), &context));
+        }
         let handled = {
             let _current = context.clone().attach();
             handle()

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use meetpoint::trace::Span;
 use meetpoint_cluster_machine::{Key, Nearness, Outcome, Strategy, Target};
 use serde::Serialize;
 use thiserror::Error;
@@ -93,8 +94,11 @@ impl Services {
     /// Sends a call to one of the members that offer the service. Another member is asked if the first one surely has not handled the call,
     /// or may handle it twice.
     pub(crate) async fn call(&self, core: &Core, call: &Call) -> Result<Bytes, CallError> {
-        let answer = self.route(core, call).await;
-        if answer.is_err() {
+        let span = Span::client("call");
+        span.set("meetpoint.service", &call.service);
+        let answer = span.within(self.route(core, call)).await;
+        if let Err(error) = &answer {
+            span.fail(error);
             self.counters.failed.fetch_add(1, Relaxed);
         }
         answer
@@ -142,8 +146,11 @@ impl Services {
                     attempt.outcome = Outcome::Overloaded;
                     CallError::Overloaded(call.service.clone())
                 }
-                // An error of the handler is an answer too, and all members would give the same.
-                Err(error @ RequestError::Failed(_)) => return Err(error.into()),
+                // An error of the handler is an answer too, so no other member is asked.
+                Err(error @ RequestError::Failed(_)) => {
+                    attempt.outcome = Outcome::HandlerFailed;
+                    return Err(error.into());
+                }
                 Err(error @ RequestError::TaskFailed(_)) => return Err(error.into()),
                 Err(error) => {
                     attempt.outcome = Outcome::Failed;

@@ -3,9 +3,10 @@
 //! A member that offers a service says so in its metadata, so everybody knows who does. The caller picks one of them; how is decided in
 //! `meetpoint_cluster_machine` (`routing`). An answer tells how much its member has to do.
 //!
-//! * `offer`: a service of this member. `call`: calls.
+//! * `offer`: a service of this member. `call`: calls. `learned`: what the calls have shown of each member.
 
 mod call;
+mod learned;
 mod offer;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -15,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use meetpoint::NodeId;
-use meetpoint_cluster_machine::{Nearness, Offer, Router, Strategy, Target};
+use meetpoint_cluster_machine::{History, Nearness, Offer, Router, Strategy, Target};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{broadcast, watch};
 use tokio::time::{sleep, timeout};
@@ -25,6 +26,7 @@ use crate::event::Event;
 use crate::member::{Member, State};
 
 pub use call::{Call, CallError};
+use learned::Histories;
 use offer::Dispatcher;
 pub(crate) use offer::Offering;
 pub use offer::{OfferError, OfferedService};
@@ -82,6 +84,7 @@ pub(crate) struct Services {
     /// Keys that several members share, and until when.
     hotspots: RwLock<HashMap<(String, Bytes), (u8, Instant)>>,
     routers: RwLock<HashMap<String, Arc<Router>>>,
+    histories: Histories,
     strategy: RwLock<Arc<Strategy>>,
     /// This member is about to leave.
     is_leaving: Arc<AtomicBool>,
@@ -160,7 +163,8 @@ impl Services {
         if let Some(router) = self.routers.read().get(service) {
             return router.clone();
         }
-        let router = Arc::new(router(&core.members(), core.node.id(), service, None));
+        let history = |member: &str| self.histories.of(service, member, &core.clock);
+        let router = Arc::new(router(&core.members(), core.node.id(), service, None, history));
         let mut routers = self.routers.write();
         if routers.len() >= MAX_ROUTERS {
             routers.clear();
@@ -179,24 +183,33 @@ impl Services {
             sleep(SETTLE_DELAY).await;
             while events.try_recv().is_ok() {}
             let Some(core) = core.upgrade() else { return };
-            self.refresh(&core.members(), core.node.id());
+            self.refresh(&core);
         }
     }
 
-    fn refresh(&self, members: &[Member], own: NodeId) {
+    fn refresh(&self, core: &Core) {
+        let (members, own) = (&core.members(), core.node.id());
         let is_silent = |member: &&Member| matches!(member.state, State::Suspect | State::Dead);
         let silent = members.iter().filter(is_silent).map(|member| member.id).collect();
         self.silent.send_if_modified(|known| std::mem::replace(known, silent) != *known);
         let known = self.routers.read().clone();
         for (service, before) in known {
-            let now = Arc::new(router(members, own, &service, Some(&before)));
+            let history = |member: &str| self.histories.of(&service, member, &core.clock);
+            let now = Arc::new(router(members, own, &service, Some(&before), history));
             self.routers.write().insert(service, now);
         }
+        self.histories.trim();
     }
 }
 
 /// The living members that offer a service, with what is known of them from `before`.
-fn router(members: &[Member], own: NodeId, service: &str, before: Option<&Router>) -> Router {
+fn router(
+    members: &[Member],
+    own: NodeId,
+    service: &str,
+    before: Option<&Router>,
+    history: impl Fn(&str) -> Arc<History>,
+) -> Router {
     let here = members.iter().find(|member| member.id == own);
     let offers = |member: &&Member| {
         let services = member.metadata.get(SERVICES).map(String::as_str).unwrap_or_default();
@@ -210,7 +223,14 @@ fn router(members: &[Member], own: NodeId, service: &str, before: Option<&Router
             known.set_offer(offer);
             return known.clone();
         }
-        Arc::new(Target::new(Instant::now(), member.id, &member.name, offer, before.is_none()))
+        Arc::new(Target::new(
+            Instant::now(),
+            member.id,
+            &member.name,
+            offer,
+            before.is_none(),
+            history(&member.name),
+        ))
     };
     let seed = u64::from_le_bytes(std::array::from_fn(|at| own.as_bytes()[at]));
     Router::new(members.iter().filter(offers).map(target).collect(), seed)

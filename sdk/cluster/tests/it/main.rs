@@ -3,8 +3,11 @@
 
 mod common;
 mod embedding;
+mod kept;
+mod logs;
 mod members;
 mod messages;
+mod quorum;
 mod report;
 mod restart;
 mod services;

@@ -199,3 +199,37 @@ async fn overloaded_member_refuses_calls_at_once() {
     ada.set_routing_strategy(Strategy::Own(Arc::new(|members| members.len() - 1)));
     met(&ada, "who", 1).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_answers_with_errors_loses_its_weight() {
+    let data = tempfile::tempdir().expect("a directory");
+    let server = Server::on_loopback(&data.path().join("data"), &[]);
+    let [ada, bea, cleo] = members(&server, ["ada", "bea", "cleo"]).await;
+    bea.service("search")
+        .try_serve(|_| async { Err::<&str, _>("the disk is gone") })
+        .await
+        .expect("a service");
+    cleo.service("search").serve(|_| async { "found" }).await.expect("a service");
+    let errors = async |calls: usize| {
+        let mut errors = 0;
+        for _ in 0..calls {
+            errors += usize::from(ada.call("search", "x").await.is_err());
+        }
+        errors
+    };
+    let learned = async {
+        while !ada.explain("bea").contains("calls of search: weight 0.") {
+            errors(10).await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(STEP_TIMEOUT, learned).await.expect("in time");
+    errors(50).await;
+    assert!(errors(200).await <= 4, "only trial calls: {}", ada.explain("bea"));
+    let (bad, good) = (ada.explain("BEA"), ada.explain("cleo"));
+    assert!(bad.contains("more than the best member. Lately 100 in 100 failed"), "{bad}");
+    assert!(
+        good.contains("calls of search: full weight. Lately 0 in 100 failed, and an answer took"),
+        "{good}"
+    );
+}

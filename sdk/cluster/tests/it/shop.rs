@@ -1,18 +1,25 @@
 //! The example `shop`, as people run it.
 
-use std::net::TcpListener;
 use std::process::Command;
 
+use meetpoint_tests::port::free_ports;
+
+/// Each of the three servers has two.
+const PORTS: u16 = 6;
+
 #[test]
-fn the_shop_loses_nothing_while_its_members_are_killed() {
+fn the_shop_loses_nothing_while_its_members_and_servers_are_killed() {
     let tests = std::env::current_exe().expect("this program");
     let example = tests.ancestors().nth(2).expect("a build folder").join("examples/shop");
-    let port =
-        TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port").port();
+    let port = free_ports(PORTS);
     let output =
-        Command::new(example).env("SECONDS", "10").env("PORT", port.to_string()).output().expect("it runs");
+        Command::new(example).env("SECONDS", "13").env("PORT", port.to_string()).output().expect("it runs");
     let said = String::from_utf8_lossy(&output.stdout);
     let complained = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.contains("anna is killed"), "{said}\n{complained}");
-    assert!(said.contains("0 carts were lost"), "{said}");
+    assert!(
+        output.status.success()
+            && ["anna is killed", "north is killed"].iter().all(|kill| said.contains(kill)),
+        "{said}\n{complained}"
+    );
+    assert!(said.contains("0 carts were lost") && said.contains("parcels were packed"), "{said}");
 }

@@ -47,6 +47,9 @@ pub struct Introduction {
     /// by then.
     #[serde(default)]
     pub probe: bool,
+    /// Set for the side that did not ask: the sampled trace of the request (W3C Trace Context).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traceparent: Option<String>,
 }
 
 /// Ports of an address that the server has observed.

@@ -97,7 +97,10 @@ fn the_handshake_member_of_older_versions_is_ignored() {
     for handshake in [format!(r#""{}""#, "x8fH".repeat(400)), r#""""#.into(), "null".into(), "[7, {}]".into()]
     {
         let decoded = decode_client(&connect.replace("HANDSHAKE", &handshake));
-        assert_eq!(decoded, Ok(ClientMessage::Connect { request: 1, peer: "node-2".into(), wait: true }));
+        assert_eq!(
+            decoded,
+            Ok(ClientMessage::Connect { request: 1, peer: "node-2".into(), wait: true, traceparent: None })
+        );
         let Ok(ServerMessage::Introduction(decoded)) =
             decode_server(&introduction.replace("HANDSHAKE", &handshake))
         else {
@@ -119,7 +122,7 @@ proptest! {
 
     #[test]
     fn no_damaged_message_panics_a_parser(at in 0usize..200, byte in any::<u8>(), request in any::<u32>()) {
-        let message = ClientMessage::Connect { request, peer: "node-2".into(), wait: true };
+        let message = ClientMessage::Connect { request, peer: "node-2".into(), wait: true, traceparent: None };
         let mut frame = encode(&message).into_bytes();
         prop_assert_eq!(decode_client(std::str::from_utf8(&frame).unwrap()), Ok(message));
         let at = at % frame.len();

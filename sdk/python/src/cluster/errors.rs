@@ -1,10 +1,12 @@
 //! The exceptions that stand for errors of the cluster layer.
 
 use meetpoint::Code;
+use meetpoint::logs::{LogError, Refusal};
 use meetpoint_bindings::Failure;
 use meetpoint_cluster::{
-    CallError, MetadataError, NameInUse, NotSent, OfferError, ParseTransactionError, ParticipantError,
-    RequestError, SendError, SessionError, StartError, TransactionError, WriteError,
+    CallError, MetadataError, NameInUse, NotSent, OfferError, ParseQuorumError, ParseTransactionError,
+    ParticipantError, QuorumError, RequestError, SendError, SessionError, StartError, TransactionError,
+    WriteError,
 };
 
 use crate::futures::Exception;
@@ -24,6 +26,9 @@ impl From<NotSent> for Exception {
         match error {
             // Sent again it would fail again.
             NotSent::Name | NotSent::TooLong { .. } => Self::new("ArgumentError", error),
+            NotSent::NotKept(LogError::Refused(Refusal::Invalid(_) | Refusal::TooLong { .. })) => {
+                Self::new("ArgumentError", error)
+            }
             _ => Self::new("NotSent", error),
         }
     }
@@ -78,6 +83,12 @@ impl From<SessionError> for Exception {
     }
 }
 
+impl From<QuorumError> for Exception {
+    fn from(error: QuorumError) -> Self {
+        Self::new("QuorumError", error)
+    }
+}
+
 /// Errors of these types are all mistakes of the program: the same call fails again.
 macro_rules! mistakes {
     ($($error:ty),*) => {
@@ -89,4 +100,12 @@ macro_rules! mistakes {
     };
 }
 
-mistakes!(MetadataError, NameInUse, OfferError, ParseTransactionError, ParticipantError, WriteError);
+mistakes!(
+    MetadataError,
+    NameInUse,
+    OfferError,
+    ParseQuorumError,
+    ParseTransactionError,
+    ParticipantError,
+    WriteError
+);

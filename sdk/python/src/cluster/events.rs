@@ -18,6 +18,11 @@ pub(super) fn named(event: &Event) -> (&'static str, String) {
         Event::Partition { here, there } => ("Partition", json!({ "here": here, "there": there })),
         Event::Healed => ("Healed", json!({})),
         Event::Quorum(has_quorum) => ("Quorum", json!({ "has_quorum": has_quorum })),
+        Event::QuorumRule { rule, previous } => {
+            let previous = previous.as_ref().map(ToString::to_string);
+            ("QuorumRule", json!({ "rule": rule.to_string(), "previous": previous }))
+        }
+        Event::Expired { to, name, count } => ("Expired", json!({ "to": to, "name": name, "count": count })),
         Event::NameTaken { by, .. } => ("NameTaken", json!({ "by": by.to_string() })),
         Event::FoundedAnew => ("FoundedAnew", json!({})),
         Event::Rejected(reason) => ("Rejected", refusal(reason)),

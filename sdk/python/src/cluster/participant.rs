@@ -32,7 +32,7 @@ impl Participant {
     /// A step comes to Python as a message whose name has the step and the transaction.
     async fn step(&self, step: &str, id: TransactionId, part: Bytes) -> Result<(), String> {
         let (reply, answer) = Reply::new();
-        let fields = (String::new(), String::new(), format!("{step} {id}"), part.to_vec(), reply);
+        let fields = (String::new(), String::new(), format!("{step} {id}"), part.to_vec(), None, reply);
         // If Python reads no more, the reply is dropped here.
         let _ = self.steps.send(fields);
         answer.given().await.map(drop)

@@ -12,8 +12,8 @@ use crate::futures::{Exception, exception, future};
 /// A payload, or why the program could not do what was asked.
 type Outcome = Result<Bytes, String>;
 
-/// The fields of `Received` in Python: the sender's key and name, the message's name, its payload, and the way to answer.
-pub(super) type Fields = (String, String, String, Vec<u8>, Reply);
+/// The fields of `Received` in Python: the sender's key and name, the message's name, its payload, its number if it was kept, and the way to answer.
+pub(super) type Fields = (String, String, String, Vec<u8>, Option<u64>, Reply);
 
 /// The handle by which Python answers. If Python drops it unused, there is no answer.
 #[pyclass(frozen)]
@@ -75,7 +75,10 @@ pub(super) struct Answer {
 pub(super) fn hand_over(received: &Received) -> (Fields, Answer) {
     let (reply, answer) = Reply::new();
     let (from, from_name) = (received.from.to_string(), received.from_name.clone());
-    ((from, from_name, received.name.clone(), received.payload.to_vec(), reply), answer)
+    (
+        (from, from_name, received.name.clone(), received.payload.to_vec(), received.kept_number(), reply),
+        answer,
+    )
 }
 
 impl Answer {

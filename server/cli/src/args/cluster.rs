@@ -28,13 +28,15 @@ pub(crate) enum MemberCommand {
     Watch(AtMemberArgs),
     /// List the problems of a running member and its cluster. Exit code 1 if there are any.
     Check(AtMemberArgs),
-    /// Explain how a running member is connected to another one, and how much time a detour saves.
+    /// Explain how a running member is connected to another one, how much time a detour saves, and which weight that one has for its calls.
     Explain {
         /// Name or id of the other member.
         name: String,
         #[command(flatten)]
         member: SocketArgs,
     },
+    /// Show or change the rule by which one side of a partition may go on.
+    Quorum(QuorumArgs),
     /// Restart all members, one after the other. Each shuts down gracefully, and its supervisor has to start it again.
     Restart(RestartArgs),
     /// Make another member hand over its work, leave the cluster and exit permanently.
@@ -46,8 +48,10 @@ pub(crate) enum MemberCommand {
     },
     /// Make a running member finish its current work, leave the cluster and exit.
     Leave(AtMemberArgs),
-    /// Send a message to a member, and wait until its program has received it.
+    /// Send a message to a member, and wait until its program has received it, or with --keep until the servers have stored it.
     Send(SendArgs),
+    /// Send a message to every living member, and print the names of those that have it. Exit code 1 if one has not.
+    Broadcast(BroadcastArgs),
     /// Send a request to a member, and print the answer.
     Request(RequestArgs),
     /// Receive messages and requests of one name, and print them or pass them to a program.
@@ -58,6 +62,28 @@ pub(crate) enum MemberCommand {
     Subscribe(SubscribeArgs),
     /// Read and write the state that all members share.
     State(StateArgs),
+}
+
+/// `meetpoint cluster quorum`.
+#[derive(Debug, Args)]
+#[command(mut_args(|arg| arg.global(true)))]
+pub(crate) struct QuorumArgs {
+    #[command(subcommand)]
+    pub(crate) command: Option<QuorumCommand>,
+    #[command(flatten)]
+    pub(crate) at: AtMemberArgs,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum QuorumCommand {
+    /// Show the rule, and whether this side meets it. This is the default.
+    Show,
+    /// Set the rule for all members, also for those that start later, and wait until all have confirmed it.
+    Set {
+        /// `majority`; `members NUMBER` for at least so many; `with MEMBER` for the side of that member; or `always` for every side.
+        #[arg(required = true)]
+        rule: Vec<String>,
+    },
 }
 
 /// `meetpoint cluster restart`.
@@ -85,6 +111,38 @@ pub(crate) struct SendArgs {
     /// Name or id of the member.
     #[arg(value_name = "MEMBER")]
     pub(crate) to: String,
+    #[command(flatten)]
+    pub(crate) message: MessageArgs,
+    #[command(flatten)]
+    pub(crate) keep: KeepArgs,
+}
+
+/// `meetpoint cluster broadcast`.
+#[derive(Debug, Args)]
+pub(crate) struct BroadcastArgs {
+    #[command(flatten)]
+    pub(crate) message: MessageArgs,
+    #[command(flatten)]
+    pub(crate) keep: KeepArgs,
+    /// Print JSON.
+    #[arg(long, env = "MEETPOINT_JSON")]
+    pub(crate) json: bool,
+}
+
+/// The flags that have the servers keep a message.
+#[derive(Debug, Args)]
+pub(crate) struct KeepArgs {
+    /// Have the servers keep the message for up to this time, until the member takes it. The member may be away.
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) keep: Option<Duration>,
+    /// Id that makes the command safe to repeat: a further message with the same member, name and id is not kept.
+    #[arg(long, requires = "keep")]
+    pub(crate) id: Option<String>,
+}
+
+/// A message, and the member that sends it.
+#[derive(Debug, Args)]
+pub(crate) struct MessageArgs {
     /// Message name under which the member's program receives it.
     pub(crate) name: String,
     /// Payload, trimmed of white space; - reads standard input unchanged.
@@ -109,8 +167,11 @@ pub(crate) enum MemberPriority {
 /// `meetpoint cluster request`.
 #[derive(Debug, Args)]
 pub(crate) struct RequestArgs {
+    /// Name or id of the member.
+    #[arg(value_name = "MEMBER")]
+    pub(crate) to: String,
     #[command(flatten)]
-    pub(crate) message: SendArgs,
+    pub(crate) message: MessageArgs,
     /// Timeout for the answer.
     #[arg(long, default_value = "10s", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) within: Duration,
@@ -245,6 +306,9 @@ pub(crate) struct StartArgs {
     /// 3. Default: join.
     #[arg(long, env = "MEETPOINT_NEW_FOUNDER", value_name = "ACTION")]
     pub(crate) new_founder: Option<OnNewFounder>,
+    /// Never ask the router to open a port (PCP, NAT-PMP, UPnP). More connections may then need the relay.
+    #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING")]
+    pub(crate) no_port_mapping: bool,
     /// Data center, announced to all members.
     #[arg(long, env = "MEETPOINT_DATACENTER", value_name = "NAME")]
     pub(crate) datacenter: Option<String>,

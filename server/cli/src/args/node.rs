@@ -57,6 +57,9 @@ pub(crate) struct NodeArgs {
     /// After a crash of the node, the port stays open for the rest of it.
     #[arg(long, env = "MEETPOINT_PORT_LEASE", value_name = "DURATION", default_value = "20m", value_parser = lease)]
     pub(crate) port_lease: Duration,
+    /// Never ask the router to open a port (PCP, NAT-PMP, UPnP). More connections may then need the relay.
+    #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING")]
+    pub(crate) no_port_mapping: bool,
     /// Cluster to join.
     #[arg(long, env = "MEETPOINT_CLUSTER", default_value = "default", value_parser = name)]
     pub(crate) cluster: String,

@@ -173,6 +173,9 @@ pub(crate) struct UpArgs {
     /// Let received files replace files of the same name in the inbox. Without this flag they are refused.
     #[arg(long, env = "MEETPOINT_FORCE", requires = "inbox")]
     pub(crate) force: bool,
+    /// Never ask the router to open a port (PCP, NAT-PMP, UPnP). More connections may then need the relay.
+    #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING")]
+    pub(crate) no_port_mapping: bool,
     /// If the cluster refuses this machine, retry instead of exiting: after a minute, then at growing intervals of up to an hour. The
     /// service of --install uses this flag.
     #[arg(long, env = "MEETPOINT_KEEP_TRYING")]

@@ -120,11 +120,15 @@ pub(super) async fn follow_own(socket: &Socket, as_json: bool) -> Result<(), Fai
     }
 }
 
-fn show(at: &AtMemberArgs, value: &Value, text: impl FnOnce(&Value) -> String) -> Result<(), Failure> {
+pub(super) fn show(
+    at: &AtMemberArgs,
+    value: &Value,
+    text: impl FnOnce(&Value) -> String,
+) -> Result<(), Failure> {
     if at.json { output::print(value) } else { output::print(text(value).trim_end()) }
 }
 
-fn text(value: &Value) -> String {
+pub(super) fn text(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => text.clone(),
@@ -155,7 +159,7 @@ fn seconds(value: &Value) -> String {
 }
 
 fn status_text(status: &Value) -> String {
-    let fields = ["state", "healthy", "quorum", "alive", "suspect", "dead", "parted"];
+    let fields = ["state", "healthy", "quorum", "rule", "alive", "suspect", "dead", "parted"];
     fields.map(|field| format!("{field:<8} {}", text(&status[field]))).join("\n")
 }
 
@@ -175,6 +179,12 @@ fn event_text(event: &Value) -> String {
         "healed" => "the partition has healed".to_owned(),
         "quorum" if event["quorum"] == true => "this side has the quorum".to_owned(),
         "quorum" => "this side has no quorum".to_owned(),
+        "quorum_rule" => match event["previous"].as_str() {
+            Some(previous) => {
+                format!("the quorum rule changes from `{previous}` to `{}`", text(&event["rule"]))
+            }
+            None => format!("the quorum rule is `{}`", text(&event["rule"])),
+        },
         "recovered" => format!(
             "the work of {name} is taken over after {} ms, with {} sessions here",
             event["recovered_after_ms"], event["sessions"]
@@ -185,6 +195,12 @@ fn event_text(event: &Value) -> String {
             text(&event["service"]),
             event["calls_per_second"],
             event["members"]
+        ),
+        "expired" => format!(
+            "kept messages {} for {} have expired: {}",
+            event["name"],
+            text(&event["to"]),
+            event["count"]
         ),
         "founded_anew" => "the founder has lost its data folder, and has founded the cluster anew".to_owned(),
         "rejected" => format!("rejected: {} ({})", text(&event["code"]), text(&event["hint"])),

@@ -1,8 +1,6 @@
 //! The subcommands of `meetpoint cluster` for messages, topics and shared state, for shells and scripts.
 
-use std::io::{self, Read as _};
 use std::pin::pin;
-use std::time::Duration;
 
 use data_encoding::BASE64;
 use meetpoint_cluster::MAX_PAYLOAD_LEN;
@@ -12,7 +10,8 @@ use serde_json::Value;
 
 use super::socket::{Lines, Socket};
 use crate::args::{
-    ListenArgs, MemberPriority, PublishArgs, RequestArgs, SendArgs, StateArgs, StateCommand, SubscribeArgs,
+    BroadcastArgs, KeepArgs, ListenArgs, MemberPriority, MessageArgs, PublishArgs, RequestArgs, SendArgs,
+    StateArgs, StateCommand, SubscribeArgs,
 };
 use crate::exit::Failure;
 use crate::operator::table::Table;
@@ -20,29 +19,53 @@ use crate::output;
 use crate::signals::Stop;
 
 /// `meetpoint cluster send`.
-pub(super) async fn send(args: SendArgs) -> Result<(), Failure> {
-    let payload = payload(&args.payload)?;
-    let path = addressed("/send", &args, None);
-    Socket::new(&args.member)?.call(Method::POST, &path, payload).await.map(drop)
+pub(super) async fn send(SendArgs { to, message, keep }: SendArgs) -> Result<(), Failure> {
+    let route = if keep.keep.is_some() { "/keep" } else { "/send" };
+    let path = format!("{route}?to={}&{}{}", segment(&to), query(&message), keep_query(&keep));
+    Socket::new(&message.member)?.call(Method::POST, &path, payload(&message.payload)?).await.map(drop)
+}
+
+/// `meetpoint cluster broadcast`.
+pub(super) async fn broadcast(BroadcastArgs { message, keep, json }: BroadcastArgs) -> Result<(), Failure> {
+    let path = format!("/broadcast?{}{}", query(&message), keep_query(&keep));
+    let outcome = Socket::new(&message.member)?.json(Method::POST, &path, payload(&message.payload)?).await?;
+    let list = |field: &str| outcome[field].as_array().into_iter().flatten();
+    let printed = match json {
+        true => output::print(&outcome),
+        false => list("reached").filter_map(Value::as_str).try_for_each(output::print),
+    };
+    for failed in list("failed") {
+        let [member, error] = ["member", "error"].map(|field| failed[field].as_str().unwrap_or_default());
+        output::complain(format_args!("{member}: {error}"));
+    }
+    match (list("failed").count(), list("reached").count()) {
+        (0, _) => printed,
+        (failed, reached) => {
+            Err(Failure::failed(format!("{reached} of {} members have the message", reached + failed)))
+        }
+    }
 }
 
 /// `meetpoint cluster request`.
-pub(super) async fn request(RequestArgs { message, within }: RequestArgs) -> Result<(), Failure> {
-    let payload = payload(&message.payload)?;
-    let path = addressed("/request", &message, Some(within));
-    let answer = Socket::new(&message.member)?.call(Method::POST, &path, payload).await?;
+pub(super) async fn request(RequestArgs { to, message, within }: RequestArgs) -> Result<(), Failure> {
+    let path = format!("/request?to={}&{}&within_ms={}", segment(&to), query(&message), within.as_millis());
+    let answer = Socket::new(&message.member)?.call(Method::POST, &path, payload(&message.payload)?).await?;
     output::print_payload(&answer)
 }
 
-fn addressed(path: &str, message: &SendArgs, within: Option<Duration>) -> String {
+fn query(message: &MessageArgs) -> String {
     let priority = match message.priority {
         MemberPriority::Low => "low",
         MemberPriority::Normal => "normal",
         MemberPriority::High => "high",
         MemberPriority::Critical => "critical",
     };
-    let within = within.map_or(String::new(), |within| format!("&within_ms={}", within.as_millis()));
-    format!("{path}?to={}&name={}&priority={priority}{within}", segment(&message.to), segment(&message.name))
+    format!("name={}&priority={priority}", segment(&message.name))
+}
+
+fn keep_query(KeepArgs { keep, id }: &KeepArgs) -> String {
+    let keep = keep.map(|keep| format!("&keep_ms={}", keep.as_millis()));
+    keep.into_iter().chain(id.as_ref().map(|id| format!("&id={}", segment(id)))).collect()
 }
 
 /// `meetpoint cluster publish`.
@@ -152,17 +175,6 @@ fn state_text(change: &Value) -> String {
     text.chars().map(|c| if c.is_control() { '\u{FFFD}' } else { c }).collect()
 }
 
-/// A payload from the command line; `-` reads standard input.
-fn payload(text: &str) -> Result<Bytes, Failure> {
-    if text != "-" {
-        return Ok(text.to_owned().into());
-    }
-    let mut payload = Vec::new();
-    let most = MAX_PAYLOAD_LEN as u64 + 1;
-    let read = io::stdin().take(most).read_to_end(&mut payload);
-    read.map_err(|error| Failure::failed(format!("stdin: {error}")))?;
-    if payload.len() > MAX_PAYLOAD_LEN {
-        return Err(Failure::usage(format!("a payload has at most {MAX_PAYLOAD_LEN} bytes")));
-    }
-    Ok(payload.into())
+fn payload(argument: &str) -> Result<Bytes, Failure> {
+    crate::payload::read(argument, MAX_PAYLOAD_LEN)
 }

@@ -67,7 +67,17 @@ impl Socket {
 
     /// Reads a JSON value from the member.
     pub(super) async fn get(&self, path: &str) -> Result<Value, Failure> {
-        let answer = self.call(Method::GET, path, "").await?;
+        self.json(Method::GET, path, "").await
+    }
+
+    /// Sends a request, and reads the response as a JSON value.
+    pub(super) async fn json(
+        &self,
+        method: Method,
+        path: &str,
+        body: impl Into<Bytes>,
+    ) -> Result<Value, Failure> {
+        let answer = self.call(method, path, body).await?;
         serde_json::from_slice(&answer)
             .map_err(|error| Failure::failed(format!("the member's answer: {error}")))
     }

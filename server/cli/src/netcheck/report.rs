@@ -119,7 +119,7 @@ impl Findings {
             Some(StunOutcome::Proven | StunOutcome::Unsolicited) => Some(NetworkClass::PublicReachable),
             Some(StunOutcome::Answered) | None => None,
         };
-        let party = |class, behavior| Party { name: "", present: true, class, behavior };
+        let party = |class, behavior| Party { name: "", present: true, class, behavior, polls: false };
         let own = party(class, self.known());
         let how = |(mapping, filtering)| {
             let mut behavior = NatBehavior::default();

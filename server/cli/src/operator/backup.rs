@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use tokio::io::AsyncReadExt as _;
 
 use super::client::{Access, Client};
-use super::{print, show};
+use super::{print, show, size};
 use crate::args::{BackupArgs, RestoreArgs};
 use crate::date;
 use crate::exit::Failure;
@@ -203,6 +203,7 @@ fn describe(info: &BackupInfo) -> Value {
         "audit_head": info.audit_head.to_string(),
         "files": info.files,
         "counts": counts,
+        "entries": info.entries,
     })
 }
 
@@ -212,7 +213,12 @@ fn text(info: &BackupInfo) -> String {
         let what = what.replace('_', " ");
         format!("{count} {}", if *count == 1 { what.trim_end_matches('s') } else { &what })
     };
-    let counts: Vec<String> = counts.map(counted).collect();
+    let entries = match info.entries {
+        0 => None,
+        1 => Some("1 entry of a log or kept message".to_owned()),
+        entries => Some(format!("{entries} entries of logs and kept messages")),
+    };
+    let counts: Vec<String> = counts.map(counted).chain(entries).collect();
     format!(
         "It was made at {} by meetpoint {}, and has {}.\nTo compare: certificate {}, audit log {}",
         date::utc(info.made_unix_ms),
@@ -221,12 +227,4 @@ fn text(info: &BackupInfo) -> String {
         info.fingerprint,
         info.audit_head,
     )
-}
-
-/// Formats a number of bytes for people.
-fn size(bytes: u64) -> String {
-    match bytes {
-        ..1_000_000 => format!("{} kB", bytes.div_ceil(1_000)),
-        _ => format!("{:.1} MB", bytes as f64 / 1e6),
-    }
 }

@@ -1,6 +1,6 @@
 //! A REST client. It connects like the SDK does, so both trust the same certificates and refuse plain HTTP alike.
 
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,6 +12,9 @@ use meetpoint_proto::shown::{secret_file, without_passwords};
 use meetpoint_proto::url::segment;
 use meetpoint_server::read_secret;
 use serde_json::Value;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
+use tokio_tungstenite::tungstenite::http::header::AUTHORIZATION;
+use tokio_tungstenite::{WebSocketStream, client_async, tungstenite};
 
 use crate::args::ServerArgs;
 use crate::exit::Failure;
@@ -102,19 +105,61 @@ impl Client {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Value, Failure> {
-        let exchange = self.exchange(method, path, body);
-        let answer = tokio::time::timeout(CALL_TIMEOUT, exchange).await;
-        let Response { status, body: bytes, .. } =
-            answer.map_err(|_| Failure::no_server(format!("{} did not answer in time", self.server)))??;
+        let (status, value) = self.answer(method, path, body).await?;
+        if status.is_success() { Ok(value) } else { Err(self.refused(status, &value)) }
+    }
+
+    /// Like `get`, with `None` for 404.
+    pub(crate) async fn find(&self, path: &str) -> Result<Option<Value>, Failure> {
+        match self.answer(Method::GET, path, None).await? {
+            (StatusCode::NOT_FOUND, _) => Ok(None),
+            (status, value) if status.is_success() => Ok(Some(value)),
+            (status, value) => Err(self.refused(status, &value)),
+        }
+    }
+
+    /// Opens a WebSocket.
+    pub(crate) async fn upgrade(&self, path: &str) -> Result<WebSocketStream<ServerStream>, Failure> {
+        // The scheme is for the library's own dialling, which is not used.
+        let url = format!("ws://{}{path}", self.server.authority());
+        let mut request = url.into_client_request().map_err(Failure::failed)?;
+        if let Some(Token { text, .. }) = &self.token {
+            let bearer = format!("Bearer {text}").parse().map_err(Failure::failed)?;
+            request.headers_mut().insert(AUTHORIZATION, bearer);
+        }
+        let opened = tokio::time::timeout(CALL_TIMEOUT, client_async(request, self.connect().await?)).await;
+        match opened.map_err(|_| self.late())? {
+            Ok((socket, _)) => Ok(socket),
+            Err(tungstenite::Error::Http(response)) => {
+                let body = serde_json::from_slice(response.body().as_deref().unwrap_or_default());
+                Err(self.refused(response.status(), &body.unwrap_or(Value::Null)))
+            }
+            Err(error) => Err(self.lost(error)),
+        }
+    }
+
+    async fn answer(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(StatusCode, Value), Failure> {
+        let answer = tokio::time::timeout(CALL_TIMEOUT, self.exchange(method, path, body)).await;
+        let Response { status, body: bytes, .. } = answer.map_err(|_| self.late())??;
         let value: Value = if bytes.is_empty() {
             Value::Null
         } else {
             let bad = |error| {
-                Failure::failed(format!("the response of {} is not JSON ({status}): {error}", self.server))
+                let failure = Failure::failed(format!(
+                    "the response of {} is not JSON ({status}): {error}",
+                    self.server
+                ));
+                // A proxy has its own error page while the server restarts.
+                if status.is_server_error() { failure.temporary() } else { failure }
             };
             serde_json::from_slice(&bytes).map_err(bad)?
         };
-        if status.is_success() { Ok(value) } else { Err(self.refused(status, &value)) }
+        Ok((status, value))
     }
 
     /// A call whose response body is read piece by piece. An error status is an error.
@@ -127,9 +172,8 @@ impl Client {
     ) -> Result<StreamedResponse<ServerStream>, Failure> {
         let request = Request::new(method, self.server.authority(), path);
         let request = headers.iter().fold(request, |request, (name, value)| request.header(name, value));
-        let response = tokio::time::timeout(head_timeout, self.send(request))
-            .await
-            .map_err(|_| Failure::no_server(format!("{} did not answer in time", self.server)))??;
+        let response =
+            tokio::time::timeout(head_timeout, self.send(request)).await.map_err(|_| self.late())??;
         let status = response.status;
         if status.is_success() {
             return Ok(response);
@@ -143,22 +187,35 @@ impl Client {
             .header("Content-Type", "application/json")
             .body(body.map(Value::to_string).unwrap_or_default());
         let response = self.send(request).await?.collect(MAX_ANSWER_BYTES).await;
-        response.map_err(|error| Failure::failed(format!("the response was interrupted: {error}")))
+        response
+            .map_err(|error| Failure::failed(format!("the response was interrupted: {error}")).temporary())
     }
 
     /// Sends a request with the token, on a connection of its own.
     async fn send(&self, mut request: Request) -> Result<StreamedResponse<ServerStream>, Failure> {
-        let stream = meetpoint::open_stream(&self.server, self.fingerprint, self.insecure_http).await;
-        let stream = stream.map_err(|error| {
-            Failure::no_server(format!("{error} (use --server or MEETPOINT_SERVER for another server)"))
-        })?;
+        let stream = self.connect().await?;
         if let Some(Token { text, .. }) = &self.token {
             request = request.header("Authorization", format!("Bearer {text}"));
         }
         http::send(stream, &request).await.map_err(|error| match error {
             http::Error::InvalidRequest => Failure::failed(error),
-            _ => Failure::failed(format!("the connection to {} was lost: {error}", self.server)).temporary(),
+            _ => self.lost(error),
         })
+    }
+
+    async fn connect(&self) -> Result<ServerStream, Failure> {
+        let stream = meetpoint::open_stream(&self.server, self.fingerprint, self.insecure_http).await;
+        stream.map_err(|error| {
+            Failure::no_server(format!("{error} (use --server or MEETPOINT_SERVER for another server)"))
+        })
+    }
+
+    fn late(&self) -> Failure {
+        Failure::no_server(format!("{} did not answer in time", self.server))
+    }
+
+    fn lost(&self, error: impl Display) -> Failure {
+        Failure::failed(format!("the connection to {} was lost: {error}", self.server)).temporary()
     }
 
     /// The failure for an error status. A 401 often means that the token belongs to a second server on this machine.
@@ -210,7 +267,7 @@ fn read_token(flag: &str, file: &Path) -> Result<Token, Failure> {
 }
 
 /// Problem details (RFC 9457) as a message.
-fn problem(status: StatusCode, value: &Value) -> Failure {
+pub(super) fn problem(status: StatusCode, value: &Value) -> Failure {
     let field = |name: &str| value[name].as_str().unwrap_or_default().to_owned();
     let mut message = match field("detail") {
         detail if detail.is_empty() => format!("{status} {}", field("title")),

@@ -97,7 +97,7 @@ async fn stay(
     }
     let mut builder =
         join::builder(&args.join)?.name(args.name()).renamable(true).path_loss_timeout(SESSION_TIMEOUT);
-    builder = args.tags.iter().fold(builder, Builder::capability);
+    builder = args.tags.iter().fold(builder, Builder::capability).port_mapping(!args.no_port_mapping);
     let key = args.key.clone().or_else(|| own_key(args.name()));
     match &key {
         Some(file) => builder = builder.key_file(file),
@@ -130,6 +130,9 @@ async fn stay(
         connections.heard(event);
         if matches!(event, Event::Joined { .. } | Event::Missed(_)) {
             follow_name(&node, table, &connections);
+            if let Err(failure) = stored_login::keep_servers(&login, node.known_servers()) {
+                tracing::warn!(error = failure.message(), "the cluster's servers can't be remembered");
+            }
         }
     };
     output::print(table.summary())?;

@@ -9,20 +9,19 @@ use axum::Extension;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::addr;
-use meetpoint_proto::secret::channel::{ChannelBinding, DIFFERS, MAX_SEEDS, PROOF_HEADER, SEEDS_HEADER};
-use meetpoint_proto::seed::Host;
+use meetpoint_proto::secret::channel::{ChannelBinding, DIFFERS, PROOF_HEADER, SEEDS_HEADER};
 
 use super::super::App;
 use super::super::problem::{Problem, ProblemCode};
-use crate::service::Cluster;
 
-/// The headers that prove the secret to the node and name the seeds, or the refusal.
+/// The headers that prove the secret to the node and name the seeds, or the refusal. There are none if the request has no proof.
 pub(super) async fn answer(
     app: &App,
     source: SocketAddr,
     binding: Option<Extension<ChannelBinding>>,
-    proofs: &HeaderValue,
+    request: &HeaderMap,
 ) -> Result<HeaderMap, Response> {
+    let Some(proofs) = request.get(PROOF_HEADER) else { return Ok(HeaderMap::new()) };
     let proofs = proofs.to_str().unwrap_or_default();
     // Without a binding the node's TLS ends before this server, or is older than 1.3.
     let proven = match binding {
@@ -31,7 +30,8 @@ pub(super) async fn answer(
     };
     let answer = proven.map_err(|error| Problem::from(error).into_response())?;
     if let Some((proof, cluster)) = answer {
-        let values = [(PROOF_HEADER, proof.to_string()), (SEEDS_HEADER, seeds(&cluster, source))];
+        let values =
+            [(PROOF_HEADER, proof.to_string()), (SEEDS_HEADER, cluster.seeds_for(source.ip()).join(","))];
         let headers = values.into_iter().filter_map(|(name, value)| {
             Some((HeaderName::from_static(name), HeaderValue::try_from(value).ok()?))
         });
@@ -41,13 +41,4 @@ pub(super) async fn answer(
     let _ = app.broker.secret_differs(addr::unmap(source)).await;
     let differs = [(PROOF_HEADER, HeaderValue::from_static(DIFFERS))];
     Err((differs, Problem::new(ProblemCode::SecretDiffers, "the cluster secret differs")).into_response())
-}
-
-/// The approved seeds. Seeds with a loopback address are named only to clients on this machine.
-fn seeds(cluster: &Cluster, source: SocketAddr) -> String {
-    let is_here = addr::unmap(source).ip().is_loopback();
-    let leads_there =
-        |host: &Host| is_here || !matches!(host, Host::Ip(ip) if ip.to_canonical().is_loopback());
-    let seeds = cluster.seeds.iter().filter(|seed| seed.approved && leads_there(&seed.addr.host));
-    seeds.take(MAX_SEEDS).map(|seed| seed.addr.to_string()).collect::<Vec<_>>().join(",")
 }

@@ -19,7 +19,10 @@ use crate::http::servers::is_registry;
 /// An example of each body, by the name of its schema. `"@Name"` stands for the example of another one.
 const EXAMPLES: &str = include_str!("examples.json");
 /// Examples of required parameters, by name. Swagger UI fills them in.
-const PARAMETERS: [(&str, &str); 7] = [
+const PARAMETERS: [(&str, &str); 11] = [
+    ("log", "orders"),
+    ("group", "billing"),
+    ("member", "worker1"),
     ("server", "a"),
     ("block", "films/1"),
     ("cluster", "default"),
@@ -27,6 +30,7 @@ const PARAMETERS: [(&str, &str); 7] = [
     ("b", "bob"),
     ("role", "viewer"),
     ("nonce", NODE),
+    ("meetpoint-channel", "f57u2euca7p6x55hwwr33gto6vxlkk7tqmj7n3swmmqf7bdwvhmq"),
 ];
 /// An example node id. [`IDS`] has the example identifier for each ending of a path.
 const NODE: &str = "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa";
@@ -109,7 +113,7 @@ fn problems(path: &str, operation: &Operation, is_change: bool) -> Vec<ProblemCo
     add(has("limit"), &[P::BadQuery, P::BadLimit, P::BadCursor]);
     add(path.contains("{cluster}"), &[P::UnknownCluster]);
     add(path.starts_with("/v1/relay/"), &[P::RelayOff]);
-    let writes = is_change && id != "create_event_ticket";
+    let writes = is_change && id != "create_event_ticket" && !path.starts_with("/v1/control/");
     add(writes, &[P::Storage, P::DiskFull]);
     add(writes || is_registry(path), &[P::NotLeading]);
     add(true, of_operation(id));
@@ -187,6 +191,8 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
             P::ClusterFull,
             P::ForeignCluster,
         ],
+        "open_channel" => &[P::SecretDiffers],
+        "send_on_channel" | "receive_on_channel" => &[P::UnknownChannel],
         "prove_seed" => &[P::BadQuery, P::NotHere],
         "replace_api_token" => &[P::GivenToken],
         "drop_replaced_api_token" => &[P::NoTokenBefore],
@@ -220,6 +226,26 @@ fn of_admission(id: &str) -> &'static [ProblemCode] {
         "approve_pending" => &[P::BadNodeId, P::UnknownPending, P::ForeignCluster],
         "deny_pending" => &[P::BadNodeId, P::UnknownPending, P::ClusterFull, P::ForeignCluster],
         "rename_node" => &[P::BadNodeId, P::UnknownNode, P::NameTaken, P::NotRenamable, P::ForeignCluster],
+        _ => of_logs(id),
+    }
+}
+
+/// The specific problems of the operations on logs and mailboxes.
+fn of_logs(id: &str) -> &'static [ProblemCode] {
+    use ProblemCode as P;
+    match id {
+        "list_logs" | "list_mailboxes" => &[P::ForeignCluster, P::Storage],
+        "get_log" => &[P::UnknownLog, P::ForeignCluster, P::Storage],
+        "put_log" => &[P::LogFull, P::ForeignCluster],
+        "delete_log" | "trim_log" => &[P::BadQuery, P::Invalid, P::UnknownLog, P::ForeignCluster],
+        "append_entry" => &[P::OtherNumber, P::LogFull, P::ForeignCluster],
+        "read_entries" => &[P::UnknownLog, P::OtherNumber, P::ForeignCluster, P::Storage],
+        "open_log_socket" => &[P::BadQuery, P::Invalid, P::UpgradeRequired, P::LogFull, P::ForeignCluster],
+        "delete_group" | "list_aside" => &[P::Invalid, P::UnknownLog, P::UnknownGroup, P::ForeignCluster],
+        "retry_aside" | "dismiss_aside" => {
+            &[P::BadQuery, P::Invalid, P::UnknownLog, P::UnknownGroup, P::NotAside, P::ForeignCluster]
+        }
+        "delete_mailboxes" => &[P::Invalid, P::ForeignCluster],
         _ => of_relay(id),
     }
 }

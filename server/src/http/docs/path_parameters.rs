@@ -8,6 +8,9 @@ use utoipa::openapi::{RefOr, Required};
 
 use crate::http::extract::Cursor;
 
+/// The form of the names that people choose.
+const NAME_PATTERN: &str = "^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$";
+
 /// Adds the common parameters of `path` to its operation, in the order of the path. A handler's own description takes precedence.
 pub(super) fn describe(path: &str, operation: &mut Operation) {
     let segments: Vec<&str> = path.split('/').collect();
@@ -37,6 +40,9 @@ fn common(collection: &str, name: &str) -> Option<Parameter> {
         ("invitations" | "join-tokens", "id") => {
             ("The token's id", text.pattern(<TokenId as Cursor>::PATTERN))
         }
+        ("logs", "log") => ("The log's name", text.pattern(Some(NAME_PATTERN))),
+        ("groups", "group") => ("The group's name", text.pattern(Some(NAME_PATTERN))),
+        ("mailboxes", "member") => ("The member's name", text.pattern(Some(NAME_PATTERN))),
         ("blocks", "block") => (
             "The block's id, with `/` as `%2F`: 256 bytes of UTF-8 at most",
             text.min_length(Some(1)).max_length(Some(256)).pattern(Some(r"^[^\x00-\x1f\x7f-\x9f]+$")),

@@ -102,6 +102,10 @@ impl Cluster {
             ["clusters", "default", "publications"] => publications(),
             ["clusters", "default", "publishers"] => publishers(),
             ["clusters", "default", "pending"] => page(&self.pending),
+            ["clusters", "default", "logs"] => page(&logs()),
+            ["clusters", "default", "logs", "orders"] => logs()[0].clone(),
+            ["clusters", "default", "logs", "orders", "groups", "billing", "aside"] => page(&aside()),
+            ["clusters", "default", "mailboxes"] => page(&mailboxes()),
             ["audit"] => audit(after),
             ["clusters", "default", "join-tokens"] => page(&tokens()),
             ["clusters", "default", "revocations"] => {
@@ -289,6 +293,35 @@ fn publishers() -> Value {
         { "publisher": id(4), "name": name(4), "addresses": ["photos", "*.example.com"], "max_addresses": 10, "max_connections": 4096 },
         { "publisher": "token:aaaaaaaaaaaaaaaa", "name": HOSTILE[0], "addresses": [], "max_addresses": 10, "max_connections": 4096 },
     ] })
+}
+
+/// Logs from a copy that no majority confirms.
+fn logs() -> [Value; 2] {
+    let groups = json!([
+        { "name": "billing", "behind": 12, "aside": 4, "missed": 0, "readers": 3, "held": 3, "held_longest_ms": 2_000, "max_failures": 5 },
+        { "name": HOSTILE[0], "behind": 48_000, "aside": 0, "missed": 170, "readers": 0, "held": 0, "held_longest_ms": 0, "max_failures": 5 },
+    ]);
+    let log = |name: &str, entries: u64, settings: Value, groups: Value| {
+        json!({ "name": name, "created_unix_ms": NOW_MS, "settings": settings, "last": entries + 170, "entries": entries,
+            "bytes": entries * 132, "groups": groups, "age_ms": 95_000 })
+    };
+    [
+        log("orders", 1_250_000, json!({ "max_age_ms": 604_800_000, "max_bytes": 2_000_000_000 }), groups),
+        log(HOSTILE[1], 310, json!({ "compacted": true }), json!([])),
+    ]
+}
+
+fn aside() -> Vec<Value> {
+    (17..)
+        .zip(HOSTILE)
+        .map(|(number, reason)| json!({ "number": number, "failures": 5, "reason": reason }))
+        .collect()
+}
+
+fn mailboxes() -> [Value; 2] {
+    [(name(9), "invoice"), (name(2), HOSTILE[0])].map(|(member, name)| {
+        json!({ "member": member, "name": name, "messages": 42, "bytes": 8_400, "oldest_unix_ms": NOW_MS - 600_000, "expired": 1 })
+    })
 }
 
 /// A page of an audit log of [`AUDIT_ENTRIES`].

@@ -143,6 +143,7 @@ impl MaliciousServer {
             revoked: Vec::new(),
             hint: None,
             leases: false,
+            seeds: Vec::new(),
         };
         send(&mut socket, &ServerMessage::Welcome(Box::new(welcome)));
         Session { liar: self, socket, hello: *hello, tickets: 0 }
@@ -193,6 +194,7 @@ impl Session<'_> {
             window: None,
             peer_rtt_ms: None,
             probe: false,
+            traceparent: None,
         };
         self.send(&ServerMessage::Introduction(Box::new(introduction)));
         self.come(&format!("{}:{peer_id}", self.hello.node_id), &key);

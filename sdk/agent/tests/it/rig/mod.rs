@@ -255,6 +255,7 @@ impl Rig {
             revoked: Vec::new(),
             hint: None,
             leases: true,
+            seeds: Vec::new(),
         }
     }
 
@@ -315,6 +316,7 @@ impl Rig {
             window: None,
             peer_rtt_ms: None,
             probe: false,
+            traceparent: None,
         }
     }
 

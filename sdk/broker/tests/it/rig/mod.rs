@@ -39,7 +39,7 @@ pub(crate) struct Rig {
 }
 
 pub(crate) fn connect(peer: &str, wait: bool) -> ClientMessage {
-    ClientMessage::Connect { request: 1, peer: peer.into(), wait }
+    ClientMessage::Connect { request: 1, peer: peer.into(), wait, traceparent: None }
 }
 
 pub(crate) fn cluster_key() -> SigningKey {

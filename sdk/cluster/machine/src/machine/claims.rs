@@ -7,7 +7,7 @@ use meetpoint_proto::NodeId;
 
 use super::{Membership, Timer};
 use crate::api::{Event, Reason};
-use crate::record::{Claim, MAX_DETAILS, Member, Profile, Standing, accuser};
+use crate::record::{Claim, Confirmation, MAX_DETAILS, Profile, Standing, accuser};
 use crate::view::Effect;
 
 /// How long it is remembered that a member left or was replaced, so that late gossip does not bring it back.
@@ -21,34 +21,41 @@ impl Membership {
             self.contradict(now, &claim);
             return false;
         }
-        let process = |member: &Member| (member.incarnation, member.profile.started_unix_ms);
-        let known = self.view.get(&node).map(process);
+        let known = self.view.get(&node).map(|member| member.profile.started_unix_ms);
         if known.is_none() && !claim.standing.is_registered() {
             // The member was never known here, and will not be.
             return false;
         }
+        let is_updated = self.view.get(&node).is_some_and(|member| member.profile != claim.profile);
         match self.view.merge(now, claim) {
             Effect::Nothing => return false,
             Effect::Confirmed => self.time_suspicion(now, node),
             Effect::New => self.moved(now, node, None),
-            Effect::Changed(former) => self.changed(now, node, former, known),
+            Effect::Changed(former) => self.changed(now, node, former, known, is_updated),
         }
         self.look_for_namesake(now, node);
         self.settle_name(now, node);
         true
     }
 
-    /// Handles a new incarnation or standing of a member. `known` is its former incarnation and the start time of its process.
-    fn changed(&mut self, now: Instant, node: NodeId, former: Standing, known: Option<(u64, u64)>) {
+    /// Handles a new incarnation or standing of a member. `known` is the former start time of its process, and `is_updated`
+    /// says that its profile has changed.
+    fn changed(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        former: Standing,
+        known: Option<u64>,
+        is_updated: bool,
+    ) {
         let Some(member) = self.view.get(&node) else { return };
-        let (incarnation, started) = (member.incarnation, member.profile.started_unix_ms);
-        let is_same_process = known.is_none_or(|(_, known)| known == started);
+        let is_same_process = known.is_none_or(|known| known == member.profile.started_unix_ms);
         if former.is_present() && member.standing.is_present() && !is_same_process {
             // The member was started again with its key before anybody had noticed that it was gone.
             self.event(Event::Down { node, reason: Reason::Replaced });
             return self.moved(now, node, Some(Standing::Left));
         }
-        if former == member.standing && known.is_some_and(|(known, _)| known != incarnation) {
+        if former == member.standing && is_updated {
             self.event(Event::Updated(node));
         }
         self.moved(now, node, Some(former));
@@ -167,6 +174,14 @@ impl Membership {
     fn renew(&mut self, now: Instant, incarnation: u64, profile: Profile) {
         let own = self.view.own().claim();
         self.view.merge(now, Claim { incarnation, profile, standing: Standing::Alive, ..own });
+        self.news.add(self.view.own);
+    }
+
+    /// Tells all members that this one is in the joint phase of a change of the quorum rule.
+    pub(super) fn confirm(&mut self, now: Instant, confirmation: Confirmation) {
+        let own = self.view.own().claim();
+        let (incarnation, confirmation) = (own.incarnation + 1, Some(confirmation));
+        self.view.merge(now, Claim { incarnation, confirmation, ..own });
         self.news.add(self.view.own);
     }
 

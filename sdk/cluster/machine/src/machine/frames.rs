@@ -22,6 +22,12 @@ impl Membership {
             return;
         };
         self.counters.frames_received += 1;
+        if let Some(record) = frame.record() {
+            self.adopt(now, record);
+        }
+        if frame.epoch.is_some_and(|epoch| epoch < self.epoch()) {
+            self.send_record(from);
+        }
         // The view that a newcomer learns is already known to the others, so it is not gossiped.
         let has_just_joined = self.joined.is_none_or(|joined| now <= joined + self.config.period);
         let is_news = frame.kind != Kind::Difference || !has_just_joined;
@@ -44,8 +50,9 @@ impl Membership {
             self.contact(now, from);
         }
         self.heard(now, from);
+        self.view.set_outdated(&from, frame.epoch.is_none());
         match frame.kind {
-            Kind::Gossip | Kind::Difference => {}
+            Kind::Gossip | Kind::Difference | Kind::QuorumRecord => {}
             Kind::Ack => self.counters.acks += 1,
             Kind::Ping => {
                 self.counters.answers += 1;
@@ -120,7 +127,7 @@ impl Membership {
     }
 
     pub(super) fn push_frame(&mut self, to: NodeId, frame: Writer) {
-        let frame = frame.finish();
+        let frame = frame.finish(self.epoch());
         self.counters.frames_sent += 1;
         self.counters.bytes_sent += frame.len() as u64;
         self.outputs.push_back(Output::Send { to, frame });

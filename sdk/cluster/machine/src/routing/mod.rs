@@ -1,10 +1,11 @@
 //! Load balancing: chooses the member that gets the next call of a service.
 //!
 //! Each caller decides for itself, from the results of its own calls: a [`Target`] is one member as this caller sees it, and a
-//! [`Router`] has those of one service. Choosing takes no lock, so callers never wait for each other. When members come or go the
+//! [`Router`] has those of one service. Choosing reads atomics, and only a history has a short lock. When members come or go the
 //! shell makes a new router with the targets that stay.
 //!
 //! * `target`: the statistics of one member: calls in flight, service time, other callers' load, failures.
+//! * `history`, `samples`: what the calls of minutes and days have shown of one member, and the weight that follows.
 //! * `strategy`: the strategies that pick a member.
 //! * `hotspots`: keys with too many calls for one member.
 //!
@@ -12,7 +13,9 @@
 //! A new member gets its full share only after some seconds. Calls with a key go to the member that the key names
 //! ([`Router::choose`]), unless that one has much more to do than the others.
 
+mod history;
 mod hotspots;
+mod samples;
 mod strategy;
 mod target;
 
@@ -24,6 +27,7 @@ use meetpoint_proto::NodeId;
 
 use crate::rank::{hash, mix, rank};
 
+pub use history::{Assessment, History};
 pub use hotspots::{Hotspot, Hotspots};
 pub use strategy::{Candidate, Choice, Strategy, Weights};
 pub use target::{Nearness, Offer, Outcome, Target};
@@ -40,7 +44,7 @@ pub struct Key<'a> {
     pub members: usize,
 }
 
-/// Chooses among the members that offer one service, without a lock.
+/// Chooses among the members that offer one service.
 #[derive(Debug)]
 pub struct Router {
     targets: Vec<Arc<Target>>,
@@ -81,6 +85,13 @@ impl Router {
         };
         // All members have failed lately: one of them is better than none.
         chosen.or_else(|| self.targets.iter().find(|target| !tried.contains(&target.id)).cloned())
+    }
+
+    /// The weight that [`Strategy::Adaptive`] has learned for a member. `None` if it does not offer the service, or nothing is known.
+    #[must_use]
+    pub fn assess(&self, now: Instant, member: &NodeId) -> Option<Assessment> {
+        let target = self.targets.iter().find(|target| target.id == *member)?;
+        target.history.assess(now, strategy::best_bounds(now, self.targets.iter()))
     }
 
     fn by_key(

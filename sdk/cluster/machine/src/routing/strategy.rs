@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 
 use meetpoint_proto::NodeId;
 
+use super::history::Handicap;
+use super::samples::Bounds;
 use super::target::{Nearness, Offer, Target};
 use crate::rank::mix;
 
@@ -18,10 +20,11 @@ const COST_NOISE: f64 = 0.2;
 /// How the members for calls are picked.
 #[derive(Clone, Default)]
 pub enum Strategy {
-    /// The member that will probably answer first, judged by its load, latency, free capacity and location.
+    /// The member that will probably answer first, judged by its load, latency, free capacity and location, and by the weight
+    /// that its earlier calls have earned it.
     #[default]
     Adaptive,
-    /// As [`Strategy::Adaptive`], with other weights.
+    /// As [`Strategy::Adaptive`] with these fixed weights: it learns none for the members.
     Weighing(Weights),
     /// Each member in turn.
     RoundRobin,
@@ -103,8 +106,8 @@ impl Strategy {
         let free = || targets.iter().filter(|target| is_free(target));
         let calls = |target: &&Arc<Target>| target.in_flight();
         let chosen = match self {
-            Self::Adaptive => best_drawn(now, targets, chance, &Weights::default(), &is_free),
-            Self::Weighing(weights) => best_drawn(now, targets, chance, weights, &is_free),
+            Self::Adaptive => best_drawn(now, targets, chance, None, &is_free),
+            Self::Weighing(weights) => best_drawn(now, targets, chance, Some(weights), &is_free),
             Self::TwoChoices => drawn(targets, chance, 2).filter(&is_free).min_by_key(calls),
             Self::LeastConnections => {
                 free().min_by_key(|target| (target.in_flight(), mix(target.name ^ chance)))
@@ -144,11 +147,12 @@ fn drawn(targets: &[Arc<Target>], chance: u64, count: u64) -> impl Iterator<Item
     })
 }
 
+/// The member with the least cost. Without `fixed` weights the learned ones count too.
 fn best_drawn<'a>(
     now: Instant,
     targets: &'a [Arc<Target>],
     chance: u64,
-    weights: &Weights,
+    fixed: Option<&Weights>,
     is_free: &impl Fn(&&Arc<Target>) -> bool,
 ) -> Option<&'a Arc<Target>> {
     let all = in_turn(targets, chance).take(if targets.len() <= MAX_COMPARED { MAX_COMPARED } else { 0 });
@@ -157,17 +161,27 @@ fn best_drawn<'a>(
     // A member that has not answered yet is taken to be like the quickest.
     let quickest = compared().map(|target| target.pace()).filter(|pace| !pace.is_zero()).min();
     let quickest = quickest.unwrap_or(Duration::from_millis(1));
+    let weights = &fixed.copied().unwrap_or_default();
+    let best = fixed.is_none().then(|| best_bounds(now, compared()));
     let costs = compared().zip(0_u64..).map(|(target, at)| {
         // Members that are nearly as good get nearly as many calls.
         let noise = weights.load * COST_NOISE * unit(mix(chance.wrapping_sub(at)));
-        (cost(now, target, quickest, weights) + noise, target)
+        let handicap = best.map(|best| target.history.bounds(now).handicap(best));
+        let handicap = handicap
+            .filter(|it| *it != Handicap::NONE && !target.history.pass_over(targets.len().min(MAX_COMPARED)));
+        (cost(now, target, quickest, weights, handicap.unwrap_or(Handicap::NONE)) + noise, target)
     });
     costs.min_by(|(a, _), (b, _)| a.total_cmp(b)).map(|(_, target)| target)
 }
 
+/// The best latency and the fewest errors that any of these members certainly has.
+pub(super) fn best_bounds<'a>(now: Instant, targets: impl Iterator<Item = &'a Arc<Target>>) -> Bounds {
+    targets.map(|target| target.history.bounds(now)).fold(Bounds::UNKNOWN, Bounds::best)
+}
+
 /// The logarithm of a product, so that the weights are its exponents. With equal weights of load and latency the first two factors are
 /// the time that an answer will take.
-fn cost(now: Instant, target: &Target, unknown: Duration, weights: &Weights) -> f64 {
+fn cost(now: Instant, target: &Target, quickest: Duration, weights: &Weights, handicap: Handicap) -> f64 {
     let Offer { used, near, .. } = target.offer();
     let free = (1.0 - used).clamp(0.05, 1.0);
     let distance = match near {
@@ -175,7 +189,11 @@ fn cost(now: Instant, target: &Target, unknown: Duration, weights: &Weights) -> 
         Nearness::Datacenter => 2.0,
         Nearness::Elsewhere => 4.0_f64,
     };
-    weights.load * target.load(now).ln() + weights.latency * target.pace_now(now, unknown).ln()
+    // The part of a learned slowdown that the present service time shows too counts once.
+    let pace = target.pace_now(now, quickest);
+    let shown = (pace / quickest.as_micros() as f64).min(handicap.slowdown);
+    weights.load * target.load(now).ln()
+        + weights.latency * (pace * (handicap.weight() * shown).recip().max(1.0)).ln()
         - weights.resources * free.ln()
         + weights.locality * distance.ln()
 }

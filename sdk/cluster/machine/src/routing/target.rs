@@ -1,10 +1,12 @@
 //! One member that offers a service, as a caller sees it.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::NodeId;
 
+use super::history::History;
 use crate::rank::hash;
 
 /// Failures in a row after which a member gets no calls for a while.
@@ -59,6 +61,8 @@ pub enum Outcome {
     },
     /// The member refused the call because it is overloaded.
     Overloaded,
+    /// The handler has answered with an error.
+    HandlerFailed,
     /// There was no answer.
     Failed,
     /// The caller has given up.
@@ -72,6 +76,7 @@ pub struct Target {
     pub id: NodeId,
     /// The hash of the member's name.
     pub(super) name: u64,
+    pub(super) history: Arc<History>,
     capacity: AtomicU32,
     used: AtomicU32,
     near: AtomicU8,
@@ -89,12 +94,21 @@ pub struct Target {
 }
 
 impl Target {
-    /// A member that has not answered any call yet. `is_known`: it has been offering the service for a while.
+    /// A member that has not answered any call yet. `is_known`: it has been offering the service for a while. The `history` may
+    /// be that of an earlier member of this name.
     #[must_use]
-    pub fn new(now: Instant, id: NodeId, name: &str, offer: Offer, is_known: bool) -> Self {
+    pub fn new(
+        now: Instant,
+        id: NodeId,
+        name: &str,
+        offer: Offer,
+        is_known: bool,
+        history: Arc<History>,
+    ) -> Self {
         let target = Self {
             id,
             name: hash(name.as_bytes()),
+            history,
             capacity: AtomicU32::new(0),
             used: AtomicU32::new(0),
             near: AtomicU8::new(0),
@@ -181,6 +195,7 @@ impl Target {
     /// A call begins.
     pub fn begin(&self) {
         self.in_flight.fetch_add(1, Relaxed);
+        self.history.called();
     }
 
     /// A call that has begun at `begun` has ended.
@@ -190,12 +205,21 @@ impl Target {
             Outcome::Answered { load } => {
                 self.failures.store(0, Relaxed);
                 self.closed_until_us.store(0, Relaxed);
-                self.took(now.saturating_duration_since(begun), in_flight.max(load.saturating_add(1)));
+                let latency = now.saturating_duration_since(begun);
+                self.took(latency, in_flight.max(load.saturating_add(1)));
+                self.history.answered(
+                    now,
+                    latency,
+                    in_flight,
+                    load.saturating_add(1).saturating_sub(in_flight),
+                );
                 self.others.store(load.saturating_sub(in_flight), Relaxed);
                 self.told_us.store(self.micros(now), Relaxed);
             }
             Outcome::Overloaded => self.close(now + OVERLOAD_BACKOFF),
+            Outcome::HandlerFailed => self.history.failed(now),
             Outcome::Failed => {
+                self.history.failed(now);
                 let failures = self.failures.fetch_add(1, Relaxed) + 1;
                 if let Some(more) = failures.checked_sub(MAX_FAILURES) {
                     self.close(

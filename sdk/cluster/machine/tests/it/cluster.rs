@@ -11,6 +11,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 
 /// The shortest delay of a frame. A random delay of up to the same length is added.
 const MIN_DELAY: Duration = Duration::from_millis(20);
+/// The second byte of a frame with a quorum record.
+const QUORUM_RECORD_KIND: u8 = 7;
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Due {
@@ -68,6 +70,8 @@ pub(crate) struct Cluster<M = Membership> {
     mute: Option<usize>,
     /// False positives: members that were declared dead though they ran and had not slept for ten seconds. Time, accuser and victim.
     pub(crate) mistakes: Vec<(Duration, usize, usize)>,
+    /// The frames of this process end with their claims, as those of the second release do, and it reads no quorum record.
+    pub(crate) outdated: Option<usize>,
     /// Whether to record which process sends to which.
     pub(crate) notes_paths: bool,
     config: Config,
@@ -146,6 +150,7 @@ impl<M: Machine> Cluster<M> {
             loss: 0.0,
             mute: None,
             mistakes: Vec::new(),
+            outdated: None,
             notes_paths: false,
             config,
             queue: BinaryHeap::new(),
@@ -331,7 +336,11 @@ impl<M: Machine> Cluster<M> {
         self.last = Some(index);
         while let Some(output) = self.processes[index].machine.poll_output() {
             match output {
-                Output::Send { to, frame } => {
+                Output::Send { to, mut frame } => {
+                    if self.outdated == Some(index) {
+                        // The epoch of a member that has heard of no change takes one byte.
+                        frame.pop();
+                    }
                     let sent = &mut self.processes[index].sent;
                     *sent = (sent.0 + 1, sent.1 + frame.len() as u64);
                     let is_lost = f64::from(self.rng.next_u32()) < self.loss * f64::from(u32::MAX);
@@ -339,7 +348,8 @@ impl<M: Machine> Cluster<M> {
                     if self.notes_paths {
                         self.processes[index].sent_to.insert(to, self.now);
                     }
-                    if is_lost || self.mute == Some(index) {
+                    let is_unread = self.outdated == Some(to) && frame[1] == QUORUM_RECORD_KIND;
+                    if is_lost || is_unread || self.mute == Some(index) {
                         continue;
                     }
                     let part = f64::from(self.rng.next_u32()) / f64::from(u32::MAX);

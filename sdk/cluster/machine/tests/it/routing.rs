@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint_cluster_machine::{Hotspot, Hotspots, Key, Nearness, Offer, Outcome, Router, Strategy, Target};
+use meetpoint_cluster_machine::{
+    History, Hotspot, Hotspots, Key, Nearness, Offer, Outcome, Router, Strategy, Target,
+};
 use meetpoint_proto::NodeId;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -19,8 +21,12 @@ fn id(number: u8) -> NodeId {
     NodeId::from_bytes([number; 32])
 }
 
+fn history(now: Instant) -> Arc<History> {
+    Arc::new(History::new(now, Duration::ZERO))
+}
+
 fn target(now: Instant, number: u8, offer: Offer) -> Arc<Target> {
-    Arc::new(Target::new(now, id(number), &number.to_string(), offer, true))
+    Arc::new(Target::new(now, id(number), &number.to_string(), offer, true, history(now)))
 }
 
 fn one(bytes: &[u8]) -> Key<'_> {
@@ -133,7 +139,7 @@ fn a_member_with_too_many_calls_gets_no_more_by_key() {
 #[test]
 fn a_new_member_begins_slowly() {
     let now = start();
-    let new = Arc::new(Target::new(now, id(1), "1", OFFER, false));
+    let new = Arc::new(Target::new(now, id(1), "1", OFFER, false, history(now)));
     let router = Router::new(vec![new, target(now, 2, OFFER)], 1);
     let calls = |at| share(&router, at, &Strategy::Weighted, |_| 1).get(&id(1)).copied().unwrap_or(0);
     let (first, later) = (calls(now), calls(now + 11 * SECOND));

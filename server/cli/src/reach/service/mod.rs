@@ -175,8 +175,12 @@ fn words(args: &UpArgs) -> Result<Vec<String>, Failure> {
     add("key", &mut args.key.as_deref().map(path).transpose()?.into_iter());
     add("inbox", &mut args.inbox.as_deref().map(path).transpose()?.into_iter());
     // The service manager would start a refused machine again every few seconds, for years.
-    let switches =
-        [("--insecure-http", right.insecure_http), ("--force", args.force), ("--keep-trying", true)];
+    let switches = [
+        ("--insecure-http", right.insecure_http),
+        ("--force", args.force),
+        ("--no-port-mapping", args.no_port_mapping),
+        ("--keep-trying", true),
+    ];
     words.extend(switches.iter().filter(|(_, is_on)| *is_on).map(|(flag, _)| (*flag).to_owned()));
     Ok(words)
 }

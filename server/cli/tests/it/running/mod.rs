@@ -7,6 +7,7 @@ mod ca;
 mod drain;
 mod kill;
 mod live;
+mod logs;
 mod node;
 mod operate;
 mod restore;

@@ -1,0 +1,76 @@
+//! Three Meetpoint servers on this machine, and nodes that use a log of theirs.
+
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use meetpoint::Node;
+use meetpoint::logs::Log;
+use meetpoint_tests::binary::Server;
+
+use super::SERVERS;
+use crate::BenchError;
+use crate::followers;
+use crate::program::program;
+
+/// All nodes come from one address.
+const FLAGS: [&str; 10] = [
+    "--http",
+    "127.0.0.1:0",
+    "--stun",
+    "127.0.0.1:0",
+    "--stun-alt-port",
+    "0",
+    "--limit-rest",
+    "1000000/1s",
+    "--limit-connections",
+    "100000",
+];
+
+pub(super) struct Servers {
+    /// The first one leads.
+    servers: Vec<Server>,
+    last_node: AtomicU32,
+}
+
+impl Servers {
+    pub(super) fn start(meetpoint: Option<&Path>, folder: &Path) -> Result<Self, BenchError> {
+        let program = program(meetpoint)?;
+        let start = |data: &Path, more: &[&str]| {
+            Ok(Server::start(Command::new(&program), data, &[&FLAGS, more].concat()))
+        };
+        let mut first = start(folder, &followers::flags(&followers::secret(folder)?))?;
+        let mut servers = followers::start(&mut first, SERVERS - 1, start)?;
+        servers.insert(0, first);
+        Ok(Self { servers, last_node: AtomicU32::new(0) })
+    }
+
+    pub(super) fn pids(&self) -> Vec<u32> {
+        self.servers.iter().map(|server| server.process.id()).collect()
+    }
+
+    pub(super) async fn connect(&self, server: usize, log: &str) -> Result<Connection, BenchError> {
+        let name = format!("node{}", self.last_node.fetch_add(1, Ordering::Relaxed));
+        let node = Node::builder(&self.servers[server].url()).name(name).port_mapping(false);
+        let node = node.join_token(self.servers[0].join_token()).start().await?;
+        Ok(Connection { log: node.logs().open(log).await?, _node: node })
+    }
+}
+
+pub(super) struct Connection {
+    pub(super) log: Log,
+    _node: Node,
+}
+
+impl Connection {
+    pub(super) async fn read(&self, entries: u64) -> Result<(), BenchError> {
+        let mut reader = self.log.read_from(1).await?;
+        for expected in 1..=entries {
+            let number = reader.next().await?.number;
+            if number != expected {
+                return Err(BenchError::Unexpected(format!("entry {number} came where {expected} was due")));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,47 @@
+//! One reader of a long log, which one writer has filled just before. So the entries are in the page cache as far as they fit.
+
+use std::collections::VecDeque;
+use std::time::Instant;
+
+use meetpoint_proto::logs::MAX_OPEN_CHANGES;
+
+use super::contestant::{Connection, Contestant};
+use crate::BenchError;
+use crate::workload::{Figure, figure};
+
+const LOG: &str = "long";
+
+/// Fills a new log, and reads it.
+pub(super) async fn measure(contestant: &Contestant, entries: u64) -> Result<Vec<Figure>, BenchError> {
+    let connection = contestant.connect(0, LOG).await?;
+    let began = Instant::now();
+    fill(contestant, &connection, entries).await?;
+    let (filling, began) = (began.elapsed().as_secs_f64(), Instant::now());
+    let ((), cpu) = contestant.metered(connection.read(entries)).await?;
+    let (reading, entries) = (began.elapsed().as_secs_f64(), entries as f64);
+    Ok(vec![
+        figure("entries", entries, 0),
+        figure("filled, entries/s", entries / filling, 0),
+        figure("read, entries/s", entries / reading, 0),
+        figure("read in s", reading, 2),
+        figure("CPU s, all servers", cpu.servers.as_secs_f64(), 2),
+        figure("CPU s, reader", cpu.clients.as_secs_f64(), 2),
+    ])
+}
+
+/// Appends with as many open entries as a node may have.
+async fn fill(contestant: &Contestant, connection: &Connection, entries: u64) -> Result<(), BenchError> {
+    let mut open = VecDeque::new();
+    for _ in 0..entries {
+        open.push_back(connection.enqueue(&contestant.payload).await?);
+        if open.len() == MAX_OPEN_CHANGES
+            && let Some(oldest) = open.pop_front()
+        {
+            oldest.await?;
+        }
+    }
+    for acknowledgement in open {
+        acknowledgement.await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,21 @@
+//! The paths and limits of the control channel by HTTP long polling (RFC 6202), for networks that break WebSockets.
+//!
+//! The messages are those of the WebSocket, each as a JSON string, because the join's transcript covers their exact text. Each side
+//! numbers its messages from 0, so any request but the first can be repeated without losing or doubling one.
+
+use super::MAX_FRAME_BYTES;
+
+/// `POST`: opens a channel.
+pub const OPEN_PATH: &str = "/v1/control/open";
+/// `POST`: carries messages of the node.
+pub const SEND_PATH: &str = "/v1/control/send";
+/// `POST`: acknowledges messages of the server, and waits for more.
+pub const RECEIVE_PATH: &str = "/v1/control/receive";
+/// The header with the channel's token. It is not part of the URL, which proxies log.
+pub const CHANNEL_HEADER: &str = "meetpoint-channel";
+/// The longest wait of a request for messages. Proxies commonly give up after 30 or 60 s.
+pub const MAX_WAIT_MS: u32 = 20_000;
+/// A batch takes no further message once it has this many bytes.
+pub const FULL_BATCH_BYTES: usize = 16 * 1024;
+/// The largest body of a request or an answer. Escaping at most doubles the length of a message.
+pub const MAX_BODY_BYTES: usize = 3 * MAX_FRAME_BYTES;

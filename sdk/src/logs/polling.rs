@@ -1,0 +1,86 @@
+//! A session by HTTP long polling, for networks that break WebSockets. A request that fails ends the session.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use bytes::Bytes;
+use meetpoint_proto::logs::frames::MAX_MESSAGE_LEN;
+use meetpoint_proto::logs::polling::{FULL_BODY_LEN, OPEN, RECEIVE, SEND};
+use meetpoint_proto::wire::polling::CHANNEL_HEADER;
+
+use super::ended::{Ended, refusal};
+use crate::network::http::{self, Method, Request};
+use crate::server::polling::is_kept;
+use crate::server::signed_request::SignedRequest;
+use crate::server::stream::{self, OpenOptions, ServerStream};
+
+/// Makes the requests of one direction.
+pub(super) struct Requester {
+    server: OpenOptions,
+    /// A request without a body.
+    request: Request,
+    /// The connection, while it can take another request.
+    stream: Option<ServerStream>,
+    /// The requests that the connection has answered.
+    answered: u32,
+    closes_connections: ClosesConnections,
+}
+
+/// Set once a proxy has closed a connection after one request without saying so. Each request then has a connection of its own.
+pub(super) type ClosesConnections = Arc<AtomicBool>;
+
+/// Opens a session at `path` by a request that is signed for [`OPEN`]. Returns what sends and what receives.
+pub(super) async fn open(
+    server: &OpenOptions,
+    signed: SignedRequest,
+    path: &str,
+    closes_connections: &ClosesConnections,
+) -> Result<(Requester, Requester), Ended> {
+    let request = |step: &str| Request::new(Method::POST, &signed.host, format!("{path}{step}"));
+    let opening = request(OPEN).header("Authorization", &signed.authorization);
+    let (send, receive) = (request(SEND), request(RECEIVE));
+    let requester = |request, stream| Requester {
+        server: server.clone(),
+        request,
+        stream,
+        answered: 0,
+        closes_connections: closes_connections.clone(),
+    };
+    let mut sending = requester(opening, Some(signed.stream));
+    let token = String::from_utf8_lossy(&sending.post(Vec::new()).await?).into_owned();
+    sending.request = send.header(CHANNEL_HEADER, &token);
+    Ok((sending, requester(receive.header(CHANNEL_HEADER, &token), None)))
+}
+
+impl Requester {
+    /// Sends messages, several in each request.
+    pub(super) async fn send(&mut self, messages: impl IntoIterator<Item = Bytes>) -> Result<(), Ended> {
+        let mut messages = messages.into_iter().peekable();
+        while messages.peek().is_some() {
+            let body: Vec<Bytes> = messages.by_ref().take(FULL_BODY_LEN / MAX_MESSAGE_LEN).collect();
+            self.post(body.concat()).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes a request, and returns the body of its answer.
+    pub(super) async fn post(&mut self, body: Vec<u8>) -> Result<Bytes, Ended> {
+        let mut stream = match self.stream.take() {
+            Some(stream) => stream,
+            None => {
+                self.answered = 0;
+                stream::stream(&self.server).await?.0
+            }
+        };
+        let request = self.request.clone().body(body);
+        let response = http::exchange_up_to(FULL_BODY_LEN + MAX_MESSAGE_LEN, &mut stream, &request).await;
+        self.closes_connections.fetch_or(response.is_err() && self.answered == 1, Relaxed);
+        let response = response?;
+        if !response.status.is_success() {
+            return Err(refusal(response.status.as_u16(), &response.body));
+        }
+        self.answered = self.answered.saturating_add(1);
+        self.stream = (is_kept(&response) && !self.closes_connections.load(Relaxed)).then_some(stream);
+        Ok(response.body.into())
+    }
+}

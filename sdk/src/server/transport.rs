@@ -1,0 +1,90 @@
+//! Chooses the transport of a control channel: a WebSocket, or long polling where no WebSocket passes.
+//!
+//! Each new channel tries the WebSocket again, because the machine may be in another network by then. If neither opens, the
+//! WebSocket's error is reported.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+
+use super::polling::{self, Polling};
+use super::stream::{OPEN_TIMEOUT, OpenError, OpenOptions, connect_by};
+use super::websocket::{self, Control};
+
+/// How long an upgrade may be unanswered before polling is tried beside it. Some proxies hold back the answer, waiting for its end.
+const UPGRADE_DELAY: Duration = Duration::from_secs(3);
+/// The upgrade's lead over polling, for a server that was paused and now answers both.
+const UPGRADE_LEAD: Duration = Duration::from_millis(200);
+
+/// An open control channel.
+pub(crate) enum Transport {
+    WebSocket(Box<Control>),
+    Polling(Box<Polling>),
+}
+
+/// Opens a control channel. `polling_first` is for networks in which a WebSocket opens, but carries nothing.
+///
+/// # Errors
+/// See [`OpenError`].
+pub(crate) async fn open(options: &OpenOptions, polling_first: bool) -> Result<Transport, OpenError> {
+    let deadline = Instant::now() + OPEN_TIMEOUT;
+    if polling_first && let Some(polling) = polling::open(options, deadline).await? {
+        return Ok(by_polling(polling, &"the last WebSocket carried no message"));
+    }
+    let link = connect_by(options, deadline).await?;
+    let mut upgrade = pin!(websocket::upgrade_by(options, link, deadline));
+    let beside = async {
+        sleep(UPGRADE_DELAY).await;
+        polling::open(options, deadline).await
+    };
+    let upgraded = tokio::select! {
+        biased;
+        upgraded = &mut upgrade => upgraded,
+        Ok(Some(polling)) = beside => {
+            let upgraded = timeout(UPGRADE_LEAD, upgrade).await.ok().and_then(Result::ok);
+            return Ok(prefer_websocket(upgraded, polling, &"the upgrade got no answer").await);
+        }
+    };
+    match upgraded {
+        Ok(control) => Ok(Transport::WebSocket(Box::new(control))),
+        Err(error @ (OpenError::Status { status: ..=428 | 430.., .. } | OpenError::Upgrade { .. })) => {
+            fall_back(options, deadline, error).await
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Tries polling after an upgrade has failed.
+async fn fall_back(
+    options: &OpenOptions,
+    deadline: Instant,
+    error: OpenError,
+) -> Result<Transport, OpenError> {
+    let polling = match polling::open(options, deadline).await {
+        Ok(Some(polling)) => polling,
+        Err(hopeless) if hopeless.is_hopeless() => return Err(hopeless),
+        Ok(None) | Err(_) => return Err(error),
+    };
+    // An upgrade also breaks off, or gets 5xx, while a server restarts. That server is back now.
+    let upgraded = match error {
+        OpenError::Status { status: ..500, .. } => None,
+        _ => timeout(UPGRADE_DELAY, websocket::open(options)).await.ok().and_then(Result::ok),
+    };
+    Ok(prefer_websocket(upgraded, polling, &error).await)
+}
+
+async fn prefer_websocket(
+    upgraded: Option<Control>,
+    polling: Polling,
+    cause: &(dyn std::fmt::Display + Sync),
+) -> Transport {
+    let Some(control) = upgraded else { return by_polling(polling, cause) };
+    polling.close().await;
+    Transport::WebSocket(Box::new(control))
+}
+
+fn by_polling(polling: Polling, cause: &dyn std::fmt::Display) -> Transport {
+    tracing::info!(%cause, "no WebSocket passes to the server: using HTTP long polling, which is a little slower");
+    Transport::Polling(Box::new(polling))
+}

@@ -1,0 +1,45 @@
+//! Spans without the feature `opentelemetry`: nothing is recorded.
+#![allow(clippy::unused_self, reason = "as with the feature")]
+
+use std::fmt::Display;
+use std::time::SystemTime;
+
+/// A span that is never recorded.
+#[derive(Debug)]
+pub struct Span(());
+
+impl Span {
+    /// An empty span.
+    #[must_use]
+    pub const fn client(_: &'static str) -> Self {
+        Self(())
+    }
+
+    pub(crate) const fn server(_: &'static str, _: &str, _: SystemTime) -> Option<Self> {
+        None
+    }
+
+    /// Does nothing.
+    pub fn set(&self, _: &'static str, _: impl Display) {}
+
+    /// Does nothing.
+    pub fn fail(&self, _: impl Display) {}
+
+    /// The future as it is.
+    pub const fn within<F: Future>(&self, future: F) -> F {
+        future
+    }
+
+    pub(super) const fn traceparent(&self) -> Option<String> {
+        None
+    }
+}
+
+/// The future as it is.
+pub const fn resume<F: Future>(_: Option<&str>, future: F) -> F {
+    future
+}
+
+pub(super) const fn is_parent(_: &str) -> bool {
+    false
+}

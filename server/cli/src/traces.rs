@@ -1,0 +1,102 @@
+//! Exports traces by OTLP over HTTP, if OpenTelemetry's variables name a collector.
+//!
+//! OpenTelemetry's SDK samples, and queues spans for a thread of its own; when the queue is full they are dropped. A batch that the collector
+//! does not take is dropped too. Settings that can't be used only cause a warning: the variables are often set for a whole machine.
+
+mod collector;
+mod otlp;
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use meetpoint_proto::ClusterNetwork;
+use opentelemetry::{Key, KeyValue, global};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
+use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
+use tokio::runtime::{self, Runtime};
+
+use self::collector::Collector;
+use crate::args::Command;
+
+/// How long the program's exit waits for the last spans to leave.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The export of traces. Dropping it sends the remaining spans.
+pub(crate) struct Traces(SdkTracerProvider);
+
+impl Traces {
+    /// Starts the export, if there is a collector.
+    pub(crate) fn start(command: &Command) -> Option<Self> {
+        let exporter = Exporter::for_command(command).unwrap_or_else(|error| {
+            tracing::warn!(error, "no traces are exported");
+            None
+        })?;
+        let provider = SdkTracerProvider::builder().with_batch_exporter(exporter).build();
+        global::set_tracer_provider(provider.clone());
+        global::set_text_map_propagator(TraceContextPropagator::new());
+        Some(Self(provider))
+    }
+}
+
+impl Drop for Traces {
+    fn drop(&mut self) {
+        if let Err(OTelSdkError::Timeout(_)) = self.0.shutdown_with_timeout(EXIT_TIMEOUT) {
+            tracing::warn!("the last spans are lost: the collector does not answer");
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Exporter {
+    collector: Collector,
+    /// The command's node must send nothing out of the private network.
+    is_sealed: bool,
+    resource: Resource,
+    /// Runs on the exporting thread, independent of the command's runtime.
+    runtime: Runtime,
+    /// An outage is logged once.
+    is_failing: AtomicBool,
+}
+
+impl Exporter {
+    fn for_command(command: &Command) -> Result<Option<Self>, String> {
+        let Some(collector) = Collector::named_by(|name| std::env::var(name).ok())? else { return Ok(None) };
+        let runtime = runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| error.to_string())?;
+        let is_sealed = matches!(command, Command::Node(args) if args.cluster_network_type == Some(ClusterNetwork::Private));
+        let service = if matches!(command, Command::Serve(_)) { "meetpoint-server" } else { "meetpoint" };
+        Ok(Some(Self {
+            collector,
+            is_sealed,
+            resource: resource(service),
+            runtime,
+            is_failing: false.into(),
+        }))
+    }
+}
+
+/// The attributes of this process. `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` take precedence over `service`.
+fn resource(service: &'static str) -> Resource {
+    let given = Resource::builder().build().get(&Key::new("service.name"));
+    let is_named = given.is_some_and(|name| !name.as_str().starts_with("unknown_service"));
+    let builder =
+        Resource::builder().with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")));
+    if is_named { builder.build() } else { builder.with_service_name(service).build() }
+}
+
+impl SpanExporter for Exporter {
+    async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+        let body = otlp::request(&self.resource, &batch);
+        let outcome = self.runtime.block_on(self.collector.post(body, self.is_sealed));
+        match (&outcome, self.is_failing.swap(outcome.is_err(), Relaxed)) {
+            (Err(error), false) => {
+                tracing::warn!(error, "spans are dropped until the collector takes them again");
+            }
+            (Ok(()), true) => tracing::info!("the collector takes spans again"),
+            _ => {}
+        }
+        outcome.map_err(OTelSdkError::InternalFailure)
+    }
+}

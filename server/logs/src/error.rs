@@ -1,0 +1,65 @@
+//! Why a server can't store, lead or follow.
+
+use std::io;
+
+use rusqlite::ErrorCode;
+use thiserror::Error;
+
+use crate::batch::Epoch;
+
+/// A failure of the store or of replication. A write that fails changes nothing.
+#[derive(Debug, Error)]
+pub(crate) enum Error {
+    #[error("the database of the logs: {0}")]
+    Sqlite(rusqlite::Error),
+    #[error(
+        "the database of the logs is damaged ({0}). If other servers have it, stop this one and remove the folder `entries` of its data; \
+         otherwise restore a backup"
+    )]
+    Damaged(rusqlite::Error),
+    #[error("the folder of the logs: {0}")]
+    Folder(io::Error),
+    #[error("the logs were written by a newer release, or are damaged")]
+    Format,
+    #[error("the disk is nearly full")]
+    NoRoom,
+    #[error("another server leads")]
+    Superseded(Epoch),
+    #[error("the update does not follow what this server has")]
+    Gap,
+    #[error("too few servers answer{0}")]
+    NoMajority(String),
+    /// A connection to another server, or the registry.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
+
+impl Error {
+    /// Whether this server's own disk is the cause.
+    pub(crate) fn is_of_disk(&self) -> bool {
+        matches!(self, Self::Sqlite(_) | Self::Damaged(_) | Self::Folder(_) | Self::Format | Self::NoRoom)
+    }
+}
+
+impl From<rusqlite::Error> for Error {
+    fn from(error: rusqlite::Error) -> Self {
+        match error.sqlite_error_code() {
+            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => Self::Damaged(error),
+            _ => Self::Sqlite(error),
+        }
+    }
+}
+
+impl From<postcard::Error> for Error {
+    fn from(_: postcard::Error) -> Self {
+        Self::Format
+    }
+}
+
+impl From<tokio::time::error::Elapsed> for Error {
+    fn from(error: tokio::time::error::Elapsed) -> Self {
+        Self::Io(error.into())
+    }
+}

@@ -1,0 +1,375 @@
+//! The logs of a running server: its terms as their leader, and the calls of the REST interface.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use meetpoint_proto::logs::{Aside, Change, LogInfo, MAX_PAGE_ENTRIES, Outcome, Page, Read, Refusal, Source};
+use meetpoint_raft::RETRY_INTERVAL;
+use rusqlite::Connection;
+use thiserror::Error;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{debug, info, warn};
+
+use crate::batch::{Action, ClusterKey, Command, Member};
+use crate::error::{Error, Result};
+use crate::leader::{Context, Counters, Leader};
+use crate::replica::{Replica, millis};
+use crate::servers::Servers;
+use crate::store::LogKey;
+use crate::store::read::{self, Described, LIST_LEN, MailboxInfo, Totals};
+use crate::term::Term;
+
+/// How long a caller waits for a takeover before it is told that the logs can only be read.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a leader's own disk may fail before another server is asked to lead.
+const DISK_FAILURE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Who asks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Caller {
+    /// The cluster whose logs are meant.
+    pub cluster: ClusterKey,
+    /// `None` for an operator.
+    pub member: Option<Member>,
+}
+
+impl Caller {
+    /// Checks a change, and makes it a command.
+    pub(crate) fn action(&self, change: Change) -> Result<Action, Refusal> {
+        change.check()?;
+        let by = match change {
+            Change::Keep(_) | Change::Taken { .. } => self.member.clone().map(Box::new),
+            Change::DeleteMailboxes { .. } if self.member.is_some() => {
+                return Err(Refusal::Invalid("only an operator deletes kept messages".to_owned()));
+            }
+            _ => None,
+        };
+        Ok(Action::Change { cluster: self.cluster, by, change })
+    }
+
+    fn key(&self, source: &Source) -> Result<LogKey, Refusal> {
+        match (source, &self.member) {
+            (Source::Log(name), _) => Ok(LogKey::log(self.cluster, name)),
+            (Source::Mailbox(name), Some(member)) => Ok(LogKey::mailbox(self.cluster, &member.name, name)),
+            (Source::Mailbox(_), None) => Err(Refusal::Invalid("only nodes have mailboxes".to_owned())),
+        }
+    }
+}
+
+/// Why a change has no outcome.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum ChangeError {
+    /// Nothing was changed.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// The change may have been made.
+    #[error("this server stopped leading before a majority had confirmed the change")]
+    Unknown,
+}
+
+/// The figures for metrics.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Metrics {
+    /// What is stored.
+    pub totals: Totals,
+    /// The most bytes of one cluster.
+    pub quota: u64,
+    /// Whether changes are taken.
+    pub is_writable: bool,
+    /// The entries and kept messages that were stored since this server began to lead.
+    pub appended: u64,
+    /// The kept messages that have expired since then.
+    pub expired: u64,
+    /// The changes that were refused since then because a limit was reached.
+    pub refused_full: u64,
+}
+
+/// Whether this server leads the logs.
+#[derive(Clone)]
+pub(crate) enum Role {
+    TakingOver,
+    Leading(Arc<Term>),
+    /// The logs can only be read, for this reason.
+    Reading(String),
+}
+
+impl Role {
+    pub(crate) fn term(&self) -> Result<&Arc<Term>, Refusal> {
+        match self {
+            Self::Leading(term) => Ok(term),
+            Self::TakingOver => {
+                Err(Refusal::Unavailable("this server is getting them from the others".to_owned()))
+            }
+            Self::Reading(reason) => Err(Refusal::Unavailable(reason.clone())),
+        }
+    }
+}
+
+/// The logs of a running server. Clones share their state.
+#[derive(Clone)]
+pub struct Logs {
+    pub(crate) replica: Replica,
+    quota: u64,
+    role: watch::Sender<Role>,
+    counters: Arc<Counters>,
+}
+
+impl Logs {
+    /// The logs of a server that is to [`lead`](Self::lead). `quota` limits the bytes of each cluster.
+    #[must_use]
+    pub fn new(replica: Replica, quota: u64) -> Self {
+        Self { replica, quota, role: watch::Sender::new(Role::TakingOver), counters: Arc::default() }
+    }
+
+    /// Refuses all changes from now on, for this reason. Reads tell their age.
+    pub fn only_read(&self, reason: &str) {
+        self.role.send_if_modified(|role| {
+            let was_reading = matches!(role, Role::Reading(_));
+            *role = Role::Reading(reason.to_owned());
+            !was_reading
+        });
+    }
+
+    /// This server's copy.
+    #[must_use]
+    pub fn replica(&self) -> &Replica {
+        &self.replica
+    }
+
+    /// Leads the logs, and begins again after each failure. Never returns.
+    pub async fn lead(&self, servers: Arc<dyn Servers>) {
+        let context = Context {
+            replica: self.replica.clone(),
+            servers,
+            quota: self.quota,
+            counters: self.counters.clone(),
+        };
+        let mut disk_fails_since = None;
+        loop {
+            let Err(error) = self.lead_term(&context).await;
+            if let Error::Superseded(later) = error {
+                self.replica.note_epoch(later);
+                self.role.send_if_modified(|role| {
+                    let was_leading = matches!(role, Role::Leading(_));
+                    if was_leading {
+                        *role = Role::TakingOver;
+                    }
+                    was_leading
+                });
+                debug!("another server has led the logs; asking who leads now");
+                continue;
+            }
+            if !matches!(*self.role.borrow(), Role::Reading(_)) {
+                warn!(%error, "the logs can only be read; trying again");
+                disk_fails_since = None;
+            }
+            self.only_read(&error.to_string());
+            if error.is_of_disk()
+                && disk_fails_since.get_or_insert_with(Instant::now).elapsed() > DISK_FAILURE_TIMEOUT
+            {
+                context.servers.hand_over().await;
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    async fn lead_term(&self, context: &Context) -> Result<std::convert::Infallible> {
+        let holders = context.servers.holders().await?;
+        let (term, mut queue) = Term::new();
+        let mut first = None;
+        let is_unused = holders.is_empty() && !self.replica.exists();
+        if is_unused {
+            // Nothing is stored or sent until the first change.
+            self.role.send_replace(Role::Leading(term.clone()));
+            while let Some(item) = queue.recv().await {
+                if item.command.is_some() {
+                    first = Some(item);
+                    break;
+                }
+                let _ = item.answer.send(Ok(Outcome::Done));
+            }
+            if !context.servers.holders().await?.is_empty() {
+                return Err(Error::Superseded(self.replica.newest_epoch()));
+            }
+        }
+        let leader = Leader::begin(context, &term, holders).await?;
+        if !is_unused && matches!(self.role.send_replace(Role::Leading(term.clone())), Role::Reading(_)) {
+            info!("the logs can be changed again");
+        }
+        leader.run(&mut queue, first).await
+    }
+
+    /// The present role, after a short wait for a takeover. The receiver tells when the role has changed.
+    pub(crate) async fn role(&self) -> (Role, watch::Receiver<Role>) {
+        let mut changes = self.role.subscribe();
+        let _ = timeout(TAKEOVER_TIMEOUT, changes.wait_for(|role| !matches!(role, Role::TakingOver)))
+            .await
+            .map(drop);
+        let role = changes.borrow_and_update().clone();
+        (role, changes)
+    }
+
+    async fn submit(&self, command: Option<Command>) -> Result<Outcome, ChangeError> {
+        let answer = self.role().await.0.term()?.submit(command).await;
+        Ok(answer.await.map_err(|_| ChangeError::Unknown)??)
+    }
+
+    /// Makes a change, and waits until a majority of the servers has it on disk.
+    ///
+    /// # Errors
+    /// [`ChangeError`]
+    pub async fn change(&self, caller: &Caller, change: Change) -> Result<Outcome, ChangeError> {
+        self.submit(Some(caller.action(change)?.into())).await
+    }
+
+    /// Deletes the logs and mailboxes of the clusters that `exists` does not know.
+    ///
+    /// # Errors
+    /// [`ChangeError`]
+    pub async fn retain_clusters(&self, exists: impl Fn(ClusterKey) -> bool) -> Result<(), ChangeError> {
+        if self.replica.exists() {
+            for cluster in self.query(read::clusters).await?.into_iter().filter(|cluster| !exists(*cluster)) {
+                self.submit(Some(Action::DeleteCluster(cluster).into())).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until this server has applied every acknowledged change. If it can't know that, returns the age of its copy in milliseconds.
+    async fn catch_up(&self) -> Result<Option<u64>, Refusal> {
+        if self.submit(None).await.is_ok() {
+            return Ok(None);
+        }
+        // The age is known once the store is open.
+        self.query(|_| Ok(())).await?;
+        Ok(Some(millis(self.replica.age())))
+    }
+
+    pub(crate) async fn query<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&Connection) -> Result<T> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        self.replica.read(query).await.map_err(unreadable)
+    }
+
+    fn complete(&self, (mut info, groups): Described, age_ms: Option<u64>) -> LogInfo {
+        if let Role::Leading(term) = &*self.role.borrow() {
+            for (info, id) in info.groups.iter_mut().zip(groups) {
+                term.group(id).inspect(|group| group.describe(info));
+            }
+        }
+        LogInfo { age_ms, ..info }
+    }
+
+    /// The state of a log.
+    ///
+    /// # Errors
+    /// [`Refusal::NoLog`], [`Refusal::Unreadable`]
+    pub async fn describe(&self, cluster: ClusterKey, log: &str) -> Result<LogInfo, Refusal> {
+        let (age_ms, key) = (self.catch_up().await?, LogKey::log(cluster, log));
+        let described = self.query(move |db| read::describe(db, &key)).await?;
+        Ok(self.complete(described.ok_or_else(|| Refusal::NoLog(log.to_owned()))?, age_ms))
+    }
+
+    /// Up to `limit` logs whose names follow `after`. Only an empty list is the end.
+    ///
+    /// # Errors
+    /// [`Refusal::Unreadable`]
+    pub async fn list(
+        &self,
+        cluster: ClusterKey,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<LogInfo>, Refusal> {
+        let (age_ms, after) = (self.catch_up().await?, LogKey::log(cluster, after));
+        let logs = self.query(move |db| read::list(db, &after, limit.min(LIST_LEN))).await?;
+        Ok(logs.into_iter().map(|log| self.complete(log, age_ms)).collect())
+    }
+
+    /// Up to `limit` mailboxes that follow the one with this member and name.
+    ///
+    /// # Errors
+    /// [`Refusal::Unreadable`]
+    pub async fn mailboxes(
+        &self,
+        cluster: ClusterKey,
+        (member, name): (&str, &str),
+        limit: usize,
+    ) -> Result<Vec<MailboxInfo>, Refusal> {
+        let after = LogKey::mailbox(cluster, member, name);
+        self.catch_up().await?;
+        self.query(move |db| read::mailboxes(db, &after, limit)).await
+    }
+
+    /// Up to `limit` entries after the number `after` that a group has set aside. Only an empty list is the end.
+    ///
+    /// # Errors
+    /// [`Refusal::NoLog`], [`Refusal::NoGroup`], [`Refusal::Unreadable`]
+    pub async fn aside(
+        &self,
+        cluster: ClusterKey,
+        log: &str,
+        group: &str,
+        after: u64,
+        limit: usize,
+    ) -> Result<Vec<Aside>, Refusal> {
+        let (key, group) = (LogKey::log(cluster, log), group.to_owned());
+        self.catch_up().await?;
+        self.query(move |db| read::aside(db, &key, &group, after, limit.min(LIST_LEN))).await?
+    }
+
+    /// A page of a log, or of one of the caller's mailboxes. A read that does not wait includes every acknowledged entry, or tells its age.
+    ///
+    /// # Errors
+    /// [`Refusal`]. A copy that may be old answers [`Refusal::Unavailable`] for a log or a number that it does not know.
+    pub async fn read(&self, caller: &Caller, read: Read) -> Result<Page, Refusal> {
+        let key = caller.key(&read.source)?;
+        let mut changes = self.replica.watch(&key);
+        let (role, _) = self.role().await;
+        let mut is_confirmed = !read.waits || role.term().is_err();
+        let mut age_ms = if is_confirmed { self.catch_up().await? } else { None };
+        if key.is_mailbox() && age_ms.is_some() {
+            // An old copy may have messages that were taken since.
+            role.term()?;
+        }
+        let asked = Arc::new((key, read));
+        loop {
+            let (shared, max) = (asked.clone(), (asked.1.max as usize).clamp(1, MAX_PAGE_ENTRIES));
+            match self.query(move |db| read::page(db, &shared.0, &shared.1, max)).await? {
+                Ok(page) if page.entries.is_empty() && asked.1.waits => changes.changed().await,
+                Ok(page) => return Ok(Page { age_ms, ..page }),
+                Err(_) if !is_confirmed => (age_ms, is_confirmed) = (self.catch_up().await?, true),
+                Err(_) if age_ms.is_some() => {
+                    return Err(Refusal::Unavailable(
+                        "no majority answers, and this server's copy lacks what was asked for".to_owned(),
+                    ));
+                }
+                Err(refusal) => return Err(refusal),
+            }
+        }
+    }
+
+    /// The figures for metrics. They wait for no other server.
+    ///
+    /// # Errors
+    /// [`Refusal::Unreadable`]
+    pub async fn metrics(&self) -> Result<Metrics, Refusal> {
+        let totals = if self.replica.exists() { self.query(read::totals).await? } else { Totals::default() };
+        let Counters { appended, expired, refused_full } = &*self.counters;
+        Ok(Metrics {
+            totals,
+            quota: self.quota,
+            is_writable: matches!(*self.role.borrow(), Role::Leading(_)) && self.replica.has_room(),
+            appended: appended.load(Relaxed),
+            expired: expired.load(Relaxed),
+            refused_full: refused_full.load(Relaxed),
+        })
+    }
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
+pub(crate) fn unreadable(error: Error) -> Refusal {
+    Refusal::Unreadable(error.to_string())
+}

@@ -1,0 +1,304 @@
+//! A session: the requests of one connection, in their order, and their answers in any order.
+
+use std::collections::{HashMap, VecDeque};
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt as _};
+use meetpoint_proto::logs::{
+    Ask, Change, IDLE_PING_INTERVAL, Limit, MAX_OPEN_CHANGES, MAX_READERS, READER_TIMEOUT, Refusal, Reply,
+    Request, Response,
+};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep_until};
+
+use crate::batch::{Action, Command, Ticket};
+use crate::logs::{Caller, Logs, Role};
+use crate::reader::{Join, Reader};
+use crate::term::Answer;
+
+/// The silence after which a session without groups ends.
+const IDLE_TIMEOUT: Duration = IDLE_PING_INTERVAL.saturating_mul(5);
+/// The interval of checks for silence and for overdue entries while the session reads in groups.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// No further request is read while so many answers are open or unsent.
+const MAX_OPEN_ANSWERS: usize = 8 * MAX_OPEN_CHANGES;
+
+/// The pages that wait for the network, and the requests for jobs. Each may have a megabyte or more.
+const MAX_UNSENT_PAGES: usize = 8;
+const MAX_TAKES: usize = 256;
+
+/// Why a session has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum End {
+    /// The requests have ended.
+    Closed,
+    /// The client has been silent for too long.
+    Silent,
+    /// This server has begun or stopped to lead. The client should connect again, and repeat its open requests.
+    RoleChanged,
+}
+
+impl Logs {
+    /// Serves a session. Each item of `requests` is a sign of life, also an empty one. If this future is dropped, the session's entries go to
+    /// other readers without counting as failed.
+    pub async fn serve(
+        &self,
+        caller: Caller,
+        requests: impl Stream<Item = Vec<Request>>,
+        responses: mpsc::Sender<Vec<Response>>,
+    ) -> End {
+        let (role, mut role_changes) = self.role().await;
+        let mut session = Session {
+            logs: self.clone(),
+            caller,
+            role,
+            responses,
+            writer: None,
+            open: VecDeque::new(),
+            unsent: Vec::new(),
+            readers: HashMap::new(),
+            tasks: JoinSet::new(),
+            waiting: HashMap::new(),
+            pages: Arc::new(Semaphore::new(MAX_UNSENT_PAGES)),
+            takes: Arc::new(Semaphore::new(MAX_TAKES)),
+        };
+        let end = tokio::select! {
+            end = session.run(requests) => end,
+            _ = role_changes.changed() => End::RoleChanged,
+        };
+        if end != End::RoleChanged {
+            let failures: Vec<Action> =
+                session.readers.drain().filter_map(|(_, reader)| reader.lose()).collect();
+            session.store_all(failures).await;
+        }
+        end
+    }
+}
+
+/// A command that awaits its answer.
+struct Open {
+    id: u64,
+    /// The answer is [`Reply::Changed`], not [`Reply::Done`].
+    is_change: bool,
+    answer: Answer,
+}
+
+struct Session {
+    logs: Logs,
+    caller: Caller,
+    role: Role,
+    responses: mpsc::Sender<Vec<Response>>,
+    writer: Option<u64>,
+    /// In the order of the leader's queue, which is that of its answers.
+    open: VecDeque<Open>,
+    unsent: Vec<Response>,
+    readers: HashMap<u64, Reader>,
+    /// The requests that read, or wait for entries. Each task sends its own answer, and returns the request's id.
+    tasks: JoinSet<u64>,
+    waiting: HashMap<u64, AbortHandle>,
+    pages: Arc<Semaphore>,
+    takes: Arc<Semaphore>,
+}
+
+/// The result of a request, and the permit that limits the memory of unsent ones.
+type Done = (Result<Reply, Refusal>, Option<OwnedSemaphorePermit>);
+
+impl Session {
+    async fn run(&mut self, requests: impl Stream<Item = Vec<Request>>) -> End {
+        let (mut requests, responses) = (pin!(requests), self.responses.clone());
+        let (mut heard, mut check) = (Instant::now(), pin!(sleep_until(Instant::now())));
+        loop {
+            tokio::select! {
+                biased;
+                permit = responses.reserve(), if !self.unsent.is_empty() => match permit {
+                    Ok(permit) => permit.send(std::mem::take(&mut self.unsent)),
+                    Err(_) => return End::Closed,
+                },
+                is_answered = collect_answers(&mut self.open, &mut self.unsent) => if !is_answered {
+                    return End::RoleChanged;
+                },
+                Some(ended) = self.tasks.join_next() => match ended.map_err(tokio::task::JoinError::try_into_panic) {
+                    Ok(id) => drop(self.waiting.remove(&id)),
+                    Err(Ok(panic)) => std::panic::resume_unwind(panic),
+                    Err(Err(_)) => {}
+                },
+                some = requests.next(), if self.open.len() + self.unsent.len() < MAX_OPEN_ANSWERS => {
+                    let Some(some) = some else { return End::Closed };
+                    let had_readers = !self.readers.is_empty();
+                    for request in some {
+                        self.handle(request).await;
+                    }
+                    heard = Instant::now();
+                    if !had_readers && !self.readers.is_empty() {
+                        check.as_mut().reset(heard + CHECK_INTERVAL);
+                    }
+                }
+                () = &mut check => {
+                    if self.open.len() >= MAX_OPEN_ANSWERS / 2 {
+                        // The leader holds this session up, not its client.
+                        heard = Instant::now();
+                    }
+                    let Some(next) = self.check(heard).await else { return End::Silent };
+                    check.as_mut().reset(next);
+                }
+            }
+        }
+    }
+
+    /// Fails overdue entries, and returns the time of the next check. `None` if the client has been silent for too long.
+    async fn check(&mut self, heard: Instant) -> Option<Instant> {
+        let deadline = heard + if self.readers.is_empty() { IDLE_TIMEOUT } else { READER_TIMEOUT };
+        if deadline <= Instant::now() {
+            return None;
+        }
+        let overdue = self.readers.values().flat_map(Reader::fail_overdue).collect();
+        self.store_all(overdue).await;
+        Some(if self.readers.is_empty() { deadline } else { deadline.min(Instant::now() + CHECK_INTERVAL) })
+    }
+
+    /// Queues commands whose answers nobody waits for.
+    async fn store_all(&self, actions: Vec<Action>) {
+        let Ok(term) = self.role.term() else { return };
+        for action in actions {
+            drop(term.submit(Some(action.into())).await);
+        }
+    }
+
+    async fn handle(&mut self, Request { id, ask }: Request) {
+        if let Err(refusal) = self.begin(id, ask).await {
+            self.unsent.push(Response { id, result: Err(refusal) });
+        }
+    }
+
+    async fn begin(&mut self, id: u64, ask: Ask) -> Result<(), Refusal> {
+        let (logs, cluster) = (&self.logs, self.caller.cluster);
+        match ask {
+            Ask::Hello { writer } => self.writer = Some(writer),
+            Ask::Change { change, oldest_open } => {
+                // Removing a message twice does no harm.
+                let writer = self.writer.filter(|_| !matches!(change, Change::Taken { .. }));
+                let ticket = writer.map(|writer| Ticket { writer, id, oldest_open });
+                let command = Command { ticket, action: self.caller.action(change)? };
+                self.submit(id, true, command).await?;
+            }
+            Ask::Settle { reader, number, verdict } => match self.reader(reader)?.settle(number, verdict) {
+                Some(action) => self.submit(id, false, action.into()).await?,
+                None => self.unsent.push(Response { id, result: Ok(Reply::Done) }),
+            },
+            Ask::Join { log, group, settings, holding } => {
+                check_room(self.readers.len())?;
+                let reader =
+                    Reader::join(logs, self.role.term()?, Join { cluster, log, group, settings, holding })
+                        .await?;
+                self.readers.insert(id, reader);
+                self.unsent.push(Response { id, result: Ok(Reply::Done) });
+            }
+            Ask::Take { reader, max } => {
+                let full = |_| Refusal::Full(Limit::Readers(MAX_TAKES as u64));
+                let (jobs, permit) = (
+                    self.reader(reader)?.take(logs, max),
+                    self.takes.clone().try_acquire_owned().map_err(full)?,
+                );
+                self.spawn(id, async move { (jobs.await.map(Reply::Jobs), Some(permit)) })?;
+            }
+            Ask::Read(read) => {
+                self.query(id, move |logs, caller| async move {
+                    logs.read(&caller, read).await.map(Reply::Page)
+                })?;
+            }
+            Ask::Describe { log } => {
+                self.query(id, move |logs, _| async move {
+                    logs.describe(cluster, &log).await.map(|info| Reply::Log(Box::new(info)))
+                })?;
+            }
+            Ask::List { after } => {
+                self.query(id, move |logs, _| async move {
+                    logs.list(cluster, &after.unwrap_or_default(), usize::MAX).await.map(Reply::Logs)
+                })?;
+            }
+            Ask::Aside { log, group, after } => {
+                self.query(id, move |logs, _| async move {
+                    logs.aside(cluster, &log, &group, after, usize::MAX).await.map(Reply::Aside)
+                })?;
+            }
+            Ask::Cancel { id } => {
+                self.waiting.remove(&id).inspect(AbortHandle::abort);
+                self.readers.remove(&id);
+            }
+        }
+        Ok(())
+    }
+
+    fn reader(&self, id: u64) -> Result<&Reader, Refusal> {
+        self.role.term()?;
+        self.readers.get(&id).ok_or_else(|| Refusal::Invalid("the reader is in no group".to_owned()))
+    }
+
+    async fn submit(&mut self, id: u64, is_change: bool, command: Command) -> Result<(), Refusal> {
+        let answer = self.role.term()?.submit(Some(command)).await;
+        self.open.push_back(Open { id, is_change, answer });
+        Ok(())
+    }
+
+    /// Runs a query. If too many results wait for the network, it drops its own, and runs again when there is room.
+    fn query<F>(
+        &mut self,
+        id: u64,
+        query: impl FnOnce(Logs, Caller) -> F + Clone + Send + 'static,
+    ) -> Result<(), Refusal>
+    where
+        F: Future<Output = Result<Reply, Refusal>> + Send,
+    {
+        let (logs, caller, pages) = (self.logs.clone(), self.caller.clone(), self.pages.clone());
+        self.spawn(id, async move {
+            let first = query.clone()(logs.clone(), caller.clone());
+            let result = first.await;
+            if let Ok(permit) = pages.clone().try_acquire_owned() {
+                return (result, Some(permit));
+            }
+            drop(result);
+            let permit = pages.acquire_owned().await.ok();
+            (query(logs, caller).await, permit)
+        })
+    }
+
+    fn spawn(&mut self, id: u64, work: impl Future<Output = Done> + Send + 'static) -> Result<(), Refusal> {
+        check_room(self.waiting.len())?;
+        let responses = self.responses.clone();
+        let task = self.tasks.spawn(async move {
+            let (result, _permit) = work.await;
+            // The session may be ending.
+            let _ = responses.send(vec![Response { id, result }]).await;
+            id
+        });
+        self.waiting.insert(id, task).inspect(AbortHandle::abort);
+        Ok(())
+    }
+}
+
+fn check_room(readers: usize) -> Result<(), Refusal> {
+    if readers < MAX_READERS { Ok(()) } else { Err(Refusal::Full(Limit::Readers(MAX_READERS as u64))) }
+}
+
+/// Waits for the next answer, and moves all that are there to `unsent`. False if the term has ended.
+async fn collect_answers(open: &mut VecDeque<Open>, unsent: &mut Vec<Response>) -> bool {
+    poll_fn(|cx| {
+        let before = unsent.len();
+        while let Some(Open { id, is_change, answer }) = open.front_mut()
+            && let Poll::Ready(decision) = Pin::new(answer).poll(cx)
+        {
+            let Ok(decision) = decision else { return Poll::Ready(false) };
+            let result =
+                decision.map(|outcome| if *is_change { Reply::Changed(outcome) } else { Reply::Done });
+            unsent.push(Response { id: *id, result });
+            open.pop_front();
+        }
+        if unsent.len() > before { Poll::Ready(true) } else { Poll::Pending }
+    })
+    .await
+}

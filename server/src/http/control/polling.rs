@@ -1,0 +1,230 @@
+//! The control channel by HTTP long polling, for nodes whose network breaks WebSockets ([`meetpoint_proto::wire::polling`]).
+//!
+//! To the broker such a channel is a connection like any other, with the same limits. It outlives the HTTP connections that carry its
+//! requests: a random token names it, and a task ([`delivery`]) keeps the server's messages until the node has acknowledged them.
+
+mod delivery;
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::extract::{ConnectInfo, FromRequestParts, State};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use meetpoint_broker::{ConnId, Input};
+use meetpoint_proto::addr;
+use meetpoint_proto::rate::TokenBucket;
+use meetpoint_proto::secret::channel::ChannelBinding;
+use meetpoint_proto::wire::polling::{CHANNEL_HEADER, MAX_WAIT_MS};
+use meetpoint_proto::wire::{ServerMessage, encode};
+use meetpoint_relay::ConnectionPermit;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+use utoipa::ToSchema;
+
+use self::delivery::{Delivery, Poll};
+use super::{MESSAGE_BURST, MESSAGE_INTERVAL, admit, pass_on, secret_proof};
+use crate::broker_channel::{Gone, Via};
+use crate::http::App;
+use crate::http::extract::Body;
+use crate::http::problem::{Problem, ProblemCode};
+use crate::random;
+
+/// Concurrent requests of one channel: one for each direction, and a repetition of each.
+const MAX_REQUESTS_PER_CHANNEL: usize = 4;
+
+/// The open channels, by token. Their number is bounded by the broker's limit on nodes and the limit on joining connections.
+#[derive(Default)]
+pub(in crate::http) struct PollingChannels(Mutex<HashMap<String, Arc<Channel>>>);
+
+struct Channel {
+    conn: ConnId,
+    requests: Arc<Semaphore>,
+    /// Locked while a request passes its messages on, which keeps them in order.
+    inbound: tokio::sync::Mutex<Inbound>,
+    polls: mpsc::Sender<Poll>,
+    /// Cancelled when the node closes the channel.
+    closed: CancellationToken,
+}
+
+struct Inbound {
+    /// The number of the node's next message.
+    next: u64,
+    bucket: TokenBucket,
+}
+
+/// The channel that a request names. It is found before the body is read.
+pub(in crate::http) struct NamedChannel {
+    channel: Arc<Channel>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl FromRequestParts<App> for NamedChannel {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let token = parts.headers.get(CHANNEL_HEADER).and_then(|token| token.to_str().ok());
+        let channel = token.and_then(|token| app.access.polling.0.lock().get(token).cloned());
+        let channel = channel.ok_or_else(unknown_channel)?;
+        let permit = Arc::clone(&channel.requests).try_acquire_owned();
+        let busy = |_| Problem::new(ProblemCode::Overloaded, "too many requests of this channel at once");
+        Ok(Self { channel, _permit: permit.map_err(busy)? })
+    }
+}
+
+fn unknown_channel() -> Problem {
+    Problem::new(ProblemCode::UnknownChannel, format!("the header {CHANNEL_HEADER} names no open channel"))
+}
+
+/// A new channel, or the reason why the server takes no node now.
+#[derive(Serialize, ToSchema)]
+pub(in crate::http) struct OpenedChannel {
+    /// The secret token for the header `meetpoint-channel`; `null` if the node is refused.
+    channel: Option<String>,
+    /// The text of the message `rejected`, if the node is refused.
+    rejected: Option<String>,
+}
+
+/// Messages of the node.
+#[derive(Deserialize, ToSchema)]
+pub(in crate::http) struct NodeMessages {
+    /// The number of the first message. A node's messages count from 0; those that the server has already are skipped.
+    first: u64,
+    /// The text of each message.
+    messages: Vec<String>,
+    /// Closes the channel after these messages.
+    #[serde(default)]
+    close: bool,
+}
+
+/// A request for the server's messages.
+#[derive(Deserialize, ToSchema)]
+pub(in crate::http) struct MessagePoll {
+    /// How many messages the node has received so far. The server forgets these.
+    received: u64,
+    /// How long the server waits if it has no further message; 20,000 at most count.
+    wait_ms: u32,
+}
+
+/// Messages of the server.
+#[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub(in crate::http) struct ServerMessages {
+    /// The number of the first message. A server's messages count from 0.
+    first: u64,
+    /// The text of each message.
+    messages: Vec<String>,
+    /// The server has closed the channel, and these are its last messages.
+    closed: bool,
+}
+
+/// Opens a control channel without a WebSocket. The node has to join on it within 10 seconds.
+#[utoipa::path(
+    post, path = "/v1/control/open", tag = "control", operation_id = "open_channel",
+    responses((status = OK, body = OpenedChannel, description = "The channel's token, or the refusal"))
+)]
+pub(in crate::http) async fn open(
+    State(app): State<App>,
+    ConnectInfo(source): ConnectInfo<SocketAddr>,
+    binding: Option<Extension<ChannelBinding>>,
+    via: Option<Extension<Via>>,
+    headers: HeaderMap,
+) -> Result<(HeaderMap, Json<OpenedChannel>), Response> {
+    let proof = secret_proof::answer(&app, source, binding, &headers).await?;
+    let source = addr::unmap(source);
+    let opened = match admit(&app, source) {
+        Ok(permit) => {
+            // A client that disconnects now must not leave the broker with a connection that has no task.
+            let token = app.finish(start(app.clone(), source, via.map(|Extension(via)| via), permit)).await;
+            OpenedChannel { channel: Some(token.map_err(IntoResponse::into_response)?), rejected: None }
+        }
+        Err(refusal) => {
+            OpenedChannel { channel: None, rejected: Some(encode(&ServerMessage::Rejected(refusal))) }
+        }
+    };
+    Ok((proof, Json(opened)))
+}
+
+/// Registers a channel with the broker and starts its task. Returns its token.
+async fn start(
+    app: App,
+    source: SocketAddr,
+    via: Option<Via>,
+    permit: ConnectionPermit,
+) -> Result<String, Problem> {
+    let token = random::text().map_err(|_| Problem::new(ProblemCode::Internal, "no randomness"))?;
+    let connection = app.broker.open(source, via).await?;
+    let conn = connection.id;
+    app.broker.tell(vec![Input::LongPolling { conn }]).await?;
+    let (polls, poll_queue) = mpsc::channel(MAX_REQUESTS_PER_CHANNEL);
+    let closed = app.lifecycle.halt.child_token();
+    let channel = Channel {
+        conn,
+        requests: Arc::new(Semaphore::new(MAX_REQUESTS_PER_CHANNEL)),
+        inbound: Inbound { next: 0, bucket: TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL) }.into(),
+        polls,
+        closed: closed.clone(),
+    };
+    app.access.polling.0.lock().insert(token.clone(), Arc::new(channel));
+    let key = token.clone();
+    app.lifecycle.tasks.clone().spawn(async move {
+        let delivery = Delivery::new(source, permit).run(connection, poll_queue, &app.lifecycle.shutdown);
+        closed.run_until_cancelled(delivery).await;
+        app.access.polling.0.lock().remove(&key);
+        // This fails only if the broker's task has ended.
+        let _ = app.broker.closed(conn).await;
+    });
+    Ok(token)
+}
+
+/// Sends messages on a control channel. The request can be repeated.
+#[utoipa::path(
+    post, path = "/v1/control/send", tag = "control", operation_id = "send_on_channel", request_body = NodeMessages,
+    params(("meetpoint-channel" = String, Header, description = "The channel's token")),
+    responses((status = NO_CONTENT, description = "The server has the messages"))
+)]
+pub(in crate::http) async fn send(
+    State(app): State<App>,
+    named: NamedChannel,
+    Body(NodeMessages { first, messages, close }): Body<NodeMessages>,
+) -> Result<StatusCode, Problem> {
+    let channel = &named.channel;
+    let mut inbound = channel.inbound.lock().await;
+    let Some(known) = inbound.next.checked_sub(first) else {
+        return Err(Problem::new(ProblemCode::Invalid, format!("first: message {} is next", inbound.next)));
+    };
+    for text in messages.iter().skip(usize::try_from(known).unwrap_or(usize::MAX)) {
+        let delay = inbound.bucket.delay(Instant::now());
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
+        }
+        // If the request is cancelled here, the message is neither passed on nor counted.
+        pass_on(&app.broker, channel.conn, text).await.map_err(|Gone| unknown_channel())?;
+        inbound.next += 1;
+    }
+    if close {
+        channel.closed.cancel();
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Waits for messages on a control channel. The request can be repeated; an earlier one that still waits is answered at once.
+#[utoipa::path(
+    post, path = "/v1/control/receive", tag = "control", operation_id = "receive_on_channel", request_body = MessagePoll,
+    params(("meetpoint-channel" = String, Header, description = "The channel's token")),
+    responses((status = OK, body = ServerMessages, description = "The messages that the node has not acknowledged, if any"))
+)]
+pub(in crate::http) async fn receive(
+    named: NamedChannel,
+    Body(MessagePoll { received, wait_ms }): Body<MessagePoll>,
+) -> Result<Json<ServerMessages>, Problem> {
+    let (reply, answer) = oneshot::channel();
+    let until = Instant::now() + Duration::from_millis(wait_ms.min(MAX_WAIT_MS).into());
+    named.channel.polls.send(Poll { received, until, reply }).await.map_err(|_| unknown_channel())?;
+    answer.await.map_err(|_| unknown_channel())?.map(Json)
+}

@@ -1,0 +1,198 @@
+//! The task of a long-polling channel: keeps the broker's messages until the node has acknowledged them, and answers its polls.
+//!
+//! A node that merely stops polling is left to the broker's idle timeout, as on a silent WebSocket: it may be asleep, and its peers are
+//! told so. A node whose waiting poll is disconnected and not repeated has ended.
+
+use std::collections::VecDeque;
+use std::future::pending;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use meetpoint_proto::wire::polling::FULL_BATCH_BYTES;
+use meetpoint_proto::wire::{ServerMessage, encode};
+use meetpoint_relay::ConnectionPermit;
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+use super::ServerMessages;
+use crate::broker_channel::{Connection, MAX_WAITING_MESSAGES, Outgoing};
+use crate::clock::sleep_until;
+use crate::http::problem::{Problem, ProblemCode};
+
+/// How long a channel waits for the repetition of a disconnected poll.
+const REPEAT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a channel that the broker has closed keeps its last messages.
+const LAST_MESSAGES_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A request for messages.
+pub(super) struct Poll {
+    pub(super) received: u64,
+    /// When the request is answered even without messages.
+    pub(super) until: Instant,
+    pub(super) reply: oneshot::Sender<Result<ServerMessages, Problem>>,
+}
+
+/// The messages that the node has not acknowledged.
+#[derive(Default)]
+struct Unacknowledged {
+    /// The number of the oldest one.
+    first: u64,
+    messages: VecDeque<String>,
+    /// No further message follows.
+    is_closed: bool,
+}
+
+impl Unacknowledged {
+    /// Forgets the messages before number `received`. False if the node can't have so many.
+    fn acknowledge(&mut self, received: u64) -> bool {
+        let count = usize::try_from(received.saturating_sub(self.first)).unwrap_or(usize::MAX);
+        let is_possible = count <= self.messages.len();
+        if is_possible {
+            self.messages.drain(..count);
+            self.first = self.first.max(received);
+        }
+        is_possible
+    }
+
+    fn has_news(&self) -> bool {
+        self.is_closed || !self.messages.is_empty()
+    }
+
+    fn batch(&self) -> ServerMessages {
+        let mut bytes = 0;
+        let fits = |text: &&String| {
+            let has_room = bytes < FULL_BATCH_BYTES;
+            bytes += text.len();
+            has_room
+        };
+        let messages: Vec<String> = self.messages.iter().take_while(fits).cloned().collect();
+        let closed = self.is_closed && messages.len() == self.messages.len();
+        ServerMessages { first: self.first, messages, closed }
+    }
+}
+
+/// The server's half of a channel.
+pub(super) struct Delivery {
+    source: SocketAddr,
+    /// Released when the node has joined.
+    permit: Option<ConnectionPermit>,
+    unacknowledged: Unacknowledged,
+    waiting: Option<Poll>,
+    ends_at: Option<Instant>,
+}
+
+impl Delivery {
+    pub(super) fn new(source: SocketAddr, permit: ConnectionPermit) -> Self {
+        let unacknowledged = Unacknowledged::default();
+        Self { source, permit: Some(permit), unacknowledged, waiting: None, ends_at: None }
+    }
+
+    /// Runs until the channel has ended.
+    pub(super) async fn run(
+        mut self,
+        Connection { mut outbound, too_slow, .. }: Connection,
+        mut polls: mpsc::Receiver<Poll>,
+        shutdown: &CancellationToken,
+    ) {
+        let mut taken = Vec::new();
+        loop {
+            let until = self.waiting.as_ref().map(|poll| poll.until);
+            tokio::select! {
+                Some(poll) = polls.recv() => self.poll(poll),
+                count = outbound.recv_many(&mut taken, MAX_WAITING_MESSAGES), if !self.unacknowledged.is_closed => {
+                    taken.drain(..).for_each(|outgoing| self.push(outgoing));
+                    if self.unacknowledged.messages.len() > MAX_WAITING_MESSAGES {
+                        return info!(source = %self.source.ip(), "a node does not poll; its channel is closed");
+                    }
+                    if count == 0 {
+                        self.unacknowledged.is_closed = true;
+                        self.ends_at = Some(Instant::now() + LAST_MESSAGES_TIMEOUT);
+                    }
+                }
+                () = disconnected(&mut self.waiting) => {
+                    self.waiting = None;
+                    self.ends_at.get_or_insert(Instant::now() + REPEAT_TIMEOUT);
+                }
+                () = sleep_until(until) => self.answer(),
+                () = sleep_until(self.ends_at) => return,
+                () = too_slow.cancelled() => return,
+                // The listener takes no further request, so only a waiting poll can get the broker's goodbye.
+                () = shutdown.cancelled(), if until.is_none() => return,
+            }
+            if self.unacknowledged.has_news() {
+                self.answer();
+            }
+        }
+    }
+
+    fn poll(&mut self, poll: Poll) {
+        if !self.unacknowledged.acknowledge(poll.received) {
+            let problem = Problem::new(ProblemCode::Invalid, "received: the server has sent fewer messages");
+            // The client may be gone.
+            let _ = poll.reply.send(Err(problem));
+            return;
+        }
+        self.answer();
+        self.waiting = Some(poll);
+        if !self.unacknowledged.is_closed {
+            self.ends_at = None;
+        }
+    }
+
+    fn push(&mut self, outgoing: Outgoing) {
+        self.unacknowledged.messages.push_back(match outgoing {
+            Outgoing::Message(message) => {
+                if let ServerMessage::Welcome(welcome) = &*message {
+                    self.permit = None;
+                    let (name, source) = (&welcome.certificate.name, self.source.ip());
+                    info!(%name, %source, "the node uses HTTP long polling: no WebSocket passes between it and this server");
+                }
+                encode(&message)
+            }
+            Outgoing::Frame(frame) => frame.to_string(),
+        });
+    }
+
+    /// Answers the waiting poll, if there is one.
+    fn answer(&mut self) {
+        if let Some(poll) = self.waiting.take() {
+            // If the client is gone, the messages stay for its next poll.
+            let _ = poll.reply.send(Ok(self.unacknowledged.batch()));
+        }
+    }
+}
+
+/// Waits until the client of the waiting poll has disconnected.
+async fn disconnected(waiting: &mut Option<Poll>) {
+    match waiting {
+        Some(poll) => poll.reply.closed().await,
+        None => pending().await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_stay_until_they_are_acknowledged() {
+        let large = "x".repeat(FULL_BATCH_BYTES);
+        let messages = ["a", &large, "c"].map(str::to_owned).into();
+        let mut queue = Unacknowledged { first: 0, messages, is_closed: true };
+        // (received) -> accepted, first, count, closed
+        for (received, expect) in [
+            (0, (true, 0, 2, false)),
+            (0, (true, 0, 2, false)),
+            (4, (false, 0, 2, false)),
+            (2, (true, 2, 1, true)),
+            (1, (true, 2, 1, true)),
+            (3, (true, 3, 0, true)),
+            (u64::MAX, (false, 3, 0, true)),
+        ] {
+            let is_accepted = queue.acknowledge(received);
+            let ServerMessages { first, messages, closed } = queue.batch();
+            assert_eq!((is_accepted, first, messages.len(), closed), expect, "{received}");
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! REST: appends, reads and removes the entries of a log.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use meetpoint_logs::{Caller, ChangeError, Logs};
+use meetpoint_proto::logs::{Append, Change, MAX_PAGE_ENTRIES, Read, Refusal, Settings, Source};
+use serde::Serialize;
+use serde_json::json;
+use tokio::time::timeout;
+use utoipa::ToSchema;
+
+use super::operate;
+use super::query::{EntriesQuery, TrimQuery};
+use super::views::{AppendedView, EntryView, NewEntry};
+use crate::http::App;
+use crate::http::extract::{Admin, Body, Path, Query};
+use crate::http::problem::{Problem, ProblemCode};
+use crate::service::Action;
+
+/// The entries of a page if the request has no `limit`.
+const DEFAULT_LIMIT: u32 = 100;
+/// How long a request with `wait` waits for an entry: less than any request may take.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Appends an entry, and answers when a majority of the servers has it on disk. A log that is new gets the default settings. With an `id` the
+/// request can be repeated safely.
+#[utoipa::path(
+    post, path = "/v1/clusters/{cluster}/logs/{log}/entries", tag = "logs", operation_id = "append_entry", security(("admin" = [])),
+    request_body = NewEntry,
+    responses((status = OK, body = AppendedView, description = "The entry is stored"))
+)]
+pub(in crate::http) async fn append(
+    _: Admin,
+    State(app): State<App>,
+    Path((cluster, log)): Path<(String, String)>,
+    Body(entry): Body<NewEntry>,
+) -> Result<Json<AppendedView>, Problem> {
+    let caller = app.service.log_operator(&cluster)?;
+    let change = Change::Append { log: log.clone(), entry: Append::try_from(entry)? };
+    let outcome = match app.logs.change(&caller, change.clone()).await {
+        Err(ChangeError::Refused(Refusal::NoLog(_))) => {
+            create(&app.logs, &caller, log).await?;
+            app.logs.change(&caller, change).await
+        }
+        outcome => outcome,
+    };
+    outcome?.try_into().map(Json)
+}
+
+/// Creates a log with the default settings, unless it exists.
+pub(super) async fn create(logs: &Logs, caller: &Caller, log: String) -> Result<(), ChangeError> {
+    logs.change(caller, Change::Create { log, settings: Settings::default() }).await.map(drop)
+}
+
+/// Consecutive entries of a log.
+#[derive(Serialize, ToSchema)]
+pub(in crate::http) struct EntryPage {
+    /// Ordered by number. Empty at the end of the log.
+    items: Vec<EntryView>,
+    /// Give it as `from` for the next page.
+    next: u64,
+    /// A missing entry with a lower number was removed by retention. Others were replaced by a newer entry of their key.
+    missed_below: u64,
+    /// As `age_ms` of the log.
+    age_ms: Option<u64>,
+}
+
+/// Reads entries. The answer has every entry that was acknowledged before the request, as far as it reaches, or tells its age.
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/logs/{log}/entries", tag = "logs", operation_id = "read_entries", security(("admin" = [])),
+    params(EntriesQuery),
+    responses((status = OK, body = EntryPage, description = "A page of entries"))
+)]
+pub(in crate::http) async fn read(
+    _: Admin,
+    State(app): State<App>,
+    Path((cluster, log)): Path<(String, String)>,
+    Query(EntriesQuery { from, limit, wait }): Query<EntriesQuery>,
+) -> Result<Json<EntryPage>, Problem> {
+    let (caller, max) = (app.service.log_operator(&cluster)?, limit.unwrap_or(DEFAULT_LIMIT));
+    if !(1..=MAX_PAGE_ENTRIES).contains(&(max as usize)) {
+        return Err(Problem::new(
+            ProblemCode::BadLimit,
+            format!("limit is {max}, and can be 1 to {MAX_PAGE_ENTRIES}"),
+        ));
+    }
+    let read =
+        Read { source: Source::Log(log), created_ms: None, from: from.unwrap_or(0), max, waits: false };
+    let mut page = app.logs.read(&caller, read.clone()).await?;
+    if page.entries.is_empty() && wait == Some(true) {
+        let arrival = timeout(WAIT_TIMEOUT, app.logs.read(&caller, Read { waits: true, ..read }));
+        if let Some(Ok(later)) = app.lifecycle.shutdown.run_until_cancelled(arrival).await {
+            page = later?;
+        }
+    }
+    let items = page.entries.into_iter().map(EntryView::from).collect();
+    Ok(Json(EntryPage { items, next: page.next, missed_below: page.missed_below, age_ms: page.age_ms }))
+}
+
+/// Removes the oldest entries. If they are many, that goes on after the answer.
+#[utoipa::path(
+    delete, path = "/v1/clusters/{cluster}/logs/{log}/entries", tag = "logs", operation_id = "trim_log", security(("admin" = [])),
+    params(TrimQuery),
+    responses((status = NO_CONTENT, description = "The entries are being removed"))
+)]
+pub(in crate::http) async fn trim(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path((cluster, log)): Path<(String, String)>,
+    Query(TrimQuery { before }): Query<TrimQuery>,
+) -> Result<StatusCode, Problem> {
+    let change = Change::Trim { log: log.clone(), before };
+    operate(&app, actor, (Action::LogTrim, json!({ "before": before })), (&cluster, &log), change).await
+}

@@ -1,0 +1,116 @@
+//! Sessions by HTTP long polling, for nodes whose network breaks WebSockets.
+//!
+//! Unlike the control channel's, these requests are never repeated: after a failure the node opens a new session, in which it repeats its
+//! open requests anyway.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{FromRequestParts, State};
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use axum::routing::post;
+use futures_util::stream;
+use meetpoint_proto::logs::polling::{FULL_BODY_LEN, OPEN, RECEIVE, SEND};
+use meetpoint_proto::logs::session_path;
+use meetpoint_proto::wire::polling::CHANNEL_HEADER;
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::timeout;
+use tokio_util::sync::PollSender;
+
+use super::session::Session;
+use crate::http::App;
+use crate::http::problem::{Problem, ProblemCode};
+use crate::random;
+
+/// The most sessions. One whose node is gone ends after a minute.
+const MAX_SESSIONS: usize = 4_096;
+/// The concurrent requests of a session: one for each direction, and one that is about to end.
+const MAX_REQUESTS: usize = 3;
+/// The messages that wait in each direction.
+const QUEUE_LEN: usize = 4;
+/// How long a request waits for messages: less than the node waits for its answer.
+const MAX_WAIT: Duration = Duration::from_secs(8);
+
+/// The open sessions, by token.
+#[derive(Default)]
+pub(in crate::http) struct PollingSessions(Mutex<HashMap<String, Arc<Queues>>>);
+
+struct Queues {
+    requests: Arc<Semaphore>,
+    incoming: mpsc::Sender<Bytes>,
+    outgoing: tokio::sync::Mutex<mpsc::Receiver<Bytes>>,
+}
+
+/// The session that a request names.
+struct Named {
+    queues: Arc<Queues>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl FromRequestParts<App> for Named {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let token = parts.headers.get(CHANNEL_HEADER).and_then(|token| token.to_str().ok());
+        let queues = token
+            .and_then(|token| app.access.polling_sessions.0.lock().get(token).cloned())
+            .ok_or_else(ended)?;
+        let busy = |_| Problem::new(ProblemCode::Overloaded, "too many requests of this session at once");
+        Ok(Self { _permit: Arc::clone(&queues.requests).try_acquire_owned().map_err(busy)?, queues })
+    }
+}
+
+fn ended() -> Problem {
+    Problem::new(ProblemCode::UnknownChannel, "the session has ended")
+}
+
+pub(in crate::http) fn routes() -> Router<App> {
+    let path = |step: &str| session_path("{cluster}") + step;
+    Router::new()
+        .route(&path(OPEN), post(open))
+        .route(&path(SEND), post(send))
+        .route(&path(RECEIVE), post(receive))
+}
+
+/// Starts a session, and answers with its token.
+async fn open(State(app): State<App>, session: Session) -> Result<String, Problem> {
+    let token = random::text().map_err(|_| Problem::new(ProblemCode::Internal, "no randomness"))?;
+    let ((incoming, mut received), (sent, outgoing)) = (mpsc::channel(QUEUE_LEN), mpsc::channel(QUEUE_LEN));
+    let queues =
+        Queues { requests: Arc::new(Semaphore::new(MAX_REQUESTS)), incoming, outgoing: outgoing.into() };
+    let mut sessions = app.access.polling_sessions.0.lock();
+    if sessions.len() >= MAX_SESSIONS {
+        return Err(Problem::new(
+            ProblemCode::Overloaded,
+            "there are as many sessions by polling as there may be",
+        ));
+    }
+    sessions.insert(token.clone(), Arc::new(queues));
+    let (owner, key) = (app.clone(), token.clone());
+    app.lifecycle.tasks.spawn(async move {
+        session.serve(stream::poll_fn(move |cx| received.poll_recv(cx)), PollSender::new(sent)).await;
+        owner.access.polling_sessions.0.lock().remove(&key);
+    });
+    Ok(token)
+}
+
+async fn send(named: Named, messages: Bytes) -> Result<StatusCode, Problem> {
+    named.queues.incoming.send(messages).await.map(|()| StatusCode::NO_CONTENT).map_err(|_| ended())
+}
+
+async fn receive(named: Named) -> Result<Vec<u8>, Problem> {
+    let mut outgoing = named.queues.outgoing.lock().await;
+    let Ok(first) = timeout(MAX_WAIT, outgoing.recv()).await else { return Ok(Vec::new()) };
+    let mut body = first.ok_or_else(ended)?.to_vec();
+    while body.len() < FULL_BODY_LEN
+        && let Ok(message) = outgoing.try_recv()
+    {
+        body.extend_from_slice(&message);
+    }
+    Ok(body)
+}

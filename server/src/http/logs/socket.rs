@@ -1,0 +1,122 @@
+//! `GET /v1/clusters/{cluster}/logs/{log}/socket`: one log by WebSocket, in JSON. `asyncapi.yaml` is the contract.
+//!
+//! The socket is a session of `meetpoint-logs`; `translator` turns frames into its requests, and its answers into frames.
+
+mod translator;
+
+use axum::extract::State;
+use axum::extract::ws::rejection::WebSocketUpgradeRejection;
+use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
+use axum::response::{IntoResponse as _, Response};
+use futures_util::stream;
+use meetpoint_logs::{Caller, End as SessionEnd};
+use meetpoint_proto::logs::{self as wire, IDLE_PING_INTERVAL, PING_INTERVAL, Refusal, Request};
+use tokio::sync::mpsc;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+use self::translator::{Output, Translator};
+use super::entries::create;
+use super::query::SocketQuery;
+use super::session::UNSENT_ANSWERS;
+use crate::http::control::NoUpgrade;
+use crate::http::extract::{Admin, Path, Query};
+use crate::http::frames::{self, End};
+use crate::http::problem::{Problem, ProblemCode};
+use crate::http::{App, MAX_ENTRY_BYTES};
+
+/// The end of a socket whose server has begun or stopped to lead.
+const ROLE_CHANGED: End = End::Close(close_code::RESTART, "the leading server changes: connect again");
+
+/// Opens a WebSocket that appends to a log, and reads it alone or in a group. A log that is new gets the default settings. `/asyncapi.yaml`
+/// describes the messages.
+#[utoipa::path(
+    get, path = "/v1/clusters/{cluster}/logs/{log}/socket", tag = "logs", operation_id = "open_log_socket", security(("admin" = [])),
+    params(SocketQuery),
+    responses((status = SWITCHING_PROTOCOLS, description = "A WebSocket"))
+)]
+pub(in crate::http) async fn open(
+    _: Admin,
+    State(app): State<App>,
+    Path((cluster, log)): Path<(String, String)>,
+    Query(query): Query<SocketQuery>,
+    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+) -> Result<Response, Problem> {
+    let caller = app.service.log_operator(&cluster)?;
+    let upgrade = match upgrade {
+        Ok(upgrade) => upgrade,
+        Err(error) => return Ok(NoUpgrade(error.body_text()).into_response()),
+    };
+    if query.from.is_some() && query.group.is_some() {
+        return Err(Problem::new(
+            ProblemCode::BadQuery,
+            "a group has its own place in the log: leave out `from`",
+        ));
+    }
+    let permit = app.access.streams.permit()?;
+    let groups = match app.logs.describe(caller.cluster, &log).await {
+        Err(Refusal::NoLog(_)) => create(&app.logs, &caller, log.clone()).await.map(|()| Vec::new())?,
+        described => described?.groups,
+    };
+    let translator = Translator::new(log, query, &groups);
+    let served = app.clone();
+    Ok(frames::upgrade(upgrade, &app, MAX_ENTRY_BYTES, async move |mut socket| {
+        let _permit = permit;
+        let end = serve(&served, caller, &mut socket, translator).await;
+        frames::close(socket, end).await;
+    }))
+}
+
+async fn serve(app: &App, caller: Caller, socket: &mut WebSocket, translator: Translator) -> End {
+    let (requests, mut asked) = mpsc::channel(1);
+    let (responses, answers) = mpsc::channel(UNSENT_ANSWERS);
+    let mut session =
+        std::pin::pin!(app.logs.serve(caller, stream::poll_fn(move |cx| asked.poll_recv(cx)), responses));
+    let end = tokio::select! {
+        () = app.lifecycle.shutdown.cancelled() => return frames::STOPPING,
+        end = &mut session => return match end {
+            SessionEnd::Silent => End::Close(close_code::POLICY, "pings were not answered in time"),
+            SessionEnd::RoleChanged | SessionEnd::Closed => ROLE_CHANGED,
+        },
+        Err(end) = carry(socket, translator, requests, answers) => end,
+    };
+    // The session finishes the requests that it has, and gives back what the reader holds.
+    let _ = timeout(IDLE_PING_INTERVAL, session).await;
+    end
+}
+
+/// Carries frames to the session and back.
+async fn carry(
+    socket: &mut WebSocket,
+    mut translator: Translator,
+    requests: mpsc::Sender<Vec<Request>>,
+    mut answers: mpsc::Receiver<Vec<wire::Response>>,
+) -> Result<std::convert::Infallible, End> {
+    let mut pings = interval(if translator.is_in_group() { PING_INTERVAL } else { IDLE_PING_INTERVAL });
+    pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        while let Some(output) = translator.poll_output() {
+            match output {
+                Output::Frame(text) => frames::send(socket, text).await?,
+                Output::End(end) => return Err(end),
+            }
+        }
+        tokio::select! {
+            biased;
+            permit = requests.reserve(), if translator.has_requests() => permit.map_err(|_| ROLE_CHANGED)?.send(translator.take_requests()),
+            message = socket.recv(), if !translator.has_requests() => match message {
+                Some(Ok(Message::Text(text))) => translator.handle_frame(&text),
+                Some(Ok(Message::Ping(_) | Message::Pong(_))) => translator.handle_ping(),
+                Some(Ok(Message::Close(_))) => {
+                    // The session may have ended.
+                    let _ = requests.send(Translator::leave()).await;
+                    return Err(End::Close(close_code::NORMAL, ""));
+                }
+                Some(Ok(Message::Binary(_))) => return Err(End::Close(close_code::UNSUPPORTED, "messages are text")),
+                Some(Err(error)) if frames::is_too_long(&error) => return Err(End::Close(close_code::SIZE, "a message has at most 2 MiB")),
+                Some(Err(_)) | None => return Err(End::Gone),
+            },
+            _ = pings.tick() => socket.send(Message::Ping(Vec::new().into())).await.map_err(|_| End::Gone)?,
+            Some(responses) = answers.recv() => responses.into_iter().for_each(|response| translator.handle_response(response)),
+        }
+    }
+}
