@@ -6354,7 +6354,7 @@ paths:
                 messages:
                 - '{"type":"pong","seq":1}'
         '400':
-          $ref: '#/components/responses/bad_json'
+          $ref: '#/components/responses/bad_json-or-bad_request'
         '404':
           $ref: '#/components/responses/unknown_channel'
         '408':
@@ -6402,7 +6402,7 @@ paths:
         '204':
           description: The server has the messages
         '400':
-          $ref: '#/components/responses/bad_json'
+          $ref: '#/components/responses/bad_json-or-bad_request'
         '404':
           $ref: '#/components/responses/unknown_channel'
         '408':
@@ -11148,6 +11148,17 @@ components:
               $ref: '#/components/examples/bad_json'
             bad_node_id:
               $ref: '#/components/examples/bad_node_id'
+    bad_json-or-bad_request:
+      description: Bad Request
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            bad_json:
+              $ref: '#/components/examples/bad_json'
+            bad_request:
+              $ref: '#/components/examples/bad_request'
     bad_node_id:
       description: Bad Request
       content:

@@ -186,7 +186,6 @@ problems! {
         meaning: "The request names no open control channel.",
         causes: [
             "The channel has ended, or the server has restarted.",
-            "A proxy drops the header meetpoint-channel.",
             "A load balancer spreads a node's requests over servers that do not share a registry.",
         ],
         hint: "open a new channel by POST /v1/control/open, and join again",

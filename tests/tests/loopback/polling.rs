@@ -158,7 +158,7 @@ fn requests_that_do_not_fit_a_channel_are_refused() {
         server.ask_here(headers, "POST", &format!("/v1/control/{verb}"), &body.to_string())
     };
     for (headers, verb, body, expect) in [
-        ("", "receive", json!({"received": 0, "wait_ms": 0}), 404),
+        ("", "receive", json!({"received": 0, "wait_ms": 0}), 400),
         ("meetpoint-channel: other\r\n", "send", json!({"first": 0, "messages": []}), 404),
         (&channel, "send", json!({"first": 1, "messages": ["{}"]}), 422),
         (&channel, "receive", json!({"received": 1, "wait_ms": 0}), 422),

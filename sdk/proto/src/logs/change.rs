@@ -11,6 +11,8 @@ use super::{
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The longest duration: a century. Any time plus this fits into SQLite's integers.
 const MAX_DURATION_MS: u64 = 36_525 * DAY_MS;
+/// The largest size of a log: the highest number that is exact in every reader of JSON.
+const MAX_LOG_BYTES: u64 = (1 << 53) - 1;
 
 /// The settings of a log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,8 +47,10 @@ impl Default for Settings {
 impl Settings {
     fn check(&self) -> Result<(), Refusal> {
         self.max_age_ms.map_or(Ok(()), |age_ms| check_duration("the maximum age", age_ms))?;
-        if self.max_bytes.is_some_and(|bytes| bytes < ENTRY_OVERHEAD) {
-            return Err(invalid(format!("the maximum size is at least {ENTRY_OVERHEAD} bytes")));
+        if self.max_bytes.is_some_and(|bytes| !(ENTRY_OVERHEAD..=MAX_LOG_BYTES).contains(&bytes)) {
+            return Err(invalid(format!(
+                "the maximum size is from {ENTRY_OVERHEAD} to {MAX_LOG_BYTES} bytes"
+            )));
         }
         check_duration("the time for which ids are remembered", self.id_window_ms)
     }

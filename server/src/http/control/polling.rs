@@ -69,13 +69,23 @@ impl FromRequestParts<App> for NamedChannel {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let token = parts.headers.get(CHANNEL_HEADER).and_then(|token| token.to_str().ok());
-        let channel = token.and_then(|token| app.access.polling.0.lock().get(token).cloned());
+        let channel = app.access.polling.0.lock().get(channel_token(&parts.headers)?).cloned();
         let channel = channel.ok_or_else(unknown_channel)?;
         let permit = Arc::clone(&channel.requests).try_acquire_owned();
         let busy = |_| Problem::new(ProblemCode::Overloaded, "too many requests of this channel at once");
         Ok(Self { channel, _permit: permit.map_err(busy)? })
     }
+}
+
+/// The token by which a request names its channel.
+pub(in crate::http) fn channel_token(headers: &HeaderMap) -> Result<&str, Problem> {
+    let missing = || {
+        Problem::new(
+            ProblemCode::BadRequest,
+            format!("the header {CHANNEL_HEADER} is missing; a proxy has to pass it on"),
+        )
+    };
+    Ok(headers.get(CHANNEL_HEADER).ok_or_else(missing)?.to_str().unwrap_or_default())
 }
 
 fn unknown_channel() -> Problem {

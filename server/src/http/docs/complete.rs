@@ -192,7 +192,7 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
             P::ForeignCluster,
         ],
         "open_channel" => &[P::SecretDiffers],
-        "send_on_channel" | "receive_on_channel" => &[P::UnknownChannel],
+        "send_on_channel" | "receive_on_channel" => &[P::BadRequest, P::UnknownChannel],
         "prove_seed" => &[P::BadQuery, P::NotHere],
         "replace_api_token" => &[P::GivenToken],
         "drop_replaced_api_token" => &[P::NoTokenBefore],

@@ -16,7 +16,6 @@ use axum::routing::post;
 use futures_util::stream;
 use meetpoint_proto::logs::polling::{FULL_BODY_LEN, OPEN, RECEIVE, SEND};
 use meetpoint_proto::logs::session_path;
-use meetpoint_proto::wire::polling::CHANNEL_HEADER;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
@@ -24,6 +23,7 @@ use tokio_util::sync::PollSender;
 
 use super::session::Session;
 use crate::http::App;
+use crate::http::control::polling::channel_token;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::random;
 
@@ -56,10 +56,8 @@ impl FromRequestParts<App> for Named {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let token = parts.headers.get(CHANNEL_HEADER).and_then(|token| token.to_str().ok());
-        let queues = token
-            .and_then(|token| app.access.polling_sessions.0.lock().get(token).cloned())
-            .ok_or_else(ended)?;
+        let token = channel_token(&parts.headers)?;
+        let queues = app.access.polling_sessions.0.lock().get(token).cloned().ok_or_else(ended)?;
         let busy = |_| Problem::new(ProblemCode::Overloaded, "too many requests of this session at once");
         Ok(Self { _permit: Arc::clone(&queues.requests).try_acquire_owned().map_err(busy)?, queues })
     }
