@@ -3,7 +3,6 @@
 //! The task takes the waiting use cases, runs each in a savepoint of its own inside one `BEGIN IMMEDIATE`, commits, and only then answers.
 //! While a commit waits for the disk the next batch gathers, so the number of joins a second does not depend on the number of syncs. A use
 //! case that fails is rolled back alone; a failed commit rolls back and fails its whole batch.
-//! alone; a failed commit undoes, and tells, all of its batch.
 //!
 //! A use case that has changed rows which the server also keeps in memory or acts on ([`Tx`]) is handed to the subscriber of commits
 //! ([`super::Store::follow`]), in commit order, and is answered once these rows are in force. So it makes no difference whether a caller
