@@ -119,7 +119,7 @@ impl Server {
         (status, serde_json::from_str(&body).unwrap_or_default())
     }
 
-    fn admin_token(&self) -> String {
+    pub fn admin_token(&self) -> String {
         let token = std::fs::read_to_string(self.data.join("admin-token")).expect("an admin token");
         token.trim().to_owned()
     }

@@ -8,15 +8,16 @@ use std::sync::Arc;
 
 use meetpoint_proto::{AddressClass, addr};
 use meetpoint_turn::{Cidr, Limits, ListenerId, ListenerRole, RelayConfig, RelayIp, StreamListener};
+use meetpoint_xdp::KernelChannels;
 use rustls::ServerConfig;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::debug;
+use tracing::{debug, warn};
 
 use crate::addresses::Addresses;
 use crate::keys::RelayKeys;
-use crate::sockets::Sockets;
+use crate::sockets::{Sockets, StunSocket};
 use crate::stream::{self, ListenerContext, Streams};
 use crate::stun_channel::{STUN_QUEUE, StunChannels};
 use crate::udp::{self, Inboxes, Message, RelayHandle, ShardConfig, Shards, StunError};
@@ -50,6 +51,8 @@ pub struct TurnConfig {
     pub allow: Vec<Cidr>,
     /// Peers that are always forbidden.
     pub deny: Vec<Cidr>,
+    /// Relay busy channels in the kernel where that is possible. The log says where, or why not.
+    pub in_kernel: bool,
 }
 
 /// The part of a running server that ended by itself. All other parts are stopped with it.
@@ -82,11 +85,15 @@ impl RelayServer {
         let udp = sockets.udp_addrs();
         let streams = Streams::new(sockets.streams, ListenerId(udp.len() as u8), tls, trusted_proxies);
         let listeners = Listeners { udp, streams: streams.listeners() };
+        let in_kernel = turn.as_ref().is_some_and(|turn| turn.in_kernel);
+        let kernel = if in_kernel { kernel_relay(&sockets.udp, addresses.clone()) } else { Vec::new() };
+        let max_offloads = kernel.first().map_or(0, KernelChannels::capacity);
         let config = ShardConfig {
             external_ip: now.external,
             streams: stream::as_seen_from_outside(&listeners.streams, now.external),
             keys,
-            relay: turn.map(|turn| turn.with_addresses(&now)),
+            relay: turn.map(|turn| turn.with_addresses(&now, max_offloads)),
+            kernel,
             limits,
             seed,
         };
@@ -125,10 +132,23 @@ impl RelayServer {
     }
 }
 
+/// Starts the relay in the kernel, and returns each shard's part of it. Returns none if it can't start.
+fn kernel_relay(udp: &[StunSocket], addresses: watch::Receiver<Addresses>) -> Vec<KernelChannels> {
+    let config = meetpoint_xdp::Config {
+        listeners: udp.iter().map(|listener| listener.addr).collect(),
+        shards: udp.first().map_or(1, |listener| listener.sockets.len()),
+        relay_ips: Box::new(move || addresses.borrow().relay.clone()),
+    };
+    meetpoint_xdp::start(config).unwrap_or_else(|error| {
+        warn!("the kernel does not relay, the process does: {error}");
+        Vec::new()
+    })
+}
+
 impl TurnConfig {
     /// The machine's configuration for a server with these addresses.
-    fn with_addresses(self, addresses: &Addresses) -> RelayConfig {
-        let Self { ports, own_listeners, allow, deny } = self;
+    fn with_addresses(self, addresses: &Addresses, max_offloads: usize) -> RelayConfig {
+        let Self { ports, own_listeners, allow, deny, .. } = self;
         let [ipv4, ipv6] = addresses.relay_ips();
         for RelayIp { seen, .. } in [ipv4, ipv6].into_iter().flatten() {
             if addr::classify(seen) != AddressClass::Public {
@@ -145,6 +165,7 @@ impl TurnConfig {
             allow,
             deny,
             dont_fragment: true,
+            max_offloads,
         }
     }
 }

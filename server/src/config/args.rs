@@ -171,6 +171,10 @@ pub struct RelayArgs {
     /// this then can't use time-limited credentials. Meetpoint's own nodes are not affected.
     #[arg(long, env = "MEETPOINT_RELAY_USERNAME_ANONYMITY")]
     pub relay_username_anonymity: bool,
+    /// Relay busy UDP channels in the network driver, by XDP. Needs Linux 5.18 and the capabilities BPF and NET_ADMIN; the log says
+    /// whether it works. These packets pass no firewall rule, traffic shaping or packet capture of this machine.
+    #[arg(long, env = "MEETPOINT_RELAY_KERNEL")]
+    pub relay_kernel: bool,
 }
 
 /// The value of `--relay-ip`.

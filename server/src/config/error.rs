@@ -84,6 +84,9 @@ pub enum ConfigError {
     /// Both `auto` and an address.
     #[error("--relay-ip: give addresses or auto, not both")]
     RelayAuto,
+    /// The kernel is to relay, but the server has no relay.
+    #[error("--relay-kernel needs a relay: give --relay-ip too")]
+    KernelWithoutRelay,
     /// The relay can't find an address.
     #[error(
         "--relay-ip auto: this machine has no address by which others could reach it yet; connect it to a network"

@@ -207,7 +207,11 @@ fn relay_settings(args: RelayArgs) -> Result<Option<RelaySettings>, ConfigError>
         relay_allow_peers: allow,
         relay_deny_peers: deny,
         relay_username_anonymity: username_anonymity,
+        relay_kernel: in_kernel,
     } = args;
+    if in_kernel && relay_ips.is_empty() {
+        return Err(ConfigError::KernelWithoutRelay);
+    }
     let finds_ips = relay_ips.contains(&RelayAddr::Auto);
     let ips: Vec<IpAddr> = relay_ips
         .iter()
@@ -232,7 +236,7 @@ fn relay_settings(args: RelayArgs) -> Result<Option<RelaySettings>, ConfigError>
             return Err(ConfigError::TooManyBlocks { flag, most: MAX_PEER_BLOCKS, count: blocks.len() });
         }
     }
-    let settings = RelaySettings { ips, finds_ips, ports, allow, deny, username_anonymity };
+    let settings = RelaySettings { ips, finds_ips, ports, allow, deny, username_anonymity, in_kernel };
     Ok((!relay_ips.is_empty()).then_some(settings))
 }
 

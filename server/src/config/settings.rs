@@ -154,6 +154,8 @@ pub struct RelaySettings {
     pub deny: Vec<Cidr>,
     /// Whether the relay announces username anonymity (RFC 8489).
     pub username_anonymity: bool,
+    /// Busy channels are relayed in the kernel where that is possible.
+    pub in_kernel: bool,
 }
 
 /// The files of certificate and key.

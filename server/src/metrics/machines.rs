@@ -55,6 +55,10 @@ pub(super) fn register(registry: &mut Registry, machines: &[ShardState]) {
     let help = "Relayed bytes of payload, by the same directions";
     let bytes = relays().flat_map(|relay| by_direction(relay, |traffic| traffic.bytes));
     counters(registry, "relay_bytes", help, bytes);
+    let help = "The part of the relayed datagrams, to peers and to clients, that the kernel relayed (--relay-kernel)";
+    let in_kernel: Counter = Counter::default();
+    in_kernel.inc_by(relays().map(|relay| relay.offloaded.packets).sum());
+    registry.register("relay_kernel_packets", help, in_kernel);
     let help = "Datagrams that were not relayed, by reason";
     counters(registry, "relay_dropped", help, relays().flat_map(not_relayed));
     let help = "TURN requests refused because of a quota, by quota";

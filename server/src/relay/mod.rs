@@ -93,6 +93,7 @@ impl TurnServer {
             own_listeners: vec![http],
             allow: settings.allow.clone(),
             deny: settings.deny.clone(),
+            in_kernel: settings.in_kernel,
         });
         let config = Config {
             turn,

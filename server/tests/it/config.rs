@@ -55,6 +55,7 @@ async fn each_bad_flag_is_named() {
     check(&["--stun-alt-port", "70000"], &["--stun-alt-port", "70000"]).await;
     check(&["--stun-tcp", "here"], &["--stun-tcp", "here", "IP:PORT", "off"]).await;
     check(&["--stun-tcp", "off,127.0.0.1:0"], &["--stun-tcp", "not both"]).await;
+    check(&["--relay-kernel"], &["--relay-kernel", "--relay-ip"]).await;
     check(&["--stun-tls", "239.1.1.1:80"], &["--stun-tls 239.1.1.1", "not an address of one host"]).await;
     check(&["--stun-tls", "20.255.255.1:0"], &["--stun-tls 20.255.255.1:0", "does not have this address"])
         .await;

@@ -193,6 +193,8 @@ pub struct RelayCounters {
     pub to_client: Traffic,
     /// The part of both directions that went between two clients of this server without leaving it. Counted at the receiver's shard.
     pub inside: Traffic,
+    /// The part of both directions that the shell relayed by itself ([`crate::Offload`]).
+    pub offloaded: Traffic,
     /// ICMP messages that were passed on to clients.
     pub icmp: u64,
     /// Datagrams that were not relayed, by reason.
@@ -249,6 +251,20 @@ impl Traffic {
     pub(crate) const fn count(&mut self, len: usize) {
         self.packets += 1;
         self.bytes += len as u64;
+    }
+
+    pub(crate) const fn since(self, earlier: Self) -> Self {
+        Self {
+            packets: self.packets.saturating_sub(earlier.packets),
+            bytes: self.bytes.saturating_sub(earlier.bytes),
+        }
+    }
+}
+
+impl std::ops::AddAssign for Traffic {
+    fn add_assign(&mut self, more: Self) {
+        self.packets += more.packets;
+        self.bytes += more.bytes;
     }
 }
 

@@ -8,7 +8,9 @@ use meetpoint_stun::Payload;
 
 use crate::config::ListenerId;
 use crate::credentials::Secrets;
-use crate::relay::{Addresses, AllocationId, RelayId, RelayPolicy, ShardMessage};
+use crate::relay::{
+    Addresses, AllocationId, Offload, OffloadId, OffloadTraffic, RelayId, RelayPolicy, ShardMessage,
+};
 use crate::shared::ShardId;
 use crate::users::Users;
 
@@ -68,6 +70,13 @@ pub enum Input<'a> {
         id: RelayId,
         /// Another program has the port, so that another port is worth trying.
         is_port_taken: bool,
+    },
+    /// The offload of an [`Output::StopOffload`] relays nothing any more.
+    OffloadStopped {
+        /// The offload.
+        id: OffloadId,
+        /// All that it has relayed.
+        traffic: OffloadTraffic,
     },
     /// An operator ends this allocation.
     EndAllocation(AllocationId),
@@ -186,6 +195,18 @@ pub enum Output {
     CloseRelay {
         /// The relay socket.
         id: RelayId,
+    },
+    /// Relay this channel without the server, within the allowances of [`StunServer::renew_offload`].
+    StartOffload {
+        /// The offload's id from now on.
+        id: OffloadId,
+        /// The channel.
+        offload: Box<Offload>,
+    },
+    /// Stop an offload at once, whatever its allowance says, and report [`Input::OffloadStopped`].
+    StopOffload {
+        /// The offload.
+        id: OffloadId,
     },
     /// Give this message to another shard as [`Input::FromShard`]. It may be lost.
     ToShard {

@@ -17,6 +17,9 @@
 //! datagrams that arrive there. For relayed packets there are [`StunServer::datagram`] and [`StunServer::relayed`], which return
 //! a [`Relay`] that borrows the packet; the two inputs of the same names copy it.
 //!
+//! A shell that has a faster way for packets sets [`RelayConfig::max_offloads`]. It then gets an [`Output::StartOffload`] for each busy
+//! channel, and calls [`StunServer::renew_offload`] for each of them every [`RENEWAL_INTERVAL`].
+//!
 //! So a simulator runs the same server in virtual time, and one seed always gives the same run.
 //!
 //! # How a datagram is handled
@@ -54,7 +57,7 @@
 //!   not stored, the output queue and the dial-backs are bounded. Quotas bound the allocations and what each of them holds.
 //! * More shards do not make any limit larger.
 //! * No response carries SOFTWARE or a reason phrase. FINGERPRINT is in a response only if it was in the request.
-//! * Neither an anonymous Binding nor a relayed packet allocates memory or takes a lock.
+//! * Neither an anonymous Binding nor a relayed packet allocates memory or takes a lock, except the packet that starts an offload.
 //! * Nothing received from the network can panic.
 //!
 //! Deliberately absent: TLS, TCP towards peers (RFC 6062), and every decision about clusters.
@@ -98,9 +101,9 @@ pub use meetpoint_stun::{
     Family, IntegrityKey, IntegrityKind, Payload, Writer, attr, frame, message, read_xor_address,
 };
 pub use relay::{
-    Addresses, AllocationId, AllocationInfo, ByteRate, Cidr, DEFAULT_PORTS, Head, MAX_LIFETIME,
-    MAX_PEER_BLOCKS, ParseCidrError, Quota, QuotaRefusal, Relay, RelayConfig, RelayId, RelayIp, RelayLimits,
-    RelayPolicy, ShardMessage,
+    Addresses, AllocationId, AllocationInfo, Allowance, ByteRate, Cidr, DEFAULT_PORTS, Head, InsidePair,
+    MAX_LIFETIME, MAX_PEER_BLOCKS, Offload, OffloadId, OffloadTraffic, ParseCidrError, Quota, QuotaRefusal,
+    RENEWAL_INTERVAL, Relay, RelayConfig, RelayId, RelayIp, RelayLimits, RelayPolicy, ShardMessage,
 };
 pub use response::FailedLogin;
 pub use server::{MAX_OUTPUTS, StunServer};

@@ -21,7 +21,8 @@ use crate::io::{Input, Output};
 use crate::listeners::Listeners;
 use crate::message::{BINDING, Class, Message, ParseError, SEND, TransactionId};
 use crate::relay::{
-    AllocationInfo, AllocationTable, Due, Icmp, QuotaRefusal, Relay, RelayId, ShardMessage, is_turn_request,
+    AllocationInfo, AllocationTable, Allowance, Due, Icmp, OffloadId, OffloadTraffic, QuotaRefusal, Relay,
+    RelayId, ShardMessage, is_turn_request,
 };
 use crate::response::{FailedLogin, Request, TurnError};
 use crate::shared::{ShardId, Shared};
@@ -106,6 +107,11 @@ impl StunServer {
             }
             Input::RelayOpened { id } => self.relay_opened(now, id),
             Input::RelayFailed { id, is_port_taken } => self.relay_failed(now, id, is_port_taken),
+            Input::OffloadStopped { id, traffic } => {
+                if let Some(relay) = &mut self.relay {
+                    relay.offload_stopped(now, id, traffic, &mut self.counters);
+                }
+            }
             Input::EndAllocation(id) => {
                 let is_ended = self.relay.as_mut().is_some_and(|relay| relay.end(id));
                 self.counters.relay.ended += u64::from(is_ended);
@@ -184,7 +190,7 @@ impl StunServer {
     /// The next output, oldest first. Call it until it returns `None`.
     pub fn poll_output(&mut self) -> Option<Output> {
         // Sockets first: a client sends to its relayed address as soon as it knows it.
-        let order = self.relay.as_mut().and_then(AllocationTable::poll_socket_order);
+        let order = self.relay.as_mut().and_then(AllocationTable::poll_order);
         order.or_else(|| self.outputs.pop_front())
     }
 
@@ -267,6 +273,18 @@ impl StunServer {
     ) -> Option<Relay<'a>> {
         let relay = self.relay.as_mut()?;
         relay.inbound(now, at, peer, payload, &mut self.counters.relay)
+    }
+
+    /// Counts all that the shell has relayed for an offload so far, and returns what it may relay. `None` is followed by an
+    /// [`Output::StopOffload`].
+    #[must_use = "an offload relays only within its allowance"]
+    pub fn renew_offload(
+        &mut self,
+        now: Instant,
+        id: OffloadId,
+        traffic: OffloadTraffic,
+    ) -> Option<Allowance> {
+        self.relay.as_mut()?.renew_offload(now, id, traffic, &mut self.counters)
     }
 
     fn icmp(&mut self, now: Instant, at: RelayId, icmp: Icmp) {

@@ -12,12 +12,12 @@ use meetpoint_lab::{Host, NatKind, Process, SERVER_ADDRS};
 use meetpoint_tests::lab::{in_coturns_words, is_installed, skip};
 
 use crate::clients::document::{Outcome, Table};
-use crate::clients::rig::{Credential, Rig, SERVER_IPV6};
+use crate::clients::rig::{Credential, RelayPath, Rig, SERVER_IPV6};
 use cases::{CASES, Case, Expected, Origin, Run, Tool, turn};
 
 /// Port of coturn's echo peer.
 const PEER_PORT: &str = "13480";
-/// Timeout for one tool. A run begins within 6 s, lasts less than a second, and waits 10 s for late messages. All runs are concurrent.
+/// Timeout for one tool. A run begins within 6 s, lasts a few seconds, and waits 10 s for late messages. All runs are concurrent.
 const RUN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for a client that sends malformed messages; it sends most of them at once.
 const MALFORMED_RUN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,8 +35,8 @@ struct Topology {
 }
 
 impl Topology {
-    fn start(name: &str) -> Option<Self> {
-        let mut rig = Rig::start(name)?;
+    fn start(name: &str, path: RelayPath) -> Option<Self> {
+        let mut rig = Rig::start_with(name, path, &[], &[])?;
         let (client, peer) = (rig.public_host(), rig.public_host());
         let mut behind: Vec<(NatKind, Host)> = Vec::new();
         for case in CASES {
@@ -102,7 +102,7 @@ impl Topology {
         }
         // Over TLS the tool reads one message per record and drops the rest, while a server may put several messages into one record.
         // Messages that are half a second apart are never combined.
-        let messages = if case.has('S') { ["-n", "5", "-z", "500"] } else { ["-n", "20", "-z", "20"] };
+        let messages = if case.has('S') { ["-n", "5", "-z", "500"] } else { ["-n", "50", "-z", "20"] };
         command.args(messages);
     }
 
@@ -193,11 +193,19 @@ fn measure(case: &Case, mut command: Command) -> Outcome {
 
 #[test]
 fn coturns_tools_agree() {
-    let name = "coturns_tools_agree";
+    check("coturns_tools_agree", RelayPath::Process);
+}
+
+#[test]
+fn coturns_tools_agree_with_the_relay_in_the_kernel() {
+    check("coturns_tools_agree_with_the_relay_in_the_kernel", RelayPath::Kernel);
+}
+
+fn check(name: &str, path: RelayPath) {
     if !is_installed("turnutils_uclient") {
         return skip(name, "needs coturn: on Debian, apt-get install coturn");
     }
-    let Some(scene) = Topology::start(name) else { return };
+    let Some(scene) = Topology::start(name, path) else { return };
     let outcomes = thread::scope(|scope| {
         let run = |(case, number): (&'static Case, u32)| {
             // Each case has its own user, because allocations are limited per user.
@@ -220,4 +228,5 @@ fn coturns_tools_agree() {
     }
     table.hold();
     after.expect("a client that means well is served after all that");
+    assert_eq!(scene.rig.relayed_packets()[1] > 0, path == RelayPath::Kernel);
 }

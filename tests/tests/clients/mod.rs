@@ -12,6 +12,7 @@ mod call;
 mod coturn;
 mod dashboard;
 mod document;
+mod kernel;
 mod monitoring;
 mod rig;
 mod webrtc;

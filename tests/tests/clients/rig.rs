@@ -1,10 +1,11 @@
 //! A lab with a server that relays for anybody who has a credential.
 
-use std::net::Ipv6Addr;
+use std::net::{Ipv6Addr, TcpStream};
 
 use meetpoint_lab::{Host, Lab, NatKind, Process, SERVER_ADDRS};
 use meetpoint_proto::token::JoinToken;
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint, request};
+use meetpoint_tests::command::succeeds;
 use meetpoint_tests::lab::lab_or_skip;
 use tempfile::TempDir;
 
@@ -29,6 +30,13 @@ pub(crate) struct Credential {
     pub(crate) password: String,
 }
 
+/// Who relays busy channels.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RelayPath {
+    Process,
+    Kernel,
+}
+
 /// The lab and the running server. Dropping it ends everything.
 pub(crate) struct Rig {
     pub(crate) server: Server,
@@ -40,7 +48,17 @@ impl Rig {
     /// Starts the server on its two IPv4 addresses and one of IPv6, with relayed addresses in both families; `None` if
     /// the test `name` must be skipped.
     pub(crate) fn start(name: &str) -> Option<Self> {
+        Self::start_with(name, RelayPath::Process, &[], &[])
+    }
+
+    /// Like [`Self::start`], with more arguments. The server is started by the command `wrapper`, if there is one.
+    pub(crate) fn start_with(name: &str, path: RelayPath, wrapper: &[&str], more: &[&str]) -> Option<Self> {
         let lab = lab_or_skip(name)?;
+        let mut more = more.to_vec();
+        if path == RelayPath::Kernel {
+            succeeds(lab.switch().command("ethtool").args(["-K", "server", "gro", "on"]));
+            more.push("--relay-kernel");
+        }
         add_ipv6(lab.server(), SERVER_IPV6);
         let data = tempfile::tempdir().expect("a directory");
         let [first, second] = SERVER_ADDRS;
@@ -48,9 +66,43 @@ impl Rig {
             (format!("{first}:8080"), format!("{first}:3478,{second}:3478,[{SERVER_IPV6}]:3478"));
         let (seed, relay) = (format!("main@{http}"), format!("{first},{SERVER_IPV6}"));
         let relay = ["--relay-ip", &relay, "--relay-allocations-per-user", MAX_ALLOCATIONS];
-        let args = [&["--http", &*http, "--stun", &stun, "--seed", &seed][..], &relay].concat();
-        let server = Server::start(lab.server().command(meetpoint()), &data.path().join("data"), &args);
-        Some(Self { server, lab, _data: data })
+        let args = [&["--http", &*http, "--stun", &stun, "--seed", &seed][..], &relay, &more].concat();
+        let mut command = lab.server().command("env");
+        command.args(wrapper).arg(meetpoint());
+        let rig = Self { server: Server::start(command, &data.path().join("data"), &args), lab, _data: data };
+        if path == RelayPath::Kernel {
+            rig.expect_log("the kernel relays on wan");
+        }
+        Some(rig)
+    }
+
+    pub(crate) fn expect_log(&self, part: &str) {
+        self.server.process.expect_log(part, STEP_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
+    }
+
+    /// The values of series in the server's metrics, at one moment.
+    fn metrics<const N: usize>(&self, series: [&str; N]) -> [u64; N] {
+        let (addr, token) = (self.server.http, self.server.admin_token());
+        let ask = || request(TcpStream::connect(addr)?, &token, "GET", "/metrics", "");
+        let (_, text) = self.lab.server().run_in(ask).expect("the host").expect("the metrics");
+        series.map(|name| {
+            let value = text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+            value.unwrap_or_else(|| panic!("no {name} in\n{text}"))
+        })
+    }
+
+    pub(crate) fn metric(&self, series: &str) -> u64 {
+        self.metrics([series])[0]
+    }
+
+    /// All relayed packets, and those of them that the kernel has relayed.
+    pub(crate) fn relayed_packets(&self) -> [u64; 2] {
+        let [to_peer, to_client, in_kernel] = self.metrics([
+            "meetpoint_relay_packets_total{direction=\"to_peer\"}",
+            "meetpoint_relay_packets_total{direction=\"to_client\"}",
+            "meetpoint_relay_kernel_packets_total",
+        ]);
+        [to_peer + to_client, in_kernel]
     }
 
     /// SHA-256 over the public key of the server's certificate, as its join token has it.

@@ -98,6 +98,7 @@ const SERVE: &[Row] = &[
     ("--relay-rate-per-user", "-5", BYTES),
     ("--relay-rate-total", "1Q", BYTES),
     ("--relay-username-anonymity", "x", SWITCH),
+    ("--relay-kernel", "x", SWITCH),
     ("--secret-file", "/nonexistent/file", "No such file"),
     ("--seed", "192.168.1.10:4369", "NAME@HOST:PORT"),
     ("--seed-token", "short", "characters"),

@@ -28,6 +28,7 @@ use meetpoint_turn::{
     Config, Limits, Listener, ListenerId, ListenerRole, RelayConfig, ShardId, Shared, StreamListener,
     StunServer,
 };
+use meetpoint_xdp::KernelChannels;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
@@ -73,6 +74,8 @@ pub(crate) struct ShardConfig {
     pub(crate) streams: Vec<StreamListener>,
     pub(crate) keys: watch::Receiver<RelayKeys>,
     pub(crate) relay: Option<RelayConfig>,
+    /// Each shard's part of the relay in the kernel. Empty if there is none.
+    pub(crate) kernel: Vec<KernelChannels>,
     pub(crate) limits: Limits,
     pub(crate) seed: [u8; 32],
 }
@@ -97,7 +100,8 @@ impl Shards {
         observations: &mpsc::Sender<StunObservation>,
         requests: mpsc::Receiver<StunRequest>,
     ) -> Result<Self, StunError> {
-        let ShardConfig { external_ip, streams, keys, relay, limits, seed } = config;
+        let ShardConfig { external_ip, streams, keys, relay, kernel, limits, seed } = config;
+        let mut kernel = kernel.into_iter();
         let listeners = bound.iter().zip(0_u8..).map(|(socket, id)| Listener {
             id: ListenerId(id),
             role: socket.role,
@@ -132,7 +136,7 @@ impl Shards {
                 keys: keys.clone(),
                 stop: stop.clone(),
             };
-            shards.push(Shard::new(machine, sockets, channels)?);
+            shards.push(Shard::new(machine, sockets, kernel.next(), channels)?);
         }
         let stop_guard = StopGuard { stop, inboxes: inboxes.clone() };
         Ok(Self { shards, inboxes, requests, stop_guard })

@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use meetpoint_turn::{Input, ListenerId, Output, Relay, RelayId, ShardMessage, StunServer};
+use meetpoint_xdp::KernelChannels;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, trace};
@@ -47,6 +48,7 @@ pub(super) struct Shard {
     machine: StunServer,
     poller: Poller,
     listeners: Vec<ListenerSocket>,
+    kernel: Option<KernelChannels>,
     channels: ShardChannels,
 }
 
@@ -67,6 +69,7 @@ struct RunningShard {
     messages: InboxReceiver,
     receiver: Receiver,
     sockets: Sockets,
+    kernel: Option<KernelChannels>,
     observations: mpsc::Sender<StunObservation>,
     keys: watch::Receiver<RelayKeys>,
     next_wall: Instant,
@@ -95,18 +98,19 @@ impl Shard {
     pub(super) fn new(
         machine: StunServer,
         listeners: Vec<ListenerSocket>,
+        kernel: Option<KernelChannels>,
         channels: ShardChannels,
     ) -> io::Result<Self> {
         let mut poller = Poller::new(channels.messages.wakeup(), INBOX_TOKEN)?;
         for (listener, index) in listeners.iter().zip(0..) {
             poller.watch(&listener.socket, index)?;
         }
-        Ok(Self { machine, poller, listeners, channels })
+        Ok(Self { machine, poller, listeners, kernel, channels })
     }
 
     /// Serves until it is told to stop.
     pub(super) fn run(self) {
-        let Self { machine, poller, listeners, channels } = self;
+        let Self { machine, poller, listeners, kernel, channels } = self;
         let ShardChannels { messages, inboxes, observations, keys, stop } = channels;
         let first_stream = listeners.len() as u8;
         let out = Egress {
@@ -121,6 +125,7 @@ impl Shard {
             messages,
             receiver: Receiver::new(),
             sockets: Sockets { listeners, relays: RelaySockets::default(), out },
+            kernel,
             observations,
             keys,
             next_wall: Instant::now(),
@@ -162,11 +167,19 @@ impl RunningShard {
         }
         self.execute(now);
         self.sockets.flush();
+        if let Some(kernel) =
+            self.kernel.as_mut().filter(|kernel| kernel.poll_timeout().is_some_and(|due| due <= now))
+        {
+            kernel.renew(now, |id, traffic| self.machine.renew_offload(now, id, traffic));
+            self.execute(now);
+        }
     }
 
     /// The time until something is due.
     fn timeout(&self) -> Duration {
-        let due = self.machine.poll_timeout().map_or(self.next_wall, |due| due.min(self.next_wall));
+        let timers =
+            [self.machine.poll_timeout(), self.kernel.as_ref().and_then(KernelChannels::poll_timeout)];
+        let due = timers.into_iter().flatten().fold(self.next_wall, Instant::min);
         due.saturating_duration_since(Instant::now())
     }
 
@@ -308,6 +321,15 @@ impl RunningShard {
                 }
                 Output::OpenRelay { id, bind } => self.open_relay(now, id, bind),
                 Output::CloseRelay { id } => drop(self.take_relay(id)),
+                Output::StartOffload { id, offload } => {
+                    if let Some(kernel) = &mut self.kernel {
+                        kernel.start(now, id, &offload);
+                    }
+                }
+                Output::StopOffload { id } => {
+                    let traffic = self.kernel.as_mut().map(|kernel| kernel.stop(id)).unwrap_or_default();
+                    self.machine.handle(now, Input::OffloadStopped { id, traffic });
+                }
                 Output::ToShard { shard, message } => {
                     self.sockets.out.links.send(shard, Message::FromShard(message));
                 }

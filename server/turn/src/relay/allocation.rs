@@ -13,6 +13,7 @@ use crate::holder::Holder;
 use crate::message::TransactionId;
 use crate::relay::icmp;
 use crate::relay::mobility::MobilitySecret;
+use crate::relay::offload::PACKETS_PER_SAMPLE;
 use crate::relay::opening::Opening;
 use crate::relay::quota::{Denial, Quota, QuotaShare};
 use crate::relay::rate::{ExceededRate, Meters};
@@ -58,6 +59,8 @@ pub(crate) struct Allocation {
     pub(crate) due: Instant,
     pub(crate) to_peer: Traffic,
     pub(crate) to_client: Traffic,
+    /// A sample before this time shows that the allocation is busy ([`crate::relay::offload`]).
+    pub(crate) busy_until_ns: u64,
     /// Sorted by peer.
     permissions: Vec<Permission>,
     /// Sorted by number.
@@ -103,6 +106,7 @@ impl Allocation {
             due: expires,
             to_peer: Traffic::default(),
             to_client: Traffic::default(),
+            busy_until_ns: 0,
             permissions: Vec::new(),
             channels: Vec::new(),
             by_peer: Vec::new(),
@@ -214,6 +218,18 @@ impl Allocation {
         self.share.spend(meters, bytes);
         self.empty_ns = empty_ns;
         Ok(())
+    }
+
+    /// Undoes [`Self::take`] for bytes that were not relayed.
+    pub(crate) fn refund(&mut self, meters: &Meters, bytes: u64) {
+        self.empty_ns = meters.allocation.before(self.empty_ns, bytes);
+        self.share.refund(meters, bytes);
+    }
+
+    /// True if the packet that was counted last is a sample for offloading.
+    #[inline]
+    pub(crate) const fn is_sampled(&self) -> bool {
+        (self.to_peer.packets + self.to_client.packets).is_multiple_of(PACKETS_PER_SAMPLE)
     }
 
     /// Charges one ICMP message, unless their rate is used up.

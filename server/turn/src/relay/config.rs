@@ -57,6 +57,8 @@ pub struct RelayConfig {
     /// The shell can send a datagram that must not be fragmented. Without this, DONT-FRAGMENT is treated as an unknown
     /// attribute (RFC 8656, section 7.2).
     pub dont_fragment: bool,
+    /// The most channels of one shard that the shell can relay by itself ([`crate::Offload`]). 0 if it can't.
+    pub max_offloads: usize,
 }
 
 impl RelayConfig {

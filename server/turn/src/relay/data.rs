@@ -13,6 +13,7 @@ use crate::five_tuple::FiveTuple;
 use crate::holder::Holder;
 use crate::message::{Class, DATA, HEADER_LEN, MAGIC_COOKIE, Message, message_type};
 use crate::relay::allocation::Allocation;
+use crate::relay::offload::Sample;
 use crate::relay::peers::Peer;
 use crate::relay::slab::Key;
 use crate::relay::table::AllocationTable;
@@ -117,6 +118,9 @@ impl AllocationTable {
         let holder = allocation.holder;
         allocation.to_peer.count(payload.len());
         counters.to_peer.count(payload.len());
+        if self.offloads.is_enabled() && allocation.is_sampled() {
+            self.sample(now, key, Sample { peer, sender: None, len: payload.len() });
+        }
         if !self.rules.is_relayed(peer) {
             return Some(Relay::ToPeer { from, to: peer, payload, dont_fragment });
         }
@@ -208,6 +212,9 @@ impl AllocationTable {
             }
         };
         let FiveTuple { listener, local, client } = allocation.tuple;
+        if self.offloads.is_enabled() && allocation.is_sampled() {
+            self.sample(now, key, Sample { peer, sender, len: payload.len() });
+        }
         Some(Relay::ToClient { listener, local, to: client, head, payload, tail })
     }
 }

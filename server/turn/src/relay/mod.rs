@@ -8,6 +8,7 @@
 //! * `peers` decides which addresses may be peers;
 //! * `introductions` knows which nodes may exchange packets between their relayed addresses;
 //! * `data` relays packets. It looks up one hash table and two short lists, takes no lock and allocates nothing;
+//! * `offload` lets the shell relay busy channels by itself;
 //! * `icmp` passes ICMP messages on;
 //! * `shard_messages` has the messages between shards, for example to hand over a reserved port;
 //! * `mobility` lets an allocation follow its client to another address (RFC 8016).
@@ -34,6 +35,7 @@ mod hash;
 mod icmp;
 mod introductions;
 mod mobility;
+mod offload;
 mod opening;
 mod peers;
 mod port_pool;
@@ -56,6 +58,7 @@ pub use cidr::{Cidr, ParseCidrError};
 pub use config::{Addresses, DEFAULT_PORTS, MAX_PEER_BLOCKS, RelayConfig, RelayIp, RelayLimits, RelayPolicy};
 pub(crate) use hash::ClientHasher;
 pub(crate) use icmp::Icmp;
+pub use offload::{Allowance, InsidePair, Offload, OffloadId, OffloadTraffic, RENEWAL_INTERVAL};
 pub use quota::{Quota, QuotaRefusal};
 pub use rate::ByteRate;
 pub(crate) use rate::ExceededRate;

@@ -399,6 +399,15 @@ impl QuotaShare {
         self.prepaid.spend(bytes);
         meters.prepaid.spend(bytes);
     }
+
+    /// Gives consumed bytes back to the rates of user, source and server.
+    pub(crate) fn refund(&self, meters: &Meters, bytes: u64) {
+        if let Some(user) = &self.user {
+            user.account.give_back(meters.user, bytes);
+        }
+        self.source.account.give_back(meters.source, bytes);
+        self.quotas.server.give_back(meters.server, bytes);
+    }
 }
 
 impl Drop for QuotaShare {

@@ -29,6 +29,10 @@ impl ByteRate {
         Self { per_s, burst: if burst < MAX_BURST { burst } else { MAX_BURST } }
     }
 
+    pub(crate) const fn burst(self) -> u64 {
+        self.burst
+    }
+
     pub(crate) const fn is_usable(self) -> bool {
         self.per_s > 0 && self.burst > 0
     }
@@ -73,6 +77,11 @@ impl Meter {
         let end_ns = start_ns.saturating_add(self.nanos(bytes));
         if end_ns - now_ns <= self.burst_ns { Some(end_ns) } else { None }
     }
+
+    /// When the bucket is empty with `bytes` fewer.
+    pub(crate) const fn before(self, empty_ns: u64, bytes: u64) -> u64 {
+        empty_ns.saturating_sub(self.nanos(bytes))
+    }
 }
 
 /// A rate that several shards use.
@@ -94,7 +103,7 @@ impl Account {
 
     /// Undoes [`Self::take`].
     pub(crate) fn give_back(&self, meter: Meter, bytes: u64) {
-        self.empty_ns.fetch_sub(meter.nanos(bytes), Ordering::Relaxed);
+        self.empty_ns.update(Ordering::Relaxed, Ordering::Relaxed, |empty_ns| meter.before(empty_ns, bytes));
     }
 }
 

@@ -196,6 +196,7 @@ impl AllocationTable {
         match socket.filter(|_| allocation.sockets.iter().all(Option::is_some)) {
             Some(socket) => {
                 allocation.sockets = allocation.sockets.map(|id| id.filter(|id| *id != socket));
+                self.stop_offloads(key);
                 self.close(socket);
             }
             None => *ended += u64::from(self.remove(key).is_some()),

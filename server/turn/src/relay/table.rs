@@ -14,6 +14,7 @@ use crate::io::Output;
 use crate::relay::allocation::Allocation;
 use crate::relay::hash::{self, ClientHasher};
 use crate::relay::introductions::Introductions;
+use crate::relay::offload::{Offload, OffloadId, Offloads};
 use crate::relay::opening::Opening;
 use crate::relay::peers::PeerRules;
 use crate::relay::port_pool::PortLease;
@@ -52,11 +53,13 @@ pub(crate) enum Due {
     Open(Key),
 }
 
-/// A command for the shell about a relay socket.
-enum SocketOrder {
+/// A command for the shell about a relay socket or an offload.
+pub(super) enum Order {
     Open { id: RelayId, bind: SocketAddr },
     Close { id: RelayId, lease: PortLease },
     HandOver { id: RelayId, shard: ShardId, message: ShardMessage },
+    StartOffload { id: OffloadId, offload: Box<Offload> },
+    StopOffload { id: OffloadId },
 }
 
 /// The allocations of a shard.
@@ -73,6 +76,7 @@ pub(crate) struct AllocationTable {
     pub(super) reservations: BTreeMap<[u8; 8], Reservation>,
     pub(super) can_refuse_fragments: bool,
     pub(super) introductions: Introductions,
+    pub(super) offloads: Offloads,
     /// Number of the last indication, from which its transaction id is made. Indications get no response, so their ids only
     /// have to differ.
     pub(super) indications: u64,
@@ -80,8 +84,8 @@ pub(crate) struct AllocationTable {
     by_client: HashTable<Key>,
     hasher: ClientHasher,
     timers: BTreeSet<(Instant, Timer)>,
-    /// Sockets to open and close, in this order.
-    orders: VecDeque<SocketOrder>,
+    /// Commands for the shell, in this order.
+    orders: VecDeque<Order>,
     /// The port of the last order to close a socket. It becomes free when the shell asks for the next output: until then
     /// the socket can still be open, and the shell of another shard could not open its own.
     closing: Option<PortLease>,
@@ -101,6 +105,7 @@ impl AllocationTable {
             reservations: BTreeMap::new(),
             can_refuse_fragments: config.dont_fragment,
             introductions: Introductions::default(),
+            offloads: Offloads::new(config.max_offloads),
             indications: 0,
             by_client: HashTable::new(),
             hasher: shared.client_hasher(),
@@ -128,34 +133,40 @@ impl AllocationTable {
         self.rules.set_addresses(addresses);
     }
 
-    /// The shell's next command about a socket. The shell has carried out all earlier ones.
-    pub(crate) fn poll_socket_order(&mut self) -> Option<Output> {
+    /// The shell's next command. The shell has carried out all earlier ones.
+    pub(crate) fn poll_order(&mut self) -> Option<Output> {
         self.closing = None;
         Some(match self.orders.pop_front()? {
-            SocketOrder::Open { id, bind } => Output::OpenRelay { id, bind },
-            SocketOrder::Close { id, lease } => {
+            Order::Open { id, bind } => Output::OpenRelay { id, bind },
+            Order::Close { id, lease } => {
                 self.closing = Some(lease);
                 Output::CloseRelay { id }
             }
-            SocketOrder::HandOver { id, shard, message } => Output::HandOver { id, shard, message },
+            Order::HandOver { id, shard, message } => Output::HandOver { id, shard, message },
+            Order::StartOffload { id, offload } => Output::StartOffload { id, offload },
+            Order::StopOffload { id } => Output::StopOffload { id },
         })
+    }
+
+    pub(super) fn order(&mut self, order: Order) {
+        self.orders.push_back(order);
     }
 
     pub(super) fn order_open(&mut self, id: RelayId) {
         if let Some(port) = self.ports.get(id) {
-            self.orders.push_back(SocketOrder::Open { id, bind: port.lease.bind() });
+            self.orders.push_back(Order::Open { id, bind: port.lease.bind() });
         }
     }
 
     pub(super) fn close(&mut self, id: RelayId) {
         if let Some(lease) = self.ports.remove(id) {
-            self.orders.push_back(SocketOrder::Close { id, lease });
+            self.orders.push_back(Order::Close { id, lease });
         }
     }
 
     /// Gives a socket to the shard that has its port now.
     pub(super) fn hand_over(&mut self, id: RelayId, shard: ShardId, message: ShardMessage) {
-        self.orders.push_back(SocketOrder::HandOver { id, shard, message });
+        self.orders.push_back(Order::HandOver { id, shard, message });
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -194,6 +205,7 @@ impl AllocationTable {
 
     /// Moves an allocation to another 5-tuple.
     pub(super) fn relocate(&mut self, key: Key, tuple: FiveTuple) {
+        self.stop_offloads(key);
         let Some(allocation) = self.slab.get(key) else { return };
         let hash = self.hasher.hash(&allocation.tuple);
         hash::remove(&mut self.by_client, hash, |known| *known == key, rehash(&self.slab, self.hasher));
@@ -207,6 +219,7 @@ impl AllocationTable {
     /// Removes an allocation, but none of its ports.
     fn take(&mut self, key: Key) -> Option<Allocation> {
         let allocation = self.slab.remove(key)?;
+        self.stop_offloads(key);
         let hash = self.hasher.hash(&allocation.tuple);
         let rehash = rehash(&self.slab, self.hasher);
         hash::remove(&mut self.by_client, hash, |known| *known == key, rehash);

@@ -15,6 +15,7 @@ mod expiry;
 mod floods;
 mod icmp;
 mod mobility;
+mod offload;
 mod pairs;
 mod policy;
 mod relaying;

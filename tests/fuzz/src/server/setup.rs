@@ -158,6 +158,7 @@ impl Setup {
             allow: block("10.0.7.0/24"),
             deny: block("30.0.9.0/24"),
             dont_fragment: false,
+            max_offloads: 0,
         };
         Config {
             listeners: LISTENERS.iter().enumerate().map(listener).collect(),

@@ -1,0 +1,105 @@
+//! Keeps the program attached to the devices that have a relay address, and logs each change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use aya::Ebpf;
+use aya::programs::XdpMode;
+use aya::programs::xdp::XdpLink;
+use nix::libc;
+use tracing::{info, warn};
+
+use super::network::{Link, Network};
+use super::{AnyError, os_error, program, root_cause};
+
+/// Why the program is not attached to a device.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+enum AttachError {
+    #[error("it is no Ethernet device")]
+    NotEthernet,
+    #[error(
+        "its driver offers no XDP: it may be a bridge or a VLAN, or have LRO on (then restart after `ethtool -K DEVICE lro off`)"
+    )]
+    NoDriver,
+    #[error(
+        "the other end of this veth would drop the packets; run `ethtool -K OTHER_END gro on` (Linux 6.3 or later)"
+    )]
+    VethPeer,
+    #[error("it has another XDP program")]
+    Busy,
+    #[error("its driver refuses XDP, which may need a smaller MTU, or fewer queues and a restart: {0}")]
+    Refused(String),
+}
+
+struct Device {
+    link: Link,
+    /// Dropping the attachment detaches the program.
+    attachment: Result<XdpLink, AttachError>,
+}
+
+pub(super) struct Devices {
+    ebpf: Ebpf,
+    relay_ips: Box<dyn Fn() -> Vec<IpAddr> + Send>,
+    by_index: BTreeMap<u32, Device>,
+}
+
+impl Devices {
+    pub(super) fn new(ebpf: Ebpf, relay_ips: Box<dyn Fn() -> Vec<IpAddr> + Send>) -> Self {
+        Self { ebpf, relay_ips, by_index: BTreeMap::new() }
+    }
+
+    /// The device with this index, if the program is attached to it.
+    pub(super) fn attached(&self, index: u32) -> Option<&Link> {
+        self.by_index.get(&index).filter(|device| device.attachment.is_ok()).map(|device| &device.link)
+    }
+
+    pub(super) fn refresh(&mut self, network: &mut Network) {
+        let wanted: BTreeSet<u32> =
+            (self.relay_ips)().into_iter().filter_map(|ip| network.device_of(ip)).collect();
+        let mut before = std::mem::take(&mut self.by_index);
+        for index in wanted {
+            if let Some(link) = network.link(index) {
+                let device = self.update(index, link, before.remove(&index));
+                self.by_index.insert(index, device);
+            }
+        }
+    }
+
+    fn update(&mut self, index: u32, link: Link, before: Option<Device>) -> Device {
+        let logged = before.as_ref().map(|device| device.attachment.as_ref().err().cloned());
+        let attachment = match before {
+            _ if link.mac.is_none() => Err(AttachError::NotEthernet),
+            _ if link.drops_xdp_packets => Err(AttachError::VethPeer),
+            Some(Device { attachment: Ok(attachment), .. }) => Ok(attachment),
+            // Some drivers reset the device for each attempt, so they are asked again only after a change.
+            Some(Device { attachment: Err(error), link: old })
+                if old == link && error != AttachError::Busy =>
+            {
+                Err(error)
+            }
+            _ => self.attach(index).map_err(|error| reason(&error)),
+        };
+        if logged.as_ref().map(Option::as_ref) != Some(attachment.as_ref().err()) {
+            match &attachment {
+                Ok(_) => info!("the kernel relays on {}", link.name),
+                Err(error) => warn!("the kernel does not relay on {}, the process does: {error}", link.name),
+            }
+        }
+        Device { link, attachment }
+    }
+
+    /// Only in the driver: the generic mode is no faster than sockets, and sees several datagrams as one.
+    fn attach(&mut self, index: u32) -> Result<XdpLink, AnyError> {
+        let program = program(&mut self.ebpf)?;
+        let id = program.attach_to_if_index(index, XdpMode::Driver)?;
+        Ok(program.take_link(id)?)
+    }
+}
+
+fn reason(error: &AnyError) -> AttachError {
+    match os_error(&**error).and_then(std::io::Error::raw_os_error) {
+        Some(libc::EOPNOTSUPP) => AttachError::NoDriver,
+        Some(libc::EBUSY | libc::EEXIST) => AttachError::Busy,
+        _ => AttachError::Refused(root_cause(&**error)),
+    }
+}
