@@ -258,6 +258,9 @@ pub struct CompareArgs {
     /// One more argument for `meetpoint serve`.
     #[arg(long, value_name = "ARG", allow_hyphen_values = true)]
     pub meetpoint_arg: Vec<String>,
+    /// Also measure Meetpoint with its relay in the kernel.
+    #[arg(long)]
+    pub kernel: bool,
     /// Leave the bare echo out.
     #[arg(long)]
     pub no_echo: bool,
@@ -281,9 +284,17 @@ impl CompareArgs {
             kind: Kind::Coturn { program: program.clone(), args: self.coturn_arg.clone() },
         });
         let is_one = programs.len() == 1;
-        let meetpoint = programs.into_iter().map(|program| Contestant {
-            name: if is_one { "meetpoint".to_owned() } else { program.display().to_string() },
-            kind: Kind::Meetpoint { program, args: self.meetpoint_arg.clone() },
+        let paths: &[bool] = if self.kernel { &[false, true] } else { &[false] };
+        let meetpoint = programs.iter().flat_map(|program| {
+            let name = if is_one { "meetpoint".to_owned() } else { program.display().to_string() };
+            paths.iter().map(move |&in_kernel| Contestant {
+                name: if in_kernel { format!("{name} in the kernel") } else { name.clone() },
+                kind: Kind::Meetpoint {
+                    program: program.clone(),
+                    args: self.meetpoint_arg.clone(),
+                    in_kernel,
+                },
+            })
         });
         let echo = Contestant { name: "bare echo".to_owned(), kind: Kind::Echo };
         let echo = (!self.no_echo).then_some(echo);

@@ -13,18 +13,25 @@ use super::BenchError;
 pub struct Meter {
     pid: Pid,
     clock: ClockId,
+    /// A thread of the kernel that works for the process.
+    kernel_thread: Option<ClockId>,
 }
 
 impl Meter {
     pub fn new(pid: u32) -> Result<Self, BenchError> {
         let pid = Pid::from_raw(pid.cast_signed());
         let clock = ClockId::pid_cpu_clock_id(pid).map_err(BenchError::os("the process's clock"))?;
-        Ok(Self { pid, clock })
+        Ok(Self { pid, clock, kernel_thread: None })
+    }
+
+    /// Counts the CPU time of a kernel thread too.
+    pub fn with_kernel_thread(self, pid: u32) -> Result<Self, BenchError> {
+        Ok(Self { kernel_thread: Some(Self::new(pid)?.clock), ..self })
     }
 
     /// User and system time so far, in nanoseconds of resolution.
     pub fn cpu(&self) -> Result<Duration, BenchError> {
-        read_clock(self.clock)
+        [Some(self.clock), self.kernel_thread].into_iter().flatten().map(read_clock).sum()
     }
 
     /// Resident memory, bytes.

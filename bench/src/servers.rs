@@ -77,8 +77,8 @@ pub struct Contestant {
 pub enum Kind {
     /// coturn's `turnserver`.
     Coturn { program: PathBuf, args: Vec<String> },
-    /// `meetpoint serve`.
-    Meetpoint { program: PathBuf, args: Vec<String> },
+    /// `meetpoint serve`, with `--relay-kernel` if `in_kernel`.
+    Meetpoint { program: PathBuf, args: Vec<String>, in_kernel: bool },
     /// This program's own [`serve_echo`](super::socket::serve_echo): the least that can be done with a packet.
     Echo,
 }
@@ -101,7 +101,7 @@ impl Contestant {
                 command.arg(format!("--listening-port={PORT}")).args(args);
                 command
             }
-            Kind::Meetpoint { program, args } => {
+            Kind::Meetpoint { program, args, in_kernel } => {
                 let http = SocketAddrV4::new(SERVER_IP, HTTP_PORT).to_string();
                 let stun = SocketAddrV4::new(SERVER_IP, PORT).to_string();
                 let mut command = host.command(program);
@@ -110,7 +110,7 @@ impl Contestant {
                 if workload != Workload::Flood {
                     command.args(UNBOUNDED_FLAGS);
                 }
-                command.args(args);
+                command.args(args).args(in_kernel.then_some("--relay-kernel"));
                 command
             }
             Kind::Echo => {
@@ -151,12 +151,22 @@ impl MeasuredServer {
         let mut lab = Lab::new()?;
         let client = lab.node(NatKind::Open)?;
         connect(lab.server().namespace(), client.namespace())?;
+        let in_kernel = matches!(contestant.kind, Kind::Meetpoint { in_kernel: true, .. });
+        if in_kernel {
+            // Without GRO a veth drops what the XDP program of its other end sends.
+            run_command(client.command("ethtool").args(["-K", VETH_NAME, "gro", "on"]))?;
+        }
         let mut command = contestant.command(workload, lab.server(), data)?;
         let mut process = Process::spawn(&contestant.name, &mut command)?;
+        let mut meter = Meter::new(process.id())?;
+        if in_kernel {
+            process.expect_log("the kernel relays on", START_TIMEOUT)?;
+            meter = meter.with_kernel_thread(receive_in_thread(lab.server())?)?;
+        }
         let mut target = Target {
             server: SocketAddrV4::new(SERVER_IP, PORT),
             credentials: None,
-            meter: Some(Meter::new(process.id())?),
+            meter: Some(meter),
             local: CLIENT_IP,
             peer: PEER_IP,
             sources: Some(SOURCES),
@@ -204,6 +214,16 @@ fn connect(server: &str, client: &str) -> Result<(), BenchError> {
     ip(&["-n", server, "route", "add", SOURCES_BLOCK, "via", &CLIENT_IP.to_string()])?;
     ip(&["-n", client, "route", "add", &BLACKHOLE_IP.to_string(), "via", &SERVER_IP.to_string()])?;
     ip(&["-n", client, "route", "add", "local", SOURCES_BLOCK, "dev", "lo"])
+}
+
+/// Gives the server's end of the cable a kernel thread for receiving, and returns its id. Otherwise the driver and the XDP program would
+/// run in the senders' time.
+fn receive_in_thread(server: &Host) -> Result<u32, BenchError> {
+    let script = format!("echo 1 >/sys/class/net/{VETH_NAME}/threaded && pgrep --newest '^napi/{VETH_NAME}'");
+    let id = run_command(server.command("sh").args(["-c", &script]))?;
+    id.trim()
+        .parse()
+        .map_err(|_| BenchError::Unexpected(format!("no kernel thread receives for {VETH_NAME}: {id}")))
 }
 
 fn ip(args: &[&str]) -> Result<(), BenchError> {
