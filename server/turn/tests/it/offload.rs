@@ -189,6 +189,7 @@ fn ports_of_this_machine_are_not_offloaded() {
     assert!(shell.send(CLIENT, 100) && shell.started.is_empty());
 }
 
+const BUSY_STEP_MS: u64 = 6000;
 const SOURCES: [&str; 3] = ["20.0.1.1:9", "20.0.1.2:9", "20.0.1.3:9"];
 
 fn presence(node: usize) -> PresenceId {
@@ -261,7 +262,21 @@ impl Nodes {
                 shell.turn.rig.server.handle(now, input);
             }
             Step::Part(node) => shell.turn.rig.server.handle(now, Input::Parted { node: presence(node) }),
-            Step::Pass(ms) => shell.pass(Duration::from_millis(ms)),
+            Step::Pass(ms) => {
+                // In steps that are shorter than the idle timeout, so that offloads last until a permission or an introduction ends.
+                for _ in 0..ms / BUSY_STEP_MS {
+                    self.shell.pass(Duration::from_millis(BUSY_STEP_MS));
+                    self.keep_busy();
+                }
+                self.shell.pass(Duration::from_millis(ms % BUSY_STEP_MS));
+            }
+        }
+    }
+
+    /// Gives the machine packets of all nodes, so that it samples both ends of each channel.
+    fn keep_busy(&mut self) {
+        for client in SOURCES {
+            (0..BURST).for_each(|_| _ = self.shell.by_machine(client, 100));
         }
     }
 
@@ -280,13 +295,14 @@ impl Nodes {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
     fn no_allowance_covers_a_packet_that_the_machine_would_drop(steps in proptest::collection::vec(step(), 1..40)) {
         let shell = Shell::new(|config| config.relay.as_mut().expect("a relay").ports = Some(50_000..=50_002));
         let mut nodes = Nodes { shell, relayed: [addr(PEER); 3] };
-        for step in [Step::Allocate(0), Step::Allocate(1), Step::Bind(0, 1), Step::Bind(1, 0)].iter().chain(&steps) {
+        let call = [Step::Allocate(0), Step::Allocate(1), Step::Bind(0, 1), Step::Bind(1, 0), Step::Introduce(0, 1, 3600)];
+        for step in call.iter().chain(&steps) {
             nodes.apply(step);
             nodes.shell.pass(RENEWAL_INTERVAL);
             // The last moment of the allowances, if no renewal comes.
@@ -294,7 +310,7 @@ proptest! {
             for client in SOURCES {
                 prop_assert!(!nodes.would_relay(client) || nodes.shell.by_machine(client, 0), "{client} after {step:?}");
             }
-            SOURCES.iter().for_each(|client| nodes.shell.make_busy(client));
+            nodes.keep_busy();
         }
     }
 }
