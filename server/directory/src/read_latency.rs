@@ -10,27 +10,43 @@ use parking_lot::Mutex;
 
 /// A read that takes longer counts as slow. A read from memory is faster, even on a busy machine.
 const SLOW_READ_THRESHOLD: Duration = Duration::from_micros(500);
-/// For this long after a slow read, further reads are expected to be slow.
+/// The time that slow reads may take within [`SLOW_READ_MEMORY`] before they count: one seek of a disk. On a busy machine a thread is
+/// preempted during some read in every second, which says nothing about the next ones.
+const SLOW_TIME_BUDGET: Duration = Duration::from_millis(10);
+/// For this long after the budget was used up, further reads are expected to be slow.
 const SLOW_READ_MEMORY: Duration = Duration::from_secs(1);
 
-/// Remembers when the last slow read ended.
+/// Remembers the recent slow reads.
 #[derive(Debug, Default)]
-pub(crate) struct ReadLatency(Mutex<Option<Instant>>);
+pub(crate) struct ReadLatency(Mutex<SlowReads>);
+
+#[derive(Debug, Default)]
+struct SlowReads {
+    /// The end of the first slow read of the present window, and the time of all slow reads since.
+    window: Option<(Instant, Duration)>,
+    /// When the budget was last used up.
+    exceeded: Option<Instant>,
+}
 
 impl ReadLatency {
     /// Whether the next read is expected to be served from memory.
     pub(crate) fn expects_fast_read(&self, now: Instant) -> bool {
-        self.lock(|slow| slow.is_none_or(|slow| now.saturating_duration_since(slow) > SLOW_READ_MEMORY))
+        self.0.lock().exceeded.is_none_or(|at| now.saturating_duration_since(at) > SLOW_READ_MEMORY)
     }
 
     pub(crate) fn record(&self, began: Instant, ended: Instant) {
-        if ended.saturating_duration_since(began) > SLOW_READ_THRESHOLD {
-            self.lock(|slow| *slow = Some(ended));
+        let time = ended.saturating_duration_since(began);
+        if time <= SLOW_READ_THRESHOLD {
+            return;
         }
-    }
-
-    fn lock<T>(&self, look: impl FnOnce(&mut Option<Instant>) -> T) -> T {
-        look(&mut self.0.lock())
+        let mut slow = self.0.lock();
+        let window =
+            slow.window.filter(|(start, _)| ended.saturating_duration_since(*start) <= SLOW_READ_MEMORY);
+        let (start, spent) = window.map_or((ended, time), |(start, spent)| (start, spent + time));
+        slow.window = Some((start, spent));
+        if spent >= SLOW_TIME_BUDGET {
+            slow.exceeded = Some(ended);
+        }
     }
 }
 
@@ -38,16 +54,27 @@ impl ReadLatency {
 mod tests {
     use super::*;
 
+    /// Records `count` reads of this duration, one every `interval`. Returns the end of the last.
+    fn read(latency: &ReadLatency, count: u32, time: Duration, interval: Duration) -> Instant {
+        let began = Instant::now();
+        (0..count)
+            .for_each(|number| latency.record(began + interval * number, began + interval * number + time));
+        began + interval * (count - 1) + time
+    }
+
     #[test]
-    fn after_a_slow_read_others_are_expected_to_be_slow_for_a_while() {
-        let (read_latency, began) = (ReadLatency::default(), Instant::now());
-        assert!(read_latency.expects_fast_read(began), "nothing is known");
-        read_latency.record(began, began + SLOW_READ_THRESHOLD);
-        assert!(read_latency.expects_fast_read(began + SLOW_READ_THRESHOLD));
-        let ended = began + SLOW_READ_THRESHOLD * 2;
-        read_latency.record(began, ended);
-        read_latency.record(ended, ended + SLOW_READ_THRESHOLD / 10);
-        assert!(!read_latency.expects_fast_read(ended + SLOW_READ_MEMORY));
-        assert!(read_latency.expects_fast_read(ended + SLOW_READ_MEMORY * 2));
+    fn reads_are_expected_to_be_slow_after_slow_ones_have_used_up_the_budget() {
+        let ms = Duration::from_millis(1);
+        for (count, time, interval, is_fast) in [
+            (1_000, SLOW_READ_THRESHOLD, ms, true),
+            (100, 3 * ms, 400 * ms, true),
+            (10, ms, 10 * ms, false),
+            (1, SLOW_TIME_BUDGET, ms, false),
+        ] {
+            let latency = ReadLatency::default();
+            let ended = read(&latency, count, time, interval);
+            assert_eq!(latency.expects_fast_read(ended + SLOW_READ_MEMORY), is_fast, "{count} of {time:?}");
+            assert!(latency.expects_fast_read(ended + SLOW_READ_MEMORY * 2));
+        }
     }
 }
