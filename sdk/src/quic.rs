@@ -17,8 +17,7 @@ use std::time::Duration;
 use meetpoint_proto::{Code, NodeId};
 use quinn::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
 use quinn::{
-    ClientConfig, Connection, Endpoint, ServerConfig, TokioRuntime, TransportConfig, ValidationTokenConfig,
-    VarInt,
+    ClientConfig, Connection, Endpoint, ServerConfig, TransportConfig, ValidationTokenConfig, VarInt,
 };
 use rustls::sign::CertifiedKey;
 use thiserror::Error;
@@ -26,6 +25,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::key::NodeKey;
 use crate::quic::allowlist::PeerAllowlist;
+use crate::socket::batch::BatchingRuntime;
 use crate::socket::mux::Mux;
 use crate::socket::paths::{PathTable, SyntheticAddr};
 
@@ -161,7 +161,8 @@ impl Quic {
         };
         // An error of the settings has to be known now, and not when the first protocol is accepted.
         settings.config(vec![DEFAULT_PROTOCOL.into()])?;
-        let endpoint = Endpoint::new_with_abstract_socket(config, None, mux, Arc::new(TokioRuntime))?;
+        let runtime = Arc::new(BatchingRuntime(Arc::clone(&mux)));
+        let endpoint = Endpoint::new_with_abstract_socket(config, None, mux, runtime)?;
         let protocols = Arc::new(Protocols::new(endpoint.clone(), settings));
         let acceptor = Acceptor::new(endpoint.clone(), Arc::clone(&paths), allowlist, Arc::clone(&protocols));
         Ok((Self { endpoint, paths, identity, protocols, path_loss_timeout }, acceptor))

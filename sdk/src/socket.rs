@@ -1,5 +1,6 @@
 //! A node's UDP sockets, which STUN, checks, TURN and QUIC share, and which address carries which peer's data.
 
+pub(crate) mod batch;
 pub(crate) mod demux;
 pub(crate) mod forward;
 pub(crate) mod mux;

@@ -31,6 +31,7 @@ use quinn::{AsyncUdpSocket, UdpPoller};
 use socket2::SockRef;
 use tokio::sync::mpsc;
 
+use super::batch::{self, BatchSocket};
 use super::demux::{self, StunDatagram, Tally};
 use super::forward::Forwarding;
 use super::paths::{PathTable, Route, Sources, SyntheticAddr};
@@ -213,23 +214,14 @@ impl Mux {
     }
 
     fn send_direct(&self, remote: SocketAddr, transmit: &Transmit<'_>) -> io::Result<()> {
-        let Some(family) = self.family_of(remote) else {
+        if self.family_of(remote).is_none() {
             count(&self.counters.no_path, 1);
             return Ok(());
-        };
+        }
         if self.egress.check(remote).is_err() || self.punch_sockets.try_send(remote, transmit) {
             return Ok(());
         }
-        let transmit = Transmit { destination: remote, src_ip: None, ..transmit.clone() };
-        match family.try_send(&transmit) {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(error),
-            Err(error) => {
-                count(&self.counters.send_failed, 1);
-                tracing::trace!(%remote, %error, "send failed");
-                Ok(())
-            }
-            Ok(()) => Ok(()),
-        }
+        batch::send(self, &Transmit { destination: remote, src_ip: None, ..transmit.clone() })
     }
 
     /// A batch leaves as one, each of its packets behind a header of its own.
@@ -358,6 +350,21 @@ impl Mux {
         count(&self.counters.stun, tally.stun);
         count(&self.counters.unverified, tally.unverified);
         count(&self.counters.stray, tally.stray);
+    }
+}
+
+impl BatchSocket for Mux {
+    fn send_batch(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        let remote = transmit.destination;
+        match self.family_of(remote).map(|family| family.try_send(transmit)) {
+            Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => return Err(error),
+            Some(Err(error)) => {
+                count(&self.counters.send_failed, 1);
+                tracing::trace!(%remote, %error, "send failed");
+            }
+            Some(Ok(())) | None => {}
+        }
+        Ok(())
     }
 }
 

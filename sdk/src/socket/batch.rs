@@ -1,0 +1,199 @@
+//! Joins QUIC's transmits into batches of up to 64 KB, which the kernel or the network card splits (segmentation offload).
+//!
+//! quinn hands over ten datagrams at a time, and yields after twenty. Each of these sends is a system call, and wakes the receiver. So
+//! QUIC's tasks run on [`BatchingRuntime`]: a task that has more to send is polled again at once, and its batch leaves when the task
+//! yields. Nothing waits for a timer or another task, and only datagrams that QUIC's pacer has released together are joined.
+//!
+//! A batch is a burst on the wire, which overflows the short queues of slow links. So only a task that sends a batch's worth in each
+//! millisecond joins any. Linux's TCP sizes its segments by the same rule.
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use quinn::udp::{EcnCodepoint, Transmit};
+use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
+
+/// The datagrams in one of quinn's transmits, if it has more to send.
+const FULL_TRANSMIT_SEGMENTS: usize = 10;
+/// The bytes of a batch, which is one UDP datagram until it is split.
+const MAX_BATCH_LEN: usize = 65_000;
+/// Polls of a task before others run: a hundred datagrams, some 200 us.
+const MAX_POLLS: usize = 5;
+/// The time over which a task's rate is measured.
+const RATE_WINDOW: Duration = Duration::from_millis(20);
+/// The bytes in a window from which transmits are joined: 520 Mbit/s.
+const FAST_WINDOW_LEN: usize = 20 * MAX_BATCH_LEN;
+
+tokio::task_local! {
+    static BATCH: RefCell<Batch>;
+}
+
+/// The sockets that send batches.
+pub(crate) trait BatchSocket: AsyncUdpSocket {
+    /// Sends to a real address without waiting. The only error is `WouldBlock`.
+    fn send_batch(&self, transmit: &Transmit<'_>) -> io::Result<()>;
+}
+
+/// Sends a transmit, or adds it to the batch of the present task.
+///
+/// # Errors
+/// `WouldBlock`: the transmit was not taken.
+pub(crate) fn send(socket: &impl BatchSocket, transmit: &Transmit<'_>) -> io::Result<()> {
+    let send = |transmit: &Transmit<'_>| socket.send_batch(transmit);
+    let push = |batch: &RefCell<Batch>| {
+        batch.borrow_mut().push(Instant::now(), transmit, socket.max_transmit_segments(), send)
+    };
+    BATCH.try_with(push).unwrap_or_else(|_| send(transmit))
+}
+
+/// The datagrams that one task has not sent yet.
+#[derive(Debug, Default)]
+struct Batch {
+    /// `None` if there are none.
+    shape: Option<Shape>,
+    bytes: Vec<u8>,
+    /// The last transmit was full, so QUIC probably has more.
+    is_growing: bool,
+    rate: RateMeter,
+}
+
+/// Counts the bytes of full transmits in the present window.
+#[derive(Debug, Default)]
+struct RateMeter {
+    window_end: Option<Instant>,
+    len: usize,
+    /// The window before had [`FAST_WINDOW_LEN`] bytes, and has just ended.
+    was_fast: bool,
+}
+
+impl RateMeter {
+    /// Counts a transmit, and returns whether the task is fast.
+    fn count(&mut self, now: Instant, len: usize) -> bool {
+        if self.window_end.is_none_or(|end| end <= now) {
+            self.was_fast =
+                self.len >= FAST_WINDOW_LEN && self.window_end.is_some_and(|end| now < end + RATE_WINDOW);
+            (self.window_end, self.len) = (Some(now + RATE_WINDOW), 0);
+        }
+        self.len += len;
+        self.was_fast
+    }
+}
+
+/// The properties that all datagrams of a batch share. The last one may be shorter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Shape {
+    destination: SocketAddr,
+    ecn: Option<EcnCodepoint>,
+    segment_len: usize,
+}
+
+impl Batch {
+    fn push(
+        &mut self,
+        now: Instant,
+        transmit: &Transmit<'_>,
+        max_segments: usize,
+        send: impl Fn(&Transmit<'_>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let Transmit { destination, ecn, contents, segment_size, .. } = *transmit;
+        if !self.takes(transmit, max_segments) {
+            self.flush(&send)?;
+        }
+        let full = segment_size.filter(|len| contents.len() == len * FULL_TRANSMIT_SEGMENTS);
+        let full = full.filter(|_| self.rate.count(now, contents.len()));
+        match (self.shape, full) {
+            (None, None) => return send(transmit),
+            (None, Some(segment_len)) => {
+                self.shape = Some(Shape { destination, ecn, segment_len });
+                self.bytes.reserve(MAX_BATCH_LEN);
+            }
+            (Some(_), _) => {}
+        }
+        self.bytes.extend_from_slice(contents);
+        self.is_growing = full.is_some();
+        Ok(())
+    }
+
+    /// Whether the kernel would split the joined bytes into the same datagrams.
+    fn takes(&self, transmit: &Transmit<'_>, max_segments: usize) -> bool {
+        let Some(Shape { destination, ecn, segment_len }) = self.shape else { return true };
+        let len = self.bytes.len() + transmit.contents.len();
+        (transmit.destination, transmit.ecn) == (destination, ecn)
+            && transmit.segment_size.map_or(transmit.contents.len() <= segment_len, |len| len == segment_len)
+            && self.bytes.len().is_multiple_of(segment_len)
+            && len <= MAX_BATCH_LEN
+            && len.div_ceil(segment_len) <= max_segments
+    }
+
+    /// Sends the datagrams. They stay if the socket does not take them.
+    fn flush(&mut self, send: impl Fn(&Transmit<'_>) -> io::Result<()>) -> io::Result<()> {
+        self.is_growing = false;
+        let Some(Shape { destination, ecn, segment_len }) = self.shape else { return Ok(()) };
+        let segment_size = Some(segment_len);
+        send(&Transmit { destination, ecn, contents: &self.bytes, segment_size, src_ip: None })?;
+        self.shape = None;
+        self.bytes.clear();
+        Ok(())
+    }
+}
+
+/// Runs QUIC's tasks on Tokio, each with a batch of its own.
+#[derive(Debug)]
+pub(crate) struct BatchingRuntime<S>(pub(crate) Arc<S>);
+
+impl<S: BatchSocket> Runtime for BatchingRuntime<S> {
+    fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
+        TokioRuntime.new_timer(at)
+    }
+
+    fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        let socket = Arc::clone(&self.0);
+        let mut task = Task { future, writable: Arc::clone(&socket).create_io_poller(), socket };
+        TokioRuntime.spawn(Box::pin(BATCH.scope(RefCell::default(), poll_fn(move |cx| task.poll(cx)))));
+    }
+
+    fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
+        TokioRuntime.wrap_udp_socket(socket)
+    }
+
+    fn now(&self) -> Instant {
+        TokioRuntime.now()
+    }
+}
+
+/// One of QUIC's tasks.
+struct Task<S> {
+    future: Pin<Box<dyn Future<Output = ()> + Send>>,
+    socket: Arc<S>,
+    writable: Pin<Box<dyn UdpPoller>>,
+}
+
+impl<S: BatchSocket> Task<S> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let is_growing = || BATCH.with(|batch| std::mem::take(&mut batch.borrow_mut().is_growing));
+        let (mut outcome, mut polls) = (self.future.as_mut().poll(cx), 1);
+        while outcome.is_pending() && polls < MAX_POLLS && is_growing() {
+            outcome = self.future.as_mut().poll(cx);
+            polls += 1;
+        }
+        BATCH.with(|batch| {
+            let mut batch = batch.borrow_mut();
+            if batch.flush(|transmit| self.socket.send_batch(transmit)).is_ok() {
+                // An idle connection keeps no buffer.
+                batch.bytes = Vec::new();
+            } else if let Poll::Ready(Ok(())) = self.writable.as_mut().poll_writable(cx) {
+                cx.waker().wake_by_ref();
+            }
+        });
+        outcome
+    }
+}
+
+#[cfg(test)]
+mod tests;
