@@ -1,14 +1,15 @@
 //! Introductions: a ticket with its keys, and one half of it for each node.
 //!
 //! A ticket is minted once for two present members, and has one key for each direction, so that a node's own checks can't be
-//! reflected to it. Both nodes are told to start at the same time. A node that is proven to be reachable only answers: it
-//! need not open its NAT, and may find out that strangers reach it.
+//! reflected to it. Both nodes are told to start at the same time. A target that is proven to be reachable only answers: it
+//! need not open its NAT, and may find out that strangers reach it. A reachable node that has asked sends too, which saves it half a round
+//! trip, unless its checks could come from a new port.
 
 use std::time::{Duration, Instant};
 
 use hkdf::Hkdf;
 use meetpoint_proto::wire::{Introduction, ServerMessage};
-use meetpoint_proto::{NodeId, TicketId, TicketKey};
+use meetpoint_proto::{Mapping, NodeId, TicketId, TicketKey};
 use sha2::Sha256;
 
 use crate::api::{ConnId, Event, Output};
@@ -56,7 +57,7 @@ impl Broker {
             traceparent: None,
         };
         // If both are reachable, the one that has asked sends.
-        let asker_active = !asker.proven_reachable() || target.proven_reachable();
+        let asker_active = !asker.proven_reachable() || target.proven_reachable() || has_fixed_port(asker);
         let target_active = !target.proven_reachable();
         let requests = match cause {
             Cause::Asked(request) => vec![request],
@@ -95,6 +96,12 @@ impl Broker {
             target.targeted.insert(ticket);
         }
     }
+}
+
+/// Whether a node has said that it sends to everybody from one port.
+fn has_fixed_port(presence: &Presence) -> bool {
+    let mapping = presence.behavior.and_then(|behavior| behavior.mapping);
+    matches!(mapping, Some(Mapping::None | Mapping::EndpointIndependent))
 }
 
 /// How long a node waits, so that both start together: half the difference of their round trips to the server.

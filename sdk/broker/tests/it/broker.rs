@@ -11,8 +11,8 @@ use meetpoint_proto::wire::{
     CandidateKind, Challenge, ClientMessage, Hello, Proof, ServerMessage, TicketOutcome,
 };
 use meetpoint_proto::{
-    Certificate, ClusterName, ClusterNetwork, Code, EffectiveNetwork, Evidence, JoinToken, NetworkClass,
-    NetworkType, NodeId, PublicKey,
+    Certificate, ClusterName, ClusterNetwork, Code, EffectiveNetwork, Evidence, JoinToken, Mapping,
+    NatBehavior, NetworkClass, NetworkType, NodeId, PublicKey,
 };
 
 use crate::rig::{Rig, addr, cluster_key, config, connect, hello, key, token};
@@ -496,6 +496,21 @@ fn towards_a_proven_node_only_the_other_side_sends() {
     rig.say(a, connect("node-2", false));
     assert!(rig.introductions(a)[0].active);
     assert!(!rig.introductions(b)[0].active);
+}
+
+/// Checks from a new port for each destination would make the peer's NAT answer from a new one too.
+#[test]
+fn a_proven_node_that_asks_sends_only_from_a_fixed_port() {
+    for (mapping, sends) in
+        [(Some(Mapping::None), true), (Some(Mapping::AddressDependent), false), (None, false)]
+    {
+        let (mut rig, a, b) = two_behind_nats();
+        let (_, nonce) = rig.dial_back().unwrap();
+        rig.say(b, ClientMessage::DialBackSeen { nonce });
+        rig.say(b, ClientMessage::Behavior { behavior: NatBehavior { mapping, ..NatBehavior::default() } });
+        rig.say(b, connect("node-1", false));
+        assert_eq!([a, b].map(|conn| rig.introductions(conn)[0].active), [true, sends], "{mapping:?}");
+    }
 }
 
 #[test]
