@@ -16,7 +16,7 @@ use meetpoint_tests::lab::{is_installed, skip};
 use serde_json::{Value, json};
 
 use crate::clients::document::{Outcome, Table};
-use crate::clients::rig::Rig;
+use crate::clients::rig::{RelayPath, Rig};
 
 const PAGE: &str = include_str!("page.html");
 /// Timeout for a browser, which takes seconds to start where others keep the processors busy. The page gives up after 20 s.
@@ -90,11 +90,19 @@ pub(crate) fn judge(outcome: &Value, protocol: &str) -> Outcome {
 
 #[test]
 fn a_browser_is_relayed() {
-    let name = "a_browser_is_relayed";
+    check("a_browser_is_relayed", RelayPath::Process);
+}
+
+#[test]
+fn a_browser_is_relayed_in_the_kernel() {
+    check("a_browser_is_relayed_in_the_kernel", RelayPath::Kernel);
+}
+
+fn check(name: &str, path: RelayPath) {
     if !is_installed(browser::PROGRAM) {
         return skip(name, "needs a browser: on Debian, apt-get install chromium");
     }
-    let Some(mut rig) = Rig::start(name) else { return };
+    let Some(mut rig) = Rig::start(name, path, &[], &[]) else { return };
     let (host, _) = rig.public_host();
     let addr = SERVER_ADDRS[0].to_string();
     let servers: Value = TRANSPORTS

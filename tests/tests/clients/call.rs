@@ -31,7 +31,7 @@ use serde_json::{Value, json};
 
 use crate::clients::browser::{BROWSER_TIMEOUT, judge, serve, start};
 use crate::clients::document::Outcome;
-use crate::clients::rig::Rig;
+use crate::clients::rig::{RelayPath, Rig};
 
 /// Names the length of a call with the real lifetimes, in seconds.
 const CALL_VARIABLE: &str = "MEETPOINT_CALL_S";
@@ -127,11 +127,19 @@ impl Proxy {
 
 #[test]
 fn a_call_outlives_its_credential() {
-    let name = "a_call_outlives_its_credential";
+    check("a_call_outlives_its_credential", RelayPath::Process);
+}
+
+#[test]
+fn a_call_in_the_kernel_outlives_its_credential() {
+    check("a_call_in_the_kernel_outlives_its_credential", RelayPath::Kernel);
+}
+
+fn check(name: &str, path: RelayPath) {
     if !is_installed("chromium") {
         return skip(name, "needs a browser: on Debian, apt-get install chromium");
     }
-    let Some(mut rig) = Rig::start(name) else { return };
+    let Some(mut rig) = Rig::start(name, path, &[], &[]) else { return };
     let (host, _) = rig.public_host();
     let long_s = std::env::var(CALL_VARIABLE).ok().map(|text| text.parse::<u64>().expect("seconds"));
     let (call_s, credential_s) = long_s.map_or((CALL_S, CREDENTIAL_S), |call_s| (call_s, LONG_CREDENTIAL_S));
@@ -171,4 +179,5 @@ fn a_call_outlives_its_credential() {
     assert!(late.contains("401"), "a new call needs a valid credential: {outcome}");
     let refreshed = proxy.refreshed.load(Ordering::Relaxed);
     assert!(long_s.is_some() || refreshed >= MIN_REFRESHES, "{refreshed} refreshes");
+    assert_eq!(rig.relayed_packets()[1] > 0, path == RelayPath::Kernel);
 }

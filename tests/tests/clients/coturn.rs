@@ -36,7 +36,7 @@ struct Topology {
 
 impl Topology {
     fn start(name: &str, path: RelayPath) -> Option<Self> {
-        let mut rig = Rig::start_with(name, path, &[], &[])?;
+        let mut rig = Rig::start(name, path, &[], &[])?;
         let (client, peer) = (rig.public_host(), rig.public_host());
         let mut behind: Vec<(NatKind, Host)> = Vec::new();
         for case in CASES {

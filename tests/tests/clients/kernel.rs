@@ -34,14 +34,14 @@ async fn call(mut rig: Rig) -> (Rig, [Host; 2], Call) {
 }
 
 async fn offloaded_call(name: &str, args: &[&str]) -> Option<(Rig, [Host; 2], Call)> {
-    let (rig, hosts, mut call) = call(Rig::start_with(name, RelayPath::Kernel, &[], args)?).await;
+    let (rig, hosts, mut call) = call(Rig::start(name, RelayPath::Kernel, &[], args)?).await;
     call.until_offloaded(&rig).await;
     Some((rig, hosts, call))
 }
 
 #[tokio::test]
 async fn all_families_lengths_and_kinds_of_checksum_are_relayed() {
-    let Some(mut rig) = Rig::start_with("all_families", RelayPath::Kernel, &[], &[]) else { return };
+    let Some(mut rig) = Rig::start("all_families", RelayPath::Kernel, &[], &[]) else { return };
     let ((client, _), (peer, peer_v6)) = (rig.public_host(), rig.public_host());
     // A veth leaves the checksum unfinished unless its offloading is off.
     for offloading in ["on", "off"] {
@@ -65,8 +65,7 @@ async fn all_families_lengths_and_kinds_of_checksum_are_relayed() {
 
 #[tokio::test]
 async fn two_clients_of_the_server_are_relayed_on_any_shards() {
-    let Some(mut rig) = Rig::start_with("two_clients", RelayPath::Kernel, &[], &["--stun-threads", "3"])
-    else {
+    let Some(mut rig) = Rig::start("two_clients", RelayPath::Kernel, &[], &["--stun-threads", "3"]) else {
         return;
     };
     let (alice, bob) = (rig.lab.node(NatKind::SymmetricRandom).expect("a host"), rig.public_host().0);
@@ -79,7 +78,7 @@ async fn two_clients_of_the_server_are_relayed_on_any_shards() {
 
 #[test]
 fn nodes_behind_symmetric_nats_are_relayed() {
-    let Some(mut rig) = Rig::start_with("nodes", RelayPath::Kernel, &[], &["--admit-relayed"]) else {
+    let Some(mut rig) = Rig::start("nodes", RelayPath::Kernel, &[], &["--admit-relayed"]) else {
         return;
     };
     let hosts = [NatKind::SymmetricRandom; 2].map(|kind| rig.lab.node(kind).expect("a host"));
@@ -175,6 +174,12 @@ async fn a_paused_server_relays_nothing_after_its_allowance() {
         assert!(start.elapsed() < STEP_TIMEOUT, "the kernel still relays");
     }
     send_signal(rig.server.process.id(), Signal::SIGCONT);
+    // The process relays the packet that has waited for it, and the kernel's packets may overtake that one.
+    let [client, peer] = &mut call.ends;
+    tokio::select! {
+        _ = client.receive() => {}
+        _ = peer.receive() => {}
+    }
     call.until_relayed(100).await;
     call.until_offloaded(&rig).await;
 }
@@ -211,7 +216,7 @@ async fn a_neighbour_with_a_new_hardware_address_is_found_again() {
 
 #[tokio::test]
 async fn a_port_that_this_machine_translates_is_left_to_the_process() {
-    let Some(mut rig) = Rig::start_with("translated", RelayPath::Kernel, &[], &[]) else { return };
+    let Some(mut rig) = Rig::start("translated", RelayPath::Kernel, &[], &[]) else { return };
     let rules = "table ip https { chain early { type nat hook prerouting priority dstnat; udp dport 443 redirect to 3478; }; }";
     run(rig.lab.server(), &format!("nft add {rules}"));
     let (client, peer) = (rig.public_host().0, rig.public_host().0);
@@ -240,15 +245,14 @@ async fn the_process_relays_while_the_other_end_of_a_veth_would_drop_packets() {
 #[tokio::test]
 async fn two_capabilities_are_enough_and_their_lack_is_logged() {
     let with = |capabilities: &'static str| ["setpriv", "--bounding-set", capabilities];
-    let Some(rig) = Rig::start_with("capabilities", RelayPath::Kernel, &with("-all,+bpf,+net_admin"), &[])
-    else {
+    let Some(rig) = Rig::start("capabilities", RelayPath::Kernel, &with("-all,+bpf,+net_admin"), &[]) else {
         return;
     };
     let (rig, _, mut offloaded) = call(rig).await;
     offloaded.until_offloaded(&rig).await;
 
-    let rig = Rig::start_with("capabilities", RelayPath::Process, &with("-all"), &["--relay-kernel"])
-        .expect("a lab");
+    let rig =
+        Rig::start("capabilities", RelayPath::Process, &with("-all"), &["--relay-kernel"]).expect("a lab");
     rig.expect_log("the kernel does not relay, the process does: loading a program needs the capabilities");
     let (_rig, _, mut plain) = call(rig).await;
     for _ in 0..100 {

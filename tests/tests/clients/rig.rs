@@ -46,13 +46,8 @@ pub(crate) struct Rig {
 
 impl Rig {
     /// Starts the server on its two IPv4 addresses and one of IPv6, with relayed addresses in both families; `None` if
-    /// the test `name` must be skipped.
-    pub(crate) fn start(name: &str) -> Option<Self> {
-        Self::start_with(name, RelayPath::Process, &[], &[])
-    }
-
-    /// Like [`Self::start`], with more arguments. The server is started by the command `wrapper`, if there is one.
-    pub(crate) fn start_with(name: &str, path: RelayPath, wrapper: &[&str], more: &[&str]) -> Option<Self> {
+    /// the test `name` must be skipped. `more` are further arguments. The server is started by the command `wrapper`, if there is one.
+    pub(crate) fn start(name: &str, path: RelayPath, wrapper: &[&str], more: &[&str]) -> Option<Self> {
         let lab = lab_or_skip(name)?;
         let mut more = more.to_vec();
         if path == RelayPath::Kernel {

@@ -17,7 +17,7 @@ use turn::client::{Client, ClientConfig};
 use webrtc_util::{Conn, Error};
 
 use crate::clients::document::{Outcome, Table};
-use crate::clients::rig::{Credential, Rig};
+use crate::clients::rig::{Credential, RelayPath, Rig};
 
 /// Timeout for each step; all take much less.
 const STEP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -150,8 +150,16 @@ fn measure(work: impl Future<Output = Result<(), BoxError>>) -> Outcome {
 
 #[test]
 fn the_client_of_webrtc_rs_is_relayed() {
-    let name = "the_client_of_webrtc_rs_is_relayed";
-    let Some(mut rig) = Rig::start(name) else { return };
+    check("the_client_of_webrtc_rs_is_relayed", RelayPath::Process);
+}
+
+#[test]
+fn the_client_of_webrtc_rs_is_relayed_in_the_kernel() {
+    check("the_client_of_webrtc_rs_is_relayed_in_the_kernel", RelayPath::Kernel);
+}
+
+fn check(name: &str, path: RelayPath) {
+    let Some(mut rig) = Rig::start(name, path, &[], &[]) else { return };
     let ((host, _), (peer, _)) = (rig.public_host(), rig.public_host());
     let (server, addr) = (SocketAddr::from((SERVER_ADDRS[0], 3478)), host.addr());
     let at_peer = || {

@@ -16,7 +16,7 @@ use crate::common::{CLIENT, PRIMARY_MAIN, addr};
 use crate::turn::{CHANNEL, Client, END, PEER, TurnRig, channel_data, with};
 
 /// Enough packets to start an offload.
-const BURST: usize = 40;
+pub(crate) const BURST: usize = 40;
 
 struct Started {
     offload: Offload,
