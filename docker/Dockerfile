@@ -7,7 +7,8 @@
 #
 # packages/build makes the image of a release without an engine, and reads its settings from the last stage of this file.
 
-# Any image with Rust 1.95 or newer, a C compiler, make and CA certificates.
+# Any image with Rust 1.95 or newer, a C compiler, make and CA certificates. Its glibc has to be 2.36 or newer, which reads packed
+# relocations: they save a megabyte.
 ARG BUILDER=rust:1.95-bookworm
 FROM ${BUILDER} AS build
 
@@ -25,7 +26,8 @@ ENV SQLX_OFFLINE=true CARGO_TARGET_DIR=/target
 # copied separately.
 RUN set -eu; \
     binary=${BINARY:-/target/$PROFILE/meetpoint}; \
-    [ -n "$BINARY" ] || cargo build --locked --profile "$PROFILE" --features jemalloc --package meetpoint-cli; \
+    [ -n "$BINARY" ] || cargo rustc --locked --profile "$PROFILE" --features jemalloc --package meetpoint-cli --bin meetpoint \
+        -- -C link-arg=-Wl,-z,pack-relative-relocs; \
     mkdir -p /image/usr/local/bin /image/etc/ssl/certs /empty; \
     mkdir --mode=0775 /empty/data; \
     cp "$binary" /image/usr/local/bin/meetpoint; \
