@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use meetpoint_broker::{Broker, ConnId, Input, Site};
-use meetpoint_proto::wire::{ClientMessage, DecodeError, ServerMessage};
+use meetpoint_proto::wire::{ClientMessage, DecodeError, PresenceRecord, ServerMessage};
 use meetpoint_proto::{ClusterName, NodeId};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -46,37 +46,44 @@ pub(crate) enum Outgoing {
     Frame(Arc<str>),
 }
 
+/// The broker's output for a connection that a server holds at the other end of a control link.
+pub(crate) enum Linked {
+    Send(Outgoing),
+    Record(Box<PresenceRecord>),
+    Close,
+}
+
+/// The queue for one connection's messages.
+pub(crate) enum Outbox {
+    /// The connection's own queue.
+    Own(mpsc::Sender<Outgoing>),
+    /// The queue of a control link, and the connection's number on that link.
+    Link(mpsc::Sender<(u64, Linked)>, u64),
+}
+
+impl Outbox {
+    /// Queues an output. False if the queue is full. A connection with a queue of its own needs no record, and closes when that is
+    /// dropped.
+    pub(crate) fn push(&self, output: Linked) -> bool {
+        use mpsc::error::TrySendError::Full;
+        match (self, output) {
+            (Self::Own(queue), Linked::Send(message)) => !matches!(queue.try_send(message), Err(Full(_))),
+            (Self::Own(_), Linked::Record(_) | Linked::Close) => true,
+            (Self::Link(queue, id), output) => !matches!(queue.try_send((*id, output)), Err(Full(_))),
+        }
+    }
+}
+
 pub(crate) type Query = Box<dyn FnOnce(&Broker) + Send>;
 
 /// A request to the broker task.
 pub(crate) enum Request {
-    Open {
-        conn: ConnId,
-        source: SocketAddr,
-        via: Option<Via>,
-        outbound: mpsc::Sender<Outgoing>,
-        too_slow: CancellationToken,
-    },
-    Message {
-        conn: ConnId,
-        message: ClientMessage,
-    },
-    Malformed {
-        conn: ConnId,
-        error: DecodeError,
-    },
-    Closed {
-        conn: ConnId,
-    },
-    SecretDiffers {
-        source: SocketAddr,
-    },
-    BadToken {
-        cluster: ClusterName,
-        node: NodeId,
-        source: IpAddr,
-        fault: TokenFault,
-    },
+    Open { conn: ConnId, source: SocketAddr, via: Option<Via>, outbox: Outbox, too_slow: CancellationToken },
+    Message { conn: ConnId, message: ClientMessage },
+    Malformed { conn: ConnId, error: DecodeError },
+    Closed { conn: ConnId },
+    SecretDiffers { source: SocketAddr },
+    BadToken { cluster: ClusterName, node: NodeId, source: IpAddr, fault: TokenFault },
     Tell(Vec<Input>),
     Limits(Box<AccessLimits>),
     Query(Query),
@@ -105,12 +112,23 @@ pub(crate) fn channel() -> (BrokerHandle, Requests) {
 impl BrokerHandle {
     /// Registers a new control connection with the broker.
     pub(crate) async fn open(&self, source: SocketAddr, via: Option<Via>) -> Result<Connection, Gone> {
-        let id = ConnId(self.next_conn.fetch_add(1, Ordering::Relaxed));
         let (sender, outbound) = mpsc::channel(MAX_WAITING_MESSAGES);
         let too_slow = CancellationToken::new();
-        let request = Request::Open { conn: id, source, via, outbound: sender, too_slow: too_slow.clone() };
-        self.send(request).await?;
+        let id = self.open_with(source, via, Outbox::Own(sender), too_slow.clone()).await?;
         Ok(Connection { id, outbound, too_slow })
+    }
+
+    /// Like [`Self::open`], with the caller's queue. `too_slow` is cancelled when that is full.
+    pub(crate) async fn open_with(
+        &self,
+        source: SocketAddr,
+        via: Option<Via>,
+        outbox: Outbox,
+        too_slow: CancellationToken,
+    ) -> Result<ConnId, Gone> {
+        let conn = ConnId(self.next_conn.fetch_add(1, Ordering::Relaxed));
+        self.send(Request::Open { conn, source, via, outbox, too_slow }).await?;
+        Ok(conn)
     }
 
     pub(crate) async fn message(&self, conn: ConnId, message: ClientMessage) -> Result<(), Gone> {

@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::info;
 
-use crate::broker_channel::{Outgoing, Request, Requests};
+use crate::broker_channel::{Linked, Outbox, Outgoing, Request, Requests};
 use crate::clock::{self, UnixMs, WALL_INTERVAL, millis};
 use crate::config::AccessLimits;
 use crate::limits::{Key, Verdict};
@@ -52,7 +52,7 @@ const AUDITED_REFUSAL_BURST: u32 = 20;
 const AUDITED_REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 
 struct Outbound {
-    messages: mpsc::Sender<Outgoing>,
+    outbox: Outbox,
     too_slow: CancellationToken,
     /// The server that has forwarded the connection; `None` for a direct one.
     server: Option<u64>,
@@ -170,10 +170,14 @@ impl BrokerTask {
 
     fn request(&mut self, request: Request) {
         let input = match request {
-            Request::Open { conn, source, via, outbound, too_slow } => {
-                let server = via.as_ref().map(|via| via.server);
-                self.connections.insert(conn, Outbound { messages: outbound, too_slow, server });
+            Request::Open { conn, source, via, outbox, too_slow } => {
+                let (server, is_linked) =
+                    (via.as_ref().map(|via| via.server), matches!(outbox, Outbox::Link(..)));
+                self.connections.insert(conn, Outbound { outbox, too_slow, server });
                 self.broker.handle(Instant::now(), Input::Opened { conn, source });
+                if is_linked {
+                    self.broker.handle(Instant::now(), Input::Resumable { conn });
+                }
                 let Some(via) = via else { return };
                 Input::Site { conn, site: via.site }
             }
@@ -251,7 +255,9 @@ impl BrokerTask {
                     self.deliver(conn, Outgoing::Message(Box::new(message)));
                 }
                 Output::SendFrame { conn, frame } => self.deliver(conn, Outgoing::Frame(frame)),
+                Output::Record { conn, record } => self.push(conn, Linked::Record(record)),
                 Output::Close { conn } => {
+                    self.push(conn, Linked::Close);
                     self.connections.remove(&conn);
                 }
                 Output::Admit(request) => self.admit(*request),
@@ -280,8 +286,12 @@ impl BrokerTask {
     }
 
     fn deliver(&mut self, conn: ConnId, message: Outgoing) {
+        self.push(conn, Linked::Send(message));
+    }
+
+    fn push(&mut self, conn: ConnId, output: Linked) {
         let Some(outbound) = self.connections.get(&conn) else { return };
-        if let Err(mpsc::error::TrySendError::Full(_)) = outbound.messages.try_send(message) {
+        if !outbound.outbox.push(output) {
             info!(conn = conn.0, "a node does not read; its connection is closed");
             outbound.too_slow.cancel();
             self.connections.remove(&conn);

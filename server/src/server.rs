@@ -36,6 +36,7 @@ use crate::data_dir::DataDir;
 use crate::data_dir::files;
 use crate::drain::{Drain, Draining};
 use crate::http::App;
+use crate::http::control::link;
 use crate::http::node::Member;
 use crate::http::raft_group::RaftGroup;
 use crate::http::serve::{Listener, PROTOCOLS};
@@ -252,6 +253,7 @@ impl Server {
         for listener in listeners {
             supervisor.spawn("listener", listener.run());
         }
+        supervisor.spawn("control links", link::accept(app.clone()));
         supervisor.spawn("watch over the configuration", reloads::follow(app.clone(), reload, soft.clone()));
         supervisor.spawn("feed of block changes", Arc::clone(&app.blocks).publish_changes(soft.clone()));
         if let Some(publishing) = app.publishing.clone() {

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use meetpoint_proto::Code;
 use meetpoint_tests::binary;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
@@ -132,22 +133,30 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     Ok(())
 }
 
-/// The leading server is killed, and the nodes come back to the others.
+/// The leading server is killed, and the nodes come back to the others. Each is away until the next leader has taken it, also if its
+/// connection stays open.
 async fn killed(mut host: Host, stats: &JoinStats, args: &JoinsArgs) -> Result<(), BenchError> {
     stats.take();
     let begun = Instant::now();
     host.server.process.kill()?;
-    while stats.present() == args.nodes as usize && begun.elapsed() < START_TIMEOUT {
+    while stats.returned() < args.nodes as usize && begun.elapsed() < START_TIMEOUT {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     all_present(stats, args.nodes, begun + START_TIMEOUT).await?;
     let all_back = begun.elapsed();
-    let away = stats.take().away;
+    let (seen, mut away) = (stats.take(), Histogram::default());
+    seen.returns.iter().for_each(|back| away.record(*back - begun));
     let seconds = |share| away.quantile(share, 0).unwrap_or(START_TIMEOUT).as_secs_f64();
     let figures = [
         figure("away p50 s", seconds(0.5), 2),
         figure("away p99 s", seconds(0.99), 2),
         figure("all back after s", all_back.as_secs_f64(), 2),
+        figure("connections kept", seen.resumed as f64, 0),
+        figure(
+            "refused as too many",
+            seen.refused.get(Code::ServerFull.as_str()).copied().unwrap_or(0) as f64,
+            0,
+        ),
     ];
     print_figures("leading server killed", &figures);
     Ok(())

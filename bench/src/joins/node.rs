@@ -76,8 +76,6 @@ pub(super) struct Node {
     server: Arc<Server>,
     socket: Option<Socket>,
     is_member: bool,
-    /// When the node lost its connection as a member.
-    away_since: Option<Instant>,
 }
 
 enum Next {
@@ -95,7 +93,7 @@ impl Node {
         seed[31] = 2;
         let ranks = vec![ServerRank::default(); server.http.len()];
         let agent = Agent::with_servers(config, ranks, seed);
-        Self { agent, source, server, socket: None, is_member: false, away_since: None }
+        Self { agent, source, server, socket: None, is_member: false }
     }
 
     /// Joins when it is due, and stays until it is dropped or refused for good.
@@ -132,15 +130,13 @@ impl Node {
                     }
                 }
                 Output::Event(Event::Joined { .. }) => {
-                    self.is_member = true;
-                    let away = self.away_since.take().map(|since| since.elapsed());
-                    stats.joined(first.take().map(|due| due.elapsed()), away);
+                    let was_member = std::mem::replace(&mut self.is_member, true);
+                    stats.joined(first.take().map(|due| due.elapsed()), was_member);
                 }
                 Output::Event(Event::Disconnected { refusal, .. }) => {
                     stats.refused(refusal.as_ref());
                     if std::mem::take(&mut self.is_member) {
                         stats.left();
-                        self.away_since = Some(Instant::now());
                     }
                 }
                 Output::Ended(ended) => {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use meetpoint_proto::wire::Refusal;
 use parking_lot::Mutex;
@@ -24,22 +24,30 @@ pub(super) struct JoinStats {
 pub(super) struct Samples {
     /// From the moment a first join was due to its welcome.
     pub(super) joins: Histogram,
-    /// From the end of a member's connection to its next welcome.
-    pub(super) away: Histogram,
+    /// The beginning of each later presence.
+    pub(super) returns: Vec<Instant>,
+    /// The later presences that began on the connection of the one before.
+    pub(super) resumed: u64,
     pub(super) lost: u64,
     /// Why nodes were not let in, or lost their connections, and how often.
     pub(super) refused: BTreeMap<String, u64>,
 }
 
 impl JoinStats {
-    pub(super) fn joined(&self, first_after: Option<Duration>, away: Option<Duration>) {
-        self.present.fetch_add(1, Ordering::Relaxed);
-        if let Some(after) = first_after {
-            self.with(|seen| seen.joins.record(after));
-        }
-        if let Some(away) = away {
-            self.with(|seen| seen.away.record(away));
-        }
+    pub(super) fn joined(&self, first_after: Option<Duration>, is_resumed: bool) {
+        self.with(|seen| {
+            seen.resumed += u64::from(is_resumed);
+            match first_after {
+                Some(after) => seen.joins.record(after),
+                None => seen.returns.push(Instant::now()),
+            }
+        });
+        self.present.fetch_add(usize::from(!is_resumed), Ordering::Relaxed);
+    }
+
+    /// The number of later presences since the samples were last taken.
+    pub(super) fn returned(&self) -> usize {
+        self.with(|seen| seen.returns.len())
     }
 
     pub(super) fn left(&self) {

@@ -324,11 +324,8 @@ impl Agent {
             Step::Quiet => {}
             Step::Joined(membership) => self.joined(now, *membership),
             Step::Renewed(renewal) => self.renewed(now, *renewal),
-            Step::Lost => {
-                self.nat.stop(&mut self.env);
-                self.leases.server_lost();
-                self.server_lost(now);
-            }
+            Step::Resumed(resumption) => self.resumed(now, *resumption),
+            Step::Lost => self.presence_ended(now),
             Step::Deliver(message) => self.deliver(now, message),
         }
     }

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::addr;
 use meetpoint_proto::id::ResumeToken;
 use meetpoint_proto::wire::{
-    CertificateText, ClientMessage, Refusal, Renewal, RevocationText, ServerMessage, StunAccess,
+    CertificateText, ClientMessage, Refusal, Renewal, Resumption, RevocationText, ServerMessage, StunAccess,
 };
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, NatBehavior, PublicKey};
 use rand_chacha::rand_core::Rng;
@@ -52,6 +52,9 @@ const PORTAL_RETRY_DELAY: Duration = Duration::from_secs(3);
 const PORTAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The jitter on a delay that the server has ordered is the backoff's first delay divided by this.
 const ORDERED_JITTER_DIVISOR: u32 = 4;
+/// A node that a busy server tells to come back sooner than this tries no other one meanwhile. Those that share its registry would refuse it
+/// too, and each refusal lengthens the queue of all.
+const MAX_BUSY_WAIT: Duration = Duration::from_secs(5);
 /// Longest delay a server can order.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(600);
 
@@ -97,6 +100,8 @@ pub(crate) enum Step {
     Joined(Box<Welcomed>),
     /// The membership was renewed.
     Renewed(Box<Renewal>),
+    /// Another server leads, and a new presence has begun on the same connection.
+    Resumed(Box<Resumption>),
     /// The node was a member and lost the connection.
     Lost,
     /// A message for the rest of the agent.
@@ -469,6 +474,11 @@ impl Control {
         if ordered >= base {
             // The server assigned a time for the retry. This is no failure, and more than a small jitter would miss that time.
             self.servers.order(now + ordered + scale(base / ORDERED_JITTER_DIVISOR, env.rng.next_u32()));
+            if ordered < MAX_BUSY_WAIT
+                && refusal.as_ref().is_some_and(|refusal| refusal.code == Code::ServerFull)
+            {
+                self.servers.wait_for_current();
+            }
         } else {
             self.servers.note_pause(ordered);
         }

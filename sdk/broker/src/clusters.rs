@@ -56,7 +56,7 @@ impl Broker {
             Phase::Greeting => false,
             Phase::Challenged(joining) | Phase::Admitting(joining) => joining.cluster == *name,
             Phase::Contending(contender) => contender.joining.cluster == *name,
-            Phase::Member(presence) => presence.cluster == *name,
+            Phase::Resuming(presence) | Phase::Member(presence) => presence.cluster == *name,
         };
         let all: Vec<ConnId> =
             self.conns.iter().filter(|(_, state)| is_of(state)).map(|(conn, _)| *conn).collect();

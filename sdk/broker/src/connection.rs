@@ -37,8 +37,7 @@ impl Broker {
             self.outputs.push_back(Output::Close { conn });
             return;
         }
-        self.conns
-            .insert(conn, Conn { source, site: None, polls: false, last_heard: now, phase: Phase::Greeting });
+        self.conns.insert(conn, Conn::new(now, source, Phase::Greeting));
         self.timers.set(Timer::Handshake(conn), Some(now + self.limits.handshake_timeout));
     }
 
@@ -48,6 +47,13 @@ impl Broker {
         match (&state.phase, message) {
             (Phase::Greeting, ClientMessage::Hello(hello)) => self.hello(now, conn, *hello),
             (Phase::Challenged(_), ClientMessage::Proof(proof)) => self.proof(now, conn, proof),
+            (Phase::Resuming(_), ClientMessage::Leave) => self.abandon(now, conn),
+            (Phase::Resuming(_), _) => {}
+            (Phase::Member(presence), message)
+                if presence.is_unconfirmed && message != ClientMessage::Leave =>
+            {
+                self.confirm(conn, &message);
+            }
             (Phase::Member(_), message) => self.member_message(now, conn, message),
             (_, ClientMessage::Unknown) => {}
             (Phase::Greeting | Phase::Challenged(_) | Phase::Admitting(_) | Phase::Contending(_), _) => {
@@ -83,7 +89,7 @@ impl Broker {
             ClientMessage::Members(report) => self.members_told(conn, report),
             ClientMessage::Offers { offers } => self.offers_told(conn, offers),
             ClientMessage::Lease(asked) => self.lease_asked(now, conn, asked),
-            ClientMessage::Unknown => {}
+            ClientMessage::Resumed { .. } | ClientMessage::Unknown => {}
             ClientMessage::Leave => {
                 self.send(conn, ServerMessage::Left);
                 self.outputs.push_back(Output::Close { conn });
@@ -113,12 +119,21 @@ impl Broker {
 
     /// Ends a connection that is not, or no longer, a member's.
     pub(crate) fn refuse(&mut self, now: Instant, conn: ConnId, refusal: Refusal) {
+        if self.is_resuming(conn) {
+            return self.abandon(now, conn);
+        }
         self.conn_refused(now, conn, &refusal);
         let Some(state) = self.conns.get(&conn) else { return };
         let source = state.source;
         let member = self.presence(conn).map(|presence| (presence.cluster.clone(), presence.node));
         self.outputs.push_back(Output::Event(Event::Rejected { source, code: refusal.code, member }));
         self.send(conn, ServerMessage::Rejected(refusal));
+        self.outputs.push_back(Output::Close { conn });
+        self.drop_conn(now, conn, Departure::Closed);
+    }
+
+    /// Closes a connection that is not resumed.
+    pub(crate) fn abandon(&mut self, now: Instant, conn: ConnId) {
         self.outputs.push_back(Output::Close { conn });
         self.drop_conn(now, conn, Departure::Closed);
     }

@@ -152,6 +152,7 @@ impl Broker {
             admission,
             visitor_until_unix_s,
             name_holder: self.name_holder(joining).map(|holder| holder.node),
+            is_resumed: false,
         };
         self.outputs.push_back(Output::Admit(Box::new(request)));
     }
@@ -297,12 +298,12 @@ impl Broker {
         for old in [same_node, same_name].into_iter().flatten() {
             self.close(now, old, Refusal::new(Code::Replaced));
         }
-        self.end_announced_presence(&joining.cluster, &joining.hello.node_id, true);
-        self.timers.set(Timer::Forget(joining.cluster.clone(), joining.hello.node_id), None);
     }
 
     /// Begins the presence.
-    fn enter(&mut self, now: Instant, conn: ConnId, mut presence: Presence, ruling: &Ruling) {
+    pub(crate) fn enter(&mut self, now: Instant, conn: ConnId, mut presence: Presence, ruling: &Ruling) {
+        self.end_announced_presence(&presence.cluster, &presence.node, true);
+        self.timers.set(Timer::Forget(presence.cluster.clone(), presence.node), None);
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
         presence.announced = cluster.announced.len() < self.limits.announced_peers;
         if presence.announced {
@@ -326,6 +327,7 @@ impl Broker {
         self.set_membership_timer(now, conn, until_unix_s);
         self.timers.set(Timer::Handshake(conn), None);
         self.timers.set(Timer::Idle(conn), Some(now + self.limits.idle_timeout));
+        self.record(conn);
         self.send_directory(conn);
         self.announce(conn);
         self.ping(now, conn);
@@ -421,7 +423,7 @@ fn new_presence(now: Instant, joining: Joining, certificate: CertificateText) ->
         declared: joining.hello.declared,
         node_addr: joining.hello.node_addr,
         capabilities: joining.capabilities,
-        learns_time: joining.hello.revision > 0,
+        revision: joining.hello.revision,
         ..Presence::new(now, joining.presence, member, certificate, joining.hello.local_ip)
     }
 }

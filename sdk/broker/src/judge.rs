@@ -29,6 +29,12 @@ impl From<&Hello> for Claims {
     }
 }
 
+impl From<&Presence> for Claims {
+    fn from(presence: &Presence) -> Self {
+        Self { declared: presence.declared, node_addr: presence.node_addr, local_ip: presence.local_ip }
+    }
+}
+
 /// The decision of the admission table.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ruling {
@@ -140,9 +146,8 @@ impl Broker {
     fn ruling(&self, conn: ConnId) -> Option<Ruling> {
         let (state, presence) = (self.conns.get(&conn)?, self.presence(conn)?);
         let cluster = self.clusters.get(&presence.cluster)?;
-        let Presence { declared, node_addr, local_ip, .. } = *presence;
         let seen = seen_at(presence, state.source.ip());
-        Some(Ruling::new(&cluster.config, seen, &Claims { declared, node_addr, local_ip }))
+        Some(Ruling::new(&cluster.config, seen, &Claims::from(presence)))
     }
 
     pub(crate) fn effective_of(&self, conn: ConnId) -> Option<EffectiveNetwork> {

@@ -7,6 +7,7 @@
 //!   Each join asks the registry once ([`Output::Admit`]), and the node is welcomed after the registry has stored it.
 //! * A **presence** is a node's stay on one connection. If the node connects again, the newer connection counts. A second process
 //!   with the same key gets in only if the first one no longer answers.
+//! * A connection that another server holds may be **resumed** by the next leader's broker, without a new join.
 //! * **Observed, not claimed**: public candidates are addresses from which the STUN server has authenticated a Binding of that very
 //!   presence. A node's own claim counts only for addresses in its own network, and only peers at the same site, or in an
 //!   effectively PRIVATE cluster, get them.
@@ -44,6 +45,7 @@ mod refused;
 mod relayed;
 mod reports;
 mod requests;
+mod resumption;
 mod source;
 mod state;
 mod tickets;
@@ -137,9 +139,14 @@ impl Broker {
                     state.polls = true;
                 }
             }
+            Input::Resumable { conn } => self.set_resumable(conn),
+            Input::Resume { conn, record } => self.resume(now, conn, *record),
             Input::Message { conn, message } => self.message(now, conn, message),
             Input::Malformed { conn, error } => self.refuse(now, conn, error.refusal()),
             Input::Closed { conn } => self.drop_conn(now, conn, Departure::Closed),
+            Input::Admitted { conn, credential, .. } if self.is_resuming(conn) => {
+                self.resumed(now, conn, credential);
+            }
             Input::Admitted { conn, not_after_unix_s, credential, resume_token, given_name } => {
                 self.give_name(conn, given_name);
                 self.admitted(now, conn, not_after_unix_s, credential, resume_token);

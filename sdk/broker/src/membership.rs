@@ -39,7 +39,8 @@ impl Broker {
             return;
         }
         let Some(presence) = self.presence(conn) else { return };
-        let has_to_rejoin = presence.is_outdated && !presence.learns_time;
+        // A node of revision 0 does not take the server's time from a renewed certificate.
+        let has_to_rejoin = presence.is_outdated && presence.revision == 0;
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
         let certificate = Certificate {
             cluster: presence.cluster.clone(),
@@ -58,6 +59,7 @@ impl Broker {
         }
         self.set_membership_timer(now, conn, not_after_unix_s);
         self.send(conn, ServerMessage::Certificate(Box::new(renewal)));
+        self.record(conn);
         if has_to_rejoin {
             self.rejoin(now, conn);
         }

@@ -30,7 +30,7 @@ impl Broker {
             (joining.cluster.clone(), (joining.hello.node_id, joining.name.clone(), joining.hello.ephemeral))
         };
         let (cluster, node) = match &state.phase {
-            Phase::Greeting => return,
+            Phase::Greeting | Phase::Resuming(_) => return,
             // The sender is somebody else.
             Phase::Challenged(_) if refusal.code == Code::BadSignature => return,
             // The registry lists the nodes that wait.

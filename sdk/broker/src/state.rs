@@ -35,8 +35,16 @@ pub(crate) struct Conn {
     pub(crate) site: Option<Arc<Site>>,
     /// The connection uses long polling.
     pub(crate) polls: bool,
+    /// A server holds the connection beyond the end of this broker.
+    pub(crate) is_resumable: bool,
     pub(crate) last_heard: Instant,
     pub(crate) phase: Phase,
+}
+
+impl Conn {
+    pub(crate) fn new(now: Instant, source: SocketAddr, phase: Phase) -> Self {
+        Self { source, site: None, polls: false, is_resumable: false, last_heard: now, phase }
+    }
 }
 
 /// The phase of a connection.
@@ -50,6 +58,8 @@ pub(crate) enum Phase {
     Admitting(Box<Joining>),
     /// Waits until it is known whether the member that has its key or its name still answers.
     Contending(Box<Contender>),
+    /// Belonged to a member of an earlier broker, and waits for the registry.
+    Resuming(Box<Presence>),
     /// Belongs to a member.
     Member(Box<Presence>),
 }

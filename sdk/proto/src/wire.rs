@@ -10,14 +10,16 @@ mod lease;
 mod offers;
 pub mod polling;
 mod report;
+mod resumption;
 
 use std::net::{IpAddr, SocketAddr};
 
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::code::Code;
-use crate::id::{DialBackNonce, NodeId, Signature, TicketId};
+use crate::id::{DialBackNonce, NodeId, PresenceId, Signature, TicketId};
 use crate::network::{EffectiveNetwork, Evidence, NatBehavior, NetworkClass};
 
 pub use self::digest::FrameDigest;
@@ -29,6 +31,7 @@ pub use self::lease::{
 };
 pub use self::offers::{MAX_OFFER_USERS, MAX_OFFERS, Offer};
 pub use self::report::{MAX_REPORTED_NODES, MAX_REPORTED_SERVICES, MemberReport, MemberWork, ServiceWork};
+pub use self::resumption::{PresenceRecord, Resumption};
 
 /// This protocol. A server refuses any other with [`Code::ProtocolVersion`].
 pub const PROTOCOL_VERSION: u16 = 1;
@@ -38,7 +41,11 @@ pub const PROTOCOL_VERSION: u16 = 1;
 /// Since revision 1 a server ignores messages of types that it does not know, and the transcript covers hello and
 /// challenge as they were sent ([`crate::join`]), so both may have members that the other side does not know. A node takes
 /// the server's time also from a renewed certificate, which begins when it is made.
-pub const REVISION: u16 = 1;
+///
+/// Since revision 2 a node takes [`ServerMessage::Resumed`].
+pub const REVISION: u16 = 2;
+/// The first revision whose nodes stay connected when another server becomes the leader.
+pub const TAKES_RESUMPTION: u16 = 2;
 /// The first revision whose servers ignore messages of types that they do not know. Types that the first release does not have
 /// are sent to no older server, which would close the connection.
 pub const IGNORES_NEW_TYPES: u16 = 1;
@@ -160,6 +167,11 @@ pub enum ClientMessage {
     },
     /// Asks for something about a lease. Only for servers whose welcome offers leases.
     Lease(LeaseRequest),
+    /// Answers [`ServerMessage::Resumed`]. The server ignores what the node has sent before this.
+    Resumed {
+        /// As in the resumption.
+        session: PresenceId,
+    },
     /// Goodbye. The server answers [`ServerMessage::Left`].
     Leave,
     /// A message of a newer node. Ignored.
@@ -190,6 +202,9 @@ pub enum ServerMessage {
     Challenge(Challenge),
     /// The node is a member.
     Welcome(Box<Welcome>),
+    /// Another server has become the leader, and a new presence begins on this connection. The node answers with
+    /// [`ClientMessage::Resumed`], and then acts as after a welcome. Only for nodes from [`TAKES_RESUMPTION`] on.
+    Resumed(Box<Resumption>),
     /// The node is not, or no longer, a member. The connection closes.
     Rejected(Refusal),
     /// The node's class, each time it is judged.
@@ -471,11 +486,27 @@ pub fn decode_client(frame: &str) -> Result<ClientMessage, DecodeError> {
 /// # Errors
 /// [`DecodeError`]; the connection is to be closed.
 pub fn decode_server(frame: &str) -> Result<ServerMessage, DecodeError> {
+    if let Some(peers) = decode_peers(frame) {
+        return Ok(ServerMessage::Peers { peers });
+    }
     let mut message = decode(frame)?;
     if let ServerMessage::Challenge(challenge) = &mut message {
         challenge.digest = FrameDigest::of(frame);
     }
     Ok(message)
+}
+
+/// Reads a page of the directory as [`encode`] writes it. These pages are most of what a joining node receives, and serde would first
+/// copy each into a tree, to find its type.
+fn decode_peers(frame: &str) -> Option<Vec<PeerInfo>> {
+    #[derive(Deserialize)]
+    struct Page {
+        #[serde(rename = "type")]
+        _type: IgnoredAny,
+        peers: Vec<PeerInfo>,
+    }
+    let page = frame.starts_with(r#"{"type":"peers","#).then(|| decode::<Page>(frame).ok())??;
+    Some(page.peers)
 }
 
 fn decode<'a, T: Deserialize<'a>>(frame: &'a str) -> Result<T, DecodeError> {

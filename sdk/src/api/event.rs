@@ -30,7 +30,8 @@ pub enum Event {
         kind: ClusterNetwork,
         /// The effective network that follows from it now.
         effective: EffectiveNetwork,
-        /// The node was a member before, and has come back.
+        /// The node was a member before, and has come back. If only the leader of several servers has changed, no
+        /// [`Event::Disconnected`] has come before.
         again: bool,
         /// The server that admitted it, as it was given: a URL, or a seed.
         server: String,

@@ -13,16 +13,22 @@ use rustls::pki_types::ServerName;
 use rustls::{ConnectionCommon, SideData};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 use crate::codec::{failed, from_bytes, to_bytes};
-use crate::release::{ALPN, Release};
+use crate::release::{ALPN, Release, TERMINATES_CLIENTS};
 
 /// The time limit for connecting, the TLS handshake and the proofs together.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The idle time before a TCP keepalive, and between two of them.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// How long keepalives or data may stay unacknowledged.
+#[cfg(target_os = "linux")]
+const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum length of a frame, which may hold a batch of changes; one change is a transaction of at most 64 use cases.
 const MAX_FRAME_LEN: u32 = 256 << 20;
 /// The maximum length of a frame during the handshake: a proof or a release.
@@ -62,6 +68,18 @@ fn handshake<D: SideData>(tls: &ConnectionCommon<D>) -> io::Result<(ChannelBindi
     Ok((exported.map(ChannelBinding::from_bytes).map_err(failed)?, tells_release))
 }
 
+/// Has the system notice a connection that a firewall has forgotten. Only Raft's requests have timeouts; the connections for clients, STUN
+/// and blocks would stay dead while the same server leads.
+fn configure(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let socket = SockRef::from(stream);
+    #[cfg(target_os = "linux")]
+    socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED_TIMEOUT))?;
+    socket.set_tcp_keepalive(
+        &TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL),
+    )
+}
+
 fn secret_mismatch() -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, "the secret of the servers differs")
 }
@@ -71,7 +89,7 @@ impl Channel {
     pub(crate) async fn connect(addr: &str, tls: &TlsConnector, own: &Credentials) -> io::Result<Self> {
         let open = async {
             let stream = TcpStream::connect(addr).await?;
-            stream.set_nodelay(true)?;
+            configure(&stream)?;
             let name = ServerName::IpAddress(stream.peer_addr()?.ip().into());
             let stream = tls.with_alpn(vec![ALPN.to_vec()]).connect(name, stream).await?;
             let (binding, tells_release) = handshake(stream.get_ref().1)?;
@@ -90,7 +108,7 @@ impl Channel {
     /// Accepts the connection of another server.
     pub(crate) async fn accept(stream: TcpStream, tls: &TlsAcceptor, own: &Credentials) -> io::Result<Self> {
         let open = async {
-            stream.set_nodelay(true)?;
+            configure(&stream)?;
             let stream = tls.accept(stream).await?;
             let (binding, tells_release) = handshake(stream.get_ref().1)?;
             let mut channel = Channel::on(Box::new(TlsStream::from(stream)));
@@ -117,6 +135,12 @@ impl Channel {
     /// The release of the other server.
     pub(crate) fn release(&self) -> Release {
         self.release.clone().unwrap_or_else(Release::first)
+    }
+
+    /// Whether the other server takes clients whose TLS this one has ended, and control connections that this one holds.
+    #[must_use]
+    pub fn takes_terminated_clients(&self) -> bool {
+        self.release().speaks(TERMINATES_CLIENTS)
     }
 
     /// The stream, for bytes that follow without frames.

@@ -214,6 +214,24 @@ impl Consensus {
         Ok(channel)
     }
 
+    /// Opens the connection that carries the messages of the control connections which this server holds.
+    ///
+    /// # Errors
+    /// The leader can't be reached; or `Unsupported`: it is of a release that holds all control connections itself.
+    pub async fn connect_control(
+        &self,
+        leader: u64,
+        address: &Address,
+        site: SiteAddresses,
+    ) -> io::Result<Channel> {
+        let mut channel = self.network.reach(leader, address).await?;
+        if !channel.takes_terminated_clients() {
+            return Err(io::Error::new(io::ErrorKind::Unsupported, "it is of an earlier release"));
+        }
+        channel.send(&Request::Control { via: self.id, site }).await?;
+        Ok(channel)
+    }
+
     /// Opens the connection between this server's STUN server and the leader's broker.
     ///
     /// # Errors

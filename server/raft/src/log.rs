@@ -58,8 +58,10 @@ impl Log {
             .synchronous(SqliteSynchronous::Full)
             .busy_timeout(BUSY_TIMEOUT)
             .disable_statement_logging();
+        // A connection to a file needs no test, which would cost each entry a round trip to the connection's thread.
         let pool =
-            SqlitePoolOptions::new().max_connections(MAX_SQLITE_CONNECTIONS).connect_with(options).await;
+            SqlitePoolOptions::new().max_connections(MAX_SQLITE_CONNECTIONS).test_before_acquire(false);
+        let pool = pool.connect_with(options).await;
         let log = Self {
             pool: pool.map_err(failed)?,
             recent: Arc::default(),

@@ -44,7 +44,7 @@ pub trait RegistryWriter: Send + Sync {
     fn forget_position(&mut self) -> BoxFuture<'_, io::Result<()>>;
 
     /// Applies an image and stores its position, in one transaction. An error of the kind `InvalidData` means that the registry's
-    /// constraints refuse the image.
+    /// constraints refuse the image. The transaction may be deferred until the next call of any other function, here or of [`Registry`].
     fn apply<'a>(&'a mut self, position: &'a [u8], image: &'a Image) -> BoxFuture<'a, io::Result<()>>;
 
     /// Atomically replaces the registry by a copy of the snapshot. The snapshot's file stays.

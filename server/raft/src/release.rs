@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 pub const ALPN: &[u8] = b"meetpoint-servers";
 /// The newest migration of the first release that could be one of several servers.
 pub const FIRST_SCHEMA: i64 = 10;
+/// The version of the messages since which a server ends the TLS of the clients that it passes on, and holds control connections.
+pub(crate) const TERMINATES_CLIENTS: u32 = 4;
 
 /// A server's version, and the messages and the schema that it knows. Further fields may be appended: older servers ignore them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +30,7 @@ pub(crate) struct Release {
 impl Release {
     /// The release of this server.
     pub(crate) fn own(schema: i64) -> Self {
-        Self { version: env!("CARGO_PKG_VERSION").to_owned(), oldest: 1, newest: 3, schema }
+        Self { version: env!("CARGO_PKG_VERSION").to_owned(), oldest: 1, newest: 4, schema }
     }
 
     /// The release of servers that do not announce one.

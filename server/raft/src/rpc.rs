@@ -9,10 +9,11 @@ use openraft::raft::{
 use openraft::type_config::alias::VoteOf;
 use serde::{Deserialize, Serialize};
 
+use crate::release::TERMINATES_CLIENTS;
 use crate::types::{Address, Confirmed, LogId, Membership, Types};
 
-/// A request. Each gets one response, except [`Request::Clients`], [`Request::Stun`], [`Request::Blocks`] and [`Request::Logs`],
-/// which take over the connection.
+/// A request. Each gets one response, except [`Request::Clients`], [`Request::Stun`], [`Request::Blocks`], [`Request::Logs`]
+/// and [`Request::Control`], which take over the connection.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     Append(Box<AppendEntriesRequest<Types>>),
@@ -55,6 +56,12 @@ pub(crate) enum Request {
     Confirmed(u64),
     /// The leader's messages about the logs follow.
     Logs,
+    /// The messages of the control connections that the sender holds follow.
+    Control {
+        /// The sender's id.
+        via: u64,
+        site: SiteAddresses,
+    },
 }
 
 impl Request {
@@ -75,6 +82,7 @@ impl Request {
             | Self::HasBlocks => 1,
             Self::Process(_) | Self::Confirmed(_) => 2,
             Self::Logs => 3,
+            Self::Control { .. } => TERMINATES_CLIENTS,
         }
     }
 }

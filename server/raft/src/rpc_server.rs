@@ -32,6 +32,10 @@ pub trait Handler: Send + Sync {
     fn serve_clients(&self, channel: Channel, via: u64, site: SiteAddresses)
     -> BoxFuture<'_, io::Result<()>>;
 
+    /// Serves the control connections that the server `via` holds; the other end of [`Consensus::connect_control`].
+    fn serve_control(&self, channel: Channel, via: u64, site: SiteAddresses)
+    -> BoxFuture<'_, io::Result<()>>;
+
     /// Serves the STUN server of another server; the other end of [`Consensus::connect_stun`].
     fn serve_stun(&self, channel: Channel, server: u64) -> BoxFuture<'_, io::Result<()>>;
 
@@ -129,6 +133,9 @@ impl RpcServer {
                 Request::Join { id, address } => self.join(id, address).await,
                 Request::Clients { via, site } => {
                     return self.handler.serve_clients(channel, via, site).await;
+                }
+                Request::Control { via, site } => {
+                    return self.handler.serve_control(channel, via, site).await;
                 }
                 Request::Restart => {
                     restart.begin();

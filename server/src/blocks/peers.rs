@@ -164,6 +164,7 @@ impl Blocks {
             profile: Profile { capabilities: said.capabilities.clone(), ..Profile::default() },
             admission: None,
             visitor_until_unix_s: None,
+            is_resumed: false,
             name_holder: holder.await?,
         };
         let by = origin.operator.map_or(Registrant::Node(voucher), Registrant::Operator);

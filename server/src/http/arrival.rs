@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use meetpoint_proto::secret::channel::ChannelBinding;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_util::either::Either;
@@ -16,11 +17,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + Sync> ByteStream for S {}
 /// A connection straight from the client, or forwarded by another server.
 pub(crate) type Wire = Either<TcpStream, Box<dyn ByteStream>>;
 
+/// Whether a client uses TLS.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Security {
+    /// The first byte has not been examined yet.
+    Unknown,
+    Plain,
+    /// The connection begins with a TLS handshake.
+    Handshake,
+    /// The client's TLS has ended before this stream, with this channel binding.
+    Terminated(Option<ChannelBinding>),
+}
+
 /// A client's connection.
 pub(crate) struct Arrival {
     pub(crate) wire: Wire,
-    /// Whether the connection begins with a TLS handshake; `None` if the first byte has not been examined yet.
-    pub(crate) is_tls: Option<bool>,
+    pub(crate) security: Security,
     pub(crate) source: SocketAddr,
     /// The forwarding server's address that the client connected to, if that server reports it.
     pub(crate) at: Option<SocketAddr>,
@@ -30,6 +42,6 @@ pub(crate) struct Arrival {
 
 impl From<(TcpStream, SocketAddr)> for Arrival {
     fn from((stream, source): (TcpStream, SocketAddr)) -> Self {
-        Self { wire: Either::Left(stream), is_tls: None, source, at: None, via: None }
+        Self { wire: Either::Left(stream), security: Security::Unknown, source, at: None, via: None }
     }
 }

@@ -5,8 +5,10 @@
 //! refusal, and a moment to read it, before the connection closes.
 //!
 //! A node that trusts the server by the cluster secret alone proves it in a header of its request ([`secret_proof`]). Where no
-//! WebSocket passes, [`polling`] carries the same messages.
+//! WebSocket passes, [`polling`] carries the same messages. A server that does not lead holds the WebSockets of its nodes itself, and
+//! passes their messages over a [`link`].
 
+pub(crate) mod link;
 pub(super) mod polling;
 mod secret_proof;
 
@@ -34,6 +36,7 @@ use tokio::time::timeout;
 use tracing::debug;
 
 use super::App;
+use super::cork::Cork;
 use super::frames::{error_text, is_too_long};
 use super::problem::{Problem, ProblemCode};
 use crate::broker_channel::{BrokerHandle, Connection, Gone, Outgoing, Via};
@@ -62,19 +65,15 @@ pub(super) async fn upgrade(
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     binding: Option<Extension<ChannelBinding>>,
     via: Option<Extension<Via>>,
+    Extension(cork): Extension<Cork>,
     headers: HeaderMap,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Response> {
     let upgrade = upgrade.map_err(|error| NoUpgrade(error.body_text()).into_response())?;
     let proof = secret_proof::answer(&app, source, binding, &headers).await?;
-    let upgrade = upgrade
-        .read_buffer_size(READ_BUFFER_BYTES)
-        .write_buffer_size(WRITE_BUFFER_BYTES)
-        .max_write_buffer_size(MAX_WRITE_BUFFER_BYTES)
-        .max_frame_size(MAX_FRAME_BYTES)
-        .max_message_size(MAX_FRAME_BYTES);
     let (tasks, halt) = (app.lifecycle.tasks.clone(), app.lifecycle.halt.clone());
-    let mut response = upgrade.on_upgrade(move |socket| {
+    let mut response = with_limits(upgrade).on_upgrade(move |socket| {
+        cork.set();
         // Each wrapper around a future may hold it twice, so the long-lived future is boxed.
         let served = Box::pin(serve(socket, app, addr::unmap(source), via.map(|Extension(via)| via)));
         tasks.track_future(async move {
@@ -83,6 +82,36 @@ pub(super) async fn upgrade(
     });
     response.headers_mut().extend(proof);
     Ok(response)
+}
+
+fn with_limits(upgrade: WebSocketUpgrade) -> WebSocketUpgrade {
+    upgrade
+        .read_buffer_size(READ_BUFFER_BYTES)
+        .write_buffer_size(WRITE_BUFFER_BYTES)
+        .max_write_buffer_size(MAX_WRITE_BUFFER_BYTES)
+        .max_frame_size(MAX_FRAME_BYTES)
+        .max_message_size(MAX_FRAME_BYTES)
+}
+
+/// The receiver of what nodes send: the broker here, or the link to the leader's.
+trait Inbox {
+    /// Takes the text of a message.
+    async fn text(&self, conn: ConnId, text: &str) -> Result<(), Gone>;
+    /// Takes the error of a frame that is no message.
+    async fn invalid(&self, conn: ConnId, error: DecodeError) -> Result<(), Gone>;
+}
+
+impl Inbox for BrokerHandle {
+    async fn text(&self, conn: ConnId, text: &str) -> Result<(), Gone> {
+        match decode_client(text) {
+            Ok(message) => self.message(conn, message).await,
+            Err(error) => self.malformed(conn, error).await,
+        }
+    }
+
+    async fn invalid(&self, conn: ConnId, error: DecodeError) -> Result<(), Gone> {
+        self.malformed(conn, error).await
+    }
 }
 
 /// The request does not ask for a WebSocket.
@@ -103,12 +132,25 @@ async fn serve(socket: WebSocket, app: App, source: SocketAddr, via: Option<Via>
         // Boxed, so that this future does not enlarge the tasks of admitted connections.
         Err(refusal) => return Box::pin(refuse(sink, stream, refusal)).await,
     };
-    let Ok(Connection { id, outbound, too_slow }) = app.broker.open(source, via).await else { return };
-    let mut writer = Writer { sink, permit: Some(permit) };
+    let Ok(connection) = app.broker.open(source, via).await else { return };
+    let id = connection.id;
+    converse(Writer { sink, permit: Some(permit) }, stream, connection, &app.broker).await;
+    // This fails only if the broker's task has ended.
+    let _ = app.broker.closed(id).await;
+}
+
+/// Reads and writes messages until the node or the broker ends the connection.
+async fn converse(
+    mut writer: Writer,
+    stream: SplitStream<WebSocket>,
+    connection: Connection,
+    inbox: &impl Inbox,
+) {
+    let Connection { id, outbound, too_slow } = connection;
     let end = {
         let write = writer.run(outbound);
         let read =
-            Reader { stream, bucket: TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL) }.run(&app.broker, id);
+            Reader { stream, bucket: TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL) }.run(inbox, id);
         tokio::pin!(write, read);
         tokio::select! {
             end = &mut read => {
@@ -131,8 +173,6 @@ async fn serve(socket: WebSocket, app: App, source: SocketAddr, via: Option<Via>
         let message = ServerMessage::Closing(Refusal::new(Code::TooSlow));
         let _ = timeout(CLOSE_DELAY, writer.send(&message)).await;
     }
-    // This fails only if the broker's task has ended.
-    let _ = app.broker.closed(id).await;
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -232,20 +272,20 @@ struct Reader {
 
 impl Reader {
     /// Reads until the node closes.
-    async fn run(mut self, broker: &BrokerHandle, conn: ConnId) -> ReadEnd {
+    async fn run(mut self, inbox: &impl Inbox, conn: ConnId) -> ReadEnd {
         loop {
             let told = match self.stream.next().await {
                 None | Some(Ok(Message::Close(_))) => return ReadEnd::Gone,
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => Ok(()),
-                Some(Ok(Message::Text(text))) => pass_on(broker, conn, &text).await,
+                Some(Ok(Message::Text(text))) => inbox.text(conn, &text).await,
                 Some(Ok(Message::Binary(_))) => {
                     let error = DecodeError::Malformed("a binary frame; messages are text".to_owned());
-                    broker.malformed(conn, error).await
+                    inbox.invalid(conn, error).await
                 }
                 Some(Err(error)) => {
                     let Some(error) = as_decode_error(&error) else { return ReadEnd::Gone };
                     // If the broker is gone, so is this connection.
-                    let _ = broker.malformed(conn, error).await;
+                    let _ = inbox.invalid(conn, error).await;
                     return ReadEnd::Unreadable;
                 }
             };
@@ -257,14 +297,6 @@ impl Reader {
                 tokio::time::sleep(delay).await;
             }
         }
-    }
-}
-
-/// Passes the text of a node's message on to the broker.
-async fn pass_on(broker: &BrokerHandle, conn: ConnId, text: &str) -> Result<(), Gone> {
-    match decode_client(text) {
-        Ok(message) => broker.message(conn, message).await,
-        Err(error) => broker.malformed(conn, error).await,
     }
 }
 

@@ -7,6 +7,7 @@
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header::FORWARDED};
@@ -14,7 +15,6 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::addr;
 
-use super::App;
 use super::problem::{Problem, ProblemCode};
 use crate::trusted_proxies::TrustedProxies;
 
@@ -157,12 +157,12 @@ fn address(text: &str) -> Option<SocketAddr> {
 
 /// Replaces the connection's address by the client's.
 pub(super) async fn resolve(
-    State(app): State<App>,
+    State(proxies): State<Arc<TrustedProxies>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
     mut request: Request,
     next: Next,
 ) -> Response {
-    match client(&app.access.proxies, addr::unmap(peer), request.headers()) {
+    match client(&proxies, addr::unmap(peer), request.headers()) {
         Ok(client) => {
             request.extensions_mut().insert(ConnectInfo(client));
             next.run(request).await

@@ -1,32 +1,36 @@
-//! The queue by which connections that were accepted elsewhere, on this server or another, reach this server's HTTP listener.
+//! The queue by which connections that were accepted elsewhere, on this server or another, reach this server's HTTP listener. Control
+//! links have a queue of the same kind.
 
 use tokio::sync::{mpsc, watch};
-
-use super::arrival::Arrival;
 
 /// The length of the queue.
 const MAX_WAITING_CONNECTIONS: usize = 1_024;
 
 /// Passes connections that arrived elsewhere to the HTTP listener of this server. Clones share their state.
-#[derive(Clone)]
-pub(crate) struct ConnectionHandoff(watch::Sender<Option<mpsc::Sender<Arrival>>>);
+pub(crate) struct Handoff<T>(watch::Sender<Option<mpsc::Sender<T>>>);
 
-impl Default for ConnectionHandoff {
+impl<T> Clone for Handoff<T> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+impl<T> Default for Handoff<T> {
     fn default() -> Self {
         Self(watch::Sender::new(None))
     }
 }
 
-impl ConnectionHandoff {
+impl<T> Handoff<T> {
     /// Makes the queue for a new listener. Connections that are still queued when the receiver is dropped are not served.
-    pub(crate) fn listen(&self) -> mpsc::Receiver<Arrival> {
+    pub(crate) fn listen(&self) -> mpsc::Receiver<T> {
         let (sender, arrivals) = mpsc::channel(MAX_WAITING_CONNECTIONS);
         self.0.send_replace(Some(sender));
         arrivals
     }
 
     /// Waits until there is a listener, because this server leads or serves alone.
-    pub(crate) async fn listener(&self) -> mpsc::Sender<Arrival> {
+    pub(crate) async fn listener(&self) -> mpsc::Sender<T> {
         let mut listeners = self.0.subscribe();
         loop {
             let listener = listeners.borrow_and_update().clone();
@@ -50,7 +54,7 @@ mod tests {
     /// A server may be elected and not lead after all.
     #[tokio::test]
     async fn handoff_waits_for_a_live_listener() {
-        let handoff = ConnectionHandoff::default();
+        let handoff = Handoff::<()>::default();
         let ended = handoff.listen();
         assert!(!handoff.listener().await.is_closed());
         drop(ended);

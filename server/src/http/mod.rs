@@ -9,7 +9,8 @@ mod audit;
 mod backup;
 mod blocks;
 mod clusters;
-mod control;
+pub(crate) mod control;
+mod cork;
 mod dashboard;
 mod docs;
 mod events;
@@ -58,6 +59,7 @@ mod servers;
 mod signed;
 pub(crate) mod state;
 pub(crate) mod status;
+pub(crate) mod tls;
 mod tokens;
 mod tunnel;
 mod write_timeout;
@@ -256,7 +258,7 @@ fn router(app: App) -> Router {
         .route(CONTROL_PATH, any(control::upgrade));
     let caller = ServiceBuilder::new()
         .layer(from_fn(limit::head))
-        .layer(from_fn_with_state(app.clone(), forwarded::resolve))
+        .layer(from_fn_with_state(app.access.proxies.clone(), forwarded::resolve))
         .layer(from_fn_with_state(app.clone(), limit::rest));
     let routes = bounded(routes, MAX_REQUESTS, REQUEST_TIMEOUT, MAX_BODY_BYTES);
     routes

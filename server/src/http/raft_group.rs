@@ -10,13 +10,17 @@ use meetpoint_raft::ProcessResponse;
 pub(crate) use meetpoint_raft::{RemoveError, ServerState};
 use tokio::sync::watch;
 
-use super::handoff::ConnectionHandoff;
+use super::arrival::Arrival;
+use super::control::link::ControlLink;
+use super::handoff::Handoff;
 use crate::blocks::LedBlocks;
 
 /// The other servers that share the registry, as this one knows them. Empty if it is the only server.
 #[derive(Clone, Default)]
 pub(crate) struct RaftGroup {
-    pub(crate) handoff: ConnectionHandoff,
+    pub(crate) handoff: Handoff<Arrival>,
+    /// The links of the servers that hold control connections, this one included.
+    pub(crate) control_links: Handoff<ControlLink>,
     /// The door to which other servers pass their visitors.
     pub(crate) door: watch::Sender<Weak<Door>>,
     pub(crate) servers: Option<Arc<dyn Servers>>,

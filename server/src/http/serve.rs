@@ -15,13 +15,9 @@ use axum::http::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use meetpoint_proto::secret::channel::{ChannelBinding, EXPORTER_LABEL};
 use meetpoint_relay::TLS_HANDSHAKE;
-use rustls::ProtocolVersion;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
@@ -29,22 +25,22 @@ use tower::ServiceExt;
 use tracing::{debug, trace, warn};
 
 use super::App;
-use super::arrival::{Arrival, Wire};
-use super::handoff::ConnectionHandoff;
+use super::arrival::{Arrival, Security, Wire};
+use super::cork::{Cork, CorkedStream};
+use super::handoff::Handoff;
 use super::plain::PlainHttp;
 use super::probes;
+use super::tls::TlsTerminator;
 use super::write_timeout::TimeoutWriter;
 use crate::trusted_proxies::TrustedProxies;
 
 /// Concurrent HTTP connections: all nodes that the broker admits may reconnect together, and the operator still gets through.
 pub(super) const MAX_CONNECTIONS: usize = 22_000;
-/// Concurrent TLS handshakes: each costs about a millisecond of CPU time for signing.
-const MAX_TLS_HANDSHAKES: usize = 256;
 /// Timeout from accept to the end of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest request head that is read. Beyond it the connection ends with a bare 431; a head that is somewhat smaller but still too
 /// long gets a problem detail.
-const MAX_HEAD_BYTES: usize = 48 * 1024;
+pub(super) const MAX_HEAD_BYTES: usize = 48 * 1024;
 const MAX_HEADERS: usize = 100;
 /// The pause after `accept` has failed, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -63,17 +59,16 @@ pub(crate) struct Listener {
     socket: TcpListener,
     tls: Arc<rustls::ServerConfig>,
     router: Router,
-    handoff: ConnectionHandoff,
+    handoff: Handoff<Arrival>,
     /// Timeout for a request's head, and so for an idle keep-alive connection.
     head_timeout: Duration,
 }
 
 #[derive(Clone)]
 struct Shared {
-    tls: TlsAcceptor,
+    tls: TlsTerminator,
     plain: Arc<PlainHttp>,
     proxies: Arc<TrustedProxies>,
-    handshakes: Arc<Semaphore>,
     router: Router,
     head_timeout: Duration,
     /// The listener's address.
@@ -100,7 +95,7 @@ impl Listener {
         tls: Arc<rustls::ServerConfig>,
         head_timeout: Duration,
     ) -> Self {
-        let (router, handoff) = (super::metrics_router(app.clone()), ConnectionHandoff::default());
+        let (router, handoff) = (super::metrics_router(app.clone()), Handoff::default());
         Self { app: app.clone(), socket, tls, router, handoff, head_timeout }
     }
 
@@ -110,10 +105,9 @@ impl Listener {
         let Ok(local) = self.socket.local_addr() else { return };
         let mut handoff = self.handoff.listen();
         let shared = Shared {
-            tls: TlsAcceptor::from(self.tls),
+            tls: TlsTerminator::new(self.tls),
             plain: Arc::clone(&self.app.diagnostics.plain),
             proxies: Arc::clone(&access.proxies),
-            handshakes: Arc::new(Semaphore::new(MAX_TLS_HANDSHAKES)),
             router: self.router,
             head_timeout: self.head_timeout,
             local,
@@ -153,7 +147,7 @@ impl Listener {
 
 impl Shared {
     async fn serve(self, arrival: Arrival, is_proxy: bool) -> io::Result<()> {
-        let Arrival { mut wire, is_tls, source, at, via } = arrival;
+        let Arrival { mut wire, security, source, at, via } = arrival;
         let mut arrived_at = ArrivedAt(at.unwrap_or(self.local));
         if let Either::Left(tcp) = &wire {
             // Control messages are small and must not wait for each other.
@@ -165,28 +159,26 @@ impl Shared {
                 Either::Left(tcp) => self.proxies.read_client_addr(tcp, source).await?,
                 Either::Right(_) => source,
             };
-            io::Result::Ok((self.open(wire, is_tls).await?, source))
+            io::Result::Ok((self.open(wire, security).await?, source))
         };
-        let (stream, source) = tokio::select! {
+        let ((stream, security), source) = tokio::select! {
             () = self.stop.cancelled() => return Ok(()),
             opened = timeout(HANDSHAKE_TIMEOUT, opening) => opened.map_err(io::Error::from)??,
         };
-        if !is_proxy && matches!(stream, Either::Left(_)) {
+        if !is_proxy && matches!(security, Security::Plain) {
             self.plain.note(Instant::now(), source.ip());
         }
-        let binding = match &stream {
-            Either::Left(_) => None,
-            Either::Right(tls) => channel_binding(tls),
-        };
-        let router = self.router;
+        let (router, cork) = (self.router, Cork::default());
+        let stream = CorkedStream::new(TimeoutWriter::new(stream), cork.clone());
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             probes::trim_slash(&mut request);
             request.extensions_mut().insert(ConnectInfo(source));
             request.extensions_mut().insert(arrived_at);
+            request.extensions_mut().insert(cork.clone());
             if let Some(via) = &via {
                 request.extensions_mut().insert(via.clone());
             }
-            if let Some(binding) = binding {
+            if let Security::Terminated(Some(binding)) = security {
                 request.extensions_mut().insert(binding);
             }
             router.clone().oneshot(request.map(Body::new))
@@ -196,7 +188,7 @@ impl Shared {
             .header_read_timeout(self.head_timeout)
             .max_buf_size(MAX_HEAD_BYTES)
             .max_headers(MAX_HEADERS)
-            .serve_connection(TokioIo::new(TimeoutWriter::new(stream)), service)
+            .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
         tokio::pin!(connection);
         let served = tokio::select! {
@@ -210,29 +202,18 @@ impl Shared {
     }
 
     /// Peeks at the first byte, and does the TLS handshake if the client begins one.
-    async fn open(&self, stream: Wire, mut is_tls: Option<bool>) -> io::Result<Stream> {
-        if let Either::Left(tcp) = &stream {
+    async fn open(&self, stream: Wire, mut security: Security) -> io::Result<(Stream, Security)> {
+        if let (Either::Left(tcp), Security::Unknown) = (&stream, security) {
             let mut first = [0];
             if tcp.peek(&mut first).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            is_tls = Some(first == [TLS_HANDSHAKE]);
+            security = if first == [TLS_HANDSHAKE] { Security::Handshake } else { Security::Plain };
         }
-        if is_tls != Some(true) {
-            return Ok(Either::Left(stream));
+        if !matches!(security, Security::Handshake) {
+            return Ok((Either::Left(stream), security));
         }
-        let _permit = self.handshakes.acquire().await.map_err(io::Error::other)?;
-        let stream = self.tls.accept(stream).await?;
-        Ok(Either::Right(Box::new(stream)))
+        let (stream, binding) = self.tls.accept(stream).await?;
+        Ok((Either::Right(stream), Security::Terminated(binding)))
     }
-}
-
-/// The channel binding over which a node proves its cluster secret; `None` unless the connection uses TLS 1.3.
-fn channel_binding(tls: &TlsStream<Wire>) -> Option<ChannelBinding> {
-    let tls = tls.get_ref().1;
-    if tls.protocol_version() != Some(ProtocolVersion::TLSv1_3) {
-        return None;
-    }
-    let exported = tls.export_keying_material([0; ChannelBinding::LEN], EXPORTER_LABEL, None).ok()?;
-    Some(ChannelBinding::from_bytes(exported))
 }

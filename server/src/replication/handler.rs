@@ -1,30 +1,27 @@
 //! The requests of other servers that are not part of the consensus, and the requests of operators about the servers.
 
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use meetpoint_door::Door;
 use meetpoint_raft::{Channel, Consensus, Handler, ProcessResponse, SiteAddresses, Tasks};
-use tokio::sync::watch;
+use tokio::time::timeout;
 
 use super::blocks::{self, BlocksCopy};
-use super::leader_proxy::{receive_client, site_of};
+use super::leader_proxy::{HEAD_TIMEOUT, receive_client, site_of};
 use super::mux;
 use super::stun_router::StunRouter;
-use crate::blocks::LedBlocks;
 use crate::broker_channel::Via;
-use crate::http::handoff::ConnectionHandoff;
+use crate::http::control::link::ControlLink;
 use crate::http::process::Process;
-use crate::http::raft_group::{RemoveError, ServerState, Servers};
+use crate::http::raft_group::{RaftGroup, RemoveError, ServerState, Servers};
 
 /// Passes each request of another server to the part of this server that answers it.
 pub(super) struct PeerHandler {
-    pub(super) handoff: ConnectionHandoff,
-    pub(super) door: watch::Receiver<Weak<Door>>,
+    /// The queues to the parts that run only while this server leads.
+    pub(super) raft_group: RaftGroup,
     pub(super) stun_router: StunRouter,
-    pub(super) blocks: LedBlocks,
     pub(super) blocks_copy: BlocksCopy,
     pub(super) logs: meetpoint_logs::Replica,
     pub(super) process: Process,
@@ -42,10 +39,30 @@ impl Handler for PeerHandler {
         let serve = move |stream| {
             self.tasks.spawn(
                 "client of another server",
-                receive_client(stream, via.clone(), self.handoff.clone(), self.door.clone()),
+                receive_client(
+                    stream,
+                    via.clone(),
+                    self.raft_group.handoff.clone(),
+                    self.raft_group.door.subscribe(),
+                ),
             );
         };
         mux::accept(channel, serve).boxed()
+    }
+
+    fn serve_control(
+        &self,
+        channel: Channel,
+        via: u64,
+        site: SiteAddresses,
+    ) -> BoxFuture<'_, io::Result<()>> {
+        let via = Some(Via { server: via, site: Arc::new(site_of(site)) });
+        Box::pin(async move {
+            // This server may only begin to lead.
+            let links = timeout(HEAD_TIMEOUT, self.raft_group.control_links.listener()).await?;
+            let link = ControlLink { stream: channel.into_inner(), via };
+            links.send(link).await.map_err(|_| io::ErrorKind::ConnectionAborted.into())
+        })
     }
 
     fn serve_stun(&self, channel: Channel, server: u64) -> BoxFuture<'_, io::Result<()>> {
@@ -53,7 +70,7 @@ impl Handler for PeerHandler {
     }
 
     fn serve_blocks(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>> {
-        blocks::serve(&self.blocks, channel).boxed()
+        blocks::serve(&self.raft_group.blocks, channel).boxed()
     }
 
     fn serve_logs(&self, channel: Channel) -> BoxFuture<'_, io::Result<()>> {

@@ -1,5 +1,7 @@
-//! The HTTP port while another server leads: passes the connections of clients on to the leader unchanged, together with each client's
-//! address. A client's TLS ends at the leader.
+//! The HTTP port while another server leads.
+//!
+//! This server ends the TLS of its clients, and holds their control connections ([`crate::http::control::link`]). All other connections
+//! are passed on to the leader, together with each client's address. A leader of an earlier release gets all of them, unchanged.
 
 use std::io;
 use std::net::SocketAddr;
@@ -9,10 +11,11 @@ use std::time::Duration;
 use meetpoint_broker::{RelayAccess, Site};
 use meetpoint_door::Door;
 use meetpoint_proto::wire::StunServer;
-use meetpoint_raft::{Channel, Consensus, RETRY_INTERVAL, SiteAddresses, Tasks, accept_each};
-use meetpoint_relay::TLS_HANDSHAKE;
-use serde::{Deserialize, Serialize};
-use tokio::io::copy_bidirectional_with_sizes;
+use meetpoint_raft::{
+    Channel, Consensus, MAX_CONNECTIONS, RETRY_INTERVAL, SiteAddresses, Tasks, accept_each,
+};
+use meetpoint_relay::{ConnectionLimiter, TLS_HANDSHAKE};
+use tokio::io::{AsyncBufReadExt as _, BufReader, copy_bidirectional_with_sizes};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
@@ -20,21 +23,52 @@ use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+use super::client_header::ClientHeader;
 use super::mux::{self, StreamOpener};
 use super::visitors;
 use crate::broker_channel::Via;
-use crate::http::arrival::{Arrival, Wire};
-use crate::http::handoff::ConnectionHandoff;
+use crate::config::AccessLimits;
+use crate::http::arrival::{Arrival, ByteStream, Security, Wire};
+use crate::http::control::link::{ControlUpgrade, HeldConnections, is_control_request};
+use crate::http::handoff::Handoff;
 use crate::http::process::Process;
+use crate::http::tls::TlsTerminator;
 use crate::relay::RunningTurn;
 use crate::trusted_proxies::TrustedProxies;
 
 /// The time limit for a client's first bytes, and at the leader for the header of its stream and for the listener.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a client waits for a leader. An election takes less.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The buffer for each direction of each client: control messages are small.
 const BUFFER_BYTES: usize = 2 * 1024;
+/// The buffer for a client's first bytes, which tell whether it asks for a control channel.
+const START_BYTES: usize = 512;
+
+/// The parts that take a client's connection until its first request is known.
+pub(super) struct Front {
+    proxies: Arc<TrustedProxies>,
+    opening: Arc<ConnectionLimiter>,
+    tls: TlsTerminator,
+    control: ControlUpgrade,
+}
+
+impl Front {
+    pub(super) fn new(
+        limits: &AccessLimits,
+        tls: Arc<rustls::ServerConfig>,
+        held: HeldConnections,
+        tasks: Tasks,
+    ) -> Self {
+        let proxies = Arc::new(TrustedProxies::new(limits.trusted_proxies.clone()));
+        Self {
+            opening: ConnectionLimiter::new(MAX_CONNECTIONS, limits.connections_per_source),
+            tls: TlsTerminator::new(tls),
+            control: ControlUpgrade::new(held, tasks, Arc::clone(&proxies), limits.head_timeout),
+            proxies,
+        }
+    }
+}
 
 /// Passes the connections of clients on to the leading server.
 #[derive(Clone)]
@@ -45,8 +79,8 @@ pub(super) struct LeaderProxy {
     turn: RunningTurn,
     process: Process,
     /// The queue to this server's own listener, for when it begins to lead.
-    handoff: ConnectionHandoff,
-    proxies: Arc<TrustedProxies>,
+    handoff: Handoff<Arrival>,
+    front: Arc<Front>,
     /// The connection to the leader. Clients that come while it is being opened wait for it.
     link: Arc<Mutex<Option<LeaderLink>>>,
 }
@@ -58,6 +92,16 @@ pub(super) struct LeaderLink {
     pub(super) opener: StreamOpener,
     /// Cancelled when the leader or this server's addresses change. A leader that is cut off does not close its connections itself.
     pub(super) over: CancellationToken,
+    takes_terminated_clients: bool,
+}
+
+impl LeaderLink {
+    async fn forward(self, mut stream: impl ByteStream, header: &ClientHeader) -> io::Result<()> {
+        let mut to_leader = self.opener.open().await?;
+        Channel::on(&mut to_leader).send_frame(&header.to_frame()?).await?;
+        let copy = copy_bidirectional_with_sizes(&mut stream, &mut to_leader, BUFFER_BYTES, BUFFER_BYTES);
+        self.over.run_until_cancelled(copy).await.transpose().map(drop)
+    }
 }
 
 impl LeaderProxy {
@@ -66,10 +110,10 @@ impl LeaderProxy {
         tasks: Tasks,
         turn: RunningTurn,
         process: Process,
-        handoff: ConnectionHandoff,
-        proxies: TrustedProxies,
+        handoff: Handoff<Arrival>,
+        front: Arc<Front>,
     ) -> Self {
-        Self { consensus, tasks, turn, process, handoff, proxies: Arc::new(proxies), link: Arc::default() }
+        Self { consensus, tasks, turn, process, handoff, front, link: Arc::default() }
     }
 
     /// A copy that has its own connection to the leader.
@@ -77,7 +121,7 @@ impl LeaderProxy {
         Self { link: Arc::default(), ..self.clone() }
     }
 
-    /// Runs until it is dropped. Clients that still wait for a leader then go to whichever server leads next, maybe this one. The other
+    /// Runs until it is dropped. Clients that still wait for a leader then go to whichever server leads next, maybe this one. Forwarded
     /// connections end with the connection to the leader.
     pub(super) async fn run(self, listener: TcpListener) {
         accept_each(listener, &self.tasks, |stream, client| {
@@ -93,7 +137,7 @@ impl LeaderProxy {
 
     async fn pass_on(&self, mut stream: TcpStream, mut client: SocketAddr) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        client = timeout(HEAD_TIMEOUT, self.proxies.read_client_addr(&mut stream, client)).await??;
+        client = timeout(HEAD_TIMEOUT, self.front.proxies.read_client_addr(&mut stream, client)).await??;
         let mut first = [0];
         // A client that only measures latency closes the connection without sending anything.
         if timeout(HEAD_TIMEOUT, stream.peek(&mut first)).await?? == 0 {
@@ -105,15 +149,45 @@ impl LeaderProxy {
             }
             link = timeout(LEADER_TIMEOUT, self.any_link()) => link,
         };
-        let Ok(LeaderLink { opener, over, .. }) = link else {
+        let Ok(link) = link else {
             self.process.serve(stream, client).await;
             return Ok(());
         };
-        let mut to_leader = opener.open().await?;
-        let header = ClientHeader { addr: client, is_tls: first == [TLS_HANDSHAKE] };
-        Channel::on(&mut to_leader).send_frame(&header.to_frame(stream.local_addr()?)?).await?;
-        let copy = copy_bidirectional_with_sizes(&mut stream, &mut to_leader, BUFFER_BYTES, BUFFER_BYTES);
-        over.run_until_cancelled(copy).await.transpose().map(drop)
+        let security = if first == [TLS_HANDSHAKE] { Security::Handshake } else { Security::Plain };
+        let header = ClientHeader { addr: client, security, arrived_at: Some(stream.local_addr()?) };
+        if link.takes_terminated_clients {
+            self.terminate(stream, header, link).await
+        } else {
+            link.forward(stream, &header).await
+        }
+    }
+
+    /// Ends a client's TLS. Holds its connection if it asks for a control channel, and else forwards it.
+    async fn terminate(
+        &self,
+        stream: TcpStream,
+        mut header: ClientHeader,
+        link: LeaderLink,
+    ) -> io::Result<()> {
+        let Front { proxies, opening, tls, control } = &*self.front;
+        // A proxy carries the connections of many clients, so only the total limit applies to it.
+        let source = Some(header.addr.ip()).filter(|ip| !proxies.has(*ip));
+        let permit = opening.acquire(source).map_err(|_| io::Error::other("too many connections"))?;
+        let open = async {
+            if !matches!(header.security, Security::Handshake) {
+                return io::Result::Ok(Either::Left(stream));
+            }
+            let (stream, binding) = tls.accept(stream).await?;
+            header.security = Security::Terminated(binding);
+            Ok(Either::Right(stream))
+        };
+        let mut stream = BufReader::with_capacity(START_BYTES, timeout(HEAD_TIMEOUT, open).await??);
+        if is_control_request(timeout(HEAD_TIMEOUT, stream.fill_buf()).await??) {
+            return control.serve(stream, header.addr, header.security).await;
+        }
+        // The leader counts the connection from here on.
+        drop(permit);
+        link.forward(stream, &header).await
     }
 
     /// Connects to the leader, retrying until one answers: the known leader may have just ended.
@@ -147,6 +221,7 @@ impl LeaderProxy {
             };
             let new = LeaderLink {
                 to,
+                takes_terminated_clients: connected.takes_terminated_clients(),
                 opener: StreamOpener::new(connected, &self.tasks),
                 over: CancellationToken::new(),
             };
@@ -169,15 +244,15 @@ impl LeaderProxy {
 pub(super) async fn receive_client(
     mut stream: mux::Stream,
     via: Via,
-    handoff: ConnectionHandoff,
+    handoff: Handoff<Arrival>,
     door: watch::Receiver<Weak<Door>>,
 ) {
     let Ok(Ok(head)) = timeout(HEAD_TIMEOUT, Channel::on(&mut stream).receive_frame()).await else { return };
     if let Some(header) = visitors::header(&head) {
         visitors::receive(Either::Right(Box::new(stream)), header, door).await;
-    } else if let Ok((ClientHeader { addr, is_tls }, at)) = ClientHeader::from_frame(&head) {
+    } else if let Some(ClientHeader { addr, security, arrived_at }) = ClientHeader::from_frame(&head) {
         let wire: Wire = Either::Right(Box::new(stream));
-        let arrival = Arrival { wire, is_tls: Some(is_tls), source: addr, at, via: Some(via) };
+        let arrival = Arrival { wire, security, source: addr, at: arrived_at, via: Some(via) };
         if let Ok(listener) = timeout(HEAD_TIMEOUT, handoff.listener()).await {
             // Sending fails only if the listener has ended meanwhile.
             let _ = listener.send(arrival).await;
@@ -185,30 +260,8 @@ pub(super) async fn receive_client(
     }
 }
 
-/// The first frame on the stream of each client.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct ClientHeader {
-    addr: SocketAddr,
-    /// The connection begins with a TLS handshake.
-    is_tls: bool,
-}
-
-impl ClientHeader {
-    /// Appends the address that the client has connected to. Servers of the first release neither send nor read that.
-    fn to_frame(&self, arrived_at: SocketAddr) -> io::Result<Vec<u8>> {
-        postcard::to_allocvec(&(self, arrived_at)).map_err(io::Error::other)
-    }
-
-    fn from_frame(frame: &[u8]) -> io::Result<(Self, Option<SocketAddr>)> {
-        match postcard::from_bytes::<(Self, SocketAddr)>(frame) {
-            Ok((client, arrived_at)) => Ok((client, Some(arrived_at))),
-            Err(_) => Ok((postcard::from_bytes(frame).map_err(io::Error::other)?, None)),
-        }
-    }
-}
-
 /// Converts a site to the form in which it is sent to the leader.
-fn addresses_of(Site { stun, relay }: &Site) -> SiteAddresses {
+pub(super) fn addresses_of(Site { stun, relay }: &Site) -> SiteAddresses {
     let stun = stun.iter().map(|stun| (stun.primary, stun.alternate, stun.alternate_port)).collect();
     SiteAddresses { stun, ips: relay.ips.clone(), tcp: relay.tcp, tls: relay.tls }
 }

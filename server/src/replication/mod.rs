@@ -2,16 +2,21 @@
 //!
 //! The leader is an ordinary [`Server`](crate::Server) whose registry commits a transaction only after a majority has stored it. When the
 //! leader is gone, the others elect a new one, which starts as a `Server` on its own registry: that has every acknowledged change. A server
-//! that does not lead passes its clients on to the leader, so clients may connect to any.
+//! that does not lead passes its clients on to the leader, so clients may connect to any. It holds the control connections of
+//! its nodes itself, and they outlast a change of the leader.
 //!
 //! * `lead`: serving as the leader. `no_leader`: serving read-only while no server leads.
 //! * `registry`: the registry as the consensus uses it. `replicas`: the consensus as the leader's store uses it.
-//! * `leader_proxy`, `visitors`, `mux`: passing clients and visitors on to the leader. `handler`: the requests of other servers, and of operators about them.
+//! * `leader_proxy`, `client_header`, `visitors`, `mux`: passing clients and visitors on to the leader. `control_link`: the same for the
+//!   messages of control connections.
+//! * `handler`: the requests of other servers, and of operators about them.
 //! * `relay`, `stun_router`: each server's STUN and TURN server, and its connection to the leader's broker.
 //! * `blocks`: the copies of the block directory. `logs`: the servers, as the logs' leader sees them.
 //! * `upgrade`: servers of different releases. `recover`: continuing without a majority.
 
 mod blocks;
+mod client_header;
+mod control_link;
 mod handler;
 mod lead;
 mod leader_proxy;
@@ -31,11 +36,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use meetpoint_proto::seed::Host;
 use meetpoint_raft::{ALPN, Address, Consensus, Ended, RETRY_INTERVAL, Settings, Tasks, accept_each};
 use sqlx::Connection as _;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{error, info, warn};
@@ -45,7 +50,7 @@ use crate::blocks::LedBlocks;
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, RaftSettings, ServeConfig};
 use crate::data_dir::files::{self, RAFT_FOLDER, RAFT_LOG};
-use crate::http::handoff::ConnectionHandoff;
+use crate::http::control::link::HeldConnections;
 use crate::http::process::{self, Process};
 use crate::http::raft_group::RaftGroup;
 use crate::http::serve::PROTOCOLS;
@@ -54,11 +59,11 @@ use crate::listen::{bind_http_of, bind_metrics, shown};
 use crate::relay::RunningTurn;
 use crate::server::{DoorSockets, LeaderContext, RunError, StartError, probe_address};
 use crate::store::{OpenError, check_at_start, replica};
-use crate::trusted_proxies::TrustedProxies;
 use crate::unverified_tls::unverified_connector;
 use blocks::BlocksCopy;
+use control_link::ControlLinker;
 use handler::PeerHandler;
-use leader_proxy::LeaderProxy;
+use leader_proxy::{Front, LeaderProxy};
 pub use recover::{RecoverError, Survivor};
 use registry::RegistryFile;
 use relay::Relay;
@@ -77,6 +82,8 @@ pub struct RaftServer {
     leader_context: LeaderContext,
     relay: Relay,
     process: Process,
+    front: Arc<Front>,
+    held: HeldConnections,
     blocks: BlocksCopy,
     tasks: Tasks,
     /// Aborts the tasks if this server is dropped without a shutdown.
@@ -114,18 +121,22 @@ impl RaftServer {
             Err(meetpoint_raft::StartError::Data(source)) => return Err(unusable_data(&config.data, source)),
             Err(meetpoint_raft::StartError::Other(error)) => return Err(error.into()),
         };
-        let (handoff, door) = (ConnectionHandoff::default(), watch::Sender::default());
         let relay = Relay::start(&config, &identity, &tasks, addresses)?;
-        let (blocks, led_blocks) = (BlocksCopy::new(&config.data), LedBlocks::new(&config.data));
-        let tls = TlsAcceptor::from(identity.server_config(&PROTOCOLS)?);
-        let process = process_of(&config, &relay.running, consensus.clone(), tls);
+        let blocks = BlocksCopy::new(&config.data);
+        let (tls, held) = (relay.identity().server_config(&PROTOCOLS)?, HeldConnections::default());
+        let process = process_of(&config, &relay.running, consensus.clone(), TlsAcceptor::from(tls.clone()));
+        let front = Arc::new(Front::new(&config.access_limits, tls, held.clone(), tasks.clone()));
         let logs = meetpoint_logs::Replica::replicated(&config.data.join(files::LOGS_FOLDER));
+        let raft_group = RaftGroup {
+            servers: Some(Arc::new(consensus.clone())),
+            blocks: LedBlocks::new(&config.data),
+            logs: Some(logs.clone()),
+            ..RaftGroup::default()
+        };
         let handler = PeerHandler {
-            logs: logs.clone(),
-            handoff: handoff.clone(),
-            door: door.subscribe(),
+            raft_group: raft_group.clone(),
+            logs,
             stun_router: relay.stun_router.clone(),
-            blocks: led_blocks.clone(),
             blocks_copy: blocks.clone(),
             process: process.clone(),
             tasks: tasks.clone(),
@@ -134,14 +145,7 @@ impl RaftServer {
         let replicas = Arc::new(RaftReplicas::new(consensus.proposer()?, config.data.clone()));
         let leader_context = LeaderContext {
             replicas: Some(replicas.clone()),
-            raft_group: RaftGroup {
-                handoff,
-                door,
-                servers: Some(Arc::new(consensus.clone())),
-                leaderless_since: None,
-                blocks: led_blocks,
-                logs: Some(logs),
-            },
+            raft_group,
             http: Arc::new(http),
             metrics: metrics.map(Arc::new),
             public,
@@ -155,6 +159,8 @@ impl RaftServer {
             leader_context,
             relay,
             process,
+            front,
+            held,
             blocks,
             tasks,
             _abort_tasks: abort_tasks,
@@ -185,6 +191,18 @@ impl RaftServer {
     /// # Errors
     /// [`RunError`] if a part of the server ended by itself.
     pub async fn run(self, shutdown: CancellationToken) -> Result<(), RunError> {
+        let linker = ControlLinker {
+            held: self.held.clone(),
+            consensus: self.consensus.clone(),
+            turn: self.relay.running.clone(),
+            own: self.leader_context.raft_group.control_links.clone(),
+        };
+        let (stop, registry) = (self.tasks.stop(), Arc::clone(&self.registry));
+        self.tasks
+            .spawn_essential("control link", stop.clone().run_until_cancelled_owned(linker.run()).map(drop));
+        let apply = async move { registry.apply_deferred().await };
+        self.tasks
+            .spawn_essential("writer of deferred joins", stop.run_until_cancelled_owned(apply).map(drop));
         let outcome = tokio::select! {
             outcome = self.serve(&shutdown) => outcome,
             ended = self.consensus.run() => Err(match ended {
@@ -227,12 +245,14 @@ impl RaftServer {
 
     /// Passes clients on until this server is to lead, or until none leads. True in the latter case.
     async fn follow(&self) -> bool {
+        // A server that has just joined has got the certificate of the others.
+        self.relay.renew_certificate();
         let listener = listen(&self.leader_context.http).await;
         let handoff = self.leader_context.raft_group.handoff.clone();
-        let proxies = TrustedProxies::new(self.config.access_limits.trusted_proxies.clone());
         let (consensus, tasks, turn) =
             (self.consensus.clone(), self.tasks.clone(), self.relay.running.clone());
-        let leader_proxy = LeaderProxy::new(consensus, tasks, turn, self.process.clone(), handoff, proxies);
+        let leader_proxy =
+            LeaderProxy::new(consensus, tasks, turn, self.process.clone(), handoff, self.front.clone());
         let (public, for_visitors) = (&self.leader_context.public, leader_proxy.with_own_link());
         tokio::select! {
             () = leader_proxy.run(listener) => false,

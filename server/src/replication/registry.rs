@@ -1,56 +1,105 @@
 //! The registry's file as the consensus uses it: images of the leader's transactions, snapshots, and copies for older releases.
 //!
 //! While this server leads, its [`Store`](crate::store::Store) writes to the file instead.
+//!
+//! A follower defers the images of joins for a moment, and applies them as one. That loses nothing: the Raft log has them, and the file's
+//! position says from where to apply it after a crash. Whatever else uses the file applies them first.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use meetpoint_io::file::{AtomicFile, Mode, remove_if_exists};
 use meetpoint_raft::{Downgrade, Image, Registry, RegistryWriter};
 use sqlx::{Connection as _, SqliteConnection};
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, Notify};
+use tokio::time::sleep;
+use tracing::warn;
 
 use crate::data_dir::DataDir;
 use crate::data_dir::files::{self, ENCLOSED_FILES};
-use crate::store::image::{self, Apply};
+use crate::store::image::{self, Apply, JoinedImages};
 use crate::store::older_schema::OlderSchema;
 use crate::store::{newest_schema, replica};
 
-/// The registry in a data directory.
+/// How long the images of joins are deferred. A new leader applies what is left before it serves: some 5 ms.
+const DEFER_TIME: Duration = Duration::from_millis(250);
+/// The time between two attempts to apply them.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// The registry in a data directory. Clones share their state.
 #[derive(Clone)]
-pub(super) struct RegistryFile {
+pub(super) struct RegistryFile(Arc<Shared>);
+
+struct Shared {
     data: PathBuf,
-    credentials_changed: Arc<Notify>,
+    writer: Mutex<FollowerWriter>,
+    credentials_changed: Notify,
+    /// Images may be deferred, because [`RegistryFile::apply_deferred`] runs.
+    may_defer: AtomicBool,
+    has_deferred: Notify,
 }
 
 impl RegistryFile {
     pub(super) fn new(data: &Path) -> Self {
-        Self { data: data.to_path_buf(), credentials_changed: Arc::default() }
+        Self(Arc::new(Shared {
+            data: data.to_path_buf(),
+            writer: Mutex::new(FollowerWriter { data: data.to_path_buf(), open: None }),
+            credentials_changed: Notify::new(),
+            may_defer: AtomicBool::new(false),
+            has_deferred: Notify::new(),
+        }))
     }
 
     /// Waits until another server has changed the relay's credentials or the shared files.
     pub(super) async fn credentials_changed(&self) {
-        self.credentials_changed.notified().await;
+        self.0.credentials_changed.notified().await;
+    }
+
+    /// Lets images be deferred, and applies them in time. Never returns.
+    pub(super) async fn apply_deferred(&self) {
+        loop {
+            self.0.may_defer.store(true, Ordering::Relaxed);
+            self.0.has_deferred.notified().await;
+            sleep(DEFER_TIME).await;
+            while let Err(error) = self.flush().await {
+                // The next image is applied at once, so the consensus gets the error too.
+                self.0.may_defer.store(false, Ordering::Relaxed);
+                warn!(%error, "the newest joins are not in the registry here yet; trying again");
+                sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    async fn flush(&self) -> io::Result<()> {
+        self.0.writer.lock().await.flush().await
     }
 
     fn path(&self) -> PathBuf {
-        self.data.join(files::REGISTRY)
+        self.0.data.join(files::REGISTRY)
     }
 }
 
 impl Registry for RegistryFile {
     fn writer(&self) -> Box<dyn RegistryWriter> {
-        Box::new(FollowerWriter { file: self.clone(), open: None })
+        Box::new(self.clone())
     }
 
     fn sync(&self) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(async move { replica::sync(&self.path()).await })
+        Box::pin(async move {
+            self.flush().await?;
+            replica::sync(&self.path()).await
+        })
     }
 
     fn snapshot<'a>(&'a self, copy: &'a Path) -> BoxFuture<'a, io::Result<Option<Vec<u8>>>> {
-        Box::pin(async move { replica::snapshot(&self.path(), copy).await.map_err(io::Error::other) })
+        Box::pin(async move {
+            self.flush().await?;
+            replica::snapshot(&self.path(), copy).await.map_err(io::Error::other)
+        })
     }
 
     fn position_of<'a>(&'a self, snapshot: &'a Path) -> BoxFuture<'a, io::Result<Option<Vec<u8>>>> {
@@ -80,35 +129,38 @@ impl Downgrade for OlderSchema {
     }
 }
 
-/// Writes to the registry of a server that does not lead.
-struct FollowerWriter {
-    file: RegistryFile,
-    open: Option<Open>,
-}
-
-struct Open {
-    conn: SqliteConnection,
-    apply: Apply,
-    /// Locks the directory.
-    dir: DataDir,
-}
-
-impl RegistryWriter for FollowerWriter {
+impl RegistryWriter for RegistryFile {
     fn position(&mut self) -> BoxFuture<'_, io::Result<Option<Vec<u8>>>> {
-        Box::pin(async move { image::applied(&mut self.open().await?.conn).await.map_err(io::Error::other) })
+        Box::pin(async move {
+            let mut writer = self.0.writer.lock().await;
+            writer.flush().await?;
+            image::applied(&mut writer.open().await?.conn).await.map_err(io::Error::other)
+        })
     }
 
     fn forget_position(&mut self) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
-            replica::forget_position(&mut self.open().await?.conn).await.map_err(io::Error::other)
+            let mut writer = self.0.writer.lock().await;
+            writer.flush().await?;
+            replica::forget_position(&mut writer.open().await?.conn).await.map_err(io::Error::other)
         })
     }
 
     fn apply<'a>(&'a mut self, position: &'a [u8], image: &'a Image) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
-            self.apply_image(position, image).await?;
+            let mut writer = self.0.writer.lock().await;
+            if self.0.may_defer.load(Ordering::Relaxed) && writer.open().await?.defer(position, image) {
+                self.0.has_deferred.notify_one();
+                return Ok(());
+            }
+            writer.flush().await?;
+            let Open { conn, apply, .. } = writer.open().await?;
+            commit(conn, apply, position, image).await?;
+            if image::has_files(image) {
+                writer.write_files().await?;
+            }
             if image::has_credentials(image) || image::has_files(image) {
-                self.file.credentials_changed.notify_one();
+                self.0.credentials_changed.notify_one();
             }
             Ok(())
         })
@@ -116,15 +168,17 @@ impl RegistryWriter for FollowerWriter {
 
     fn replace<'a>(&'a mut self, snapshot: &'a Path) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
-            self.replace_file(snapshot).await?;
-            self.file.credentials_changed.notify_one();
+            self.0.writer.lock().await.replace_file(snapshot).await?;
+            self.0.credentials_changed.notify_one();
             Ok(())
         })
     }
 
     fn close(&mut self) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
-            match self.open.take() {
+            let mut writer = self.0.writer.lock().await;
+            writer.flush().await?;
+            match writer.open.take() {
                 Some(open) => open.conn.close().await.map_err(io::Error::other),
                 None => Ok(()),
             }
@@ -132,28 +186,71 @@ impl RegistryWriter for FollowerWriter {
     }
 }
 
+/// Writes to the registry of a server that does not lead.
+struct FollowerWriter {
+    data: PathBuf,
+    open: Option<Open>,
+}
+
+struct Open {
+    conn: SqliteConnection,
+    apply: Apply,
+    deferred: JoinedImages,
+    /// The position of the last deferred image; `None` if there is none.
+    deferred_position: Option<Vec<u8>>,
+    /// Locks the directory.
+    dir: DataDir,
+}
+
+impl Open {
+    /// Defers an image, unless it has to be applied on its own.
+    fn defer(&mut self, position: &[u8], image: &Image) -> bool {
+        let is_deferred = self.deferred.add(&self.apply, image);
+        if is_deferred {
+            self.deferred_position = Some(position.to_vec());
+        }
+        is_deferred
+    }
+}
+
+/// Applies an image and stores its position, in one transaction.
+async fn commit(
+    conn: &mut SqliteConnection,
+    apply: &Apply,
+    position: &[u8],
+    image: &Image,
+) -> io::Result<()> {
+    let mut tx = conn.begin_with("BEGIN IMMEDIATE").await.map_err(io::Error::other)?;
+    apply.apply(&mut tx, image).await.map_err(|error| match error.is_of_constraint() {
+        true => io::Error::new(io::ErrorKind::InvalidData, error),
+        false => io::Error::other(error),
+    })?;
+    image::set_applied(&mut tx, position).await.map_err(io::Error::other)?;
+    tx.commit().await.map_err(io::Error::other)
+}
+
 impl FollowerWriter {
     /// Locks the directory and opens the file, creating it if it is missing.
     async fn open(&mut self) -> io::Result<&mut Open> {
         if self.open.is_none() {
-            let dir = DataDir::open(&self.file.data).map_err(io::Error::other)?;
-            let mut conn = replica::open(&self.file.path()).await.map_err(io::Error::other)?;
+            let dir = DataDir::open(&self.data).map_err(io::Error::other)?;
+            let mut conn = replica::open(&dir.file(files::REGISTRY)).await.map_err(io::Error::other)?;
             let apply = Apply::new(&mut conn).await.map_err(io::Error::other)?;
-            self.open = Some(Open { conn, apply, dir });
+            self.open =
+                Some(Open { conn, apply, deferred: JoinedImages::default(), deferred_position: None, dir });
         }
         self.open.as_mut().ok_or_else(|| io::Error::other("the registry is closed"))
     }
 
-    async fn apply_image(&mut self, position: &[u8], image: &Image) -> io::Result<()> {
-        let Open { conn, apply, .. } = self.open().await?;
-        let mut tx = conn.begin_with("BEGIN IMMEDIATE").await.map_err(io::Error::other)?;
-        apply.apply(&mut tx, image).await.map_err(|error| match error.is_of_constraint() {
-            true => io::Error::new(io::ErrorKind::InvalidData, error),
-            false => io::Error::other(error),
-        })?;
-        image::set_applied(&mut tx, position).await.map_err(io::Error::other)?;
-        tx.commit().await.map_err(io::Error::other)?;
-        if image::has_files(image) { self.write_files().await } else { Ok(()) }
+    /// Applies the deferred images. They stay if that fails.
+    async fn flush(&mut self) -> io::Result<()> {
+        if let Some(Open { conn, apply, deferred, deferred_position, .. }) = &mut self.open
+            && let Some(position) = deferred_position
+        {
+            commit(conn, apply, position, deferred.image()).await?;
+            (*deferred, *deferred_position) = Default::default();
+        }
+        Ok(())
     }
 
     /// Replaces the registry by a copy of another file.
@@ -161,7 +258,7 @@ impl FollowerWriter {
         self.open().await?;
         let Some(Open { conn, dir, .. }) = self.open.take() else { return Ok(()) };
         conn.close().await.map_err(io::Error::other)?;
-        let file = self.file.path();
+        let file = dir.file(files::REGISTRY);
         for rest in ["-wal", "-shm"] {
             let mut name = file.clone().into_os_string();
             name.push(rest);
@@ -240,5 +337,81 @@ mod tests {
         writer.apply(b"2", &audit_entry(2, "another")).await.expect("the number is free again");
         writer.forget_position().await.expect("a write");
         assert_eq!(writer.position().await.expect("a position"), None);
+    }
+
+    /// The image of a node's row. `count` is the number of nodes, if it has changed.
+    fn node(key: u8, name: &str, count: Option<i64>) -> Image {
+        let part = |table: &str, row: Vec<(&str, Value)>| {
+            let (columns, row) = row.into_iter().map(|(column, value)| (column.to_owned(), value)).unzip();
+            TableImage { table: table.to_owned(), columns, rows: vec![row], gone: Vec::new() }
+        };
+        let (one, text) = (Value::Integer(1), Value::Text(name.to_owned()));
+        let mut row =
+            vec![("node_id", Value::Blob(vec![key; 32])), ("name", text.clone()), ("version", text)];
+        row.extend(
+            ["cluster_id", "ephemeral", "first_seen_ms", "last_seen_ms"].map(|column| (column, one.clone())),
+        );
+        let count = count
+            .map(|count| part("node_counts", vec![("cluster_id", one), ("nodes", Value::Integer(count))]));
+        [part("nodes", row)].into_iter().chain(count).collect()
+    }
+
+    /// A registry that defers images. The caller applies them.
+    fn deferring(data: &Path) -> RegistryFile {
+        let registry = RegistryFile::new(data);
+        registry.0.may_defer.store(true, Ordering::Relaxed);
+        registry
+    }
+
+    async fn stored_position(registry: &RegistryFile) -> Option<Vec<u8>> {
+        replica::applied(&registry.path()).await.expect("a position")
+    }
+
+    #[tokio::test]
+    async fn deferred_images_give_the_rows_of_single_ones() {
+        let images = [
+            node(1, "a", Some(1)),
+            node(2, "b", Some(2)),
+            node(1, "c", None),
+            node(2, "a", None),
+            audit_entry(1, "between"),
+            node(2, "d", None),
+            node(3, "a", Some(3)),
+        ];
+        let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let (mut single, mut joined) = (RegistryFile::new(dirs[0].path()), deferring(dirs[1].path()));
+        for (position, image) in (0..).zip(&images) {
+            single.apply(&[position], image).await.expect("it is applied");
+            joined.apply(&[position], image).await.expect("it is taken");
+        }
+        assert_eq!(
+            stored_position(&joined).await,
+            Some(vec![4]),
+            "a crash would leave the file at the audit entry"
+        );
+        let mut rows = Vec::new();
+        for mut registry in [single, joined] {
+            registry.close().await.expect("it closes");
+            assert_eq!(stored_position(&registry).await, Some(vec![6]));
+            rows.push(image::everything(&mut replica::open(&registry.path()).await.expect("the file")).await);
+        }
+        assert_eq!(rows[0], rows[1]);
+    }
+
+    #[tokio::test]
+    async fn deferred_images_are_applied_before_the_file_is_used_and_in_time() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut registry = deferring(dir.path());
+        registry.apply(&[1], &node(1, "a", Some(1))).await.expect("it is taken");
+        registry.sync().await.expect("a sync");
+        assert_eq!(stored_position(&registry).await, Some(vec![1]));
+        registry.apply(&[2], &node(1, "b", None)).await.expect("it is taken");
+        assert_eq!(registry.snapshot(&dir.path().join("copy")).await.expect("a copy"), Some(vec![2]));
+        registry.apply(&[3], &node(1, "c", None)).await.expect("it is taken");
+        let applied = async { while stored_position(&registry).await != Some(vec![3]) {} };
+        tokio::select! {
+            () = registry.apply_deferred() => {}
+            applied = tokio::time::timeout(Duration::from_secs(30), applied) => applied.expect("it is applied"),
+        }
     }
 }

@@ -99,9 +99,14 @@ impl Relay {
         }
     }
 
-    fn renew_certificate(&self) {
+    /// The certificate for clients: the operator's, or the one that all servers share.
+    pub(super) fn identity(&self) -> &Arc<Identity> {
+        &self.identity
+    }
+
+    pub(super) fn renew_certificate(&self) {
         if let Err(error) = self.identity.reload() {
-            warn!(%error, "TURN over TLS goes on with the certificate that it has");
+            warn!(%error, "this server goes on with the certificate that it has");
         }
     }
 

@@ -103,6 +103,7 @@ impl AdmissionState {
     ///
     /// A right is needed only for the first join: a registered node comes back by its key, until the operator removes it or ends
     /// its session. Returns the name that the operator has given the node, which counts instead of the one that it asks for.
+    /// A resumed connection is only checked, and causes no write.
     pub(super) fn judge(
         &mut self,
         number: usize,
@@ -115,6 +116,10 @@ impl AdmissionState {
             return Err(ServiceError::Removed);
         }
         let own = self.holders.get(&request.node);
+        if request.is_resumed {
+            let is_unchanged = own.is_some_and(|own| own.name == request.name && own.resume.is_some());
+            return if is_unchanged { Ok(None) } else { Err(ServiceError::TokenRequired) };
+        }
         let is_new = own.is_none();
         if is_new && self.nodes >= self.max_nodes {
             return Err(ServiceError::TooManyNodes);

@@ -30,6 +30,8 @@ const MAX_WAITING: usize = 4096;
 
 /// The least time between two groups, so that a burst of joins makes few groups. A single join does not wait.
 const GROUP_INTERVAL: Duration = Duration::from_millis(5);
+/// The same with several servers, each of which syncs its log and commits once for a group.
+const REPLICATED_GROUP_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A node that wants to join.
 #[derive(Debug, Clone)]
@@ -87,7 +89,8 @@ impl Joins {
             return Ok(());
         }
         let group = Group { joins: self.clone(), cluster, taken: Vec::new(), outcome: None };
-        match lists.taken.and_then(|taken| GROUP_INTERVAL.checked_sub(taken.elapsed())) {
+        let interval = if store.is_replicated() { REPLICATED_GROUP_INTERVAL } else { GROUP_INTERVAL };
+        match lists.taken.and_then(|taken| interval.checked_sub(taken.elapsed())) {
             None => store.enqueue(Box::new(group))?,
             Some(rest) => drop(self.tasks.spawn(enqueue_after(rest, store.clone(), group))),
         }

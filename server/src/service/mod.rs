@@ -176,7 +176,7 @@ impl Service {
             credential_grace,
             is_leaderless,
             joins: joins::Joins::new(tasks.clone()),
-            write_behind: write_behind::WriteBehind::default(),
+            write_behind: write_behind::WriteBehind::new(tasks.clone()),
             token_keys: token_keys::TokenKeys::default(),
             events,
             backups: Arc::new(Semaphore::new(1)),

@@ -139,6 +139,7 @@ pub(super) fn request(key: u8, name: &str, token: &JoinToken) -> AdmitRequest {
         }),
         visitor_until_unix_s: None,
         name_holder: None,
+        is_resumed: false,
     }
 }
 

@@ -3,13 +3,19 @@
 //! These updates come in bursts: ten thousand when a server stops. So they are collected while the writer is busy, one note per node,
 //! and several hundred are written by one statement. A note may be written before a use case that was queued earlier. That is harmless:
 //! joins are not notes, and the broker's task notes nothing about a node whose join is under way.
+//!
+//! A crowd of joining nodes would cause a commit for the classes of each few of them. So after a burst these notes are paced. The end of a
+//! presence is never delayed, and takes the waiting notes along: they are written before the node's next join.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::{ClusterName, Evidence, NetworkClass, NodeId};
 use parking_lot::Mutex;
+use tokio_util::task::TaskTracker;
 use tracing::warn;
 
 use super::Service;
@@ -22,33 +28,76 @@ use crate::store::{Store, StoreError};
 const MAX_NOTES: usize = 65_536;
 /// Notes in one statement: some 64 KiB.
 const NOTES_PER_STATEMENT: usize = 256;
+/// Writes of paced notes that may follow each other at once.
+const WRITE_BURST: u32 = 32;
+/// The time between two writes of paced notes after the burst.
+const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Updates of nodes that are written later, many at a time.
-#[derive(Debug, Clone, Default)]
-pub(super) struct WriteBehind(Arc<Mutex<Waiting>>);
+#[derive(Debug, Clone)]
+pub(super) struct WriteBehind {
+    waiting: Arc<Mutex<Waiting>>,
+    /// Owns the timer of paced notes.
+    tasks: TaskTracker,
+}
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Waiting {
     notes: BTreeMap<(ClusterId, NodeId), Note>,
     /// Whether a job is queued that will write the notes.
     is_queued: bool,
+    /// Whether a timer runs that will queue such a job.
+    is_timed: bool,
+    writes: TokenBucket,
+}
+
+/// When a note is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Timing {
+    AtOnce,
+    Paced,
 }
 
 impl WriteBehind {
-    fn add(&self, store: &Store, cluster: ClusterId, id: NodeId, change: impl FnOnce(&mut Note)) {
-        let mut waiting = self.0.lock();
-        if waiting.notes.len() >= MAX_NOTES && !waiting.notes.contains_key(&(cluster, id)) {
-            return warn!(node = %id, "the registry does not keep up; a note about a node was dropped");
+    pub(super) fn new(tasks: TaskTracker) -> Self {
+        let writes = TokenBucket::new(WRITE_BURST, WRITE_INTERVAL);
+        let waiting = Waiting { notes: BTreeMap::new(), is_queued: false, is_timed: false, writes };
+        Self { waiting: Arc::new(Mutex::new(waiting)), tasks }
+    }
+
+    fn add(&self, store: &Store, node: (ClusterId, NodeId), timing: Timing, change: impl FnOnce(&mut Note)) {
+        let mut waiting = self.waiting.lock();
+        if waiting.notes.len() >= MAX_NOTES && !waiting.notes.contains_key(&node) {
+            return warn!(node = %node.1, "the registry does not keep up; a note about a node was dropped");
         }
-        change(waiting.notes.entry((cluster, id)).or_default());
-        if !waiting.is_queued {
+        change(waiting.notes.entry(node).or_default());
+        if waiting.is_queued || (waiting.is_timed && timing == Timing::Paced) {
+            return;
+        }
+        let delay = match timing {
+            Timing::AtOnce => Duration::ZERO,
+            Timing::Paced => waiting.writes.delay(Instant::now()),
+        };
+        if delay.is_zero() {
             waiting.is_queued = self.queue(store);
+        } else {
+            waiting.is_timed = true;
+            self.tasks.spawn(self.clone().queue_after(delay, store.clone()));
+        }
+    }
+
+    async fn queue_after(self, delay: Duration, store: Store) {
+        tokio::time::sleep(delay).await;
+        let mut waiting = self.waiting.lock();
+        waiting.is_timed = false;
+        if !waiting.is_queued && !waiting.notes.is_empty() {
+            waiting.is_queued = self.queue(&store);
         }
     }
 
     /// Queues the job that writes the notes. Returns false if the writer's queue is full; the next note tries again.
     fn queue(&self, store: &Store) -> bool {
-        let waiting = Arc::clone(&self.0);
+        let waiting = Arc::clone(&self.waiting);
         store.post::<(), StoreError, _>(move |tx| {
             Box::pin(async move {
                 let notes = {
@@ -77,7 +126,7 @@ impl Service {
         id: NodeId,
         verdict: (NetworkClass, Evidence, Option<SocketAddr>),
     ) {
-        self.note_node(cluster, id, |note| {
+        self.note_node(cluster, id, Timing::Paced, |note| {
             note.seen_ms = Some(now.0);
             note.verdict = Some(verdict);
         });
@@ -85,17 +134,22 @@ impl Service {
 
     /// Notes that a node was there until now.
     pub(crate) fn note_seen(&self, now: UnixMs, cluster: &ClusterName, id: NodeId) {
-        self.note_node(cluster, id, |note| note.seen_ms = Some(now.0));
+        self.note_node(cluster, id, Timing::AtOnce, |note| note.seen_ms = Some(now.0));
+    }
+
+    /// Notes that a node is there, without a join. An ephemeral one would else be forgotten as a node of an earlier run.
+    pub(super) fn note_resumed(&self, now: UnixMs, cluster: &ClusterName, id: NodeId) {
+        self.note_node(cluster, id, Timing::Paced, |note| note.seen_ms = Some(now.0));
     }
 
     /// Forgets a node if it is an ephemeral one.
     pub(crate) fn forget(&self, cluster: &ClusterName, id: NodeId) {
-        self.note_node(cluster, id, |note| note.is_gone = true);
+        self.note_node(cluster, id, Timing::AtOnce, |note| note.is_gone = true);
     }
 
-    fn note_node(&self, cluster: &ClusterName, id: NodeId, change: impl FnOnce(&mut Note)) {
+    fn note_node(&self, cluster: &ClusterName, id: NodeId, timing: Timing, change: impl FnOnce(&mut Note)) {
         if let Ok(cluster) = self.cluster(cluster.as_str()) {
-            self.write_behind.add(&self.store, cluster.id, id, change);
+            self.write_behind.add(&self.store, (cluster.id, id), timing, change);
         }
     }
 }

@@ -7,8 +7,11 @@
 //! Images are applied on a connection without foreign keys, because rows that a cascade has removed are in the image too. The image of an
 //! older server has fewer columns; the other columns keep their values.
 
+mod joined;
+
 use std::collections::BTreeMap;
 
+pub(crate) use joined::JoinedImages;
 pub(crate) use meetpoint_raft::{Image, TableImage, Value};
 use sqlx::sqlite::{SqliteArguments, SqliteRow};
 use sqlx::{AssertSqlSafe, Row, SqliteConnection, TypeInfo, ValueRef};
@@ -33,7 +36,8 @@ pub(super) struct Table {
     columns: Vec<String>,
     /// The columns of the primary key.
     keys: Vec<String>,
-    /// Rows may have swapped what is unique besides the key, so all of them are removed before they are written.
+    /// Rows may have swapped what is unique besides the key, so all of them are removed before they are written. That also takes few
+    /// statements. It is not done where a trigger would insert other rows a second time.
     is_replaced: bool,
 }
 
@@ -134,8 +138,7 @@ impl Table {
         let keys = keys.into_iter().map(|(name, _)| name.clone()).collect();
         let is_replaced: bool = sqlx::query_scalar(
             "SELECT EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'u') AND NOT EXISTS (
-                SELECT 1 FROM main.sqlite_schema AS s, pragma_foreign_key_list(s.name) AS f
-                WHERE s.type = 'table' AND f.\"table\" = ?1)",
+                SELECT 1 FROM main.sqlite_schema WHERE type = 'trigger' AND tbl_name = ?1 AND sql LIKE '%INSERT INTO%')",
         )
         .bind(&name)
         .fetch_one(&mut *conn)

@@ -187,6 +187,7 @@ pub(crate) struct Store {
     writer: Writer,
     reads: SqlitePool,
     times: SqliteTimes,
+    is_replicated: bool,
 }
 
 impl Store {
@@ -219,9 +220,14 @@ impl Store {
             .max_connections(MAX_READERS)
             .connect_with(options.clone().read_only(true))
             .await?;
-        let times = SqliteTimes::default();
+        let (times, is_replicated) = (SqliteTimes::default(), replicas.is_some());
         let (writer, ended) = writer::start(conn, options, times.clone(), tasks, replicas);
-        Ok((Self { writer, reads, times }, ended))
+        Ok((Self { writer, reads, times, is_replicated }, ended))
+    }
+
+    /// Whether other servers have this registry too.
+    pub(crate) const fn is_replicated(&self) -> bool {
+        self.is_replicated
     }
 
     /// Runs a use case in the writer's transaction and answers after its commit.

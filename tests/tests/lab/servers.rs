@@ -1,10 +1,14 @@
 //! Several servers on the internet: each observes and relays the nodes that are connected to it, whichever is the leader.
 
+use std::net::TcpStream;
 use std::path::Path;
+use std::time::Duration;
 
 use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
-use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint, request};
+use meetpoint_tests::command::succeeds;
 use meetpoint_tests::lab::lab_or_skip;
+use meetpoint_tests::poll::{POLL_INTERVAL, poll};
 
 /// Starts one of the servers. The first one becomes the leader.
 fn serve(host: &Host, ip: &str, data: &Path, more: &[&str]) -> Server {
@@ -78,4 +82,37 @@ fn relayed_data_goes_on_without_the_leading_server() {
     second.process.expect_log("a join could not be stored", STEP_TIMEOUT).expect("a new node can't join");
     let said = [&alice, &bob, &carol, &stranger].map(|node| node.process.output().to_string());
     assert!(!said.iter().any(|said| said.contains("\"disconnected\"")), "{said:?}");
+}
+
+/// The leader stays the same, because Raft's requests time out and open new connections.
+#[test]
+fn a_follower_serves_again_after_a_firewall_has_forgotten_its_connections() {
+    let Some(mut lab) = lab_or_skip("a_firewall_has_forgotten") else { return };
+    let (data, first_ip) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
+    let (host, client) = (lab.node(NatKind::Open).expect("a host"), lab.node(NatKind::Open).expect("a host"));
+    let leader = serve(lab.server(), &first_ip, &data.path().join("0"), &[]);
+    let join = format!("{first_ip}:8081");
+    let follower = serve(&host, &host.addr().to_string(), &data.path().join("1"), &["--join", &join]);
+    follower.process.expect_log("joined the other servers", STEP_TIMEOUT).expect("it joins");
+    let mut alice =
+        Node::start(client.command(meetpoint()), &follower.url(), "alice", Some(&leader.join_token()), &[]);
+    alice.event("joined");
+    let forget = format!(
+        "nft add table ip f; nft add chain ip f c '{{ type filter hook input priority 0; }}'
+         for port in $(ss -Htn dst {join} | awk '{{ sub(/.*:/, \"\", $4); print $4 }}'); do nft add rule ip f c tcp dport $port drop; done"
+    );
+    succeeds(host.command("sh").args(["-ec", &forget]));
+    let (http, token) = (follower.http, leader.admin_token());
+    let answers = || {
+        let stream = TcpStream::connect(http)?;
+        stream.set_read_timeout(Some(Duration::from_secs(1)))?;
+        request(stream, &token, "GET", "/v1/servers", "")
+    };
+    let answers = || client.run_in(answers).expect("the host").is_ok_and(|(status, _)| status == 200);
+    assert!(!answers(), "the connection for clients is dead");
+    poll(3 * STEP_TIMEOUT, POLL_INTERVAL, || {
+        answers().then_some(()).ok_or_else(|| follower.process.output().to_string())
+    });
+    alice.event("joined");
+    assert!(!alice.process.output().to_string().contains("\"disconnected\""));
 }

@@ -13,6 +13,7 @@ mod blocks;
 mod disks;
 mod doors;
 mod failover;
+mod held;
 mod joining;
 mod logs;
 mod membership;

@@ -3,12 +3,15 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
-use meetpoint_proto::wire::{ClientMessage, IGNORES_NEW_TYPES, Refusal, Renewal, StunAccess, StunServer};
+use meetpoint_proto::wire::{
+    ClientMessage, IGNORES_NEW_TYPES, Refusal, Renewal, Resumption, StunAccess, StunServer,
+};
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, addr};
 
 use super::Agent;
 use crate::api::Event;
 use crate::control::Welcomed;
+use crate::env::ServerClock;
 use crate::network::{Network, Reach};
 use crate::{nat, path, relay};
 
@@ -47,6 +50,39 @@ impl Agent {
         }
     }
 
+    pub(super) fn presence_ended(&mut self, now: Instant) {
+        self.nat.stop(&mut self.env);
+        self.leases.server_lost();
+        self.server_lost(now);
+    }
+
+    /// Another server leads, and knows nothing that this node has said so far.
+    pub(super) fn resumed(&mut self, now: Instant, resumption: Resumption) {
+        let Some(former) = self.membership.clone() else { return };
+        let Resumption { effective, now_unix_ms, stun, revoked, .. } = resumption;
+        self.presence_ended(now);
+        if !self.may_become(&former, effective) {
+            return self.refuse_change(now, &former, effective);
+        }
+        let stun = stun.filter(|_| effective == EffectiveNetwork::Public);
+        let clock = ServerClock { at: now, unix_ms: now_unix_ms };
+        self.joined(now, Welcomed { effective, clock, stun, revoked, again: true, ..former });
+    }
+
+    /// Whether the cluster can have this effective network now. It changes only in a DYNAMIC cluster, and a correct server never tells
+    /// a private-only node that it is PUBLIC.
+    fn may_become(&self, membership: &Welcomed, effective: EffectiveNetwork) -> bool {
+        let is_private_only = self.env.is_private_only() && effective == EffectiveNetwork::Public;
+        let is_fixed = membership.kind != ClusterNetwork::Dynamic && membership.effective != effective;
+        !is_private_only && !is_fixed
+    }
+
+    fn refuse_change(&mut self, now: Instant, membership: &Welcomed, effective: EffectiveNetwork) {
+        let detail = format!("a {} cluster was said to be effectively {effective}", membership.kind);
+        let refusal = Refusal::new(Code::ClusterTypeMismatch).detail(detail);
+        self.control(now, |control, env| control.quit(env, refusal));
+    }
+
     /// Starts the activities that the cluster's network allows, and stops the others.
     fn settle_in(&mut self, now: Instant, membership: Welcomed) {
         let servers = stun_servers(&membership);
@@ -73,8 +109,7 @@ impl Agent {
         }
     }
 
-    /// Handles a change of the cluster's effective network. That happens only in a DYNAMIC cluster, and a correct server never
-    /// tells it to a private-only node.
+    /// Handles a change of the cluster's effective network.
     pub(super) fn cluster_changed(
         &mut self,
         now: Instant,
@@ -82,14 +117,10 @@ impl Agent {
         stun: Option<StunAccess>,
     ) {
         let Some(mut membership) = self.membership.clone() else { return };
-        let is_private_only = self.env.is_private_only() && effective == EffectiveNetwork::Public;
-        let is_fixed = membership.kind != ClusterNetwork::Dynamic && membership.effective != effective;
         // The earlier credential is void, and the discovery's results belong to another network.
         self.nat.stop(&mut self.env);
-        if is_private_only || is_fixed {
-            let detail = format!("a {} cluster was said to be effectively {effective}", membership.kind);
-            let refusal = Refusal::new(Code::ClusterTypeMismatch).detail(detail);
-            return self.control(now, |control, env| control.quit(env, refusal));
+        if !self.may_become(&membership, effective) {
+            return self.refuse_change(now, &membership, effective);
         }
         let changed = membership.effective != effective;
         membership.effective = effective;

@@ -97,6 +97,10 @@ impl Presence {
                 env.send(ClientMessage::Pong { seq });
                 Step::Quiet
             }
+            ServerMessage::Resumed(resumption) => {
+                env.send(ClientMessage::Resumed { session: resumption.session });
+                Step::Resumed(resumption)
+            }
             ServerMessage::Pong { .. } | ServerMessage::Unknown => Step::Quiet,
             ServerMessage::Challenge(_)
             | ServerMessage::Welcome(_)

@@ -184,6 +184,14 @@ impl Servers {
         self.known[self.current].not_before = Some(until);
     }
 
+    /// Ends the round. The next one begins with the current server, at the time that it has ordered.
+    pub(crate) fn wait_for_current(&mut self) {
+        let until = self.known[self.current].not_before;
+        self.known.iter_mut().for_each(|known| known.not_before = known.not_before.max(until));
+        self.last_good = Some(self.current);
+        self.end_round();
+    }
+
     /// The current server takes no nodes until then: the first one of a round among the others, or `None` if there is no
     /// other to go to.
     pub(crate) fn leave(&mut self, now: Instant, until: Instant, rng: &mut impl Rng) -> Option<usize> {
@@ -221,12 +229,14 @@ impl Servers {
         backoff: &mut Backoff,
         rng: &mut impl Rng,
     ) -> Duration {
-        if self.is_any_free(now) || self.present().next().is_none() {
-            return self.pause + backoff.next_delay(rng).saturating_sub(spent);
+        let assigned = self.present().filter_map(|at| self.known[at].not_before).filter(|at| *at > now).min();
+        let assigned = assigned.map(|at| at - now);
+        if self.is_any_free(now) || assigned.is_none() {
+            // The failures of a server that is gone must not make the node miss the time that another one has assigned.
+            let delay = self.pause + backoff.next_delay(rng).saturating_sub(spent);
+            return assigned.map_or(delay, |assigned| delay.min(assigned));
         }
-        // Every server has assigned this node a time for its retry.
-        let first = self.present().filter_map(|at| self.known[at].not_before).min();
-        first.map_or(Duration::ZERO, |at| at.saturating_duration_since(now))
+        assigned.unwrap_or_default()
     }
 
     /// Whether at least one server has not ordered the node to wait.

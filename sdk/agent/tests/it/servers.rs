@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crate::rig::{IDLE, MS, Rig, config};
+use crate::rig::{IDLE, MS, Rig, UNIX_S, config};
 use ed25519_dalek::SigningKey;
 use meetpoint_agent::{BackoffConfig, Config, Ended, Event, Input, Output, ServerRank};
 use meetpoint_proto::id::ResumeToken;
 use meetpoint_proto::join::{Domain, Transcript};
-use meetpoint_proto::wire::{Challenge, ClientMessage, Refusal, ServerMessage, Welcome};
-use meetpoint_proto::{Code, Nonce, PublicKey};
+use meetpoint_proto::wire::{Challenge, ClientMessage, Refusal, Resumption, ServerMessage, Welcome};
+use meetpoint_proto::{Code, EffectiveNetwork, Nonce, PresenceId, PublicKey};
 
 const S: Duration = Duration::from_secs(1);
 
@@ -437,4 +437,65 @@ fn node_leaves_draining_server_if_another_is_known() {
         let round = failing_round(&mut rig);
         assert!(round.len() == 1 && round[0] != next[0] && round[0] != first, "{round:?}");
     }
+}
+
+/// A server that is gone fails at once, again and again.
+#[test]
+fn the_backoff_of_a_dead_server_does_not_outlast_the_time_that_another_has_assigned() {
+    for n in 1..20 {
+        let mut rig = rig_with(n, &equals(2), BackoffConfig::default());
+        let full = gone_to(&mut rig).0[0];
+        rig.open();
+        rig.tell(ServerMessage::Rejected(Refusal::new(Code::ServerFull).retry_after_ms(8_000)));
+        while !failing_round(&mut rig).contains(&full) {
+            until_it_goes(&mut rig);
+        }
+        assert!((8 * S..8 * S + 300 * MS).contains(&(rig.now - rig.start)), "{:?}", rig.now - rig.start);
+    }
+}
+
+fn resumption(effective: EffectiveNetwork) -> (PresenceId, ServerMessage) {
+    let session = PresenceId::from_bytes([7; 16]);
+    let resumption =
+        Resumption { session, effective, now_unix_ms: (UNIX_S + 5) * 1000, stun: None, revoked: Vec::new() };
+    (session, ServerMessage::Resumed(Box::new(resumption)))
+}
+
+#[test]
+fn a_resumed_node_answers_first_and_then_says_everything_again() {
+    let mut rig = rig(&equals(2));
+    rig.join();
+    rig.input(Input::Connect { request: 4, peer: "bob".to_owned(), wait: true });
+    rig.take();
+    let (session, resumed) = resumption(EffectiveNetwork::Public);
+    rig.tell(resumed);
+    assert!(rig.log.iter().any(|output| matches!(output, Output::Event(Event::Joined { again: true, .. }))));
+    assert!(
+        !rig.log.iter().any(|output| matches!(output, Output::CloseControl | Output::OpenControl { .. }))
+    );
+    let said = rig.messages();
+    assert_eq!(said[0], ClientMessage::Resumed { session });
+    assert!(said.iter().any(|message| matches!(message, ClientMessage::Candidates { .. })), "{said:?}");
+    assert!(said.iter().any(|message| matches!(message, ClientMessage::Connect { .. })), "{said:?}");
+    assert_eq!(rig.agent.server_unix_ms(rig.now), Some((UNIX_S + 5) * 1000));
+}
+
+#[test]
+fn a_resumption_does_not_stand_for_the_servers_proof() {
+    let mut rig = rig(&equals(1));
+    rig.open();
+    rig.tell(resumption(EffectiveNetwork::Public).1);
+    assert!(matches!(rig.events()[..], [Event::Disconnected { .. }]));
+}
+
+#[test]
+fn a_node_waits_for_a_server_that_is_busy_for_a_moment() {
+    let mut rig = rig(&equals(3));
+    let busy = gone_to(&mut rig).0;
+    rig.open();
+    rig.tell(ServerMessage::Rejected(Refusal::new(Code::ServerFull).retry_after_ms(2_000)));
+    until_it_goes(&mut rig);
+    assert!((2 * S..2 * S + 300 * MS).contains(&(rig.now - rig.start)), "{:?}", rig.now - rig.start);
+    let round = failing_round(&mut rig);
+    assert_eq!((round[0], round.len()), (busy[0], 3));
 }

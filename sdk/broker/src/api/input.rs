@@ -8,7 +8,7 @@ use ed25519_dalek::SigningKey;
 use meetpoint_proto::directory::Announcement;
 use meetpoint_proto::id::ResumeToken;
 use meetpoint_proto::wire::{
-    CertificateText, ClientMessage, DecodeError, Refusal, RevocationText, StunServer,
+    CertificateText, ClientMessage, DecodeError, PresenceRecord, Refusal, RevocationText, StunServer,
 };
 use meetpoint_proto::{
     Certificate, ClusterName, ClusterNetwork, Code, EffectiveNetwork, LeaseName, NodeId, NodeName,
@@ -44,6 +44,18 @@ pub enum Input {
     LongPolling {
         /// The connection.
         conn: ConnId,
+    },
+    /// A server holds the connection beyond the end of this broker, and wants [`Output::Record`]. Follows [`Input::Opened`].
+    Resumable {
+        /// The connection.
+        conn: ConnId,
+    },
+    /// The connection was a member's at an earlier broker. Follows [`Input::Resumable`], and stands for the node's join.
+    Resume {
+        /// The connection.
+        conn: ConnId,
+        /// The newest record of that broker.
+        record: Box<PresenceRecord>,
     },
     /// A control message arrived.
     Message {

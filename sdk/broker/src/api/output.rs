@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use meetpoint_proto::id::{DialBackNonce, Mac, ResumeToken, SecretId, TokenId};
 use meetpoint_proto::join::Transcript;
-use meetpoint_proto::wire::{Profile, ServerMessage};
+use meetpoint_proto::wire::{PresenceRecord, Profile, ServerMessage};
 use meetpoint_proto::{ClusterName, NetworkType, NodeId, NodeName, PresenceId, Signature};
 
 #[cfg(doc)]
@@ -28,6 +28,13 @@ pub enum Output {
         conn: ConnId,
         /// As [`meetpoint_proto::wire::encode`] has written it.
         frame: Arc<str>,
+    },
+    /// Keep this with a resumable connection, in place of the record before, for [`Input::Resume`].
+    Record {
+        /// The connection.
+        conn: ConnId,
+        /// The facts about its member.
+        record: Box<PresenceRecord>,
     },
     /// Close the connection after everything before has been sent.
     Close {
@@ -122,6 +129,9 @@ pub struct AdmitRequest {
     pub visitor_until_unix_s: Option<u64>,
     /// The present holder of the name, if that is another node.
     pub name_holder: Option<NodeId>,
+    /// The node's connection is resumed: only check that it is still registered under this name. Nothing is to be stored, and
+    /// `declared`, `version` and `profile` mean nothing.
+    pub is_resumed: bool,
 }
 
 /// The rights that a node shows. One valid one is enough.

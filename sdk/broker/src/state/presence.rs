@@ -41,8 +41,10 @@ pub(crate) struct Presence {
     pub(crate) renewing: bool,
     /// The clock was set since the node's certificate was made.
     pub(crate) is_outdated: bool,
-    /// Whether the node takes the server's time from a renewed certificate: since revision 1.
-    pub(crate) learns_time: bool,
+    /// The node's revision of the protocol.
+    pub(crate) revision: u16,
+    /// The presence was resumed, and the node has not answered that yet.
+    pub(crate) is_unconfirmed: bool,
     pub(crate) since: Instant,
     /// Whether the node is in the directory.
     pub(crate) announced: bool,
@@ -170,7 +172,8 @@ impl Presence {
             certificate,
             renewing: false,
             is_outdated: false,
-            learns_time: false,
+            revision: 0,
+            is_unconfirmed: false,
             since: now,
             announced: false,
             class: None,

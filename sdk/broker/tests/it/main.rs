@@ -10,6 +10,7 @@ mod membership;
 mod names;
 mod refused;
 mod reports;
+mod resumption;
 mod rig;
 mod sites;
 mod versions;

@@ -63,6 +63,12 @@ impl ChannelBinding {
         Self(bytes)
     }
 
+    /// The exported bytes, for a server that passes a client on after it has ended the client's TLS.
+    #[must_use]
+    pub const fn to_bytes(self) -> [u8; Self::LEN] {
+        self.0
+    }
+
     /// The proof of one side under one secret.
     #[must_use]
     pub fn prove(&self, side: Side, key: &SecretKey) -> Mac {

@@ -14,7 +14,7 @@ use meetpoint_proto::join::{Domain, Transcript};
 use meetpoint_proto::meet::{AgreementSecret, Half};
 use meetpoint_proto::secret::channel::{ChannelBinding, Side};
 use meetpoint_proto::vouch::SeedProof;
-use meetpoint_proto::wire::{Challenge, FrameDigest, Hello, Profile, REVISION};
+use meetpoint_proto::wire::{Challenge, FrameDigest, Hello, Profile};
 use meetpoint_proto::{
     Certificate, ClusterSecret, JoinToken, NodeId, Nonce, PublicKey, Revocation, Signature,
 };
@@ -170,8 +170,9 @@ fn signatures(transcript: &Transcript, prefix: &str, fields: &[&[u8]]) -> (Vec<u
 }
 
 fn join(page: &mut Page) {
-    let (hello, cluster_key) = (hello(REVISION), PublicKey::from(&key(7)));
-    let challenge = Challenge::new(Nonce::from_bytes([6; 32]), cluster_key, None);
+    let (hello, cluster_key) = (hello(1), PublicKey::from(&key(7)));
+    let challenge =
+        Challenge { revision: 1, ..Challenge::new(Nonce::from_bytes([6; 32]), cluster_key, None) };
     let frames = [
         format!(r#"{{"type":"hello",{},"revision":1}}"#, members(&hello)),
         format!(

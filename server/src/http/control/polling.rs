@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use utoipa::ToSchema;
 
 use self::delivery::{Delivery, Poll};
-use super::{MESSAGE_BURST, MESSAGE_INTERVAL, admit, pass_on, secret_proof};
+use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, admit, secret_proof};
 use crate::broker_channel::{Gone, Via};
 use crate::http::App;
 use crate::http::extract::Body;
@@ -214,7 +214,7 @@ pub(in crate::http) async fn send(
             tokio::time::sleep(delay).await;
         }
         // If the request is cancelled here, the message is neither passed on nor counted.
-        pass_on(&app.broker, channel.conn, text).await.map_err(|Gone| unknown_channel())?;
+        app.broker.text(channel.conn, text).await.map_err(|Gone| unknown_channel())?;
         inbound.next += 1;
     }
     if close {

@@ -274,3 +274,47 @@ async fn damaged_row_fails_only_the_joins_that_need_it() {
     listed.sort();
     assert_eq!(listed, ["a", "d"]);
 }
+
+#[tokio::test]
+async fn a_resumed_node_is_checked_and_its_row_stays() {
+    let (service, _dir) = service(EffectiveNetwork::Private).await;
+    let token = token(&service, None, None).await;
+    let id = |key: u8| NodeId::from(&SigningKey::from_bytes(&[key; 32]));
+    let resumed = |key, name| AdmitRequest { is_resumed: true, version: String::new(), ..bare(key, name) };
+    for (key, name) in [(1, "stays"), (2, "ended")] {
+        service.admit(NOW, AdmitRequest { ephemeral: true, ..request(key, name, &token) }).await.unwrap();
+    }
+    service.end_session(NOW, &Actor::SERVER, CLUSTER, id(2)).await.unwrap();
+    let (before, later) = (service.node(CLUSTER, &id(1)).await.unwrap(), UnixMs(NOW.0 + 1000));
+    assert!(service.admit(later, resumed(1, "stays")).await.unwrap().session_token.is_none());
+    for (key, name) in [(1, "renamed"), (2, "ended"), (3, "unknown")] {
+        assert!(service.admit(later, resumed(key, name)).await.is_err(), "{name}");
+    }
+    service.forget_unseen(later).await.unwrap();
+    let after = service.node(CLUSTER, &id(1)).await.expect("it is no node of an earlier run");
+    assert_eq!((after.version, after.last_seen_ms), (before.version, later.0));
+}
+
+#[tokio::test]
+async fn paced_notes_are_written_without_a_further_one() {
+    use meetpoint_proto::{Evidence, NetworkClass};
+    let (service, _dir) = service(EffectiveNetwork::Private).await;
+    let (token, cluster) = (token(&service, None, None).await, CLUSTER.parse().unwrap());
+    let request = request(1, "a", &token);
+    let id = request.node;
+    service.admit(NOW, request).await.unwrap();
+    let is_written = async |at: UnixMs| service.node(CLUSTER, &id).await.unwrap().last_seen_ms == at.0;
+    let mut at = NOW;
+    while is_written(at).await {
+        at.0 += 1;
+        assert!(at.0 < NOW.0 + 10_000, "no note is delayed");
+        service.note_class(at, &cluster, id, (NetworkClass::Private, Evidence::Observed, None));
+        service.probe(at).await.unwrap();
+    }
+    let written = async {
+        while !is_written(at).await {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), written).await.expect("the timer writes it");
+}

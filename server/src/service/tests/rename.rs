@@ -34,3 +34,28 @@ async fn a_given_name_stays_with_the_key_and_frees_the_former_one() {
     assert_eq!(given(request(1, "own", &token)).await, None);
     assert_eq!(given(renamable(bare(1, "own"))).await, None);
 }
+
+/// Two nodes of one group of joins may take each other's names. The other servers get only the final rows.
+#[tokio::test]
+async fn names_that_change_places_in_one_transaction_are_replicated() {
+    let (service, _dir) = service(EffectiveNetwork::Private).await;
+    let token = token(&service, None, None).await;
+    for (key, name) in [(1, "a"), (2, "b")] {
+        join(&service, NOW, request(key, name, &token)).await.unwrap();
+    }
+    let swap = service.store.write::<(), StoreError, _>(|tx| {
+        Box::pin(async move {
+            for (from, to) in [("a", "c"), ("b", "a"), ("c", "b")] {
+                sqlx::query("UPDATE nodes SET name = ? WHERE name = ?")
+                    .bind(to)
+                    .bind(from)
+                    .execute(&mut **tx)
+                    .await?;
+            }
+            Ok(())
+        })
+    });
+    swap.await.unwrap();
+    // The next write compares the registries.
+    join(&service, NOW, bare(1, "b")).await.unwrap();
+}

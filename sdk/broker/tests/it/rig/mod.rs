@@ -139,7 +139,8 @@ impl Rig {
     pub(crate) fn drain(&mut self) {
         while let Some(output) = self.broker.poll_output() {
             if let (Output::Admit(request), true) = (&output, self.admits) {
-                let good = request.visitor_until_unix_s.is_some() || holds_token(request);
+                let good =
+                    request.is_resumed || request.visitor_until_unix_s.is_some() || holds_token(request);
                 let conn = request.conn;
                 self.presences.push((conn, request.presence));
                 let answer = if good {

@@ -1,0 +1,148 @@
+//! Connections that outlast a broker, because a server that does not lead holds them.
+//!
+//! That server keeps the member's [`PresenceRecord`], and gives it to the next leader's broker. The record stands for the join: the
+//! connection has proven the node's key before, and servers trust each other. The registry is still asked, because the earlier broker may
+//! have ended between a removal and the closing of the connection. The node then says again all that it says after a welcome.
+//!
+//! A resumption is never refused, and replaces no presence. If anything is against it the connection is just closed, and the node's next
+//! join is judged with all the rights that it shows.
+
+use std::time::Instant;
+
+use meetpoint_proto::rules::Admission;
+use meetpoint_proto::wire::{
+    ClientMessage, PresenceRecord, Profile, Resumption, ServerMessage, TAKES_RESUMPTION,
+};
+use meetpoint_proto::{Certificate, EffectiveNetwork, PresenceId};
+
+use crate::Broker;
+use crate::api::{AdmitRequest, ConnId, Output, StunCredential};
+use crate::judge::{Claims, Ruling};
+use crate::state::{Phase, Presence, Timer};
+
+impl Broker {
+    pub(crate) fn set_resumable(&mut self, conn: ConnId) {
+        if let Some(state) = self.conns.get_mut(&conn) {
+            state.is_resumable = true;
+        }
+    }
+
+    /// Gives a member's record to the server that holds its connection.
+    pub(crate) fn record(&mut self, conn: ConnId) {
+        let is_resumable = self.conns.get(&conn).is_some_and(|state| state.is_resumable);
+        let takes_resumption = |presence: &&Presence| is_resumable && presence.revision >= TAKES_RESUMPTION;
+        let Some(presence) = self.presence(conn).filter(takes_resumption) else { return };
+        let Presence { revision, instance, ephemeral, declared, node_addr, local_ip, .. } = *presence;
+        let certificate = presence.certificate.clone();
+        let record =
+            PresenceRecord { certificate, revision, instance, ephemeral, declared, node_addr, local_ip };
+        self.outputs.push_back(Output::Record { conn, record: Box::new(record) });
+    }
+
+    pub(crate) fn is_resuming(&self, conn: ConnId) -> bool {
+        self.conns.get(&conn).is_some_and(|state| matches!(state.phase, Phase::Resuming(_)))
+    }
+
+    /// Asks the registry whether the member of a record is still registered.
+    pub(crate) fn resume(&mut self, now: Instant, conn: ConnId, record: PresenceRecord) {
+        let Some((presence, is_visitor)) = self.presence_from(now, record) else {
+            return self.abandon(now, conn);
+        };
+        let Some(state) = self.conns.get_mut(&conn) else { return };
+        let request = AdmitRequest {
+            conn,
+            presence: presence.id,
+            cluster: presence.cluster.clone(),
+            node: presence.node,
+            name: presence.name.clone(),
+            ephemeral: presence.ephemeral,
+            renamable: false,
+            declared: None,
+            source: state.source.ip(),
+            version: String::new(),
+            profile: Profile::default(),
+            admission: None,
+            visitor_until_unix_s: is_visitor.then_some(presence.certificate.not_after_unix_s),
+            name_holder: None,
+            is_resumed: true,
+        };
+        state.phase = Phase::Resuming(Box::new(presence));
+        self.outputs.push_back(Output::Admit(Box::new(request)));
+    }
+
+    /// The presence that a record begins, and whether it is a visitor's. `None` if this broker does not serve the record's cluster.
+    fn presence_from(&mut self, now: Instant, record: PresenceRecord) -> Option<(Presence, bool)> {
+        let PresenceRecord { certificate, revision, instance, ephemeral, declared, node_addr, local_ip } =
+            record;
+        let who = (certificate.cluster.parse().ok()?, certificate.node_id, certificate.name.parse().ok()?);
+        let home = self.clusters.get(&who.0)?.config.home;
+        if let Some(home) = &home {
+            // The registry does not know visitors, and this server may have another key for their cluster.
+            Certificate::verify(&certificate, home, self.unix_ms(now) / 1000).ok()?;
+        }
+        let capabilities =
+            certificate.capabilities.iter().map(|word| word.parse().ok()).collect::<Option<_>>()?;
+        let id = PresenceId::from_bytes(self.random());
+        let presence = Presence {
+            revision,
+            instance,
+            ephemeral,
+            declared,
+            node_addr,
+            capabilities,
+            is_unconfirmed: true,
+            ..Presence::new(now, id, who, certificate, local_ip)
+        };
+        Some((presence, home.is_some()))
+    }
+
+    /// The registry has confirmed the member: its presence begins.
+    pub(crate) fn resumed(&mut self, now: Instant, conn: ConnId, credential: Option<StunCredential>) {
+        let Some(state) = self.conns.get_mut(&conn) else { return };
+        let Phase::Resuming(presence) = std::mem::replace(&mut state.phase, Phase::Greeting) else { return };
+        let Some((resumption, ruling)) = self.resumption(now, conn, &presence, credential) else {
+            return self.abandon(now, conn);
+        };
+        self.send(conn, ServerMessage::Resumed(Box::new(resumption)));
+        self.enter(now, conn, *presence, &ruling);
+        // The node may have gone while no server led.
+        self.timers.set(Timer::Handshake(conn), Some(now + self.limits.handshake_timeout));
+    }
+
+    /// The message for the node, and the ruling on its network. `None` if anything is against the resumption.
+    fn resumption(
+        &mut self,
+        now: Instant,
+        conn: ConnId,
+        presence: &Presence,
+        credential: Option<StunCredential>,
+    ) -> Option<(Resumption, Ruling)> {
+        let (source, cluster) = (self.conns.get(&conn)?.source.ip(), self.clusters.get(&presence.cluster)?);
+        let (now_unix_ms, until_unix_s) = (self.unix_ms(now), presence.certificate.not_after_unix_s);
+        let ruling = Ruling::new(&cluster.config, source, &Claims::from(presence));
+        let (effective, stun) = (cluster.config.effective, cluster.stun_access(credential, self.site(conn)));
+        let is_hindered = until_unix_s <= now_unix_ms / 1000
+            || cluster.is_revoked(&presence.node, until_unix_s)
+            // The node has joined elsewhere, and this connection is dead.
+            || cluster.members.contains_key(&presence.node)
+            || cluster.names.holder(&presence.name).is_some()
+            || self.sources.members(source) >= self.limits.members_per_source
+            || matches!(ruling.verdict, Admission::Reject(_))
+            // The cluster became PUBLIC while the registry was asked.
+            || (effective == EffectiveNetwork::Public && stun.is_none());
+        let revoked = self.clusters.get_mut(&presence.cluster)?.newest_revocations(now_unix_ms / 1000);
+        (!is_hindered)
+            .then_some((Resumption { session: presence.id, effective, now_unix_ms, stun, revoked }, ruling))
+    }
+
+    /// Takes a message of a member that has not answered its resumption. Anything but that answer was meant for an earlier broker, and
+    /// the node says it again.
+    pub(crate) fn confirm(&mut self, conn: ConnId, message: &ClientMessage) {
+        let is_answer =
+            |presence: &&mut Presence| *message == ClientMessage::Resumed { session: presence.id };
+        if let Some(presence) = self.presence_mut(conn).filter(is_answer) {
+            presence.is_unconfirmed = false;
+            self.timers.set(Timer::Handshake(conn), None);
+        }
+    }
+}

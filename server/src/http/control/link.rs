@@ -1,0 +1,27 @@
+//! The control link: one connection that carries the messages of all control connections which a server holds, to the leader's broker.
+//!
+//! The holding server does TLS, HTTP and the WebSocket, and does not read the messages. The connections outlast the link: on the next one
+//! it has them resumed, by the records that the broker has sent. If the holding server leads itself, its link stays inside the process.
+//!
+//! * `frames`: what the two ends send.
+//! * `follower`: the holding server's end. `upgrade`: its HTTP.
+//! * `leader`: the broker's end.
+
+mod follower;
+mod frames;
+mod leader;
+mod upgrade;
+
+pub(crate) use follower::HeldConnections;
+pub(crate) use leader::accept;
+pub(crate) use upgrade::{ControlUpgrade, is_control_request};
+
+use crate::broker_channel::Via;
+use crate::http::arrival::ByteStream;
+
+/// A link that a server has opened.
+pub(crate) struct ControlLink {
+    pub(crate) stream: Box<dyn ByteStream>,
+    /// `None`: this server holds the connections.
+    pub(crate) via: Option<Via>,
+}

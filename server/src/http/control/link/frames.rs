@@ -1,0 +1,107 @@
+//! The messages of a control link. A frame has a list of them, in postcard's format, so new variants go at the end of their enum.
+//!
+//! The holding server numbers the connections. Records are JSON, which servers of different releases can both read. An empty list is
+//! a heartbeat: a firewall may forget a link while the servers' other connections go on.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use meetpoint_proto::secret::channel::ChannelBinding;
+use meetpoint_raft::Channel;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::io::AsyncRead;
+use tokio::time::timeout;
+
+use crate::http::control::secret_proof::Verdict;
+
+/// The most messages in one frame.
+pub(super) const MAX_BATCH: usize = 512;
+/// The texts for many connections that both ends remember: the pages of several directories.
+pub(super) const SHARED_SLOTS: usize = 64;
+
+/// The longest time in which an end sends nothing.
+pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// The silence after which a link is given up. Nodes wait for 45 s.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Receives the messages of one frame.
+pub(super) async fn receive<T: DeserializeOwned>(
+    channel: &mut Channel<impl AsyncRead + Unpin>,
+) -> io::Result<Vec<T>> {
+    timeout(SILENCE_TIMEOUT, channel.receive()).await?
+}
+
+/// A message of the holding server.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Up {
+    /// Asks to check a node's proofs of a cluster secret, before its connection opens.
+    Prove {
+        id: u64,
+        source: SocketAddr,
+        binding: Option<[u8; ChannelBinding::LEN]>,
+        proofs: String,
+    },
+    /// `is_exposed`: the connection has neither TLS nor a trusted proxy.
+    Open {
+        id: u64,
+        source: SocketAddr,
+        is_exposed: bool,
+    },
+    /// Opens a connection that was a member's on an earlier link.
+    Resume {
+        id: u64,
+        source: SocketAddr,
+        record: String,
+    },
+    Text {
+        id: u64,
+        text: String,
+    },
+    /// The node's frame is too large.
+    TooLarge {
+        id: u64,
+        len: usize,
+    },
+    /// The node's frame is no text.
+    Malformed {
+        id: u64,
+        reason: String,
+    },
+    Closed {
+        id: u64,
+    },
+}
+
+/// A message of the leader.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Down {
+    /// Answers [`Up::Prove`]; or tells why the proofs can't be checked now.
+    Verdict {
+        id: u64,
+        verdict: Result<Verdict, String>,
+    },
+    Text {
+        id: u64,
+        text: String,
+    },
+    /// Puts a text that many connections get into one of the [`SHARED_SLOTS`].
+    Share {
+        slot: usize,
+        text: String,
+    },
+    /// Sends the text of a slot.
+    Shared {
+        id: u64,
+        slot: usize,
+    },
+    /// Replaces the record by which the connection is resumed.
+    Record {
+        id: u64,
+        record: String,
+    },
+    Close {
+        id: u64,
+    },
+}

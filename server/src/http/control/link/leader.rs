@@ -1,0 +1,237 @@
+//! The broker's end of control links. A connection on a link has no task and no queue of its own here.
+
+use std::collections::HashMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use meetpoint_broker::{ConnId, Input};
+use meetpoint_proto::secret::channel::ChannelBinding;
+use meetpoint_proto::wire::{DecodeError, ServerMessage, encode};
+use meetpoint_raft::Channel;
+use meetpoint_relay::ConnectionPermit;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tracing::debug;
+
+use super::ControlLink;
+use super::frames::{self, Down, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, Up};
+use crate::broker_channel::{Gone, Linked, Outbox, Outgoing, Via};
+use crate::http::App;
+use crate::http::control::{Inbox as _, admit, secret_proof};
+
+/// Outputs that wait for one link: fifty for each connection of a full server, some 32 MB. A server with more is not reading, and its link
+/// ends.
+const MAX_WAITING_OUTPUTS: usize = 1 << 20;
+
+/// Serves the links of all servers until the shutdown begins. Their connections stay open then, for the next leader.
+pub(crate) async fn accept(app: App) {
+    let mut links = app.raft_group.control_links.listen();
+    let mut running: HashMap<Option<u64>, (CancellationToken, JoinHandle<()>)> = HashMap::new();
+    let shutdown = &app.lifecycle.shutdown;
+    while let Some(Some(link)) = shutdown.run_until_cancelled(links.recv()).await {
+        let server = link.via.as_ref().map(|via| via.server);
+        let (app, older, end) = (app.clone(), running.remove(&server), shutdown.child_token());
+        let (tasks, ends) = (app.lifecycle.tasks.clone(), end.clone());
+        let task = tasks.spawn(async move {
+            // A resumption replaces no presence, so those of the server's older link have to end first.
+            if let Some((end, task)) = older {
+                end.cancel();
+                let _ = task.await;
+            }
+            serve(app, link, ends).await;
+        });
+        running.insert(server, (end, task));
+    }
+}
+
+async fn serve(app: App, ControlLink { stream, via }: ControlLink, end: CancellationToken) {
+    let (read, write) = tokio::io::split(stream);
+    let (outputs, queued) = mpsc::channel(MAX_WAITING_OUTPUTS);
+    let (verdicts, checked) = mpsc::channel(MAX_BATCH);
+    let link = Link { app, via, end, outputs, verdicts, joining: Mutex::default() };
+    let mut conns = HashMap::new();
+    tokio::select! {
+        biased;
+        () = link.end.cancelled() => {}
+        Err(error) = link.write(Channel::on(write), queued, checked) => debug!(%error, "a control link has ended"),
+        Err(error) = link.read(Channel::on(read), &mut conns) => debug!(%error, "a control link has ended"),
+    }
+    for conn in conns.into_values() {
+        // This fails only if the broker's task has ended.
+        let _ = link.app.broker.closed(conn).await;
+    }
+}
+
+struct Link {
+    app: App,
+    via: Option<Via>,
+    end: CancellationToken,
+    outputs: mpsc::Sender<(u64, Linked)>,
+    verdicts: mpsc::Sender<Down>,
+    /// The permits of the connections whose nodes have not joined yet.
+    joining: Mutex<HashMap<u64, ConnectionPermit>>,
+}
+
+impl Link {
+    /// Passes the holding server's messages on to the broker. `conns` has the broker's number of each open connection.
+    async fn read(
+        &self,
+        mut channel: Channel<impl AsyncRead + Unpin>,
+        conns: &mut HashMap<u64, ConnId>,
+    ) -> io::Result<()> {
+        loop {
+            for message in frames::receive(&mut channel).await? {
+                self.take(message, conns).await.map_err(|Gone| io::Error::other("the broker has ended"))?;
+            }
+        }
+    }
+
+    async fn take(&self, message: Up, conns: &mut HashMap<u64, ConnId>) -> Result<(), Gone> {
+        let broker = &self.app.broker;
+        match message {
+            Up::Prove { id, source, binding, proofs } => {
+                self.prove(id, source, binding.map(ChannelBinding::from_bytes), proofs);
+            }
+            Up::Open { id, source, is_exposed } => {
+                if is_exposed {
+                    self.app.diagnostics.plain.note(Instant::now(), source.ip());
+                }
+                if self.admit(id, source) {
+                    conns.insert(id, self.open(id, source).await?);
+                }
+            }
+            Up::Resume { id, source, record } => match serde_json::from_str(&record) {
+                Ok(record) if self.app.lifecycle.drain.until().is_none() => {
+                    let conn = self.open(id, source).await?;
+                    conns.insert(id, conn);
+                    broker.tell(vec![Input::Resume { conn, record }]).await?;
+                }
+                _ => self.push(id, Linked::Close),
+            },
+            Up::Text { id, text } if let Some(conn) = conns.get(&id) => broker.text(*conn, &text).await?,
+            Up::TooLarge { id, len } if let Some(conn) = conns.get(&id) => {
+                broker.malformed(*conn, DecodeError::TooLarge { len }).await?;
+            }
+            Up::Malformed { id, reason } if let Some(conn) = conns.get(&id) => {
+                broker.malformed(*conn, DecodeError::Malformed(reason)).await?;
+            }
+            Up::Closed { id } if let Some(conn) = conns.get(&id).copied() => {
+                self.joining.lock().remove(&id);
+                broker.closed(conn).await?;
+                conns.remove(&id);
+            }
+            // The connection was refused.
+            Up::Text { .. } | Up::TooLarge { .. } | Up::Malformed { .. } | Up::Closed { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// Checks proofs in a task of its own, because that reads the registry.
+    fn prove(&self, id: u64, source: SocketAddr, binding: Option<ChannelBinding>, proofs: String) {
+        let (app, verdicts) = (self.app.clone(), self.verdicts.clone());
+        self.app.lifecycle.tasks.spawn(async move {
+            let verdict = secret_proof::check(&app, source, binding, &proofs).await;
+            // The link may have ended.
+            let _ = verdicts
+                .send(Down::Verdict { id, verdict: verdict.map_err(|error| error.to_string()) })
+                .await;
+        });
+    }
+
+    /// Takes a permit for a new connection, or refuses it.
+    fn admit(&self, id: u64, source: SocketAddr) -> bool {
+        match admit(&self.app, source) {
+            Ok(permit) => {
+                self.joining.lock().insert(id, permit);
+                true
+            }
+            Err(refusal) => {
+                self.push(id, Linked::Send(Outgoing::Message(Box::new(ServerMessage::Rejected(refusal)))));
+                self.push(id, Linked::Close);
+                false
+            }
+        }
+    }
+
+    async fn open(&self, id: u64, source: SocketAddr) -> Result<ConnId, Gone> {
+        let outbox = Outbox::Link(self.outputs.clone(), id);
+        self.app.broker.open_with(source, self.via.clone(), outbox, self.end.clone()).await
+    }
+
+    fn push(&self, id: u64, output: Linked) {
+        if self.outputs.try_send((id, output)).is_err() {
+            self.end.cancel();
+        }
+    }
+
+    /// Sends the broker's outputs, as many in a frame as wait.
+    async fn write(
+        &self,
+        mut channel: Channel<impl AsyncWrite + Unpin>,
+        mut queued: mpsc::Receiver<(u64, Linked)>,
+        mut checked: mpsc::Receiver<Down>,
+    ) -> io::Result<()> {
+        let (mut outputs, mut batch, mut shared) = (Vec::new(), Vec::new(), SharedTexts::default());
+        loop {
+            tokio::select! {
+                _ = queued.recv_many(&mut outputs, MAX_BATCH) => {}
+                _ = checked.recv_many(&mut batch, MAX_BATCH) => {}
+                () = sleep(HEARTBEAT_INTERVAL) => {}
+            }
+            // At a shutdown the broker closes all connections. Those of a link are not told.
+            if self.app.lifecycle.shutdown.is_cancelled() {
+                return Ok(());
+            }
+            for (id, output) in outputs.drain(..) {
+                let message = self.encode(id, output, &mut shared, &mut batch);
+                batch.push(message);
+            }
+            channel.send(&batch).await?;
+            batch.clear();
+        }
+    }
+
+    /// The message for an output. A text that the other end does not have yet is added to `batch`.
+    fn encode(&self, id: u64, output: Linked, shared: &mut SharedTexts, batch: &mut Vec<Down>) -> Down {
+        match output {
+            Linked::Send(Outgoing::Message(message)) => {
+                if matches!(*message, ServerMessage::Welcome(_)) {
+                    self.joining.lock().remove(&id);
+                }
+                Down::Text { id, text: encode(&message) }
+            }
+            Linked::Send(Outgoing::Frame(text)) => Down::Shared { id, slot: shared.slot(text, batch) },
+            Linked::Record(record) => Down::Record { id, record: encode(&record) },
+            Linked::Close => Down::Close { id },
+        }
+    }
+}
+
+/// The texts in the other end's slots. The oldest is replaced first.
+#[derive(Default)]
+struct SharedTexts {
+    texts: Vec<Arc<str>>,
+    shared: usize,
+}
+
+impl SharedTexts {
+    fn slot(&mut self, text: Arc<str>, batch: &mut Vec<Down>) -> usize {
+        if let Some(slot) = self.texts.iter().position(|known| Arc::ptr_eq(known, &text)) {
+            return slot;
+        }
+        let slot = self.shared % SHARED_SLOTS;
+        self.shared += 1;
+        batch.push(Down::Share { slot, text: text.to_string() });
+        match self.texts.get_mut(slot) {
+            Some(oldest) => *oldest = text,
+            None => self.texts.push(text),
+        }
+        slot
+    }
+}

@@ -1,0 +1,155 @@
+//! The HTTP of a server that holds control connections: it answers the request for the WebSocket, and no other.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::ws::rejection::WebSocketUpgradeRejection;
+use axum::extract::ws::{WebSocket, WebSocketUpgrade};
+use axum::extract::{ConnectInfo, State};
+use axum::http::header::CONNECTION;
+use axum::http::{HeaderMap, HeaderValue, Request, StatusCode};
+use axum::middleware::{from_fn, from_fn_with_state, map_response};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use axum::{Extension, Router};
+use futures_util::StreamExt as _;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use meetpoint_proto::addr;
+use meetpoint_proto::secret::channel::ChannelBinding;
+use meetpoint_proto::wire::CONTROL_PATH;
+use meetpoint_raft::Tasks;
+use tokio::time::timeout;
+use tower::ServiceExt as _;
+
+use super::HeldConnections;
+use crate::http::arrival::{ByteStream, Security};
+use crate::http::control::{NoUpgrade, Writer, converse, secret_proof, with_limits};
+use crate::http::cork::{Cork, CorkedStream};
+use crate::http::problem::{self, Problem, ProblemCode};
+use crate::http::serve::MAX_HEAD_BYTES;
+use crate::http::{forwarded, limit};
+use crate::trusted_proxies::TrustedProxies;
+
+/// How long a request waits for a leader and its verdict. An election takes less.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Whether a connection that begins with these bytes asks for a control channel.
+pub(crate) fn is_control_request(start: &[u8]) -> bool {
+    let path = start.strip_prefix(b"GET ").and_then(|rest| rest.strip_prefix(CONTROL_PATH.as_bytes()));
+    path.is_some_and(|rest| rest.starts_with(b" "))
+}
+
+/// Opens the control connections that this server holds. Clones share their state.
+#[derive(Clone)]
+pub(crate) struct ControlUpgrade {
+    router: Router,
+    proxies: Arc<TrustedProxies>,
+    head_timeout: Duration,
+}
+
+#[derive(Clone)]
+struct Holder {
+    held: HeldConnections,
+    tasks: Tasks,
+}
+
+/// The facts of the connection on which a request has come.
+#[derive(Clone, Copy)]
+struct Transport {
+    binding: Option<ChannelBinding>,
+    /// The connection has neither TLS nor a trusted proxy.
+    is_exposed: bool,
+}
+
+impl ControlUpgrade {
+    pub(crate) fn new(
+        held: HeldConnections,
+        tasks: Tasks,
+        proxies: Arc<TrustedProxies>,
+        head_timeout: Duration,
+    ) -> Self {
+        let router = Router::new()
+            .route(CONTROL_PATH, get(upgrade))
+            .layer(from_fn_with_state(Arc::clone(&proxies), forwarded::resolve))
+            .layer(from_fn(limit::head))
+            .layer(from_fn(problem::normalise))
+            .layer(map_response(close_after_refusal))
+            .with_state(Holder { held, tasks });
+        Self { router, proxies, head_timeout }
+    }
+
+    /// Answers the request with which a connection begins. The WebSocket goes on in a task of its own.
+    pub(crate) async fn serve(
+        &self,
+        stream: impl ByteStream + 'static,
+        peer: SocketAddr,
+        security: Security,
+    ) -> io::Result<()> {
+        let transport = match security {
+            Security::Terminated(binding) => Transport { binding, is_exposed: false },
+            _ => Transport { binding: None, is_exposed: !self.proxies.has(peer.ip()) },
+        };
+        let (router, cork) = (self.router.clone(), Cork::default());
+        cork.set();
+        let stream = CorkedStream::new(stream, cork);
+        let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+            request.extensions_mut().insert(ConnectInfo(peer));
+            request.extensions_mut().insert(transport);
+            router.clone().oneshot(request.map(Body::new))
+        });
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new()).header_read_timeout(self.head_timeout).max_buf_size(MAX_HEAD_BYTES);
+        http.serve_connection(TokioIo::new(stream), service).with_upgrades().await.map_err(io::Error::other)
+    }
+}
+
+/// The client's next request may be for the leader.
+async fn close_after_refusal(mut response: Response) -> Response {
+    if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        response.headers_mut().append(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
+}
+
+async fn upgrade(
+    State(Holder { held, tasks }): State<Holder>,
+    ConnectInfo(source): ConnectInfo<SocketAddr>,
+    Extension(Transport { binding, is_exposed }): Extension<Transport>,
+    headers: HeaderMap,
+    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+) -> Result<Response, Response> {
+    let upgrade = upgrade.map_err(|error| NoUpgrade(error.body_text()).into_response())?;
+    let source = addr::unmap(source);
+    let verdict = async {
+        let link = held.link().await;
+        match secret_proof::proofs(&headers) {
+            Some(proofs) => held.prove(&link, source, binding, proofs).await.map(Some),
+            None => Ok(None),
+        }
+    };
+    let verdict = timeout(LEADER_TIMEOUT, verdict).await;
+    let verdict = verdict.unwrap_or_else(|_| Err("none of the servers leads at the moment".to_owned()));
+    let verdict = verdict.map_err(|reason| Problem::new(ProblemCode::NotLeading, reason).into_response())?;
+    let proof = match verdict {
+        Some(verdict) => verdict.into_headers()?,
+        None => HeaderMap::new(),
+    };
+    let mut response = with_limits(upgrade).on_upgrade(move |socket| {
+        tasks.spawn("control connection", hold(socket, held, source, is_exposed));
+        std::future::ready(())
+    });
+    response.headers_mut().extend(proof);
+    Ok(response)
+}
+
+async fn hold(socket: WebSocket, held: HeldConnections, source: SocketAddr, is_exposed: bool) {
+    let Ok(connection) = held.open(source, is_exposed).await else { return };
+    let ((sink, stream), id) = (socket.split(), connection.id);
+    converse(Writer { sink, permit: None }, stream, connection, &held).await;
+    held.closed(id).await;
+}
