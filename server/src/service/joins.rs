@@ -30,7 +30,7 @@ const MAX_WAITING: usize = 4096;
 
 /// The least time between two groups, so that a burst of joins makes few groups. A single join does not wait.
 const GROUP_INTERVAL: Duration = Duration::from_millis(5);
-/// The same with several servers, each of which syncs its log and commits once for a group.
+/// The least time between two groups with several servers, each of which syncs its log and commits once for a group.
 const REPLICATED_GROUP_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A node that wants to join.

@@ -46,7 +46,7 @@ pub struct KeptArgs {
     /// How often a sender and servers are killed while messages are sent, and servers while they are taken.
     #[arg(long, default_value_t = 10, value_name = "COUNT")]
     kills: u64,
-    /// The same seed kills the same servers in the same order.
+    /// The seed of the kills: runs with one seed kill the same servers in the same order.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Meetpoint's program. Without it the one beside this program.
