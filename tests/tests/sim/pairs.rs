@@ -170,6 +170,17 @@ fn node_observed_late_by_ipv4_is_met_directly() {
     }
 }
 
+/// So many guesses pass that the peer has forgotten the first ones, whose pairs a node has selected, when it closes its sockets.
+#[test]
+fn an_idle_path_outlasts_the_sockets_of_the_guesses() {
+    let middlebox = |ports| MiddleboxKind::new(Mapping::AddressDependent, Filtering::AddressDependent, ports);
+    let case = clear(Setting::TwoSites(middlebox(Ports::Sequential(1)), middlebox(Ports::Preserved)));
+    let conditions = Conditions { one_way: [5, 99].map(Duration::from_millis), ..case.conditions };
+    let case = Case { seed: 22_528, conditions, trial: Trial::Time, ..case };
+    let report = case.run();
+    assert!(report.direct_after.is_some() && report.faults.is_empty(), "{}", complain(&case, &report.faults));
+}
+
 /// One seed, one run: the hash over every datagram is the same.
 #[test]
 fn a_seed_replays() {

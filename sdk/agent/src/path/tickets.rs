@@ -8,7 +8,7 @@ use meetpoint_proto::{Filtering, TicketId, addr};
 
 use super::context::Context;
 use super::punch::{MAX_CANDIDATES, Punch};
-use super::{Introduced, Output, PathAgent, Timer, checks};
+use super::{Introduced, Output, PathAgent, Plan, Timer, checks};
 use crate::api::{AllocationId, CandidatePair, PathKind};
 
 /// Longest life of a ticket, whatever the server says.
@@ -140,6 +140,10 @@ impl PathAgent {
         }
         self.push(Output::Over { ticket, plan: punch.plan });
         cx.budget.sockets.end(now, self.peer, ticket, punch.is_direct());
+        if !matches!(punch.plan, Plan::Checks | Plan::Relay(_)) {
+            // The peer keeps only the sockets at which checks came last, and many guesses may have come after the selected one.
+            self.pairs.check_selected(now);
+        }
         if punch.counts_on {
             self.push(Output::PortsUsed);
         }

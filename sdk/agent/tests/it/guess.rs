@@ -135,16 +135,19 @@ fn only_the_guessed_socket_stays_open() {
     let (_, to, check) = b.sent.remove(0);
     assert_eq!(to, addr("20.0.0.1:61234"));
     a.input(Input::Datagram { socket: winner, source: b.main(), payload: &check });
+    let answer_checks = |a: &mut Rig, b: &mut Rig| {
+        for (socket, to, payload) in std::mem::take(&mut a.sent) {
+            if socket == winner && to == b.main() {
+                b.datagram(addr("20.0.0.1:61234"), &payload);
+            }
+        }
+        for (_, _, payload) in std::mem::take(&mut b.sent) {
+            a.input(Input::Datagram { socket: winner, source: b.main(), payload: &payload });
+        }
+    };
     // One address is sent a check every 20 ms.
     a.advance(20 * MS);
-    for (socket, to, payload) in std::mem::take(&mut a.sent) {
-        if socket == winner && to == b.main() {
-            b.datagram(addr("20.0.0.1:61234"), &payload);
-        }
-    }
-    for (_, _, payload) in std::mem::take(&mut b.sent) {
-        a.input(Input::Datagram { socket: winner, source: b.main(), payload: &payload });
-    }
+    answer_checks(&mut a, &mut b);
     let log = a.take();
     let by = |output: &Output| match output {
         Output::Path { path: Some(path), .. } => Some(path.pair.base),
@@ -155,7 +158,10 @@ fn only_the_guessed_socket_stays_open() {
         Output::CloseSockets { keep } => Some(keep),
         _ => None,
     };
-    a.advance(Duration::from_secs(6));
+    // The ticket ends, and the selected pair is checked once more.
+    a.advance(Duration::from_secs(1));
+    answer_checks(&mut a, &mut b);
+    a.advance(Duration::from_secs(5));
     assert_eq!(a.take().into_iter().find_map(closed), None, "the peer may go on by another one");
     a.advance(Duration::from_millis(2_400));
     assert_eq!(a.take().into_iter().find_map(closed), Some(vec![first + 7]));
