@@ -8,8 +8,8 @@
 //! The path changes below QUIC, which sees one address for each peer ([`crate::socket::paths`]). QUIC's own migration is off, so a packet
 //! from a wrong synthetic address is dropped. There is no resumption and no early data: each connection proves both keys.
 //!
-//! QUIC keeps congestion window, round trip and MTU when the path changes, and takes many round trips to find out that longer packets do
-//! not pass any more. Therefore MTU discovery is off: 1,200 bytes pass everywhere (RFC 9000, section 14), also behind a relay's header.
+//! QUIC keeps congestion window, round trip and MTU when the path changes. Therefore MTU discovery is on only for a connection that begins on
+//! a [jumbo path](crate::socket::jumbo). On a later path its long packets may travel in [pieces](crate::socket::pieces).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,8 @@ use std::time::Duration;
 use meetpoint_proto::{Code, NodeId};
 use quinn::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
 use quinn::{
-    ClientConfig, Connection, Endpoint, ServerConfig, TransportConfig, ValidationTokenConfig, VarInt,
+    ClientConfig, Connection, Endpoint, MtuDiscoveryConfig, ServerConfig, TransportConfig,
+    ValidationTokenConfig, VarInt,
 };
 use rustls::sign::CertifiedKey;
 use thiserror::Error;
@@ -26,6 +27,7 @@ use tokio::time::{sleep, timeout};
 use crate::key::NodeKey;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::socket::batch::BatchingRuntime;
+use crate::socket::jumbo::{BASE_PACKET_LEN, JUMBO_PACKET_LEN};
 use crate::socket::mux::Mux;
 use crate::socket::paths::{PathTable, SyntheticAddr};
 
@@ -55,8 +57,9 @@ pub(crate) const DEFAULT_PROTOCOL: &str = "meetpoint/1";
 /// TLS requires a name. It is not sent, and the peer is verified by its key.
 const SERVER_NAME: &str = "meetpoint.invalid";
 
-/// The least a path must carry (RFC 9000, section 14), and all that is ever sent.
-const MTU: u16 = 1200;
+/// The longest datagram of an application, with its mark: what a packet of [`BASE_PACKET_LEN`] has room for. Longer packets do not raise
+/// it, because a program that has asked for the limit could not know when they end.
+pub(crate) const MAX_DATAGRAM_LEN: usize = 1162;
 
 /// The agent's checks keep NAT mappings open and show that the peer is there. QUIC's keepalive only shows that the peer still has
 /// the connection, twice within [`UNHEARD_TIMEOUT`]. It is rare because QUIC repeats an unanswered one within milliseconds, again
@@ -154,13 +157,14 @@ impl Quic {
         let mut config = reset::endpoint_config(key);
         // A packet with a greased bit (RFC 9287) would look like another protocol on the same socket.
         config.grease_quic_bit(false);
+        config.max_udp_payload_size(JUMBO_PACKET_LEN).expect("QUIC allows up to 65,527 bytes");
         let settings = ServerSettings {
             identity: Arc::clone(&identity),
             allowlist: Arc::clone(&allowlist),
             idle_timeout: watch::idle_timeout(path_loss_timeout),
         };
         // An error of the settings has to be known now, and not when the first protocol is accepted.
-        settings.config(vec![DEFAULT_PROTOCOL.into()])?;
+        settings.config(vec![DEFAULT_PROTOCOL.into()], false)?;
         let runtime = Arc::new(BatchingRuntime(Arc::clone(&mux)));
         let endpoint = Endpoint::new_with_abstract_socket(config, None, mux, runtime)?;
         let protocols = Arc::new(Protocols::new(endpoint.clone(), settings));
@@ -250,9 +254,9 @@ impl Quic {
         let mut tls = raw_key::client_config(&self.identity, *peer)?;
         tls.alpn_protocols = vec![protocol.to_vec()];
         let mut config = ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls)?));
-        let idle_timeout = liveness.idle_timeout;
-        let mut transport =
-            transport_config(idle_timeout.unwrap_or_else(|| watch::idle_timeout(self.path_loss_timeout)));
+        let idle_timeout =
+            liveness.idle_timeout.unwrap_or_else(|| watch::idle_timeout(self.path_loss_timeout));
+        let mut transport = transport_config(idle_timeout, self.paths.is_jumbo(peer));
         transport
             .keep_alive_interval(Some(liveness.keep_alive))
             .initial_rtt(rtt.clamp(MIN_INITIAL_RTT, MAX_INITIAL_RTT));
@@ -270,14 +274,14 @@ struct ServerSettings {
 }
 
 impl ServerSettings {
-    fn config(&self, protocols: Vec<Vec<u8>>) -> Result<ServerConfig, EndpointError> {
+    fn config(&self, protocols: Vec<Vec<u8>>, is_jumbo: bool) -> Result<ServerConfig, EndpointError> {
         let mut tls = raw_key::server_config(&self.identity, Arc::clone(&self.allowlist))?;
         tls.alpn_protocols = protocols;
         let mut config = ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(tls)?));
         let mut tokens = ValidationTokenConfig::default();
         // QUIC need not validate addresses: only verified ones reach it.
         tokens.sent(0);
-        let mut transport = transport_config(self.idle_timeout);
+        let mut transport = transport_config(self.idle_timeout, is_jumbo);
         transport.initial_rtt(ACCEPT_INITIAL_RTT);
         config
             .transport_config(Arc::new(transport))
@@ -289,13 +293,13 @@ impl ServerSettings {
 }
 
 /// The shorter idle timeout of both sides counts (RFC 9000, section 10.1).
-fn transport_config(idle_timeout: Duration) -> TransportConfig {
+fn transport_config(idle_timeout: Duration, is_jumbo: bool) -> TransportConfig {
     let mut config = TransportConfig::default();
     let idle_ms = u32::try_from(idle_timeout.as_millis()).unwrap_or(u32::MAX);
     config
-        .initial_mtu(MTU)
-        .min_mtu(MTU)
-        .mtu_discovery_config(None)
+        .initial_mtu(BASE_PACKET_LEN)
+        .min_mtu(BASE_PACKET_LEN)
+        .mtu_discovery_config(is_jumbo.then(jumbo_discovery))
         .max_idle_timeout(Some(VarInt::from_u32(idle_ms).into()))
         .congestion_controller_factory(Arc::new(congestion::Factory))
         .max_concurrent_bidi_streams(MAX_STREAMS.into())
@@ -306,6 +310,18 @@ fn transport_config(idle_timeout: Duration) -> TransportConfig {
         .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER_LEN))
         .datagram_send_buffer_size(DATAGRAM_BUFFER_LEN);
     config
+}
+
+/// Probes for one length only. Peers of earlier releases announce a lower limit, so they get no probe.
+fn jumbo_discovery() -> MtuDiscoveryConfig {
+    let mut config = MtuDiscoveryConfig::default();
+    config.upper_bound(JUMBO_PACKET_LEN).minimum_change(JUMBO_PACKET_LEN - BASE_PACKET_LEN);
+    config
+}
+
+/// The longest datagram that a connection takes; `None` if the peer takes none.
+pub(crate) fn max_datagram_len(connection: &Connection) -> Option<usize> {
+    Some(connection.max_datagram_size()?.min(MAX_DATAGRAM_LEN))
 }
 
 #[cfg(test)]

@@ -3,7 +3,9 @@
 pub(crate) mod batch;
 pub(crate) mod demux;
 pub(crate) mod forward;
+pub(crate) mod jumbo;
 pub(crate) mod mux;
 pub(crate) mod paths;
+pub(crate) mod pieces;
 pub(crate) mod punch_sockets;
 pub(crate) mod relay;

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use super::path_info::PathInfo;
 use super::shared::{Identity, PeerUse};
 use crate::quic::datagrams::{Datagrams, mark};
-use crate::quic::{DATAGRAM_BUFFER_LEN, Watch};
+use crate::quic::{DATAGRAM_BUFFER_LEN, MAX_DATAGRAM_LEN, Watch, max_datagram_len};
 
 /// An encrypted connection to one peer, whose key it has proven. Cheap to clone; closed when the last
 /// clone is dropped.
@@ -173,7 +173,11 @@ impl Connection {
     /// # Errors
     /// If it is too large, or the connection has ended.
     pub fn send_datagram(&self, message: Bytes) -> Result<(), SendDatagramError> {
-        self.quic.send_datagram(mark::plain(message))
+        let datagram = mark::plain(message);
+        if datagram.len() > MAX_DATAGRAM_LEN {
+            return Err(SendDatagramError::TooLarge);
+        }
+        self.quic.send_datagram(datagram)
     }
 
     /// The peer's next unreliable message. Cancelling loses nothing.
@@ -187,7 +191,7 @@ impl Connection {
     /// The largest unreliable message, in bytes; `None` if the peer takes none.
     #[must_use]
     pub fn max_datagram_size(&self) -> Option<usize> {
-        self.quic.max_datagram_size()?.checked_sub(mark::MARK_LEN)
+        max_datagram_len(&self.quic)?.checked_sub(mark::MARK_LEN)
     }
 
     /// How many bytes of unreliable messages wait to be sent, because the path is slower than they come. Of more than 1 MiB the oldest

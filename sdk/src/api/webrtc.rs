@@ -162,7 +162,7 @@ impl Conn for WebRtcConn {
             return Err(self.ended());
         }
         let (quic, _) = self.connection.parts();
-        let room = quic.max_datagram_size().ok_or(Error::ErrPacketTooBig)?;
+        let room = crate::quic::max_datagram_len(quic).ok_or(Error::ErrPacketTooBig)?;
         let number = self.sent.fetch_add(1, Ordering::Relaxed);
         let parts = packets::parts(self.flow.0.get(), number, buf, room).ok_or(Error::ErrPacketTooBig)?;
         for part in parts {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use meetpoint_proto::NodeId;
-use quinn::{Connection, ConnectionError, Endpoint, Incoming};
+use quinn::{Connection, ConnectionError, Endpoint, Incoming, ServerConfig};
 use thiserror::Error;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
@@ -78,7 +78,8 @@ impl Acceptor {
     fn begin(&mut self, incoming: Incoming) {
         match self.paths.peer_at(incoming.remote_address()) {
             Some(peer) if self.allowlist.contains(&peer) => {
-                self.handshakes.spawn(handshake(incoming, peer));
+                let config = self.paths.is_jumbo(&peer).then(|| self.protocols.jumbo_config()).flatten();
+                self.handshakes.spawn(handshake(incoming, peer, config));
             }
             _ => {
                 tracing::debug!(from = %incoming.remote_address(), "incoming connection refused");
@@ -88,8 +89,16 @@ impl Acceptor {
     }
 }
 
-async fn handshake(incoming: Incoming, peer: NodeId) -> Result<(NodeId, Connection), AcceptError> {
-    let connecting = incoming.accept()?;
+/// `config` replaces the endpoint's settings.
+async fn handshake(
+    incoming: Incoming,
+    peer: NodeId,
+    config: Option<ServerConfig>,
+) -> Result<(NodeId, Connection), AcceptError> {
+    let connecting = match config {
+        Some(config) => incoming.accept_with(Arc::new(config))?,
+        None => incoming.accept()?,
+    };
     let connection =
         timeout(HANDSHAKE_TIMEOUT, connecting).await.map_err(|_elapsed| AcceptError::TimedOut)??;
     // An admitted peer must not use another one's path.

@@ -14,8 +14,12 @@ use quinn::Connection;
 use quinn::congestion::{Controller, ControllerFactory, ControllerMetrics, CubicConfig};
 use quinn_proto::RttEstimator;
 
+use crate::socket::jumbo::BASE_PACKET_LEN;
+
 /// More than QUIC sends as probes beyond the window, however long an outage lasts: two packets each time, 17 times.
 const REOPENED_BYTES: u64 = 64 << 10;
+/// The least window with long packets, until one is lost. CUBIC's first window has room for one, whose acknowledgement the peer would delay by 25 ms.
+const MIN_JUMBO_PACKETS: u64 = 4;
 
 /// Makes the controllers.
 #[derive(Debug)]
@@ -24,7 +28,7 @@ pub(super) struct Factory;
 impl ControllerFactory for Factory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
         let cubic = Arc::new(CubicConfig::default()).build(now, current_mtu);
-        Box::new(Reopening { cubic, is_reopened: Arc::default() })
+        Box::new(Reopening { cubic, min_window: 0, in_flight: 0, is_reopened: Arc::default() })
     }
 }
 
@@ -37,6 +41,9 @@ pub(super) fn reopen(connection: &Connection) {
 
 struct Reopening {
     cubic: Box<dyn Controller>,
+    min_window: u64,
+    /// The bytes in flight at the last acknowledgement. They exceed the window if a loss has just reduced it.
+    in_flight: u64,
     /// Shared with the copies that [`Connection::congestion_state`] gives.
     is_reopened: Arc<AtomicBool>,
 }
@@ -52,20 +59,23 @@ impl Controller for Reopening {
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest: Option<u64>) {
+        self.in_flight = in_flight;
         self.cubic.on_end_acks(now, in_flight, app_limited, largest);
     }
 
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
+        self.min_window = 0;
         self.cubic.on_congestion_event(now, sent, is_persistent, lost_bytes);
     }
 
     fn on_mtu_update(&mut self, new_mtu: u16) {
+        self.min_window = if new_mtu > BASE_PACKET_LEN { MIN_JUMBO_PACKETS * u64::from(new_mtu) } else { 0 };
         self.cubic.on_mtu_update(new_mtu);
     }
 
     fn window(&self) -> u64 {
-        let reopened = if self.is_reopened.load(Relaxed) { REOPENED_BYTES } else { 0 };
-        self.cubic.window() + reopened
+        let window = self.cubic.window().max(self.min_window);
+        if self.is_reopened.load(Relaxed) { window.max(self.in_flight) + REOPENED_BYTES } else { window }
     }
 
     fn metrics(&self) -> ControllerMetrics {
@@ -73,7 +83,7 @@ impl Controller for Reopening {
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(Self { cubic: self.cubic.clone_box(), is_reopened: Arc::clone(&self.is_reopened) })
+        Box::new(Self { cubic: self.cubic.clone_box(), is_reopened: Arc::clone(&self.is_reopened), ..*self })
     }
 
     fn initial_window(&self) -> u64 {
@@ -82,5 +92,22 @@ impl Controller for Reopening {
 
     fn into_any(self: Box<Self>) -> Box<dyn Any> {
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_path_opens_a_window_that_is_smaller_than_the_bytes_in_flight() {
+        const IN_FLIGHT: u64 = 1 << 20;
+        let now = Instant::now();
+        let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
+        controller.on_end_acks(now, IN_FLIGHT, false, Some(1));
+        controller.on_congestion_event(now, now, false, 1);
+        assert!(controller.window() < IN_FLIGHT);
+        controller.clone_box().into_any().downcast::<Reopening>().unwrap().is_reopened.store(true, Relaxed);
+        assert_eq!(controller.window(), IN_FLIGHT + REOPENED_BYTES);
     }
 }

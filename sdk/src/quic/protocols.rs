@@ -9,7 +9,7 @@ use std::sync::Arc;
 use meetpoint_proto::NodeId;
 use parking_lot::Mutex;
 use quinn::crypto::rustls::HandshakeData;
-use quinn::{Connection, Endpoint};
+use quinn::{Connection, Endpoint, ServerConfig};
 use thiserror::Error;
 use tokio::sync::mpsc;
 
@@ -81,11 +81,18 @@ impl Protocols {
         if queues.is_empty() {
             return self.endpoint.set_server_config(None);
         }
-        match self.settings.config(queues.keys().cloned().collect()) {
+        match self.settings.config(queues.keys().cloned().collect(), false) {
             Ok(config) => self.endpoint.set_server_config(Some(config)),
             // These settings worked at the endpoint's start, so this is a bug.
             Err(error) => tracing::error!(%error, "the protocols have not changed"),
         }
+    }
+
+    /// The settings for a handshake on a jumbo path.
+    pub(super) fn jumbo_config(&self) -> Option<ServerConfig> {
+        let protocols: Vec<_> = self.queues.lock().keys().cloned().collect();
+        // Without a name, TLS would take any protocol.
+        (!protocols.is_empty()).then(|| self.settings.config(protocols, true).ok())?
     }
 
     /// Puts a connection into its protocol's queue.

@@ -14,6 +14,8 @@ use crate::socket::mux::{BindAddrs, SocketStats};
 
 mod admission;
 mod datagrams;
+#[cfg(target_os = "linux")]
+mod jumbo;
 mod paths;
 mod protocols;
 
@@ -133,7 +135,7 @@ async fn datagrams_between(from: &Connection, to: &Connection) {
         }
     });
     for number in 0..50 {
-        let datagram = vec![number; from.max_datagram_size().unwrap()];
+        let datagram = vec![number; max_datagram_len(from).unwrap()];
         timeout(TEST_TIMEOUT, async {
             loop {
                 from.send_datagram(datagram.clone().into()).unwrap();

@@ -106,7 +106,9 @@ impl Batch {
             self.flush(&send)?;
         }
         let full = segment_size.filter(|len| contents.len() == len * FULL_TRANSMIT_SEGMENTS);
-        let full = full.filter(|_| self.rate.count(now, contents.len()));
+        // Ten long packets fill a batch by themselves.
+        let full =
+            full.filter(|_| 2 * contents.len() <= MAX_BATCH_LEN && self.rate.count(now, contents.len()));
         match (self.shape, full) {
             (None, None) => return send(transmit),
             (None, Some(segment_len)) => {

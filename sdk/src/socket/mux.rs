@@ -34,7 +34,9 @@ use tokio::sync::mpsc;
 use super::batch::{self, BatchSocket};
 use super::demux::{self, StunDatagram, Tally};
 use super::forward::Forwarding;
+use super::jumbo::{BASE_PACKET_LEN, JUMBO_PACKET_LEN};
 use super::paths::{PathTable, Route, Sources, SyntheticAddr};
+use super::pieces::Pieces;
 use super::punch_sockets::{PunchSockets, ReceivedDatagram};
 use super::relay::{self, Relayed, Streams};
 use crate::network::egress::Egress;
@@ -75,8 +77,9 @@ pub(crate) struct Mux {
     arrived: Mutex<mpsc::Receiver<ReceivedDatagram>>,
     egress: Arc<Egress>,
     counters: Counters,
-    /// Packets from a relay that did not fit into the buffer in which they arrived.
+    /// Packets that did not fit into the buffer in which they arrived: from a relay, or in pieces.
     relayed: Relayed,
+    pieces: Pieces,
     /// The streams to a relay.
     streams: Streams,
     forwarding: Forwarding,
@@ -120,6 +123,7 @@ impl Mux {
             egress,
             counters: Counters::default(),
             relayed: Relayed::default(),
+            pieces: Pieces::default(),
             streams: Streams::default(),
             forwarding: Forwarding::default(),
             local: SyntheticAddr::of(local),
@@ -213,6 +217,23 @@ impl Mux {
         Ok(())
     }
 
+    fn send_by_route(&self, route: Route, transmit: &Transmit<'_>) -> io::Result<()> {
+        match route {
+            Route::Direct(remote) => self.send_direct(remote, transmit),
+            Route::Relayed(channel) => self.send_relayed(channel, transmit),
+            Route::Forwarded { carrier, to } => self.send_forwarded(&carrier, to, transmit),
+        }
+    }
+
+    /// Sends one packet of a transmit.
+    fn send_in_pieces(&self, route: Route, packet: &[u8], of: &Transmit<'_>) -> io::Result<()> {
+        let (pieces, piece_len) = self.pieces.split(packet);
+        pieces.chunks(piece_len * self.max_transmit_segments()).try_for_each(|contents| {
+            let segment_size = Some(piece_len).filter(|len| *len < contents.len());
+            self.send_by_route(route, &Transmit { contents, segment_size, ..of.clone() })
+        })
+    }
+
     fn send_direct(&self, remote: SocketAddr, transmit: &Transmit<'_>) -> io::Result<()> {
         if self.family_of(remote).is_none() {
             count(&self.counters.no_path, 1);
@@ -246,6 +267,32 @@ impl Mux {
             }
             Base::Probe | Base::Extra(_) | Base::Carrier(_) => Ok(()),
         }
+    }
+
+    /// Returns as soon as one socket has something. QUIC calls again until both are pending and have its waker.
+    fn poll_sockets(
+        &self,
+        cx: &mut Context<'_>,
+        bufs: &mut [IoSliceMut<'_>],
+        meta: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        if let Poll::Ready(messages) = self.poll_extra(cx, bufs, meta) {
+            return Poll::Ready(Ok(messages));
+        }
+        if let Poll::Ready(messages) = self.relayed.poll(cx, bufs, meta) {
+            return Poll::Ready(Ok(messages));
+        }
+        let Some(v6) = &self.v6 else {
+            return self.poll_family(&self.v4, cx, bufs, meta);
+        };
+        let pair =
+            if self.v6_first.fetch_xor(true, Ordering::Relaxed) { [v6, &self.v4] } else { [&self.v4, v6] };
+        for family in pair {
+            if let Poll::Ready(outcome) = self.poll_family(family, cx, bufs, meta) {
+                return Poll::Ready(outcome);
+            }
+        }
+        Poll::Pending
     }
 
     fn poll_family(
@@ -374,41 +421,32 @@ impl AsyncUdpSocket for Mux {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        match self.paths.route(transmit.destination) {
-            Some(Route::Direct(remote)) => self.send_direct(remote, transmit),
-            Some(Route::Relayed(channel)) => self.send_relayed(channel, transmit),
-            Some(Route::Forwarded { carrier, to }) => self.send_forwarded(&carrier, to, transmit),
-            None => {
-                count(&self.counters.no_path, 1);
-                Ok(())
-            }
+        let Some((route, is_jumbo)) = self.paths.route(transmit.destination) else {
+            count(&self.counters.no_path, 1);
+            return Ok(());
+        };
+        let packet_len = transmit.segment_size.unwrap_or(transmit.contents.len());
+        if is_jumbo || packet_len <= BASE_PACKET_LEN.into() {
+            return self.send_by_route(route, transmit);
         }
+        // If the socket is full midway, QUIC sends all again, and the peer drops the duplicates.
+        transmit
+            .contents
+            .chunks(packet_len)
+            .try_for_each(|packet| self.send_in_pieces(route, packet, transmit))
     }
 
-    /// Returns as soon as one socket has something. QUIC calls again until both are pending and have its waker.
     fn poll_recv(
         &self,
         cx: &mut Context<'_>,
         bufs: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(messages) = self.poll_extra(cx, bufs, meta) {
-            return Poll::Ready(Ok(messages));
+        let messages = ready!(self.poll_sockets(cx, bufs, meta))?;
+        for (buffer, meta) in bufs.iter_mut().zip(meta).take(messages) {
+            self.pieces.extract(buffer, meta, |sender, packet| self.relayed.push(sender, packet));
         }
-        if let Poll::Ready(messages) = self.relayed.poll(cx, bufs, meta) {
-            return Poll::Ready(Ok(messages));
-        }
-        let Some(v6) = &self.v6 else {
-            return self.poll_family(&self.v4, cx, bufs, meta);
-        };
-        let pair =
-            if self.v6_first.fetch_xor(true, Ordering::Relaxed) { [v6, &self.v4] } else { [&self.v4, v6] };
-        for family in pair {
-            if let Poll::Ready(outcome) = self.poll_family(family, cx, bufs, meta) {
-                return Poll::Ready(outcome);
-            }
-        }
-        Poll::Pending
+        Poll::Ready(Ok(messages))
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -420,9 +458,11 @@ impl AsyncUdpSocket for Mux {
         self.families().map(Family::max_transmit_segments).min().unwrap_or(1)
     }
 
-    /// The most of both sockets, since a batch may arrive at either.
+    /// The most of both sockets, since a batch may arrive at either. QUIC makes room for so many of the longest packets, and a batch has
+    /// 64 KB at most.
     fn max_receive_segments(&self) -> usize {
-        self.families().map(Family::max_receive_segments).max().unwrap_or(1)
+        let most = self.families().map(Family::max_receive_segments).max().unwrap_or(1);
+        most.min(u16::MAX.div_ceil(JUMBO_PACKET_LEN).into())
     }
 
     fn may_fragment(&self) -> bool {

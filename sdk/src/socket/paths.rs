@@ -24,6 +24,8 @@ use thiserror::Error;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
+use super::jumbo;
+
 /// Peers with a path at one time. A cluster may be larger, but a node has connections to few of its members.
 pub(crate) const MAX_PEERS: usize = 4096;
 
@@ -96,6 +98,8 @@ struct Peer {
     id: NodeId,
     /// `None` after another peer was verified at the address of this one.
     route: Option<Route>,
+    /// The route may carry [long packets](jumbo).
+    is_jumbo: bool,
     /// How the peer has gone, as the server says; `None`: it is there, or only silent.
     departure: Option<Departure>,
     /// Valid pairs, the newest first; each is a key of `sources`.
@@ -113,7 +117,7 @@ impl Peer {
         let (sent, received) = (AtomicU64::new(0), AtomicU64::new(0));
         let is_watched = AtomicBool::new(false);
         let (route, departure, remotes) = (None, None, VecDeque::new());
-        Self { id, route, departure, remotes, sent, received, is_watched }
+        Self { id, route, is_jumbo: false, departure, remotes, sent, received, is_watched }
     }
 }
 
@@ -121,7 +125,8 @@ impl PathTable {
     /// From now on data to `peer` goes by `pair`, and is taken from it and from the peer's former pairs. If another peer had the
     /// pair it loses it: a NAT's mapping belongs to one host at a time, and the newest check tells to which.
     pub(crate) fn set(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
-        self.table.write().set(peer, normal(pair))?;
+        let is_jumbo = pair.base == Base::Main && jumbo::is_jumbo(normal(pair).remote);
+        self.table.write().set(peer, normal(pair), is_jumbo)?;
         self.rerouted.notify_waiters();
         Ok(())
     }
@@ -258,14 +263,19 @@ impl PathTable {
         table.peers.get(&SyntheticAddr::of(peer)).filter(|entry| entry.id == *peer)?.route
     }
 
+    /// Whether the route to `peer` may carry [long packets](jumbo).
+    pub(crate) fn is_jumbo(&self, peer: &NodeId) -> bool {
+        self.table.read().peers.get(&SyntheticAddr::of(peer)).is_some_and(|peer| peer.is_jumbo)
+    }
+
     /// The peer with this synthetic address.
     pub(crate) fn peer_at(&self, addr: SocketAddr) -> Option<NodeId> {
         let addr = SyntheticAddr::from_socket_addr(addr)?;
         self.table.read().peers.get(&addr).map(|peer| peer.id)
     }
 
-    /// The route for a datagram that QUIC sends to this synthetic address.
-    pub(crate) fn route(&self, addr: SocketAddr) -> Option<Route> {
+    /// The route for a datagram that QUIC sends to this synthetic address, and whether it may carry [long packets](jumbo).
+    pub(crate) fn route(&self, addr: SocketAddr) -> Option<(Route, bool)> {
         let addr = SyntheticAddr::from_socket_addr(addr)?;
         let table = self.table.read();
         let peer = table.peers.get(&addr)?;
@@ -273,7 +283,7 @@ impl PathTable {
         if !peer.is_watched.load(Ordering::Relaxed) && !peer.is_watched.swap(true, Ordering::Relaxed) {
             self.woken.notify_one();
         }
-        peer.route
+        Some((peer.route?, peer.is_jumbo))
     }
 
     /// Waits until data is sent to a peer whose counts are not read. They are from then on.
@@ -348,9 +358,10 @@ impl Sources<'_> {
 }
 
 impl Table {
-    fn set(&mut self, id: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
+    fn set(&mut self, id: &NodeId, pair: CandidatePair, is_jumbo: bool) -> Result<(), PathError> {
         let route = self.route_by(pair);
-        self.hear(id, pair)?.route = route;
+        let peer = self.hear(id, pair)?;
+        (peer.route, peer.is_jumbo) = (route, is_jumbo);
         Ok(())
     }
 

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 use super::paths::SyntheticAddr;
 
-/// Packets of relays that wait for QUIC: 1.2 MB. More are dropped, which QUIC repairs.
+/// Packets of relays that wait for QUIC: 1.2 MB, or 6.6 MB of long ones. More are dropped, which QUIC repairs.
 const MAX_WAITING: usize = 1024;
 /// Frames that wait for a stream. More are dropped, as in a full queue of the network.
 const FRAME_QUEUE: usize = 256;

@@ -21,7 +21,7 @@ async fn stun_passes_between_quic_packets() {
     let checking = async {
         for number in 0..32 {
             // Every other one is as long as a QUIC packet, as the system would merge them.
-            let message = stun(number, if number % 2 == 0 { usize::from(MTU) } else { 20 });
+            let message = stun(number, if number % 2 == 0 { usize::from(BASE_PACKET_LEN) } else { 20 });
             let datagram = timeout(TEST_TIMEOUT, async {
                 loop {
                     a.mux.send_to(b.addr(), &message, None).unwrap();

@@ -4,8 +4,8 @@ use super::*;
 use crate::socket::paths::Departure;
 
 /// A stranger's address on the way: what `a` sends to the first address reaches `b` from the
-/// second, and the other way round.
-async fn forwarder(a: SocketAddr, b: SocketAddr) -> (SocketAddr, SocketAddr) {
+/// second, and the other way round. Long packets are cut, and so lost.
+pub(super) async fn forwarder(a: SocketAddr, b: SocketAddr) -> (SocketAddr, SocketAddr) {
     let towards_a = Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
     let towards_b = Arc::new(UdpSocket::bind("127.0.0.1:0").await.unwrap());
     let addrs = (towards_a.local_addr().unwrap(), towards_b.local_addr().unwrap());
@@ -210,7 +210,7 @@ async fn a_stream_goes_on_through_another_node() {
     .await;
     datagrams_between(&connecting, &accepted).await;
     let carried = c.stats().carried;
-    assert!(carried > 4_000, "{carried} datagrams of more than 1,200 bytes");
+    assert!(carried > 4_000, "{carried} datagrams");
     c.mux.set_forwarding(false);
     let before = c.stats().stray;
     connecting.send_datagram(b"lost".as_slice().into()).unwrap();
