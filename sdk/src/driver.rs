@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint_agent::{Agent, Ended, Input, Socket};
+use meetpoint_agent::{Agent, Ended, Input, Socket, Trial};
 use meetpoint_proto::secret::channel::MAX_SEEDS;
 use meetpoint_proto::wire::ServerMessage;
 use meetpoint_proto::{NodeId, SeedAddr, addr};
@@ -116,8 +116,8 @@ pub(crate) struct Driver {
     server_addr: Option<SocketAddr>,
     /// The route to it, when last read.
     route: Route,
-    tried: mpsc::Receiver<(usize, bool)>,
-    trials: mpsc::Sender<(usize, bool)>,
+    tried: mpsc::Receiver<(usize, Trial)>,
+    trials: mpsc::Sender<(usize, Trial)>,
     control_events: mpsc::Sender<(u64, ControlEvent)>,
     control: mpsc::Receiver<(u64, ControlEvent)>,
     stream_events: mpsc::Sender<StreamEvent>,
@@ -226,7 +226,7 @@ impl Driver {
                 (number, hops) = self.routes.traced() => self.feed(Input::Route { number, hops }),
                 Some(event) = self.streamed.recv() => self.stream_event(event),
                 Some((number, event)) = self.control.recv() => self.control_event(number, event),
-                Some((server, ok)) = self.tried.recv() => self.feed(Input::ServerTried { server, ok }),
+                Some((server, trial)) = self.tried.recv() => self.feed(Input::ServerTried { server, trial }),
                 Some(event) = self.parts.sources.next() => self.heard_of(&event),
                 command = self.parts.commands.recv() => match command {
                     Some(command) => self.command(command),

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use meetpoint_broker::{Broker, ConnId, Input, Site};
 use meetpoint_proto::wire::{ClientMessage, DecodeError, PresenceRecord, ServerMessage};
 use meetpoint_proto::{ClusterName, NodeId};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{broadcast, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::AccessLimits;
@@ -19,6 +19,8 @@ use crate::token_fault::TokenFault;
 const MAX_WAITING_REQUESTS: usize = 1024;
 /// Messages queued for one node: a full directory (three pages) and a burst of joins. A node with more than that is not reading.
 pub(crate) const MAX_WAITING_MESSAGES: usize = 512;
+/// Awaited nodes that wait for the slowest control link. Those that it misses are resumed in their turn.
+const MAX_WAITING_AWAITED: usize = 1024;
 
 /// The broker's side of a control connection, as the connection's task holds it.
 pub(crate) struct Connection {
@@ -97,16 +99,25 @@ pub(crate) struct Gone;
 #[derive(Clone)]
 pub(crate) struct BrokerHandle {
     requests: mpsc::Sender<Request>,
+    awaited: broadcast::Sender<NodeId>,
     next_conn: Arc<AtomicU64>,
 }
 
 /// The broker task's end of the channel.
-pub(crate) struct Requests(pub(crate) mpsc::Receiver<Request>);
+pub(crate) struct BrokerEnd {
+    pub(crate) requests: mpsc::Receiver<Request>,
+    /// Announces the nodes that connect requests wait for.
+    pub(crate) awaited: broadcast::Sender<NodeId>,
+}
 
 /// Creates the channel to the broker task.
-pub(crate) fn channel() -> (BrokerHandle, Requests) {
+pub(crate) fn channel() -> (BrokerHandle, BrokerEnd) {
     let (requests, receiver) = mpsc::channel(MAX_WAITING_REQUESTS);
-    (BrokerHandle { requests, next_conn: Arc::new(AtomicU64::new(1)) }, Requests(receiver))
+    let (awaited, next_conn) = (broadcast::Sender::new(MAX_WAITING_AWAITED), Arc::new(AtomicU64::new(1)));
+    (
+        BrokerHandle { requests, awaited: awaited.clone(), next_conn },
+        BrokerEnd { requests: receiver, awaited },
+    )
 }
 
 impl BrokerHandle {
@@ -162,6 +173,11 @@ impl BrokerHandle {
     /// Sends several inputs, which the broker handles without interruption.
     pub(crate) async fn tell(&self, inputs: Vec<Input>) -> Result<(), Gone> {
         self.send(Request::Tell(inputs)).await
+    }
+
+    /// Subscribes to the nodes that connect requests wait for, because they are not back yet.
+    pub(crate) fn awaited(&self) -> broadcast::Receiver<NodeId> {
+        self.awaited.subscribe()
     }
 
     /// Replaces the rate limits.

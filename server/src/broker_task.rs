@@ -20,12 +20,12 @@ use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage, Welcome};
 use meetpoint_proto::{ClusterName, Code, NodeId};
 use meetpoint_relay::{StunChannels, StunObservation};
-use tokio::sync::mpsc;
+use tokio::sync::{broadcast, mpsc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::info;
 
-use crate::broker_channel::{Linked, Outbox, Outgoing, Request, Requests};
+use crate::broker_channel::{BrokerEnd, Linked, Outbox, Outgoing, Request};
 use crate::clock::{self, UnixMs, WALL_INTERVAL, millis};
 use crate::config::AccessLimits;
 use crate::limits::{Key, Verdict};
@@ -64,6 +64,7 @@ pub(crate) struct BrokerTask {
     service: Arc<Service>,
     tasks: TaskTracker,
     requests: mpsc::Receiver<Request>,
+    awaited: broadcast::Sender<NodeId>,
     observations: mpsc::Receiver<StunObservation>,
     stun: StunQueue,
     answers: mpsc::Receiver<Answer>,
@@ -87,7 +88,7 @@ impl BrokerTask {
         access: &AccessLimits,
         seed: [u8; 32],
         service: Arc<Service>,
-        Requests(requests): Requests,
+        BrokerEnd { requests, awaited }: BrokerEnd,
         stun: StunChannels,
         tasks: TaskTracker,
     ) -> Self {
@@ -97,6 +98,7 @@ impl BrokerTask {
             service,
             tasks,
             requests,
+            awaited,
             observations: stun.observations,
             stun: StunQueue::new(stun.requests),
             answers,
@@ -249,9 +251,7 @@ impl BrokerTask {
         while let Some(output) = self.traces.poll_output(&mut self.broker) {
             match output {
                 Output::Send { conn, mut message } => {
-                    if let ServerMessage::Welcome(welcome) = &mut message {
-                        self.name_seeds(welcome);
-                    }
+                    self.complete(&mut message);
                     self.deliver(conn, Outgoing::Message(Box::new(message)));
                 }
                 Output::SendFrame { conn, frame } => self.deliver(conn, Outgoing::Frame(frame)),
@@ -266,6 +266,8 @@ impl BrokerTask {
                 }
                 Output::Mint { conn, presence } => self.mint(conn, presence),
                 Output::Search { conn, request, cluster, peer } => self.search(conn, request, cluster, peer),
+                // A single server has no link that listens.
+                Output::Awaited { node } => drop(self.awaited.send(node)),
                 Output::Lease(change) => self.change_lease(change),
                 Output::DialBack { conn, to, nonce } => {
                     let server = self.connections.get(&conn).and_then(|outbound| outbound.server);
@@ -274,6 +276,18 @@ impl BrokerTask {
                 Output::Forget { cluster, node } => self.forget(&cluster, node),
                 Output::Event(event) => self.event(event),
             }
+        }
+    }
+
+    /// Adds what the broker does not know to the first message of a presence.
+    fn complete(&self, message: &mut ServerMessage) {
+        match message {
+            ServerMessage::Welcome(welcome) => {
+                welcome.leaderless = self.service.is_leaderless();
+                self.name_seeds(welcome);
+            }
+            ServerMessage::Resumed(resumption) => resumption.leaderless = self.service.is_leaderless(),
+            _ => {}
         }
     }
 

@@ -120,7 +120,7 @@ const CRATES: [(&str, &[&str]); 9] = [
             "candidates",
             "introduce judge",
             "announcements clusters connection contention directory discovery guest handshake leases membership pairs paths refused \
-             relayed reports requests resumption tickets views wall",
+             relayed reports requests resumption returns tickets views wall",
             "introducer",
         ],
     ),

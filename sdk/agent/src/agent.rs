@@ -215,8 +215,8 @@ impl Agent {
             Input::ControlClosed => self.control(now, |control, env| control.closed(env, now)),
             Input::ControlIntercepted => self.control(now, |control, env| control.intercepted(env, now)),
             Input::Server { server, rank } => self.control.set_server(&mut self.env, now, server, rank),
-            Input::ServerTried { server, ok } => {
-                self.control(now, |control, env| control.server_tried(env, now, server, ok));
+            Input::ServerTried { server, trial } => {
+                self.control(now, |control, env| control.server_tried(env, now, server, trial));
             }
             Input::ControlMessage(message) => {
                 self.control(now, |control, env| control.message(env, now, message));

@@ -144,6 +144,17 @@ pub struct Interface {
     pub prefix_len: u8,
 }
 
+/// The result of a trial connection to a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Trial {
+    /// The connection did not open.
+    Failed,
+    /// It opened, at a server that serves alone because it reaches no leader.
+    Leaderless,
+    /// It opened.
+    Opened,
+}
+
 /// An input to [`Agent::handle`](crate::Agent::handle).
 #[derive(Debug)]
 pub enum Input<'a> {
@@ -204,8 +215,8 @@ pub enum Input<'a> {
     ServerTried {
         /// The server's number.
         server: usize,
-        /// The connection opened.
-        ok: bool,
+        /// The result.
+        trial: Trial,
     },
     /// A message of the server.
     ControlMessage(ServerMessage),

@@ -27,6 +27,7 @@ mod handshake;
 mod presence;
 mod refusals;
 mod servers;
+mod trials;
 
 use handshake::Handshake;
 use presence::{Presence, RenewalPlan, tell_membership};
@@ -87,6 +88,8 @@ pub(crate) struct Welcomed {
     pub(crate) revision: u16,
     /// The server keeps leases.
     pub(crate) leases: bool,
+    /// The server serves alone.
+    pub(crate) leaderless: bool,
     /// Not the first welcome.
     pub(crate) again: bool,
 }
@@ -385,6 +388,12 @@ impl Control {
                 self.renewed(env, now, *renewal)
             }
             (State::Member(_), ServerMessage::Draining { in_ms }) => self.drained(env, now, in_ms),
+            (State::Member(presence), ServerMessage::Resumed(resumption)) => {
+                (presence.heard, presence.is_leaderless) = (now, resumption.leaderless);
+                env.send(ClientMessage::Resumed { session: resumption.session });
+                self.plan_trial(env, now);
+                Step::Resumed(resumption)
+            }
             (State::Member(presence), message) => {
                 presence.heard = now;
                 presence.message(env, message)
@@ -425,18 +434,18 @@ impl Control {
         self.away_since = None;
         let renewal = (!is_visitor).then(|| RenewalPlan::new(env, now, membership.lifetime));
         tell_membership(env, membership.cluster_key, &membership.certificate);
-        let base = env.config.backoff.base;
-        let trial_at = if is_visitor { self.servers.next_trial(now, base, &mut env.rng) } else { None };
         self.state = State::Member(Presence {
             since: now,
             renewal,
             clock_checked: None,
-            trial_at,
+            is_leaderless: membership.leaderless,
+            trial_at: None,
             heard: now,
             asked: now,
             idle,
             pings: 0,
         });
+        self.plan_trial(env, now);
         Step::Joined(Box::new(membership))
     }
 
@@ -516,32 +525,10 @@ impl Control {
         }
         match &mut self.state {
             State::Opening { .. } | State::Waiting { .. } => env.push(Output::TryServer { server }),
-            // A visitor that had no other server to try has one now.
-            State::Member(presence) if presence.renewal.is_none() && presence.trial_at.is_none() => {
-                presence.trial_at = self.servers.next_trial(now, env.config.backoff.base, &mut env.rng);
-            }
+            // The node may have had no other server to try.
+            State::Member(Presence { trial_at: None, .. }) => self.plan_trial(env, now),
             State::Handshake { .. } | State::Member(_) | State::Leaving { .. } | State::Ended => {}
         }
-    }
-
-    /// Takes the result of a trial connection: to a visitor's home server, or to another server while the node is connected to
-    /// none.
-    pub(crate) fn server_tried(&mut self, env: &mut Env, now: Instant, server: usize, ok: bool) -> Step {
-        if matches!(self.state, State::Opening { .. } | State::Waiting { .. }) {
-            if ok && self.servers.prefer(now, server) {
-                self.open(env, now, server);
-            }
-            return Step::Quiet;
-        }
-        let State::Member(Presence { trial_at: trial_at @ Some(_), .. }) = &mut self.state else {
-            return Step::Quiet;
-        };
-        if ok && self.servers.move_to(server) {
-            self.open(env, now, server);
-            return Step::Lost;
-        }
-        *trial_at = self.servers.next_trial(now, env.config.backoff.base, &mut env.rng);
-        Step::Quiet
     }
 
     fn end(&mut self, env: &mut Env, ended: Ended) -> Step {

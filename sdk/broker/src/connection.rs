@@ -208,6 +208,7 @@ impl Broker {
 
     fn farewell(&mut self, now: Instant, presence: Presence, graceful: bool) {
         let Presence { id: presence, cluster, node, ephemeral, .. } = presence;
+        self.note_departure(now, &cluster, node);
         if ephemeral && graceful {
             self.outputs.push_back(Output::Forget { cluster: cluster.clone(), node });
         } else if ephemeral {

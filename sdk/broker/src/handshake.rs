@@ -274,7 +274,8 @@ impl Broker {
             revoked,
             hint,
             leases: cluster.config.home.is_none(),
-            // The shell adds them, because it has the registry.
+            // The shell adds these, because it has the registry.
+            leaderless: false,
             seeds: Vec::new(),
         };
         let lacks_credential = welcome.effective == EffectiveNetwork::Public && welcome.stun.is_none();

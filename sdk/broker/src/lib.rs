@@ -46,6 +46,7 @@ mod relayed;
 mod reports;
 mod requests;
 mod resumption;
+mod returns;
 mod source;
 mod state;
 mod tickets;
@@ -75,6 +76,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use connection::Departure;
 use hints::Hints;
 use pairs::Pairs;
+use returns::Returns;
 use source::Sources;
 use state::{Cluster, Conn, Phase, Presence, Ticket, Timer};
 
@@ -87,6 +89,8 @@ pub struct Broker {
     wall: Option<(Instant, u64)>,
     /// An instant and the wall clock's time, when all members last renewed because the clock was set.
     renewed_at: Option<(Instant, u64)>,
+    /// `None` until the wall time is known, which is a server's first input.
+    returns: Option<Returns>,
     /// The relay's access, shared by all clusters.
     relay: Arc<RelayAccess>,
     clusters: BTreeMap<ClusterName, Cluster>,
@@ -112,6 +116,7 @@ impl Broker {
             rng: ChaCha20Rng::from_seed(seed),
             wall: None,
             renewed_at: None,
+            returns: None,
             relay: Arc::default(),
             clusters: BTreeMap::new(),
             conns: BTreeMap::new(),
@@ -155,14 +160,21 @@ impl Broker {
             Input::Held { conn, wait } => {
                 self.refuse(now, conn, Refusal::new(Code::RateLimited).retry_after_ms(millis(wait).max(1)));
             }
-            Input::Absent { conn, request, refusal } => self.absent(conn, request, refusal),
+            Input::Absent { conn, request, registered, refusal } => {
+                if !registered.is_some_and(|node| self.await_return(now, conn, request, node)) {
+                    self.absent(conn, request, refusal);
+                }
+            }
             Input::Credential { conn, credential } => self.credential(now, conn, credential),
             Input::Observed { presence, source } => self.observed(now, presence, addr::unmap(source)),
             Input::Allocated { presence, relayed } => self.allocated(now, presence, relayed),
             Input::Proven { conn, source, member, certificate } => {
                 self.proven(now, conn, addr::unmap(source), *member, *certificate);
             }
-            Input::Wall { unix_ms } => self.wall(now, unix_ms),
+            Input::Wall { unix_ms } => {
+                self.time_returns(now);
+                self.wall(now, unix_ms);
+            }
             Input::Relay(access) => self.relay = Arc::new(access),
             Input::Moved(site) => self.moved(now, site),
             Input::Cluster(config) => self.set_cluster(now, config),
@@ -196,7 +208,7 @@ impl Broker {
                 Timer::Certificate(conn) => self.close(now, conn, Refusal::new(Code::CertificateExpired)),
                 Timer::Discovery(conn) => self.discovery_timeout(now, conn),
                 Timer::Probation(conn) => self.probation_timeout(now, conn),
-                Timer::Request(conn, request) => self.request_timeout(conn, request),
+                Timer::Request(conn, request) => self.request_timeout(now, conn, request),
                 Timer::Ticket(ticket) => self.end_ticket(ticket),
                 Timer::Lease(cluster, name) => self.lease_due(now, cluster, name),
                 Timer::Forget(cluster, node) => self.outputs.push_back(Output::Forget { cluster, node }),

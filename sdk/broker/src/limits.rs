@@ -33,6 +33,8 @@ pub struct Limits {
     pub requests_per_presence: usize,
     /// How long a request waits until both sides have candidates.
     pub candidate_timeout: Duration,
+    /// Time from the broker's start in which a request waits for a registered peer that is not back yet. Ten thousand nodes take less.
+    pub return_timeout: Duration,
     /// Running tickets for which one node has asked.
     pub tickets_per_asker: usize,
     /// Running tickets for which others have asked, towards one node.
@@ -67,6 +69,7 @@ impl Default for Limits {
             probation: Duration::from_millis(PROBATION_MS),
             requests_per_presence: 64,
             candidate_timeout: Duration::from_secs(5),
+            return_timeout: Duration::from_secs(10),
             tickets_per_asker: 64,
             tickets_per_target: 256,
             ticket_lifetime: Duration::from_secs(10),

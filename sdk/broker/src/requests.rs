@@ -138,8 +138,16 @@ impl Broker {
         }
     }
 
-    pub(crate) fn request_timeout(&mut self, conn: ConnId, request: u32) {
-        self.fail(conn, request, Code::NoCandidates);
+    /// Ends the wait for candidates, or for a peer's return.
+    pub(crate) fn request_timeout(&mut self, now: Instant, conn: ConnId, request: u32) {
+        let asked = self.presence(conn).and_then(|presence| presence.requests.get(&request));
+        let is_absent = |peer| matches!(self.find_pair(now, conn, peer), Err(Obstacle::Absent));
+        match asked {
+            Some(Request { peer, wait: false }) if is_absent(peer) => {
+                self.fail(conn, request, Code::PeerOffline);
+            }
+            _ => self.fail(conn, request, Code::NoCandidates),
+        }
     }
 
     fn fail(&mut self, conn: ConnId, request: u32, code: Code) {

@@ -131,8 +131,9 @@ impl Broker {
             // The cluster became PUBLIC while the registry was asked.
             || (effective == EffectiveNetwork::Public && stun.is_none());
         let revoked = self.clusters.get_mut(&presence.cluster)?.newest_revocations(now_unix_ms / 1000);
-        (!is_hindered)
-            .then_some((Resumption { session: presence.id, effective, now_unix_ms, stun, revoked }, ruling))
+        let resumption =
+            Resumption { session: presence.id, effective, now_unix_ms, stun, revoked, leaderless: false };
+        (!is_hindered).then_some((resumption, ruling))
     }
 
     /// Takes a message of a member that has not answered its resumption. Anything but that answer was meant for an earlier broker, and

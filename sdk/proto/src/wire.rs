@@ -51,6 +51,8 @@ pub const TAKES_RESUMPTION: u16 = 2;
 pub const IGNORES_NEW_TYPES: u16 = 1;
 /// The path of the WebSocket.
 pub const CONTROL_PATH: &str = "/v1/control";
+/// The header with which a server opens control channels while it serves alone, because none leads.
+pub const LEADERLESS_HEADER: &str = "meetpoint-leaderless";
 /// Largest frame either side sends or takes. An introduction is about 2 KiB.
 pub const MAX_FRAME_BYTES: usize = 64 * 1024;
 /// A node offers at most this many host candidates: more would make each introduction a port scan.

@@ -106,9 +106,9 @@ impl Driver {
         let Some(options) = self.parts.servers.get(server).cloned() else { return };
         let trials = self.trials.clone();
         self.spawn("server trial", async move {
-            let ok = control::try_open(options).await;
+            let trial = control::try_open(options).await;
             // The driver may be gone.
-            let _ = trials.send((server, ok)).await;
+            let _ = trials.send((server, trial)).await;
         });
     }
 

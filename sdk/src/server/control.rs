@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
+use meetpoint_agent::Trial;
 use meetpoint_proto::wire::{self, ClientMessage, ServerMessage};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -77,23 +78,25 @@ impl Channel {
     }
 }
 
-/// True if a server opens a control channel, which is closed at once.
-pub(crate) async fn try_open(options: OpenOptions) -> bool {
-    match transport::open(&options, false).await {
+/// Opens a control channel, and closes it at once.
+pub(crate) async fn try_open(options: OpenOptions) -> Trial {
+    let is_leaderless = match transport::open(&options, false).await {
         Ok(Transport::Polling(polling)) => {
+            let is_leaderless = polling.is_leaderless;
             polling.close().await;
-            true
+            is_leaderless
         }
         Ok(Transport::WebSocket(mut control)) => {
             // The channel has opened, whether or not the goodbye succeeds.
             let _ = timeout(SEND_TIMEOUT, control.socket.close(None)).await;
-            true
+            control.is_leaderless
         }
         Err(error) => {
             tracing::debug!(%error, "nobody opens");
-            false
+            return Trial::Failed;
         }
-    }
+    };
+    if is_leaderless { Trial::Leaderless } else { Trial::Opened }
 }
 
 /// Passes a message of the server on to the driver. False if the channel has to end.
@@ -114,7 +117,7 @@ async fn converse(
     number: u64,
     events: &mpsc::Sender<(u64, ControlEvent)>,
 ) {
-    let Control { mut socket, local, remote, secure, seeds } = control;
+    let Control { mut socket, local, remote, secure, seeds, .. } = control;
     tracing::debug!(%local, %remote, secure, "control channel open");
     if events.send((number, ControlEvent::Opened { local, remote, seeds, polls: false })).await.is_err() {
         return;

@@ -38,6 +38,8 @@ pub(crate) struct Polling {
     pub(crate) remote: SocketAddr,
     /// URLs of the cluster's seeds, if the server has proven the secret and names them.
     pub(crate) seeds: Vec<String>,
+    /// The server serves alone.
+    pub(crate) is_leaderless: bool,
     /// The text of the server's only message, if it takes no node now.
     rejected: Option<String>,
     sending: Requester,
@@ -84,7 +86,8 @@ pub(crate) async fn open(options: &OpenOptions, deadline: Instant) -> Result<Opt
     };
     let (token, stream) = (channel.unwrap_or_default(), is_kept(&response).then_some(stream));
     let sending = Requester { options: options.clone(), token, stream };
-    Ok(Some(Polling { local, remote, seeds, rejected, sending, sent: 0 }))
+    let is_leaderless = response.headers.contains_key(wire::LEADERLESS_HEADER);
+    Ok(Some(Polling { local, remote, seeds, is_leaderless, rejected, sending, sent: 0 }))
 }
 
 impl Polling {

@@ -5,6 +5,7 @@
 use std::net::SocketAddr;
 
 use meetpoint_proto::secret::channel::PROOF_HEADER;
+use meetpoint_proto::wire::LEADERLESS_HEADER;
 use tokio::time::{Instant, timeout_at};
 use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -35,6 +36,8 @@ pub(crate) struct Control {
     pub(crate) secure: bool,
     /// URLs of the cluster's seeds, if the server has proven the secret and names them.
     pub(crate) seeds: Vec<String>,
+    /// The server serves alone.
+    pub(crate) is_leaderless: bool,
 }
 
 impl std::fmt::Debug for Control {
@@ -62,17 +65,12 @@ pub(crate) async fn upgrade_by(
     deadline: Instant,
 ) -> Result<Control, OpenError> {
     let server = &options.server;
-    let Link { stream, local, remote, secure, unproven } = link;
     let late = |_elapsed| OpenError::TimedOut { server: server.clone(), stage: OpenStage::Upgrade };
-    let (socket, seeds) = timeout_at(deadline, upgrade(options, stream, unproven)).await.map_err(late)??;
-    Ok(Control { socket, local, remote, secure, seeds })
+    timeout_at(deadline, upgrade(options, link)).await.map_err(late)?
 }
 
-async fn upgrade(
-    options: &OpenOptions,
-    stream: Box<dyn ByteStream>,
-    unproven: Option<Unproven>,
-) -> Result<(WebSocketStream<Box<dyn ByteStream>>, Vec<String>), OpenError> {
+async fn upgrade(options: &OpenOptions, link: Link) -> Result<Control, OpenError> {
+    let Link { stream, local, remote, secure, unproven } = link;
     let config = WebSocketConfig::default()
         .max_message_size(Some(MAX_MESSAGE_LEN))
         .max_frame_size(Some(MAX_MESSAGE_LEN))
@@ -91,8 +89,12 @@ async fn upgrade(
     }
     match client_async_with_config(request, stream, Some(config)).await {
         Ok((socket, response)) => {
-            let Some(unproven) = unproven else { return Ok((socket, Vec::new())) };
-            Ok((socket, options.secrets.verify(server, &unproven, &keys, response.headers())?))
+            let seeds = match unproven {
+                Some(unproven) => options.secrets.verify(server, &unproven, &keys, response.headers())?,
+                None => Vec::new(),
+            };
+            let is_leaderless = response.headers().contains_key(LEADERLESS_HEADER);
+            Ok(Control { socket, local, remote, secure, seeds, is_leaderless })
         }
         Err(tungstenite::Error::Http(response)) if secret_trust::differs(response.headers()) => {
             Err(OpenError::SecretDiffers { server: server.clone() })

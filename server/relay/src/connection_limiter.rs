@@ -52,6 +52,12 @@ impl ConnectionLimiter {
         self.max_per_source.store(max, Ordering::Relaxed);
     }
 
+    /// The number of connections.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.state.lock().total
+    }
+
     /// Counts a connection until the permit is dropped. Without a source only the total limit applies.
     ///
     /// # Errors

@@ -75,7 +75,7 @@ impl BrokerTask {
             Event::Classified { cluster, node, class, evidence, observed, relayed, row } => {
                 let seen_as = observed.map(tracing::field::display);
                 info!(%cluster, %node, %class, %evidence, seen_as, relayed, row, "classified");
-                self.service.note_class(now, &cluster, node, (class, evidence, observed));
+                self.service.note_class(&cluster, node, (class, evidence, observed));
                 let judged = events::Event::NodeClass { node, class, evidence, observed, relayed, rule: row };
                 self.publish(&cluster, Sender::Server, &judged);
             }

@@ -20,7 +20,7 @@ pub(super) enum Answer {
     /// The outcome of a join.
     Join(Join),
     /// The refusal for a member that wants to connect to an absent node.
-    Absent { conn: ConnId, request: u32, refusal: Refusal },
+    Absent { conn: ConnId, request: u32, registered: Option<NodeId>, refusal: Refusal },
     /// The outcome of a member's request to renew its certificate.
     Renewal(ConnId, Result<Admission, ServiceError>),
     /// A credential for a member of a cluster that became PUBLIC; `None`: it could not be made.
@@ -74,8 +74,8 @@ impl BrokerTask {
     pub(super) fn search(&self, conn: ConnId, request: u32, cluster: ClusterName, peer: String) {
         let service = Arc::clone(&self.service);
         self.ask(async move {
-            let refusal = service.absent(&cluster, &peer).await;
-            Answer::Absent { conn, request, refusal }
+            let (refusal, registered) = service.absent(&cluster, &peer).await;
+            Answer::Absent { conn, request, registered, refusal }
         });
     }
 
@@ -120,7 +120,9 @@ impl BrokerTask {
     pub(super) fn answered(&mut self, answer: Answer) {
         let input = match answer {
             Answer::Join(join) => return self.joined(join),
-            Answer::Absent { conn, request, refusal } => Input::Absent { conn, request, refusal },
+            Answer::Absent { conn, request, registered, refusal } => {
+                Input::Absent { conn, request, registered, refusal }
+            }
             Answer::Renewal(conn, Ok(Admission { not_after_unix_s, credential, .. })) => {
                 Input::Renewed { conn, not_after_unix_s, credential }
             }

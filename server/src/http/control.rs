@@ -19,8 +19,8 @@ use axum::Extension;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade, close_code};
 use axum::extract::{ConnectInfo, State};
-use axum::http::HeaderMap;
 use axum::http::header::{CONNECTION, UPGRADE};
+use axum::http::{HeaderMap, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt, StreamExt};
@@ -29,7 +29,9 @@ use meetpoint_proto::Code;
 use meetpoint_proto::addr;
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::ChannelBinding;
-use meetpoint_proto::wire::{DecodeError, MAX_FRAME_BYTES, Refusal, ServerMessage, decode_client, encode};
+use meetpoint_proto::wire::{
+    DecodeError, LEADERLESS_HEADER, MAX_FRAME_BYTES, Refusal, ServerMessage, decode_client, encode,
+};
 use meetpoint_relay::ConnectionPermit;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -70,7 +72,7 @@ pub(super) async fn upgrade(
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Response> {
     let upgrade = upgrade.map_err(|error| NoUpgrade(error.body_text()).into_response())?;
-    let proof = secret_proof::answer(&app, source, binding, &headers).await?;
+    let opening = opening_headers(&app, source, binding, &headers).await?;
     let (tasks, halt) = (app.lifecycle.tasks.clone(), app.lifecycle.halt.clone());
     let mut response = with_limits(upgrade).on_upgrade(move |socket| {
         cork.set();
@@ -80,8 +82,22 @@ pub(super) async fn upgrade(
             halt.run_until_cancelled_owned(served).await;
         })
     });
-    response.headers_mut().extend(proof);
+    response.headers_mut().extend(opening);
     Ok(response)
+}
+
+/// The headers of the response that opens a channel, or the refusal of the node's proof.
+async fn opening_headers(
+    app: &App,
+    source: SocketAddr,
+    binding: Option<Extension<ChannelBinding>>,
+    request: &HeaderMap,
+) -> Result<HeaderMap, Response> {
+    let mut headers = secret_proof::answer(app, source, binding, request).await?;
+    if app.raft_group.leaderless_since.is_some() {
+        headers.insert(LEADERLESS_HEADER, HeaderValue::from_static("true"));
+    }
+    Ok(headers)
 }
 
 fn with_limits(upgrade: WebSocketUpgrade) -> WebSocketUpgrade {

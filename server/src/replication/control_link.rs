@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use meetpoint_raft::{Address, Consensus, RETRY_INTERVAL};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 use tracing::debug;
 
 use super::leader_proxy::addresses_of;
@@ -13,8 +13,6 @@ use crate::http::control::link::{ControlLink, HeldConnections};
 use crate::http::handoff::Handoff;
 use crate::relay::RunningTurn;
 
-/// How long connections are held without a link. A server begins to serve alone sooner, unless it can't.
-const HOLD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time between two checks whether a leader of an earlier release was upgraded.
 const OLDER_LEADER_INTERVAL: Duration = Duration::from_secs(2);
 /// The buffer for each direction of a link inside this process.
@@ -32,6 +30,10 @@ pub(super) struct ControlLinker {
 impl ControlLinker {
     /// Never returns.
     pub(super) async fn run(self) {
+        tokio::join!(self.keep_linked(), self.held.close_when_unlinked());
+    }
+
+    async fn keep_linked(&self) {
         loop {
             let own = tokio::select! {
                 biased;
@@ -54,39 +56,26 @@ impl ControlLinker {
 
     /// Links to whichever other server leads. Never returns.
     async fn follow_leaders(&self) {
-        let mut give_up = Instant::now() + HOLD_TIMEOUT;
         loop {
-            let leader = tokio::select! {
-                leader = self.consensus.other_leader() => leader,
-                () = sleep_until(give_up) => Ok(None),
-            };
-            if let Ok(Some((id, address))) = leader {
-                tokio::select! {
-                    () = self.link_to(id, &address, &mut give_up) => {}
+            match self.consensus.other_leader().await {
+                Ok(Some((id, address))) => tokio::select! {
+                    () = self.link_to(id, &address) => {}
                     () = self.consensus.leader_replaced(id) => {}
-                }
-            } else {
-                sleep(RETRY_INTERVAL).await;
-            }
-            if give_up <= Instant::now() {
-                self.held.close_all();
+                },
+                Ok(None) | Err(_) => sleep(RETRY_INTERVAL).await,
             }
         }
     }
 
-    /// Links to the leader until that fails, or this server's addresses change: the leader has got them with the link. A link that opens
-    /// defers `give_up`.
-    async fn link_to(&self, leader: u64, address: &Address, give_up: &mut Instant) {
+    /// Links to the leader until that fails, or this server's addresses change: the leader has got them with the link.
+    async fn link_to(&self, leader: u64, address: &Address) {
         let mut moved = self.turn.addresses.subscribe();
         let error =
             match self.consensus.connect_control(leader, address, addresses_of(&self.turn.site())).await {
-                Ok(channel) => {
-                    let _defer = Defer(give_up);
-                    tokio::select! {
-                        error = self.held.carry(channel.into_inner()) => error,
-                        _ = moved.changed() => return,
-                    }
-                }
+                Ok(channel) => tokio::select! {
+                    error = self.held.carry(channel.into_inner()) => error,
+                    _ = moved.changed() => return,
+                },
                 Err(error) if error.kind() == io::ErrorKind::Unsupported => {
                     // The nodes connect again, and are passed on to this leader unchanged.
                     self.held.close_all();
@@ -96,14 +85,5 @@ impl ControlLinker {
             };
         debug!(%error, "the control connections here have no link to the leading server");
         sleep(RETRY_INTERVAL).await;
-    }
-}
-
-/// Restarts the time without a link when it is dropped, however the link ends.
-struct Defer<'a>(&'a mut Instant);
-
-impl Drop for Defer<'_> {
-    fn drop(&mut self) {
-        *self.0 = Instant::now() + HOLD_TIMEOUT;
     }
 }

@@ -254,15 +254,31 @@ impl RaftServer {
         let leader_proxy =
             LeaderProxy::new(consensus, tasks, turn, self.process.clone(), handoff, self.front.clone());
         let (public, for_visitors) = (&self.leader_context.public, leader_proxy.with_own_link());
+        // On a worker thread, an accepted connection needs no other thread to be woken.
+        let following = CancellationToken::new();
+        let accept = following.clone().run_until_cancelled_owned(leader_proxy.run(listener));
+        self.tasks.spawn("listener for clients", accept.map(drop));
+        let _stop_accepting = following.drop_guard();
         tokio::select! {
-            () = leader_proxy.run(listener) => false,
             () = visitors::pass_on(&self.config, public, for_visitors, &self.tasks) => false,
             () = self.serve_metrics() => false,
             () = self.consensus.wait_for_leadership(true) => false,
             () = self.relay.follow(&self.registry) => false,
-            () = self.relay.stun_router.follow(&self.consensus) => false,
-            () = self.follow_blocks() => false,
+            () = self.anew_after_moves(|| self.relay.stun_router.follow(&self.consensus)) => false,
+            () = self.anew_after_moves(|| self.follow_blocks()) => false,
             () = self.consensus.leader_lost() => true,
+        }
+    }
+
+    /// Keeps a connection to the leader, and opens it anew when this server's addresses change. One from a former address would stay dead
+    /// until TCP gives up.
+    async fn anew_after_moves<F: Future<Output = ()>>(&self, connection: impl Fn() -> F) {
+        let mut moved = self.relay.running.addresses.subscribe();
+        loop {
+            tokio::select! {
+                () = connection() => return,
+                Ok(()) = moved.changed() => {}
+            }
         }
     }
 

@@ -414,4 +414,38 @@ mod tests {
             applied = tokio::time::timeout(Duration::from_secs(30), applied) => applied.expect("it is applied"),
         }
     }
+
+    #[tokio::test]
+    async fn deferred_images_outlast_a_full_disk() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut registry = deferring(dir.path());
+        let applier = registry.clone();
+        let limit_pages = async |pages: u32| {
+            let mut writer = applier.0.writer.lock().await;
+            let limit = sqlx::query(sqlx::AssertSqlSafe(format!("PRAGMA max_page_count = {pages}")));
+            limit.execute(&mut writer.open().await.expect("it opens").conn).await.expect("a limit");
+        };
+        limit_pages(1).await;
+        for key in 0..200 {
+            registry.apply(&[key], &node(key, &format!("{key:063}"), None)).await.expect("it is taken");
+        }
+        let noticed = async {
+            while applier.0.may_defer.load(Ordering::Relaxed) {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::select! {
+            () = applier.apply_deferred() => {}
+            noticed = tokio::time::timeout(Duration::from_secs(30), noticed) => noticed.expect("the write fails"),
+        }
+        let next = node(200, "next", None);
+        registry.apply(&[200], &next).await.expect_err("the consensus learns of it");
+        assert_eq!(stored_position(&registry).await, None);
+        limit_pages(1_000_000).await;
+        registry.apply(&[200], &next).await.expect("there is room");
+        let mut conn = replica::open(&registry.path()).await.expect("the file");
+        let count: i64 =
+            sqlx::query_scalar("SELECT count(*) FROM nodes").fetch_one(&mut conn).await.expect("a count");
+        assert_eq!((count, stored_position(&registry).await), (201, Some(vec![200])));
+    }
 }

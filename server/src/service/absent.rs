@@ -1,7 +1,7 @@
 //! The refusal for a member that wants to connect to a node that is absent or does not exist.
 
 use meetpoint_proto::wire::Refusal;
-use meetpoint_proto::{ClusterName, Code, NodeName};
+use meetpoint_proto::{ClusterName, Code, NodeId, NodeName};
 
 use super::{Service, ServiceError};
 use crate::nearest::nearest;
@@ -12,15 +12,15 @@ const MAX_COMPARED_NAMES: u32 = 10_000;
 
 impl Service {
     /// The refusal for connecting to `peer`. Absent and unknown nodes get the same code, because an ephemeral node is forgotten when it
-    /// leaves, and may come back.
-    pub(crate) async fn absent(&self, cluster: &ClusterName, peer: &str) -> Refusal {
+    /// leaves, and may come back. Also returns the node's id, if it is registered.
+    pub(crate) async fn absent(&self, cluster: &ClusterName, peer: &str) -> (Refusal, Option<NodeId>) {
         let refusal = Refusal::new(Code::PeerOffline);
         match self.node_named(cluster.as_str(), peer).await {
             Err(ServiceError::UnknownNode) => {
                 let hint = self.unknown_name(cluster.as_str(), peer).await;
-                Refusal { hint, ..refusal.detail("no node has this name") }
+                (Refusal { hint, ..refusal.detail("no node has this name") }, None)
             }
-            _ => refusal,
+            found => (refusal, found.ok().map(|node| node.id)),
         }
     }
 

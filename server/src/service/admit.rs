@@ -55,7 +55,9 @@ impl Service {
         if request.is_resumed {
             // The check has its turn among the writes, so that it sees each removal that was acknowledged before.
             self.store_join(id, now, &request, Right::Key, [0; 32]).await?;
-            self.note_resumed(now, &request.cluster, request.node);
+            if request.ephemeral {
+                self.note_resumed(now, &request.cluster, request.node);
+            }
             return Ok(Admission { not_after_unix_s, credential, session_token: None, given_name: None });
         }
         // A node that comes straight back by its session needs no other right.
@@ -95,6 +97,11 @@ impl Service {
             Err(ServiceError::TokenRequired) => Err(refusal),
             stored => stored,
         }
+    }
+
+    /// Whether this server serves alone, because none leads.
+    pub(crate) const fn is_leaderless(&self) -> bool {
+        self.is_leaderless
     }
 
     /// While no server leads, nodes that are registered can come back, and no new ones can join.

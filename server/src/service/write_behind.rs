@@ -118,18 +118,14 @@ impl WriteBehind {
 }
 
 impl Service {
-    /// Notes a node's class.
+    /// Notes a node's class. That changes no row if the registry has the same, as it has for most resumed nodes.
     pub(crate) fn note_class(
         &self,
-        now: UnixMs,
         cluster: &ClusterName,
         id: NodeId,
         verdict: (NetworkClass, Evidence, Option<SocketAddr>),
     ) {
-        self.note_node(cluster, id, Timing::Paced, |note| {
-            note.seen_ms = Some(now.0);
-            note.verdict = Some(verdict);
-        });
+        self.note_node(cluster, id, Timing::Paced, |note| note.verdict = Some(verdict));
     }
 
     /// Notes that a node was there until now.
@@ -137,7 +133,7 @@ impl Service {
         self.note_node(cluster, id, Timing::AtOnce, |note| note.seen_ms = Some(now.0));
     }
 
-    /// Notes that a node is there, without a join. An ephemeral one would else be forgotten as a node of an earlier run.
+    /// Notes that an ephemeral node is there, without a join. It would else be forgotten as a node of an earlier run.
     pub(super) fn note_resumed(&self, now: UnixMs, cluster: &ClusterName, id: NodeId) {
         self.note_node(cluster, id, Timing::Paced, |note| note.seen_ms = Some(now.0));
     }

@@ -532,16 +532,19 @@ pub(crate) async fn note(
         });
         Value::Array(rows.collect()).to_string()
     };
-    let (changed, gone) = (rows(|note| note.seen_ms.is_some()), rows(|note| note.is_gone));
+    let changed = rows(|note| note.seen_ms.is_some() || note.verdict.is_some());
+    let gone = rows(|note| note.is_gone);
     if changed != NO_ROWS {
         sqlx::query!(
-            "UPDATE nodes SET last_seen_ms = note.value ->> 'seen',
+            "UPDATE nodes SET last_seen_ms = coalesce(note.value ->> 'seen', last_seen_ms),
                  class = coalesce(note.value ->> 'class', class),
                  evidence = coalesce(note.value ->> 'evidence', evidence),
                  observed = CASE WHEN note.value ->> 'class' IS NULL THEN observed
                             ELSE note.value ->> 'observed' END
              FROM json_each(?) AS note
-             WHERE cluster_id = note.value ->> 'cluster' AND node_id = unhex(note.value ->> 'id')",
+             WHERE cluster_id = note.value ->> 'cluster' AND node_id = unhex(note.value ->> 'id')
+                 AND (note.value ->> 'seen' IS NOT NULL OR (class, evidence, observed) IS NOT
+                     (note.value ->> 'class', note.value ->> 'evidence', note.value ->> 'observed'))",
             changed
         )
         .execute(&mut *db)

@@ -184,7 +184,7 @@ impl World {
                 }
                 Out::Search { conn, request, .. } => {
                     let refusal = Refusal::new(Code::PeerOffline);
-                    let input = meetpoint_broker::Input::Absent { conn, request, refusal };
+                    let input = meetpoint_broker::Input::Absent { conn, request, registered: None, refusal };
                     self.broker.handle(self.start + self.now, input);
                 }
                 Out::DialBack { to, nonce, .. } => {
@@ -208,7 +208,7 @@ impl World {
                     self.stun.handle(self.start + self.now, input);
                 }
                 // The model's applications take no leases.
-                Out::Forget { .. } | Out::Lease(_) | Out::Event(_) => {}
+                Out::Awaited { .. } | Out::Forget { .. } | Out::Lease(_) | Out::Event(_) => {}
             }
         }
     }

@@ -12,12 +12,25 @@ use meetpoint_tests::poll::{POLL_INTERVAL, poll};
 
 /// Starts one of the servers. The first one becomes the leader.
 fn serve(host: &Host, ip: &str, data: &Path, more: &[&str]) -> Server {
+    serve_with_relay(host, ip, ip, data, more)
+}
+
+fn serve_with_relay(host: &Host, ip: &str, relay_ip: &str, data: &Path, more: &[&str]) -> Server {
     let secret = data.with_extension("secret");
     std::fs::write(&secret, "a phrase that all servers share").expect("a file");
     let (stun, raft, seed) =
         (format!("{ip}:3478"), format!("{ip}:8081"), format!("main@{}:8080", SERVER_ADDRS[0]));
-    let args =
-        ["--http", "0.0.0.0:8080", "--stun", &stun, "--relay-ip", ip, "--admit-relayed", "--seed", &seed];
+    let args = [
+        "--http",
+        "0.0.0.0:8080",
+        "--stun",
+        &stun,
+        "--relay-ip",
+        relay_ip,
+        "--admit-relayed",
+        "--seed",
+        &seed,
+    ];
     let secret = secret.to_str().expect("a path");
     let args = [&args[..], &["--raft-addr", &raft, "--secret-file", secret], more].concat();
     let server = Server::start(host.command(meetpoint()), data, &args);
@@ -115,4 +128,54 @@ fn a_follower_serves_again_after_a_firewall_has_forgotten_its_connections() {
     });
     alice.event("joined");
     assert!(!alice.process.output().to_string().contains("\"disconnected\""));
+}
+
+/// Both nodes reach all servers, so the one that is cut off has no reason to close a connection.
+#[test]
+fn a_node_leaves_a_server_that_is_cut_off_from_the_others() {
+    let Some(mut lab) = lab_or_skip("a_node_leaves_a_server_that_is_cut_off") else { return };
+    let data = tempfile::tempdir().expect("a directory");
+    let [first, _second, _third] = start(&mut lab, data.path());
+    let [host, alices, bobs] = [(); 3].map(|()| lab.node(NatKind::Open).expect("a host"));
+    let join = format!("{}:8081", SERVER_ADDRS[0]);
+    let lonely = serve(&host, &host.addr().to_string(), &data.path().join("3"), &["--join", &join]);
+    lonely.process.expect_log("joined the other servers", STEP_TIMEOUT).expect("it joins");
+    let (token, seeds) = (first.join_token(), data.path().join("seeds"));
+    std::fs::write(&seeds, "").expect("a file");
+    let more = ["--connect", "bob", "--discover", &format!("file:{}", seeds.display())];
+    let mut alice = Node::start(alices.command(meetpoint()), &lonely.url(), "alice", Some(&token), &more);
+    alice.event("joined");
+    std::fs::write(&seeds, first.url()).expect("a file");
+    let cut = "nft add table ip f; nft add chain ip f c '{ type filter hook input priority 0; }'
+               nft add rule ip f c tcp dport 8081 drop; nft add rule ip f c tcp sport 8081 drop";
+    succeeds(host.command("sh").args(["-ec", cut]));
+    lonely.process.expect_log("no server leads", STEP_TIMEOUT).expect("it notices");
+    let _bob = Node::start(bobs.command(meetpoint()), &first.url(), "bob", Some(&token), &["--echo"]);
+    alice.event("echo");
+}
+
+/// The leader tells nodes the relay address of their server, and has got it with that server's link.
+#[test]
+fn a_followers_nodes_are_relayed_after_its_relay_address_has_changed() {
+    let Some(mut lab) = lab_or_skip("a_followers_relay_address_has_changed") else { return };
+    let (data, first_ip) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
+    let leader = serve(lab.server(), &first_ip, &data.path().join("0"), &[]);
+    let (host, stays) = (lab.node(NatKind::Open).expect("a host"), "20.0.0.250");
+    let add = format!("sysctl -qw net.ipv4.conf.wan.promote_secondaries=1; ip addr add {stays}/24 dev wan");
+    succeeds(host.command("sh").args(["-ec", &add]));
+    let join = format!("{first_ip}:8081");
+    let follower = serve_with_relay(&host, stays, "auto", &data.path().join("1"), &["--join", &join]);
+    follower.process.expect_log("joined the other servers", STEP_TIMEOUT).expect("it joins");
+    let hosts = [(); 2].map(|()| lab.node(NatKind::SymmetricRandom).expect("a host"));
+    let (url, token) = (follower.url(), leader.join_token());
+    let mut bob = Node::start(hosts[0].command(meetpoint()), &url, "bob", Some(&token), &["--echo"]);
+    bob.event("joined");
+    succeeds(host.command("ip").args(["addr", "del", &format!("{}/24", host.addr()), "dev", "wan"]));
+    bob.event_within("joined", 3 * STEP_TIMEOUT);
+    let mut alice =
+        Node::start(hosts[1].command(meetpoint()), &url, "alice", Some(&token), &["--connect", "bob"]);
+    let path = alice.event("path");
+    assert_eq!(path["kind"], "relayed", "{path}");
+    alice.event("echo");
+    assert!(!bob.process.output().to_string().contains("\"disconnected\""));
 }

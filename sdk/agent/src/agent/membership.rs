@@ -59,14 +59,14 @@ impl Agent {
     /// Another server leads, and knows nothing that this node has said so far.
     pub(super) fn resumed(&mut self, now: Instant, resumption: Resumption) {
         let Some(former) = self.membership.clone() else { return };
-        let Resumption { effective, now_unix_ms, stun, revoked, .. } = resumption;
+        let Resumption { effective, now_unix_ms, stun, revoked, leaderless, .. } = resumption;
         self.presence_ended(now);
         if !self.may_become(&former, effective) {
             return self.refuse_change(now, &former, effective);
         }
         let stun = stun.filter(|_| effective == EffectiveNetwork::Public);
         let clock = ServerClock { at: now, unix_ms: now_unix_ms };
-        self.joined(now, Welcomed { effective, clock, stun, revoked, again: true, ..former });
+        self.joined(now, Welcomed { effective, clock, stun, revoked, leaderless, again: true, ..former });
     }
 
     /// Whether the cluster can have this effective network now. It changes only in a DYNAMIC cluster, and a correct server never tells

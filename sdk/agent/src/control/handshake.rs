@@ -152,6 +152,7 @@ impl Handshake {
             hint: welcome.hint,
             revision: *revision,
             leases: welcome.leases,
+            leaderless: welcome.leaderless,
             again: false,
         };
         Ok((membership, idle.clamp(IDLE_TIMEOUT_RANGE.0, IDLE_TIMEOUT_RANGE.1)))

@@ -33,7 +33,9 @@ pub(super) struct Presence {
     pub(super) renewal: Option<RenewalPlan>,
     /// When the node last asked for a certificate because clocks may be wrong.
     pub(super) clock_checked: Option<Instant>,
-    /// When a visitor next tries whether its home server is back.
+    /// The server serves alone, so the node's peers may be at the others.
+    pub(super) is_leaderless: bool,
+    /// When another server is tried next.
     pub(super) trial_at: Option<Instant>,
     pub(super) heard: Instant,
     pub(super) asked: Instant,
@@ -96,10 +98,6 @@ impl Presence {
             ServerMessage::Ping { seq } => {
                 env.send(ClientMessage::Pong { seq });
                 Step::Quiet
-            }
-            ServerMessage::Resumed(resumption) => {
-                env.send(ClientMessage::Resumed { session: resumption.session });
-                Step::Resumed(resumption)
             }
             ServerMessage::Pong { .. } | ServerMessage::Unknown => Step::Quiet,
             ServerMessage::Challenge(_)

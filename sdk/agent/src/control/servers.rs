@@ -261,9 +261,11 @@ impl Servers {
         known.not_before = None;
         known.is_foreign = is_visitor;
         known.resume = token.or(known.resume);
-        if !is_visitor {
-            self.trials.reset();
-        }
+    }
+
+    /// The node needs no other server, so later trials begin with short delays again.
+    pub(crate) fn end_trials(&mut self) {
+        self.trials.reset();
     }
 
     /// When to try another server for the first time, or again; `None` if no other server may be the home.

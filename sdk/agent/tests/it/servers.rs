@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::rig::{IDLE, MS, Rig, UNIX_S, config};
 use ed25519_dalek::SigningKey;
-use meetpoint_agent::{BackoffConfig, Config, Ended, Event, Input, Output, ServerRank};
+use meetpoint_agent::{BackoffConfig, Config, Ended, Event, Input, Output, ServerRank, Trial};
 use meetpoint_proto::id::ResumeToken;
 use meetpoint_proto::join::{Domain, Transcript};
 use meetpoint_proto::wire::{Challenge, ClientMessage, Refusal, Resumption, ServerMessage, Welcome};
@@ -265,10 +265,10 @@ fn a_visitor_goes_home_when_its_home_is_there() {
     let (mut rig, home) = away_from_home();
     for _ in 0..5 {
         assert_eq!(until_it_tries(&mut rig), home);
-        rig.input(Input::ServerTried { server: home, ok: false });
+        rig.input(Input::ServerTried { server: home, trial: Trial::Failed });
     }
     assert_eq!(until_it_tries(&mut rig), home);
-    rig.input(Input::ServerTried { server: home, ok: true });
+    rig.input(Input::ServerTried { server: home, trial: Trial::Opened });
     assert_eq!(gone_to(&mut rig).0, [home]);
     let hello = rig.open();
     assert_eq!(hello.resume, Some(ResumeToken::from_bytes([7; 32])), "its home knows it");
@@ -288,7 +288,7 @@ fn a_visitor_goes_home_when_its_home_is_there() {
 fn visitor_returns_if_its_home_opens_but_does_not_admit_it() {
     let (mut rig, home) = away_from_home();
     assert_eq!(until_it_tries(&mut rig), home);
-    rig.input(Input::ServerTried { server: home, ok: true });
+    rig.input(Input::ServerTried { server: home, trial: Trial::Opened });
     rig.take();
     rig.open();
     rig.tell(ServerMessage::Rejected(Refusal::new(Code::ServerFull).retry_after_ms(30_000)));
@@ -306,12 +306,12 @@ fn unrequested_trial_result_moves_no_member() {
     rig.join();
     // No visitor, no such server, no such trial.
     for server in [home, 1 - home, 7] {
-        rig.input(Input::ServerTried { server, ok: true });
+        rig.input(Input::ServerTried { server, trial: Trial::Opened });
     }
     assert!(rig.take().is_empty());
     let (mut visitor, home) = away_from_home();
     for server in [1 - home, 7] {
-        visitor.input(Input::ServerTried { server, ok: true });
+        visitor.input(Input::ServerTried { server, trial: Trial::Opened });
     }
     assert!(visitor.take().is_empty());
     let said = |output: &Output| matches!(output, Output::SendControl(ClientMessage::Hello(_)));
@@ -331,13 +331,13 @@ fn first_server_to_answer_is_chosen() {
     assert_eq!((opened, &tried), (vec![], &others), "each once");
     rig.advance(2 * S);
     assert_eq!(gone_to(&mut rig), (vec![], vec![]));
-    rig.input(Input::ServerTried { server: others[0], ok: false });
+    rig.input(Input::ServerTried { server: others[0], trial: Trial::Failed });
     assert_eq!(gone_to(&mut rig), (vec![], vec![]));
-    rig.input(Input::ServerTried { server: others[1], ok: true });
+    rig.input(Input::ServerTried { server: others[1], trial: Trial::Opened });
     assert_eq!(gone_to(&mut rig).0, [others[1]]);
     // One that answers while the chosen one is asked changes nothing.
     rig.open();
-    rig.input(Input::ServerTried { server: others[0], ok: true });
+    rig.input(Input::ServerTried { server: others[0], trial: Trial::Opened });
     assert!(gone_to(&mut rig).0.is_empty());
     // That server does not take the node after all.
     let left = [others[0], first[0]];
@@ -364,11 +364,11 @@ fn new_server_is_tried_while_the_node_has_none() {
     rig.take();
     rig.input(server());
     assert_eq!(gone_to(&mut rig).1, [2], "while it waits");
-    rig.input(Input::ServerTried { server: 2, ok: true });
+    rig.input(Input::ServerTried { server: 2, trial: Trial::Opened });
     assert_eq!(gone_to(&mut rig).0, [2]);
     rig.join();
     rig.input(server());
-    rig.input(Input::ServerTried { server: 3, ok: true });
+    rig.input(Input::ServerTried { server: 3, trial: Trial::Opened });
     assert_eq!(gone_to(&mut rig), (vec![], vec![]), "a member stays, and remembers it");
     rig.input(Input::ControlClosed);
     rig.take();
@@ -378,7 +378,7 @@ fn new_server_is_tried_while_the_node_has_none() {
     order.sort_unstable();
     assert_eq!(order, [0, 1, 3]);
     // Numbers that nobody has, and more servers than anybody needs.
-    rig.input(Input::ServerTried { server: 99, ok: true });
+    rig.input(Input::ServerTried { server: 99, trial: Trial::Opened });
     assert!(gone_to(&mut rig).0.is_empty());
     for _ in 0..1_000 {
         rig.input(server());
@@ -454,10 +454,16 @@ fn the_backoff_of_a_dead_server_does_not_outlast_the_time_that_another_has_assig
     }
 }
 
-fn resumption(effective: EffectiveNetwork) -> (PresenceId, ServerMessage) {
-    let session = PresenceId::from_bytes([7; 16]);
-    let resumption =
-        Resumption { session, effective, now_unix_ms: (UNIX_S + 5) * 1000, stun: None, revoked: Vec::new() };
+fn resumption(leaderless: bool) -> (PresenceId, ServerMessage) {
+    let (session, effective) = (PresenceId::from_bytes([7; 16]), EffectiveNetwork::Public);
+    let resumption = Resumption {
+        session,
+        effective,
+        now_unix_ms: (UNIX_S + 5) * 1000,
+        stun: None,
+        revoked: Vec::new(),
+        leaderless,
+    };
     (session, ServerMessage::Resumed(Box::new(resumption)))
 }
 
@@ -467,7 +473,7 @@ fn a_resumed_node_answers_first_and_then_says_everything_again() {
     rig.join();
     rig.input(Input::Connect { request: 4, peer: "bob".to_owned(), wait: true });
     rig.take();
-    let (session, resumed) = resumption(EffectiveNetwork::Public);
+    let (session, resumed) = resumption(false);
     rig.tell(resumed);
     assert!(rig.log.iter().any(|output| matches!(output, Output::Event(Event::Joined { again: true, .. }))));
     assert!(
@@ -484,7 +490,7 @@ fn a_resumed_node_answers_first_and_then_says_everything_again() {
 fn a_resumption_does_not_stand_for_the_servers_proof() {
     let mut rig = rig(&equals(1));
     rig.open();
-    rig.tell(resumption(EffectiveNetwork::Public).1);
+    rig.tell(resumption(false).1);
     assert!(matches!(rig.events()[..], [Event::Disconnected { .. }]));
 }
 
@@ -498,4 +504,33 @@ fn a_node_waits_for_a_server_that_is_busy_for_a_moment() {
     assert!((2 * S..2 * S + 300 * MS).contains(&(rig.now - rig.start)), "{:?}", rig.now - rig.start);
     let round = failing_round(&mut rig);
     assert_eq!((round[0], round.len()), (busy[0], 3));
+}
+
+#[test]
+fn a_member_leaves_a_leaderless_server_only_for_one_with_a_leader() {
+    for is_resumed in [false, true] {
+        let mut rig = rig(&equals(2));
+        let other = 1 - gone_to(&mut rig).0[0];
+        rig.join_with(|welcome| welcome.leaderless = !is_resumed);
+        if is_resumed {
+            rig.tell(resumption(true).1);
+        }
+        for trial in [Trial::Failed, Trial::Leaderless, Trial::Opened] {
+            assert_eq!(until_it_tries(&mut rig), other);
+            rig.input(Input::ServerTried { server: other, trial });
+        }
+        assert_eq!(gone_to(&mut rig).0, [other]);
+    }
+}
+
+#[test]
+fn a_member_stays_when_its_server_has_a_leader_again() {
+    let mut rig = rig(&equals(2));
+    rig.join_with(|welcome| welcome.leaderless = true);
+    rig.take();
+    let server = until_it_tries(&mut rig);
+    rig.tell(resumption(false).1);
+    rig.input(Input::ServerTried { server, trial: Trial::Opened });
+    rig.advance(IDLE / 2);
+    assert_eq!(gone_to(&mut rig), (vec![], vec![]));
 }

@@ -118,6 +118,8 @@ pub enum Input {
         conn: ConnId,
         /// The request.
         request: u32,
+        /// The registered node that the request names.
+        registered: Option<NodeId>,
         /// Why the member can't connect: the node is away, or there is none of this name.
         refusal: Refusal,
     },

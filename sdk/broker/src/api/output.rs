@@ -94,6 +94,11 @@ pub enum Output {
         /// The name or id, as the member has written it.
         peer: String,
     },
+    /// A request waits for a node that is not back yet. A server that holds its connection should have it resumed first.
+    Awaited {
+        /// The node.
+        node: NodeId,
+    },
     /// An event for the log, the registry and the event stream.
     Event(Event),
 }

@@ -11,6 +11,7 @@ mod names;
 mod refused;
 mod reports;
 mod resumption;
+mod returns;
 mod rig;
 mod sites;
 mod versions;

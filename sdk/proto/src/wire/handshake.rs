@@ -227,6 +227,9 @@ pub struct Welcome {
     /// The server keeps leases. Servers of earlier releases and foreign servers do not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leases: bool,
+    /// The server is one of several, and serves alone because it reaches no leader. The node's peers may be at the others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leaderless: bool,
     /// The cluster's servers as `name@host:port`, if it has several. At most [`MAX_SEEDS`](crate::secret::channel::MAX_SEEDS).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<String>,

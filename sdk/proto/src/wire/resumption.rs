@@ -28,6 +28,9 @@ pub struct Resumption {
     /// Removed nodes, as in the welcome.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revoked: Vec<RevocationText>,
+    /// The server serves alone, as in the welcome.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leaderless: bool,
 }
 
 /// The facts about a member that its node states only when it joins. Records pass between servers, never to nodes.

@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use utoipa::ToSchema;
 
 use self::delivery::{Delivery, Poll};
-use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, admit, secret_proof};
+use super::{Inbox as _, MESSAGE_BURST, MESSAGE_INTERVAL, admit, opening_headers};
 use crate::broker_channel::{Gone, Via};
 use crate::http::App;
 use crate::http::extract::Body;
@@ -145,7 +145,7 @@ pub(in crate::http) async fn open(
     via: Option<Extension<Via>>,
     headers: HeaderMap,
 ) -> Result<(HeaderMap, Json<OpenedChannel>), Response> {
-    let proof = secret_proof::answer(&app, source, binding, &headers).await?;
+    let opening = opening_headers(&app, source, binding, &headers).await?;
     let source = addr::unmap(source);
     let opened = match admit(&app, source) {
         Ok(permit) => {
@@ -157,7 +157,7 @@ pub(in crate::http) async fn open(
             OpenedChannel { channel: None, rejected: Some(encode(&ServerMessage::Rejected(refusal))) }
         }
     };
-    Ok((proof, Json(opened)))
+    Ok((opening, Json(opened)))
 }
 
 /// Registers a channel with the broker and starts its task. Returns its token.

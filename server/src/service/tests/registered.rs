@@ -16,8 +16,8 @@ async fn notes_are_written_together() {
     }
     let (later, observed) = (UnixMs(NOW.0 + 1000), "20.0.0.9:5000".parse().ok());
     let verdict = (NetworkClass::PublicReachable, Evidence::Proven, observed);
-    service.note_class(later, &cluster, id(1), (NetworkClass::Private, Evidence::Observed, None));
-    service.note_class(later, &cluster, id(1), verdict);
+    service.note_class(&cluster, id(1), (NetworkClass::Private, Evidence::Observed, None));
+    service.note_class(&cluster, id(1), verdict);
     service.note_seen(later, &cluster, id(2));
     for key in 0..=u8::MAX {
         // Most of these nodes are unknown, and only an ephemeral one is removed.
@@ -28,7 +28,7 @@ async fn notes_are_written_together() {
     service.probe(later).await.unwrap();
     let judged = service.node(CLUSTER, &id(1)).await.unwrap();
     let found = (judged.class.unwrap(), judged.evidence.unwrap(), judged.observed);
-    assert_eq!((found, judged.last_seen_ms), (verdict, later.0));
+    assert_eq!((found, judged.last_seen_ms), (verdict, NOW.0));
     let seen = service.node(CLUSTER, &id(2)).await.unwrap();
     assert_eq!((seen.class, seen.last_seen_ms), (None, later.0));
     assert!(matches!(service.node(CLUSTER, &id(3)).await, Err(ServiceError::UnknownNode)));
@@ -131,10 +131,10 @@ async fn mistyped_name_gets_a_suggestion() {
         ("hoem", "no node is called hoem; did you mean home?"),
         ("printer", "no node is called printer; check the name, or wait until the node has joined"),
     ] {
-        let refusal = service.absent(&cluster, peer).await;
+        let refusal = service.absent(&cluster, peer).await.0;
         assert_eq!((refusal.code, refusal.hint.as_str()), (Code::PeerOffline, hint), "{peer}");
     }
-    let refusal = service.absent(&cluster, "<b>").await;
+    let refusal = service.absent(&cluster, "<b>").await.0;
     assert!(!refusal.hint.contains('<'), "{refusal:?}");
 }
 
@@ -280,7 +280,12 @@ async fn a_resumed_node_is_checked_and_its_row_stays() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let token = token(&service, None, None).await;
     let id = |key: u8| NodeId::from(&SigningKey::from_bytes(&[key; 32]));
-    let resumed = |key, name| AdmitRequest { is_resumed: true, version: String::new(), ..bare(key, name) };
+    let resumed = |key, name| AdmitRequest {
+        is_resumed: true,
+        ephemeral: true,
+        version: String::new(),
+        ..bare(key, name)
+    };
     for (key, name) in [(1, "stays"), (2, "ended")] {
         service.admit(NOW, AdmitRequest { ephemeral: true, ..request(key, name, &token) }).await.unwrap();
     }
@@ -303,13 +308,13 @@ async fn paced_notes_are_written_without_a_further_one() {
     let request = request(1, "a", &token);
     let id = request.node;
     service.admit(NOW, request).await.unwrap();
-    let is_written = async |at: UnixMs| service.node(CLUSTER, &id).await.unwrap().last_seen_ms == at.0;
-    let mut at = NOW;
+    let is_written =
+        async |at: Option<std::net::SocketAddr>| service.node(CLUSTER, &id).await.unwrap().observed == at;
+    let (mut at, mut ports) = (None, 1..10_000);
     while is_written(at).await {
-        at.0 += 1;
-        assert!(at.0 < NOW.0 + 10_000, "no note is delayed");
-        service.note_class(at, &cluster, id, (NetworkClass::Private, Evidence::Observed, None));
-        service.probe(at).await.unwrap();
+        at = Some(([20, 0, 0, 9], ports.next().expect("a note is delayed")).into());
+        service.note_class(&cluster, id, (NetworkClass::Private, Evidence::Observed, at));
+        service.probe(NOW).await.unwrap();
     }
     let written = async {
         while !is_written(at).await {

@@ -143,6 +143,7 @@ impl MaliciousServer {
             revoked: Vec::new(),
             hint: None,
             leases: false,
+            leaderless: false,
             seeds: Vec::new(),
         };
         send(&mut socket, &ServerMessage::Welcome(Box::new(welcome)));

@@ -4,6 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use meetpoint::sources::SeedFile;
 use meetpoint::{Event, Events, Node, Offer};
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, request, send_signal};
 use nix::sys::signal::Signal;
@@ -86,6 +87,22 @@ async fn nodes_stay_when_the_leader_stops() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_stay_when_the_leader_hangs() {
     check(|leader| send_signal(leader.process.id(), Signal::SIGSTOP)).await;
+}
+
+/// The caller is resumed at once. Its peer was at the leader, and learns of another server only then.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_connect_waits_for_a_peer_of_the_lost_leader() {
+    let mut servers = three();
+    let [(alice, mut events), _] = two_nodes(&servers).await;
+    let seeds = servers.folder.path().join("seeds");
+    std::fs::write(&seeds, "").expect("a file");
+    let carol =
+        Node::builder(&servers.running[0].url()).name("carol").join_token(servers.running[0].join_token());
+    let carol = carol.source(SeedFile::new(&seeds)).start().await.expect("it joins");
+    drop(servers.running.remove(0));
+    resumed(&mut events).await;
+    let bring_back = async { std::fs::write(&seeds, servers.running[0].url()).expect("a file") };
+    tokio::join!(assert_meet(&alice, &carol), bring_back);
 }
 
 #[tokio::test(flavor = "multi_thread")]

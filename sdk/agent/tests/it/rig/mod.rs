@@ -255,6 +255,7 @@ impl Rig {
             revoked: Vec::new(),
             hint: None,
             leases: true,
+            leaderless: false,
             seeds: Vec::new(),
         }
     }

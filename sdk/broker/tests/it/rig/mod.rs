@@ -36,6 +36,8 @@ pub(crate) struct Rig {
     pub(crate) mints: bool,
     /// The rig answers joins at once.
     pub(crate) admits: bool,
+    /// The node that the registry finds for a name that is not present.
+    pub(crate) registered: Option<NodeId>,
 }
 
 pub(crate) fn connect(peer: &str, wait: bool) -> ClientMessage {
@@ -126,6 +128,7 @@ impl Rig {
             presences: Vec::new(),
             mints: true,
             admits: true,
+            registered: None,
             site: None,
         }
     }
@@ -160,7 +163,8 @@ impl Rig {
             }
             if let Output::Search { conn, request, .. } = &output {
                 let (conn, request, refusal) = (*conn, *request, Refusal::new(Code::PeerOffline));
-                self.broker.handle(self.now, Input::Absent { conn, request, refusal });
+                self.broker
+                    .handle(self.now, Input::Absent { conn, request, registered: self.registered, refusal });
             }
             if let (Output::Mint { conn, presence }, true) = (&output, self.mints) {
                 let conn = *conn;

@@ -1,32 +1,43 @@
 //! The holding server's end of control links: the connections that it holds, across one link after the other.
 //!
 //! While a connection has no link its node's messages are dropped. The node says them again when it is resumed.
+//!
+//! A new leader is busy with the nodes of the lost one, which have no server. So idle connections are resumed slowly meanwhile. One that is
+//! needed goes first: its node has sent something, or a peer asks for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use meetpoint_broker::ConnId;
+use meetpoint_proto::NodeId;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::DecodeError;
 use meetpoint_raft::Channel;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
-use tokio::time::timeout;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::frames::{self, Down, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, Up};
+use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, Up};
 use crate::broker_channel::{Connection, Gone, MAX_WAITING_MESSAGES, Outgoing};
 use crate::http::control::Inbox;
 use crate::http::control::secret_proof::Verdict;
 
 /// Messages of nodes that wait for the link. A full queue slows the nodes down: their sockets are read later.
 const MAX_WAITING_UP: usize = 1024;
-/// Resumptions that the leader has not answered. Those of four servers fit into its registry's queue.
-const MAX_OPEN_RESUMPTIONS: usize = 256;
+/// Resumptions of idle connections that the leader has not answered.
+const MAX_IDLE_RESUMPTIONS: usize = 64;
+/// The same for connections that are needed. Those of four servers fit into the queue of the leader's registry.
+const MAX_NEEDED_RESUMPTIONS: usize = 192;
+/// The time between two resumptions of idle connections while many nodes are joining.
+const CROWDED_RESUMPTION_INTERVAL: Duration = Duration::from_millis(5);
+/// How long connections are held without a link. A server begins to serve alone sooner, unless it can't.
+const HOLD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The control connections that this server holds. Clones share their state.
 #[derive(Clone, Default)]
@@ -34,14 +45,21 @@ pub(crate) struct HeldConnections {
     state: Arc<Mutex<State>>,
     /// The queue of the present link.
     link: watch::Sender<Option<mpsc::Sender<Up>>>,
+    has_needed: Arc<Notify>,
 }
 
 #[derive(Default)]
 struct State {
     /// The oldest connection is the first.
     held: BTreeMap<u64, Held>,
+    /// The connections that had a record when the last link ended, by their nodes.
+    resumable: BTreeSet<(NodeId, u64)>,
+    /// The connections that are to be resumed first.
+    needed: BTreeSet<u64>,
     /// The requests that wait for the leader's verdict on their proofs.
     proving: BTreeMap<u64, oneshot::Sender<Result<Verdict, String>>>,
+    /// The leader has said that many nodes are joining.
+    is_crowded: bool,
     last_id: u64,
 }
 
@@ -52,7 +70,7 @@ struct Held {
     too_slow: CancellationToken,
     /// The queue of the link on which the connection is open.
     link: Option<mpsc::Sender<Up>>,
-    record: Option<String>,
+    record: Option<(NodeId, String)>,
     /// Held until the leader has answered the resumption.
     resuming: Option<OwnedSemaphorePermit>,
 }
@@ -87,12 +105,12 @@ impl HeldConnections {
         let _detach = Detach(self);
         self.link.send_replace(Some(link.clone()));
         let resume = async {
-            self.resume_all(&link).await;
+            tokio::join!(self.resume_all(&link), self.resume_needed(&link));
             std::future::pending().await
         };
         let Err(error): io::Result<Infallible> = tokio::select! {
             ended = self.receive(Channel::on(read)) => ended,
-            ended = send(Channel::on(write), queued) => ended,
+            ended = send(FrameWriter::new(write), queued) => ended,
             never = resume => never,
         };
         error
@@ -103,18 +121,57 @@ impl HeldConnections {
         self.state.lock().held.values_mut().for_each(Held::close);
     }
 
+    /// Closes all connections whenever there has been no link for [`HOLD_TIMEOUT`]. Never returns.
+    pub(crate) async fn close_when_unlinked(&self) {
+        let mut links = self.link.subscribe();
+        // The sender is here, so the waits do not fail.
+        while links.wait_for(Option::is_none).await.is_ok() {
+            if timeout(HOLD_TIMEOUT, links.wait_for(Option::is_some)).await.is_err() {
+                self.close_all();
+            }
+        }
+    }
+
     async fn resume_all(&self, link: &mpsc::Sender<Up>) {
-        let window = Arc::new(Semaphore::new(MAX_OPEN_RESUMPTIONS));
+        let window = Arc::new(Semaphore::new(MAX_IDLE_RESUMPTIONS));
         let ids: Vec<u64> = self.state.lock().held.keys().copied().collect();
         for id in ids {
-            let (Ok(turn), Ok(place)) = (window.clone().acquire_owned().await, link.reserve().await) else {
-                return;
-            };
-            let mut state = self.state.lock();
-            let Some(held) = state.held.get_mut(&id).filter(|held| held.link.is_none()) else { continue };
-            let Some(record) = held.record.clone() else { continue };
-            (held.link, held.resuming) = (Some(link.clone()), Some(turn));
-            place.send(Up::Resume { id, source: held.source, record });
+            if self.state.lock().is_crowded {
+                sleep(CROWDED_RESUMPTION_INTERVAL).await;
+            }
+            self.resume(id, link, &window).await;
+        }
+    }
+
+    /// Never returns.
+    async fn resume_needed(&self, link: &mpsc::Sender<Up>) {
+        let window = Arc::new(Semaphore::new(MAX_NEEDED_RESUMPTIONS));
+        loop {
+            let next = self.state.lock().needed.pop_first();
+            match next {
+                Some(id) => self.resume(id, link, &window).await,
+                None => self.has_needed.notified().await,
+            }
+        }
+    }
+
+    /// Has a connection resumed when `window` has room, unless it is on the link by then.
+    async fn resume(&self, id: u64, link: &mpsc::Sender<Up>, window: &Arc<Semaphore>) {
+        let (Ok(turn), Ok(place)) = (window.clone().acquire_owned().await, link.reserve().await) else {
+            return;
+        };
+        let mut state = self.state.lock();
+        let Some(held) = state.held.get_mut(&id).filter(|held| held.link.is_none()) else { return };
+        let Some((_, record)) = held.record.clone() else { return };
+        (held.link, held.resuming) = (Some(link.clone()), Some(turn));
+        place.send(Up::Resume { id, source: held.source, record });
+    }
+
+    /// Has a connection resumed first, if it waits for that.
+    fn need(&self, state: &mut State, id: u64) {
+        if state.held.get(&id).is_some_and(|held| held.link.is_none()) {
+            state.needed.insert(id);
+            self.has_needed.notify_one();
         }
     }
 
@@ -139,8 +196,14 @@ impl HeldConnections {
                     Down::Text { id, text } if let Some(held) = state.held.get_mut(&id) => {
                         held.deliver(text.into());
                     }
-                    Down::Record { id, record } if let Some(held) = state.held.get_mut(&id) => {
-                        held.record = held.messages.is_some().then_some(record);
+                    Down::Record { id, node, record } if let Some(held) = state.held.get_mut(&id) => {
+                        held.record = held.messages.is_some().then_some((node, record));
+                    }
+                    Down::Crowded(is_crowded) => state.is_crowded = is_crowded,
+                    Down::Awaited { node } => {
+                        let conns: Vec<_> =
+                            state.resumable.range((node, 0)..=(node, u64::MAX)).copied().collect();
+                        conns.into_iter().for_each(|(_, id)| self.need(state, id));
                     }
                     Down::Close { id } if let Some(held) = state.held.get_mut(&id) => held.close(),
                     // The connection has ended here.
@@ -208,12 +271,20 @@ impl HeldConnections {
 
     /// Forgets a connection that has ended, and tells the leader.
     pub(super) async fn closed(&self, ConnId(id): ConnId) {
-        let link = self.state.lock().held.remove(&id).and_then(|held| held.link);
+        let link = {
+            let mut state = self.state.lock();
+            state.needed.remove(&id);
+            state.held.remove(&id).and_then(|held| held.link)
+        };
         send_on(link, Up::Closed { id }).await;
     }
 
     async fn pass_on(&self, id: u64, message: Up) -> Result<(), Gone> {
-        let link = self.state.lock().held.get(&id).ok_or(Gone)?.link.clone();
+        let link = {
+            let mut state = self.state.lock();
+            self.need(&mut state, id);
+            state.held.get(&id).ok_or(Gone)?.link.clone()
+        };
         send_on(link, message).await;
         Ok(())
     }
@@ -239,13 +310,16 @@ struct Detach<'a>(&'a HeldConnections);
 
 impl Drop for Detach<'_> {
     fn drop(&mut self) {
-        let mut state = self.0.state.lock();
+        let state = &mut *self.0.state.lock();
         self.0.link.send_replace(None);
         state.proving.clear();
-        for held in state.held.values_mut() {
+        state.resumable.clear();
+        state.is_crowded = false;
+        for (id, held) in &mut state.held {
             (held.link, held.resuming) = (None, None);
-            if held.record.is_none() {
-                held.close();
+            match held.record {
+                Some((node, _)) => _ = state.resumable.insert((node, *id)),
+                None => held.close(),
             }
         }
     }
@@ -260,65 +334,16 @@ async fn send_on(link: Option<mpsc::Sender<Up>>, message: Up) {
 
 /// Sends the nodes' messages, as many in a frame as wait.
 async fn send(
-    mut channel: Channel<impl AsyncWrite + Unpin>,
+    mut writer: FrameWriter<impl AsyncWrite + Unpin>,
     mut queued: mpsc::Receiver<Up>,
 ) -> io::Result<Infallible> {
     let mut batch = Vec::new();
     loop {
         // Without messages the frame is a heartbeat.
         let _ = timeout(HEARTBEAT_INTERVAL, queued.recv_many(&mut batch, MAX_BATCH)).await;
-        channel.send(&batch).await?;
-        batch.clear();
+        writer.send(&mut batch).await?;
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use tokio::io::{DuplexStream, duplex};
-    use tokio::task::JoinHandle;
-
-    use super::*;
-
-    const SOURCE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 1);
-
-    /// Starts a link, and returns the leader's end.
-    async fn link(held: &HeldConnections) -> (Channel<DuplexStream>, JoinHandle<io::Error>) {
-        let ((near, far), carried) = (duplex(1 << 16), held.clone());
-        let task = tokio::spawn(async move { carried.carry(near).await });
-        held.link().await;
-        (Channel::on(far), task)
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_silent_link_is_given_up_and_only_members_wait_for_the_next() {
-        let held = HeldConnections::default();
-        let (mut leader, task) = link(&held).await;
-        let (mut member, mut joining) =
-            (held.open(SOURCE, false).await.unwrap(), held.open(SOURCE, false).await.unwrap());
-        leader.send(&vec![Down::Record { id: member.id.0, record: "its record".to_owned() }]).await.unwrap();
-        assert_eq!(task.await.unwrap().kind(), io::ErrorKind::TimedOut);
-        assert!(joining.outbound.recv().await.is_none());
-        held.text(member.id, "for nobody").await.unwrap();
-
-        let (mut leader, _task) = link(&held).await;
-        let first: Vec<Up> = leader.receive().await.unwrap();
-        assert!(matches!(&first[..], [Up::Resume { record, .. }] if record == "its record"));
-        assert!(leader.receive::<Vec<Up>>().await.unwrap().is_empty(), "a heartbeat follows");
-        leader.send(&vec![Down::Text { id: member.id.0, text: "resumed".to_owned() }]).await.unwrap();
-        assert!(member.outbound.recv().await.is_some());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_node_that_does_not_read_is_cut_off_alone() {
-        let held = HeldConnections::default();
-        let (mut leader, _task) = link(&held).await;
-        let (slow, mut other) =
-            (held.open(SOURCE, false).await.unwrap(), held.open(SOURCE, false).await.unwrap());
-        let mut batch = vec![Down::Share { slot: 3, text: "for all".to_owned() }];
-        batch.extend((0..=MAX_WAITING_MESSAGES).map(|_| Down::Shared { id: slow.id.0, slot: 3 }));
-        batch.push(Down::Shared { id: other.id.0, slot: 3 });
-        leader.send(&batch).await.unwrap();
-        assert!(matches!(other.outbound.recv().await, Some(Outgoing::Frame(text)) if &*text == "for all"));
-        assert!(slow.too_slow.is_cancelled() && !other.too_slow.is_cancelled());
-    }
-}
+mod tests;

@@ -5,14 +5,16 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use meetpoint_proto::NodeId;
+use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_raft::Channel;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::io::AsyncRead;
-use tokio::time::timeout;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::{sleep, timeout};
 
 use crate::http::control::secret_proof::Verdict;
 
@@ -25,6 +27,34 @@ pub(super) const SHARED_SLOTS: usize = 64;
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// The silence after which a link is given up. Nodes wait for 45 s.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Frames that may follow each other at once.
+const FRAME_BURST: u32 = 64;
+/// The time between two frames after the burst. Each costs both servers a system call and a wake-up, which is more than its messages cost.
+const FRAME_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The sending half of a link.
+pub(super) struct FrameWriter<W> {
+    channel: Channel<W>,
+    frames: TokenBucket,
+}
+
+impl<W: AsyncWrite + Unpin> FrameWriter<W> {
+    pub(super) fn new(write: W) -> Self {
+        Self { channel: Channel::on(write), frames: TokenBucket::new(FRAME_BURST, FRAME_INTERVAL) }
+    }
+
+    /// Sends the messages as one frame, and empties `batch`. On a busy link it then pauses, so that the next frame has more of them.
+    pub(super) async fn send<T: Serialize + Sync>(&mut self, batch: &mut Vec<T>) -> io::Result<()> {
+        self.channel.send(batch).await?;
+        let pause = if batch.len() < MAX_BATCH { self.frames.delay(Instant::now()) } else { Duration::ZERO };
+        batch.clear();
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
+        Ok(())
+    }
+}
 
 /// Receives the messages of one frame.
 pub(super) async fn receive<T: DeserializeOwned>(
@@ -99,9 +129,16 @@ pub(super) enum Down {
     /// Replaces the record by which the connection is resumed.
     Record {
         id: u64,
+        node: NodeId,
         record: String,
     },
     Close {
         id: u64,
+    },
+    /// Whether many nodes are joining. Sent when that changes.
+    Crowded(bool),
+    /// A connect request waits for this node: its connection is to be resumed first.
+    Awaited {
+        node: NodeId,
     },
 }

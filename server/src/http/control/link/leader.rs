@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::iter::from_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -20,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::ControlLink;
-use super::frames::{self, Down, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, Up};
+use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, Up};
 use crate::broker_channel::{Gone, Linked, Outbox, Outgoing, Via};
 use crate::http::App;
 use crate::http::control::{Inbox as _, admit, secret_proof};
@@ -28,6 +29,8 @@ use crate::http::control::{Inbox as _, admit, secret_proof};
 /// Outputs that wait for one link: fifty for each connection of a full server, some 32 MB. A server with more is not reading, and its link
 /// ends.
 const MAX_WAITING_OUTPUTS: usize = 1 << 20;
+/// The nodes that join at once in a crowd.
+const MIN_CROWD: usize = 32;
 
 /// Serves the links of all servers until the shutdown begins. Their connections stay open then, for the next leader.
 pub(crate) async fn accept(app: App) {
@@ -59,7 +62,7 @@ async fn serve(app: App, ControlLink { stream, via }: ControlLink, end: Cancella
     tokio::select! {
         biased;
         () = link.end.cancelled() => {}
-        Err(error) = link.write(Channel::on(write), queued, checked) => debug!(%error, "a control link has ended"),
+        Err(error) = link.write(FrameWriter::new(write), queued, checked) => debug!(%error, "a control link has ended"),
         Err(error) = link.read(Channel::on(read), &mut conns) => debug!(%error, "a control link has ended"),
     }
     for conn in conns.into_values() {
@@ -173,17 +176,25 @@ impl Link {
     /// Sends the broker's outputs, as many in a frame as wait.
     async fn write(
         &self,
-        mut channel: Channel<impl AsyncWrite + Unpin>,
+        mut writer: FrameWriter<impl AsyncWrite + Unpin>,
         mut queued: mpsc::Receiver<(u64, Linked)>,
         mut checked: mpsc::Receiver<Down>,
     ) -> io::Result<()> {
         let (mut outputs, mut batch, mut shared) = (Vec::new(), Vec::new(), SharedTexts::default());
+        let (mut awaited, mut is_crowded) = (self.app.broker.awaited(), false);
         loop {
             tokio::select! {
                 _ = queued.recv_many(&mut outputs, MAX_BATCH) => {}
                 _ = checked.recv_many(&mut batch, MAX_BATCH) => {}
+                node = awaited.recv() => batch.extend(node.map(|node| Down::Awaited { node })),
                 () = sleep(HEARTBEAT_INTERVAL) => {}
             }
+            // The frame takes along what waits in the other queues.
+            outputs.extend(from_fn(|| queued.try_recv().ok()).take(MAX_BATCH - outputs.len()));
+            batch.extend(from_fn(|| checked.try_recv().ok()).take(MAX_BATCH));
+            batch.extend(
+                from_fn(|| awaited.try_recv().ok()).take(MAX_BATCH).map(|node| Down::Awaited { node }),
+            );
             // At a shutdown the broker closes all connections. Those of a link are not told.
             if self.app.lifecycle.shutdown.is_cancelled() {
                 return Ok(());
@@ -192,8 +203,11 @@ impl Link {
                 let message = self.encode(id, output, &mut shared, &mut batch);
                 batch.push(message);
             }
-            channel.send(&batch).await?;
-            batch.clear();
+            if is_crowded != (self.app.access.joining_connections.count() >= MIN_CROWD) {
+                is_crowded = !is_crowded;
+                batch.push(Down::Crowded(is_crowded));
+            }
+            writer.send(&mut batch).await?;
         }
     }
 
@@ -207,7 +221,9 @@ impl Link {
                 Down::Text { id, text: encode(&message) }
             }
             Linked::Send(Outgoing::Frame(text)) => Down::Shared { id, slot: shared.slot(text, batch) },
-            Linked::Record(record) => Down::Record { id, record: encode(&record) },
+            Linked::Record(record) => {
+                Down::Record { id, node: record.certificate.node_id, record: encode(&record) }
+            }
             Linked::Close => Down::Close { id },
         }
     }

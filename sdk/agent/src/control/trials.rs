@@ -1,0 +1,45 @@
+//! Trial connections to other servers, beside the node's own attempt or presence.
+//!
+//! A node without a server goes to the first one that opens. A visitor looks for its home. A member whose server serves alone looks for
+//! one that has a leader, because its peers are probably there.
+
+use std::time::Instant;
+
+use super::presence::Presence;
+use super::{Control, State, Step};
+use crate::api::Trial;
+use crate::env::Env;
+
+impl Control {
+    /// Sets the time of a member's next trial, if it needs one.
+    pub(super) fn plan_trial(&mut self, env: &mut Env, now: Instant) {
+        let State::Member(presence) = &mut self.state else { return };
+        presence.trial_at = if presence.renewal.is_none() || presence.is_leaderless {
+            self.servers.next_trial(now, env.config.backoff.base, &mut env.rng)
+        } else {
+            self.servers.end_trials();
+            None
+        };
+    }
+
+    /// Takes the result of a trial connection.
+    pub(crate) fn server_tried(&mut self, env: &mut Env, now: Instant, server: usize, trial: Trial) -> Step {
+        match self.state {
+            State::Opening { .. } | State::Waiting { .. } => {
+                if trial != Trial::Failed && self.servers.prefer(now, server) {
+                    self.open(env, now, server);
+                }
+            }
+            State::Member(Presence { trial_at: Some(_), is_leaderless, .. }) => {
+                let is_better = trial == Trial::Opened || (trial == Trial::Leaderless && !is_leaderless);
+                if is_better && self.servers.move_to(server) {
+                    self.open(env, now, server);
+                    return Step::Lost;
+                }
+                self.plan_trial(env, now);
+            }
+            State::Member(_) | State::Handshake { .. } | State::Leaving { .. } | State::Ended => {}
+        }
+        Step::Quiet
+    }
+}

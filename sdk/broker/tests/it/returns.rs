@@ -1,0 +1,65 @@
+//! Connect requests for peers that are on their way back to a new broker.
+
+use std::time::Duration;
+
+use meetpoint_broker::{ConnId, Input, Limits, Output};
+use meetpoint_proto::wire::ClientMessage;
+use meetpoint_proto::{Code, EffectiveNetwork, NodeId};
+
+use crate::rig::{Rig, addr, connect, key};
+
+const MOMENT: Duration = Duration::from_millis(1);
+
+fn join(rig: &mut Rig, n: u8) -> ConnId {
+    let conn = rig.join(n, "10.0.0.1:5000", "10.0.0.1");
+    let host = vec![addr(&format!("10.0.0.1:400{n}"))];
+    rig.say(conn, ClientMessage::Candidates { host, relay: Vec::new(), mapped: Vec::new() });
+    conn
+}
+
+/// Node 1 asks a new broker for the registered node 2, after `before`.
+fn asking(before: impl FnOnce(&mut Rig)) -> (Rig, ConnId) {
+    let mut rig = Rig::new(EffectiveNetwork::Private);
+    rig.registered = Some(NodeId::from(&key(2)));
+    before(&mut rig);
+    let asker = join(&mut rig, 1);
+    rig.say(asker, connect("node-2", false));
+    (rig, asker)
+}
+
+#[test]
+fn a_request_waits_for_a_registered_peer_that_comes_back() {
+    let (mut rig, asker) = asking(|_| {});
+    assert!(
+        rig.log
+            .iter()
+            .any(|output| matches!(output, Output::Awaited { node } if Some(*node) == rig.registered))
+    );
+    rig.live(Limits::default().return_timeout - MOMENT);
+    join(&mut rig, 2);
+    rig.live(Duration::from_secs(1));
+    assert_eq!((rig.introductions(asker).len(), rig.connect_failure(asker)), (1, None));
+}
+
+#[test]
+fn a_request_fails_when_the_time_for_returns_is_over() {
+    let (mut rig, asker) = asking(|rig| rig.pass(Limits::default().return_timeout - 2 * MOMENT));
+    rig.pass(MOMENT);
+    assert_eq!(rig.connect_failure(asker), None);
+    rig.pass(MOMENT);
+    assert_eq!(rig.connect_failure(asker), Some(Code::PeerOffline));
+}
+
+#[test]
+fn a_request_fails_at_once_for_a_peer_that_is_not_expected() {
+    let check = |why: &str, before: fn(&mut Rig)| {
+        let (rig, asker) = asking(before);
+        assert_eq!(rig.connect_failure(asker), Some(Code::PeerOffline), "{why}");
+    };
+    check("it is not registered", |rig| rig.registered = None);
+    check("the broker is not new", |rig| rig.pass(Limits::default().return_timeout));
+    check("it has been here", |rig| {
+        let conn = join(rig, 2);
+        rig.feed(Input::Closed { conn });
+    });
+}
