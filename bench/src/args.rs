@@ -87,7 +87,7 @@ pub enum Command {
     Spread(SpreadArgs),
     /// Report blocks to the directory and look them up, beside Redis. Over loopback.
     Blocks(BlocksArgs),
-    /// Reach a machine by `meetpoint forward` and `meetpoint send`, beside `ssh -L` and `rsync`. Over loopback.
+    /// Reach a machine by `meetpoint forward` and `meetpoint send`, beside `ssh -L` and `rsync`. Needs root.
     Reach(ReachArgs),
     /// Visit a published web server, beside rathole, bore and nginx. Needs root, those programs, and h2load.
     Door(DoorArgs),

@@ -1,18 +1,18 @@
-//! One machine reaches another by `meetpoint forward` and `meetpoint send`, beside `ssh -L` and `rsync` over ssh. Over loopback.
-//! `trips`: what a round trip takes.
+//! One machine reaches another by `meetpoint forward` and `meetpoint send`, beside `ssh -L` and `rsync` over ssh. This file sends
+//! files over loopback. `tunnels`: the rate of a tunnel. `trips`: what a round trip takes.
 //!
 //! The figures count the CPU time of all processes on both sides, from their start to their end.
 
 mod trips;
+mod tunnels;
 
-use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use meetpoint_lab::Process;
+use meetpoint_lab::{Host, Lab, NatKind, Process};
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
 use meetpoint_tests::ssh;
 use nix::sys::resource::{UsageWho, getrusage};
@@ -23,8 +23,7 @@ use super::program::program;
 
 const SMALL_FILES: usize = 10_000;
 const SMALL_LEN: usize = 10_000;
-/// Where the tunnels listen.
-const SSH_TUNNEL: &str = "9022";
+const LOOPBACK: &str = "127.0.0.1";
 
 /// The arguments of `meetpoint-bench reach`.
 #[derive(Debug, Args)]
@@ -32,6 +31,9 @@ pub struct ReachArgs {
     /// Megabytes of a tunnel's transfer, and of the large file.
     #[arg(long, default_value_t = 1_000, value_name = "MB")]
     pub megabytes: usize,
+    /// Transfers through each tunnel, in turn.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+    pub rounds: u32,
     /// Round trip between two machines, in milliseconds.
     #[arg(long, default_value_t = 20, value_name = "MS")]
     pub round_trip: u64,
@@ -73,60 +75,27 @@ fn cost(
     Ok(Cost { took, cpu: cpu_of_children()? - before })
 }
 
-/// Starts a server that discards its input and replies with the number of bytes.
-fn sink() -> Result<u16, BenchError> {
-    let listener = TcpListener::bind("127.0.0.1:0").map_err(BenchError::io("a port"))?;
-    let port = listener.local_addr().map_err(BenchError::io("a port"))?.port();
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            std::thread::spawn(move || {
-                let (mut buffer, mut total) = (vec![0; 256 << 10], 0u64);
-                while let Ok(count @ 1..) = stream.read(&mut buffer) {
-                    total += count as u64;
-                }
-                // The client may have gone.
-                let _ = stream.write_all(&total.to_be_bytes());
-            });
-        }
-    });
-    Ok(port)
-}
-
-/// Sends `megabytes` to a port, and waits until the other end has them.
-fn transfer(port: &str, megabytes: usize) -> Result<Duration, BenchError> {
-    let failed = BenchError::io("the transfer");
-    let send = || {
-        let mut stream = TcpStream::connect(format!("127.0.0.1:{port}"))?;
-        let (part, begun) = (vec![7; 1_000_000], Instant::now());
-        for _ in 0..megabytes {
-            stream.write_all(&part)?;
-        }
-        stream.shutdown(std::net::Shutdown::Write)?;
-        let mut total = [0; 8];
-        stream.read_exact(&mut total)?;
-        assert_eq!(u64::from_be_bytes(total), megabytes as u64 * 1_000_000, "all of it arrives");
-        Ok(begun.elapsed())
-    };
-    send().map_err(failed)
-}
-
 struct Setup<'a> {
     program: &'a Path,
     server: &'a Server,
     folder: &'a Path,
+    /// The machine that is reached, and the one that reaches it. They may be the same.
+    home: &'a Host,
+    laptop: &'a Host,
+    home_ip: &'a str,
 }
 
 impl Setup<'_> {
-    fn meetpoint(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(self.program);
+    fn meetpoint(&self, host: &Host, args: &[&str]) -> Command {
+        let mut command = host.command(self.program);
         command.env("XDG_CONFIG_HOME", self.folder.join(args[0]));
         command.env("MEETPOINT_RENDEZVOUS", self.server.url());
         command.env("MEETPOINT_JOIN_TOKEN", self.server.join_token()).args(args);
         command
     }
 
-    fn start(&self, args: &[&str], says: &'static str) -> Result<Process, BenchError> {
-        let mut process = Process::spawn(args[0], &mut self.meetpoint(args)).map_err(broken)?;
+    fn start(&self, host: &Host, args: &[&str], says: &'static str) -> Result<Process, BenchError> {
+        let mut process = Process::spawn(args[0], &mut self.meetpoint(host, args)).map_err(broken)?;
         process.expect_line(says, STEP_TIMEOUT, |line| line.contains(says).then_some(())).map_err(broken)?;
         Ok(process)
     }
@@ -140,33 +109,11 @@ impl Setup<'_> {
             // The file is left from the run before.
             let _ = std::fs::remove_file(self.folder.join(key));
         }
-        ssh::start(Command::new(ssh::PROGRAM), self.folder)
-    }
-
-    fn tunnels(&self, megabytes: usize) -> Result<[Cost; 2], BenchError> {
-        let port = sink()?;
-        let offer = format!("sink={port}");
-        let ours = || {
-            let up = self.start(&["up", "--name", "home", "--offer", &offer], "offers")?;
-            Ok(vec![up, self.start(&["forward", "home:sink", "9021"], "leads to")?])
-        };
-        let theirs = || {
-            let sshd = self.sshd();
-            let mut tunnel = Command::new("ssh");
-            let route = format!("{SSH_TUNNEL}:127.0.0.1:{port}");
-            tunnel.args(self.ssh()).args(["-N", "-L", &route, "root@127.0.0.1"]);
-            let tunnel = Process::spawn("ssh", &mut tunnel).map_err(broken)?;
-            let begun = Instant::now();
-            while TcpStream::connect(format!("127.0.0.1:{SSH_TUNNEL}")).is_err() {
-                if begun.elapsed() > STEP_TIMEOUT {
-                    return Err(BenchError::Unexpected("ssh does not listen".to_owned()));
-                }
-                std::thread::sleep(Duration::from_millis(10));
-            }
-            Ok(vec![sshd, tunnel])
-        };
-        let ours = cost(ours, || transfer("9021", megabytes))?;
-        Ok([ours, cost(theirs, || transfer(SSH_TUNNEL, megabytes))?])
+        let mut sshd = self.home.command(ssh::PROGRAM);
+        if self.home_ip != LOOPBACK {
+            sshd.args(["-o", &format!("ListenAddress={}:{}", self.home_ip, ssh::PORT)]);
+        }
+        ssh::start(sshd, self.folder)
     }
 
     /// Sends a file or folder by both programs.
@@ -183,14 +130,14 @@ impl Setup<'_> {
         let into = inbox.display().to_string();
         let up = ["up", "--name", "home", "--inbox", &into, "--accept-from", "laptop"];
         let ours = cost(
-            || Ok(vec![self.start(&up, "offers")?]),
-            || timed(&mut self.meetpoint(&["send", "--as", "laptop", &source, "home"])),
+            || Ok(vec![self.start(self.home, &up, "offers")?]),
+            || timed(&mut self.meetpoint(self.laptop, &["send", "--as", "laptop", &source, "home"])),
         )?;
         let shell = format!("ssh {}", self.ssh().join(" "));
-        let target = format!("root@127.0.0.1:{}", copies.display());
+        let target = format!("root@{}:{}", self.home_ip, copies.display());
         let theirs = cost(
             || Ok(vec![self.sshd()]),
-            || timed(Command::new("rsync").args(["-a", "-e", &shell, &source, &target])),
+            || timed(self.laptop.command("rsync").args(["-a", "-e", &shell, &source, &target])),
         )?;
         Ok([ours, theirs])
     }
@@ -198,10 +145,37 @@ impl Setup<'_> {
 
 /// Prints the cost of both programs, as Markdown.
 pub fn run(args: &ReachArgs) -> Result<(), BenchError> {
+    crate::run::prepare()?;
     let program = program(args.meetpoint.as_deref())?;
-    let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
-    let server = Server::on_loopback_by(&program, &folder.path().join("data"), &[]);
-    let setup = Setup { program: &program, server: &server, folder: folder.path() };
+    println!("{}\n\n| | Meetpoint | ssh, rsync |\n|---|---|---|", machine());
+    tunnels::run(&program, args)?;
+    send_files(&program, args)?;
+    trips::run(&program, Duration::from_millis(args.round_trip))
+}
+
+fn print_row(what: &str, costs: [Cost; 2]) {
+    let [ours, theirs] =
+        costs.map(|cost| format!("{:.2} s, {:.2} s CPU", cost.took.as_secs_f64(), cost.cpu.as_secs_f64()));
+    println!("| {what} | {ours} | {theirs} |");
+}
+
+/// Starts a server that the machines reach at this address of `home`.
+fn serve(program: &Path, home: &Host, ip: &str, folder: &Path) -> Server {
+    let at = format!("{ip}:0");
+    Server::start(
+        home.command(program),
+        &folder.join("data"),
+        &["--http", &at, "--stun", &at, "--stun-alt-port", "0"],
+    )
+}
+
+fn send_files(program: &Path, args: &ReachArgs) -> Result<(), BenchError> {
+    let mut lab = Lab::new()?;
+    let (home, folder) =
+        (&lab.node(NatKind::PortRestricted)?, tempfile::tempdir().map_err(BenchError::io("a directory"))?);
+    let server = serve(program, home, LOOPBACK, folder.path());
+    let setup =
+        Setup { program, server: &server, folder: folder.path(), home, laptop: home, home_ip: LOOPBACK };
     let made = || -> std::io::Result<()> {
         let mut large = std::fs::File::create(folder.path().join("large"))?;
         for part in 0..args.megabytes {
@@ -214,16 +188,7 @@ pub fn run(args: &ReachArgs) -> Result<(), BenchError> {
         Ok(())
     };
     made().map_err(BenchError::io("the files"))?;
-    println!("{}\n\n| | Meetpoint | ssh, rsync |\n|---|---|---|", machine());
-    let large = format!("{} MB", args.megabytes);
-    for (what, [ours, theirs]) in [
-        (format!("{large} through a tunnel: `forward`, `ssh -L`"), setup.tunnels(args.megabytes)?),
-        (format!("a file of {large}: `send`, `rsync`"), setup.files("large")?),
-        (format!("{SMALL_FILES} files of {} KB", SMALL_LEN / 1_000), setup.files("small")?),
-    ] {
-        let shown =
-            |cost: &Cost| format!("{:.2} s, {:.2} s CPU", cost.took.as_secs_f64(), cost.cpu.as_secs_f64());
-        println!("| {what} | {} | {} |", shown(&ours), shown(&theirs));
-    }
-    trips::run(&program, Duration::from_millis(args.round_trip))
+    print_row(&format!("a file of {} MB: `send`, `rsync`", args.megabytes), setup.files("large")?);
+    print_row(&format!("{SMALL_FILES} files of {} KB", SMALL_LEN / 1_000), setup.files("small")?);
+    Ok(())
 }

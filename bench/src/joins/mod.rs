@@ -95,9 +95,10 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     let starting: Vec<Node> = (0..args.nodes)
         .map(|number| {
             let source = Ipv4Addr::from_bits(FIRST_SOURCE.to_bits() + number);
-            Node::new(number, source, Arc::clone(&server))
+            Node::new(number, args.nodes, source, Arc::clone(&server))
         })
         .collect();
+    let calls = starting.iter().filter(|node| node.is_caller()).count();
     let disk = Disk::watch(host.data.path());
     let begun = Instant::now();
     for (number, node) in (0..).zip(starting) {
@@ -121,7 +122,7 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
     print_figures("held", &held(before, host.meter.resident_bytes()?, idle, args));
 
     if args.followers > 0 {
-        return killed(host, &stats, args).await;
+        return killed(host, &server, &stats, args.nodes, calls).await;
     }
     let told = Instant::now();
     host.restart(args)?;
@@ -134,22 +135,36 @@ async fn measure(args: &JoinsArgs) -> Result<(), BenchError> {
 }
 
 /// The leading server is killed, and the nodes come back to the others. Each is away until the next leader has taken it, also if its
-/// connection stays open.
-async fn killed(mut host: Host, stats: &JoinStats, args: &JoinsArgs) -> Result<(), BenchError> {
+/// connection stays open. `calls` of the nodes connect to a peer at that moment.
+async fn killed(
+    mut host: Host,
+    server: &Server,
+    stats: &JoinStats,
+    nodes: u32,
+    calls: usize,
+) -> Result<(), BenchError> {
     stats.take();
     let begun = Instant::now();
     host.server.process.kill()?;
-    while stats.returned() < args.nodes as usize && begun.elapsed() < START_TIMEOUT {
+    server.killed.cancel();
+    while !stats.has(nodes as usize, calls) && begun.elapsed() < START_TIMEOUT {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    all_present(stats, args.nodes, begun + START_TIMEOUT).await?;
-    let all_back = begun.elapsed();
-    let (seen, mut away) = (stats.take(), Histogram::default());
-    seen.returns.iter().for_each(|back| away.record(*back - begun));
-    let seconds = |share| away.quantile(share, 0).unwrap_or(START_TIMEOUT).as_secs_f64();
+    all_present(stats, nodes, begun + START_TIMEOUT).await?;
+    let (all_back, seen) = (begun.elapsed(), stats.take());
+    let seconds = |times: &[Instant], share| {
+        let mut after = Histogram::default();
+        times.iter().for_each(|time| after.record(*time - begun));
+        after.quantile(share, 0).unwrap_or(START_TIMEOUT).as_secs_f64()
+    };
     let figures = [
-        figure("away p50 s", seconds(0.5), 2),
-        figure("away p99 s", seconds(0.99), 2),
+        figure("callers served, p50 s", seconds(&seen.callers_served, 0.5), 2),
+        figure("callers served, p99 s", seconds(&seen.callers_served, 0.99), 2),
+        figure("callers introduced, p50 s", seconds(&seen.introductions, 0.5), 2),
+        figure("callers introduced, p99 s", seconds(&seen.introductions, 0.99), 2),
+        figure("callers not introduced", (calls - seen.introductions.len()) as f64, 0),
+        figure("away p50 s", seconds(&seen.returns, 0.5), 2),
+        figure("away p99 s", seconds(&seen.returns, 0.99), 2),
         figure("all back after s", all_back.as_secs_f64(), 2),
         figure("connections kept", seen.resumed as f64, 0),
         figure(

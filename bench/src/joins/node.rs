@@ -6,9 +6,9 @@ use std::time::Instant;
 
 use ed25519_dalek::SigningKey;
 use futures_util::{SinkExt as _, StreamExt as _};
-use meetpoint_agent::{Agent, BackoffConfig, Config, Event, Input, Output, ServerRank};
+use meetpoint_agent::{Agent, BackoffConfig, Config, Event, Input, Interface, Output, ServerRank};
 use meetpoint_proto::JoinToken;
-use meetpoint_proto::wire::{CONTROL_PATH, decode_server, encode};
+use meetpoint_proto::wire::{CONTROL_PATH, ServerMessage, decode_server, encode};
 use meetpoint_server::unverified_connector;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -17,6 +17,7 @@ use tokio_rustls::TlsConnector;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
+use tokio_util::sync::CancellationToken;
 
 use super::stats::JoinStats;
 use crate::BenchError;
@@ -24,12 +25,19 @@ use crate::BenchError;
 /// Ten thousand nodes must not take the memory that the server's are measured in.
 const BUFFER_BYTES: usize = 4 * 1024;
 
+/// One node in so many connects to the next one when the leader is killed.
+const NODES_PER_CALLER: u32 = 20;
+/// The port that these two name as their candidate. Nothing is sent to it.
+const CANDIDATE_PORT: u16 = 4000;
+
 /// The addresses and the token with which nodes join the server.
 pub(super) struct Server {
     /// The HTTP addresses of this server and the others.
     http: Vec<SocketAddr>,
     token: JoinToken,
     tls: Option<TlsConnector>,
+    /// Cancelled when the leader has been killed.
+    pub(super) killed: CancellationToken,
 }
 
 impl Server {
@@ -37,7 +45,7 @@ impl Server {
     pub(super) fn new(http: Vec<SocketAddr>, token: &str, tls: bool) -> Result<Self, BenchError> {
         let token = token.parse().map_err(|error| BenchError::Unexpected(format!("{error}: {token}")))?;
         let tls = tls.then(unverified_connector).transpose().map_err(BenchError::io("TLS"))?;
-        Ok(Self { http, token, tls })
+        Ok(Self { http, token, tls, killed: CancellationToken::new() })
     }
 
     async fn connect(&self, source: Ipv4Addr, http: SocketAddr) -> Option<(Socket, SocketAddr)> {
@@ -76,16 +84,27 @@ pub(super) struct Node {
     server: Arc<Server>,
     socket: Option<Socket>,
     is_member: bool,
+    call: Call,
+}
+
+/// A node's connect to a peer when the leader is killed.
+enum Call {
+    /// The node makes none, or has got the answer.
+    None,
+    /// The name of the peer.
+    Planned(String),
+    Made,
 }
 
 enum Next {
     Frame(Option<Message>),
     Alarm,
+    LeaderKilled,
 }
 
 impl Node {
-    /// The node with this number.
-    pub(super) fn new(number: u32, source: Ipv4Addr, server: Arc<Server>) -> Self {
+    /// The node with this number, of `count`.
+    pub(super) fn new(number: u32, count: u32, source: Ipv4Addr, server: Arc<Server>) -> Self {
         let mut seed = [0; 32];
         seed[..4].copy_from_slice(&number.to_be_bytes());
         seed[31] = 1;
@@ -93,7 +112,20 @@ impl Node {
         seed[31] = 2;
         let ranks = vec![ServerRank::default(); server.http.len()];
         let agent = Agent::with_servers(config, ranks, seed);
-        Self { agent, source, server, socket: None, is_member: false }
+        let mut node = Self { agent, source, server, socket: None, is_member: false, call: Call::None };
+        if number % NODES_PER_CALLER <= 1 {
+            let list = vec![Interface { ip: source.into(), prefix_len: 8 }];
+            node.feed(Input::Interfaces { list, port_v4: Some(CANDIDATE_PORT), port_v6: None });
+        }
+        if number.is_multiple_of(NODES_PER_CALLER) && number + 1 < count {
+            node.call = Call::Planned(name(number + 1));
+        }
+        node
+    }
+
+    /// Whether the node connects to a peer when the leader is killed.
+    pub(super) const fn is_caller(&self) -> bool {
+        matches!(self.call, Call::Planned(_))
     }
 
     /// Joins when it is due, and stays until it is dropped or refused for good.
@@ -104,14 +136,31 @@ impl Node {
         while self.perform(&stats, &mut first).await {
             match self.next().await {
                 Next::Frame(Some(Message::Text(text))) => match decode_server(&text) {
-                    Ok(message) => self.feed(Input::ControlMessage(message)),
+                    Ok(message) => self.take(message, &stats),
                     Err(_) => self.close(),
                 },
                 Next::Frame(Some(Message::Close(_)) | None) => self.close(),
                 Next::Frame(Some(_)) => {}
                 Next::Alarm => self.agent.handle_timeout(Instant::now()),
+                Next::LeaderKilled => {
+                    if let Call::Planned(peer) = std::mem::replace(&mut self.call, Call::Made) {
+                        self.feed(Input::Connect { request: 1, peer, wait: false });
+                    }
+                }
             }
         }
+    }
+
+    fn take(&mut self, message: ServerMessage, stats: &JoinStats) {
+        match (&self.call, &message) {
+            (Call::Made, ServerMessage::Welcome(_) | ServerMessage::Resumed(_)) => stats.caller_served(),
+            (Call::Made, ServerMessage::Introduction(_) | ServerMessage::ConnectFailed { .. }) => {
+                stats.call_answered(matches!(message, ServerMessage::Introduction(_)));
+                self.call = Call::None;
+            }
+            _ => {}
+        }
+        self.feed(Input::ControlMessage(message));
     }
 
     /// Carries out the agent's outputs; false when the agent has ended.
@@ -172,6 +221,7 @@ impl Node {
         tokio::select! {
             frame = frame => Next::Frame(frame),
             () = alarm => Next::Alarm,
+            () = self.server.killed.cancelled(), if matches!(self.call, Call::Planned(_)) => Next::LeaderKilled,
         }
     }
 
@@ -196,11 +246,15 @@ impl Node {
     }
 }
 
+fn name(number: u32) -> String {
+    format!("node-{number}")
+}
+
 fn config(seed: &[u8; 32], token: &JoinToken, number: u32) -> Config {
     Config {
         key: SigningKey::from_bytes(seed),
         cluster: "default".parse().expect("a name"),
-        name: format!("node-{number}").parse().expect("a name"),
+        name: name(number).parse().expect("a name"),
         token: Some(token.clone()),
         secrets: Vec::new(),
         membership: None,

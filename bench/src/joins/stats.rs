@@ -28,6 +28,11 @@ pub(super) struct Samples {
     pub(super) returns: Vec<Instant>,
     /// The later presences that began on the connection of the one before.
     pub(super) resumed: u64,
+    /// The beginning of each later presence of a node that has a connect open.
+    pub(super) callers_served: Vec<Instant>,
+    /// The times at which these connects were answered by an introduction.
+    pub(super) introductions: Vec<Instant>,
+    pub(super) failed_calls: usize,
     pub(super) lost: u64,
     /// Why nodes were not let in, or lost their connections, and how often.
     pub(super) refused: BTreeMap<String, u64>,
@@ -45,9 +50,22 @@ impl JoinStats {
         self.present.fetch_add(usize::from(!is_resumed), Ordering::Relaxed);
     }
 
-    /// The number of later presences since the samples were last taken.
-    pub(super) fn returned(&self) -> usize {
-        self.with(|seen| seen.returns.len())
+    pub(super) fn caller_served(&self) {
+        self.with(|seen| seen.callers_served.push(Instant::now()));
+    }
+
+    pub(super) fn call_answered(&self, is_introduced: bool) {
+        self.with(|seen| match is_introduced {
+            true => seen.introductions.push(Instant::now()),
+            false => seen.failed_calls += 1,
+        });
+    }
+
+    /// Whether so many nodes have returned, and so many connects were answered, since the samples were last taken.
+    pub(super) fn has(&self, returns: usize, calls: usize) -> bool {
+        self.with(|seen| {
+            seen.returns.len() >= returns && seen.introductions.len() + seen.failed_calls >= calls
+        })
     }
 
     pub(super) fn left(&self) {

@@ -55,7 +55,6 @@ fn ask(from: &Host, addr: SocketAddr) -> Result<[Duration; 2], BenchError> {
 
 /// Prints rows of Markdown.
 pub(super) fn run(program: &Path, round_trip: Duration) -> Result<(), BenchError> {
-    crate::run::prepare()?;
     let mut lab = Lab::new()?;
     // Without NATs, so that both can be compared with a plain connection.
     let [home, laptop] = [lab.node(NatKind::Open)?, lab.node(NatKind::Open)?];
