@@ -147,6 +147,7 @@ fn screen(cluster: &Cluster, rows: u16, columns: u16) -> Vec<String> {
     let size = Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     let terminal = openpty(&size, None).expect("a terminal");
     let mut command = cluster.operator(&["invite", "--url", &cluster.server.url()]);
+    command.env("TERM", "xterm");
     command.stderr(terminal.slave.try_clone().expect("a descriptor")).stdout(terminal.slave);
     let mut invite = command.spawn().expect("it runs");
     drop(command);
