@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use meetpoint_io::local::{Acceptor, Address, Stream};
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,10 @@ use tokio::time::timeout;
 use super::Request;
 use crate::reach::listen::Listener;
 use crate::reach::wire;
+
+/// How long the other process may take to close a port.
+const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+const PORT_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Timeout for `meetpoint up` to connect to a command.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,8 +52,17 @@ impl LentListener {
         wire::write(control, &(request, Attachment::Listener(*self))).await
     }
 
+    /// Binds the port again. An ending process may close its control connection before it closes the port.
     pub(in crate::reach) async fn take_back(self) -> io::Result<Listener> {
-        Listener::bind(self.addr, self.is_udp).await
+        let deadline = Instant::now() + PORT_RELEASE_TIMEOUT;
+        loop {
+            match Listener::bind(self.addr, self.is_udp).await {
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {
+                    tokio::time::sleep(PORT_RETRY_INTERVAL).await;
+                }
+                bound => return bound,
+            }
+        }
     }
 }
 
