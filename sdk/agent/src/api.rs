@@ -149,9 +149,9 @@ pub struct Interface {
 pub enum Trial {
     /// The connection did not open.
     Failed,
-    /// It opened, at a server that serves alone because it reaches no leader.
+    /// The connection opened, at a server that serves alone because it reaches no leader.
     Leaderless,
-    /// It opened.
+    /// The connection opened.
     Opened,
 }
 

@@ -32,7 +32,8 @@ use crate::http::control::secret_proof::Verdict;
 const MAX_WAITING_UP: usize = 1024;
 /// Resumptions of idle connections that the leader has not answered.
 const MAX_IDLE_RESUMPTIONS: usize = 64;
-/// The same for connections that are needed. Those of four servers fit into the queue of the leader's registry.
+/// Resumptions of needed connections that the leader has not answered. The open resumptions of four servers fit into the queue of the
+/// leader's registry.
 const MAX_NEEDED_RESUMPTIONS: usize = 192;
 /// The time between two resumptions of idle connections while many nodes are joining.
 const CROWDED_RESUMPTION_INTERVAL: Duration = Duration::from_millis(5);
