@@ -9347,7 +9347,7 @@ components:
         last_seen_unix_ms:
           type: integer
           format: int64
-          description: When the node last joined, was judged, or left.
+          description: When the node last joined or left. While it is present, this is renewed within two hours.
         metadata:
           type: object
           description: Further key-value pairs that the node declares.

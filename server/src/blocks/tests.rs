@@ -5,18 +5,13 @@ use serde_json::{Value, json};
 
 use super::health::Health;
 use super::*;
-use crate::broker_task::tests::{Rig, join, rig};
+use crate::broker_task::tests::{Rig, id, join, rig};
 use crate::service::Actor;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 fn blocks(rig: &Rig) -> Blocks {
     Blocks::new(rig.dir.path(), Arc::clone(&rig.service), rig.handle.clone())
-}
-
-/// The node with this key, as [`join`] makes it.
-fn id(key: u8) -> NodeId {
-    NodeId::from(&ed25519_dalek::SigningKey::from_bytes(&[key; 32]))
 }
 
 /// Reports that the node with this key has these blocks.
@@ -68,11 +63,6 @@ async fn locations_of_nodes_that_are_gone_are_forgotten() {
     assert_eq!(blocks.forget_gone(later(6)).await.unwrap(), 0);
     assert_eq!(blocks.forget_gone(later(8)).await.unwrap(), 2, "it was away for more than a week");
     assert_eq!(holders(&blocks, &rig, "a").await, 1, "who is present stays");
-
-    blocks.note_present(later(8)).await.unwrap();
-    rig.service.probe(later(8)).await.unwrap();
-    let seen = rig.service.node(rig.cluster.as_str(), &id(1)).await.unwrap().last_seen_ms;
-    assert_eq!(seen, later(8).0);
 }
 
 #[tokio::test]

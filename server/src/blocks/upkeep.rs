@@ -39,17 +39,6 @@ impl Blocks {
         Ok(forgotten)
     }
 
-    /// Updates the last-seen time in the registry for all present nodes that have blocks.
-    pub(crate) async fn note_present(&self, now: UnixMs) -> Result<(), BlocksError> {
-        let Some(directory) = self.directory.get() else { return Ok(()) };
-        for cluster in directory.clusters() {
-            for node in self.totals(directory, &cluster).await?.1.into_keys() {
-                self.service.note_seen(now, &cluster, node);
-            }
-        }
-        Ok(())
-    }
-
     /// A cluster's totals, and the present ones among its holders.
     pub(super) async fn totals(
         &self,

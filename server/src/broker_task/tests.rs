@@ -16,7 +16,7 @@ use super::*;
 use crate::broker_channel::{BrokerHandle, Connection, MAX_WAITING_MESSAGES, channel};
 use crate::config::LimitArgs;
 use crate::data_dir::DataDir;
-use crate::service::{DEFAULT_CLUSTER, ServiceContext, establish_cluster};
+use crate::service::{Actor, DEFAULT_CLUSTER, ServiceContext, establish_cluster};
 use crate::store::{Change, Store, StoreError};
 
 pub(crate) struct Rig {
@@ -85,12 +85,12 @@ async fn hear(connection: &mut Connection) -> Option<ServerMessage> {
 }
 
 /// Runs the handshake up to the proof, after which the registry is asked.
-async fn prove(rig: &Rig, key: u8) -> Connection {
+async fn prove(broker: &BrokerHandle, key: u8) -> Connection {
     let key = SigningKey::from_bytes(&[key; 32]);
-    let mut connection = rig.handle.open("127.0.0.1:9".parse().unwrap(), None).await.unwrap();
+    let mut connection = broker.open("127.0.0.1:9".parse().unwrap(), None).await.unwrap();
     let hello = Hello {
         protocol: PROTOCOL_VERSION,
-        cluster: rig.cluster.to_string(),
+        cluster: DEFAULT_CLUSTER.to_owned(),
         name: format!("n{}", NodeId::from(&key)).chars().take(20).collect(),
         node_id: NodeId::from(&key),
         nonce: Nonce::from_bytes([4; 32]),
@@ -111,18 +111,27 @@ async fn prove(rig: &Rig, key: u8) -> Connection {
         digest: FrameDigest::default(),
     };
     let opening = ClientMessage::Hello(Box::new(hello.clone()));
-    rig.handle.message(connection.id, opening).await.unwrap();
+    broker.message(connection.id, opening).await.unwrap();
     let Some(ServerMessage::Challenge(challenge)) = hear(&mut connection).await else {
         panic!("no challenge");
     };
     let transcript = Transcript::new(&hello, &challenge);
     let proof = Proof { node: transcript.sign(Domain::Node, &key), admission: None, secrets: Vec::new() };
-    rig.handle.message(connection.id, ClientMessage::Proof(proof)).await.unwrap();
+    broker.message(connection.id, ClientMessage::Proof(proof)).await.unwrap();
     connection
 }
 
+/// The node with this key, as [`join`] makes it.
+pub(crate) fn id(key: u8) -> NodeId {
+    NodeId::from(&SigningKey::from_bytes(&[key; 32]))
+}
+
 pub(crate) async fn join(rig: &Rig, key: u8) -> Connection {
-    let mut connection = prove(rig, key).await;
+    join_at(&rig.handle, key).await
+}
+
+pub(crate) async fn join_at(broker: &BrokerHandle, key: u8) -> Connection {
+    let mut connection = prove(broker, key).await;
     assert!(matches!(hear(&mut connection).await, Some(ServerMessage::Welcome(_))));
     connection
 }
@@ -284,10 +293,25 @@ async fn ending_a_session_also_ends_a_pending_join() {
         })
     });
     assert!(busy);
-    let mut connection = prove(&rig, 1).await;
+    let mut connection = prove(&rig.handle, 1).await;
     let (cluster, node) = (rig.cluster.clone(), NodeId::from(&SigningKey::from_bytes(&[1; 32])));
     rig.handle.tell(vec![Input::EndPresence { cluster, node }]).await.unwrap();
     release.send(()).unwrap();
     assert_eq!(end(&mut connection).await, Code::SessionRevoked);
     rig.halt.cancel();
+}
+
+/// A crash of the server notes no departure, so the row is all that the next run knows.
+#[tokio::test]
+async fn a_node_that_is_present_for_weeks_does_not_count_as_away() {
+    let rig = rig().await;
+    let (_stays, left) = (join(&rig, 1).await, join(&rig, 2).await);
+    rig.handle.closed(left.id).await.unwrap();
+    let day = |number: u64| UnixMs::now().plus(Duration::from_secs(number * 24 * 60 * 60));
+    let (noted, cluster) = (day(60), rig.cluster.as_str());
+    rig.service.note_present(noted, day(59)).await.unwrap();
+    rig.service.probe(noted).await.unwrap();
+    rig.service.note_present(day(61), day(59)).await.unwrap();
+    assert_eq!(rig.service.forget_away(noted, &Actor::SERVER, cluster, day(30)).await.unwrap(), 1);
+    assert_eq!(rig.service.node(cluster, &id(1)).await.unwrap().last_seen_ms, noted.0, "noted once");
 }

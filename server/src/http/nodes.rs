@@ -65,7 +65,7 @@ pub(super) struct NodeView {
     join_token: Option<String>,
     /// When the node first joined.
     first_seen_unix_ms: i64,
-    /// When the node last joined, was judged, or left.
+    /// When the node last joined or left. While it is present, this is renewed within two hours.
     last_seen_unix_ms: i64,
     /// The node's presence, if it is connected.
     presence: Option<Presence>,

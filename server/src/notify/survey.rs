@@ -57,7 +57,7 @@ pub(super) struct Node {
     /// Whether the node's last join was that of a command: see [`COMMAND_METADATA`].
     pub(super) is_command: bool,
     pub(super) first_seen: UnixMs,
-    /// Changes with each join and leave, so it shows those between two surveys.
+    /// Changes with each join and leave, so it shows those between two surveys. Otherwise it changes once an hour at most.
     pub(super) last_seen: UnixMs,
     /// Why the node was refused, if it has been since it was last present.
     pub(super) refused: Option<Code>,

@@ -26,9 +26,9 @@ const SHORTEN_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 const SHORTEN_PAUSE: Duration = Duration::from_millis(200);
 /// How often expired entries are removed from the block directory.
 const TIDY_INTERVAL: Duration = Duration::from_secs(60);
-/// How often the last-seen time of present nodes with blocks is stored. Without it, a node that has been present for weeks would count
-/// as absent for weeks after a crash of the server.
-const NOTE_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+/// How often the last-seen time of present nodes is stored. Without it, a node that has been present for weeks would count as absent for
+/// weeks after a crash of the server.
+const NOTE_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// How often to look for logs whose cluster is gone.
 const ORPHAN_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -56,7 +56,7 @@ impl Upkeep {
                 self.shorten_audit(),
                 self.tidy_blocks(),
                 self.forget_locations(),
-                self.note_holders(),
+                self.note_present(),
                 self.check_registry(),
                 self.delete_orphaned_logs(),
             )
@@ -152,13 +152,15 @@ impl Upkeep {
         }
     }
 
-    /// Keeps the last-seen time of nodes with blocks accurate to a day.
-    async fn note_holders(&self) {
-        let mut days = interval_at(Instant::now() + NOTE_INTERVAL, NOTE_INTERVAL);
+    /// Keeps the last-seen time of present nodes accurate to two hours, however often the leader changes.
+    async fn note_present(&self) {
+        let mut tick = interval_at(Instant::now() + RETURN_TIMEOUT, NOTE_INTERVAL);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            days.tick().await;
-            if let Err(error) = self.blocks.note_present(UnixMs::now()).await {
-                warn!(%error, "the registry does not know which nodes with blocks are present");
+            tick.tick().await;
+            let now = UnixMs::now();
+            if let Err(error) = self.service.note_present(now, now.minus(NOTE_INTERVAL)).await {
+                warn!(%error, "the registry does not know which nodes are present");
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Queries and removal of registered nodes.
 
 use meetpoint_broker::Broker;
-use meetpoint_proto::{NodeId, NodeName};
+use meetpoint_proto::{ClusterName, NodeId, NodeName};
 use serde_json::json;
 
 use super::audit::{Action, Actor, record};
@@ -11,8 +11,16 @@ use crate::page::Page;
 use crate::store::StoreError;
 use crate::store::nodes::{self, NodeRow};
 
-/// Nodes that are forgotten in one transaction: joins wait meanwhile.
-const NODES_PER_FORGET: u32 = 1_000;
+/// Nodes in one query to the broker, and in one transaction: joins wait meanwhile.
+const NODES_PER_STEP: u32 = 1_000;
+
+/// Nodes that were last seen before a time. A present node is among them if it has been connected since.
+struct Unseen {
+    present: Vec<NodeId>,
+    away: Vec<NodeId>,
+    /// The highest id of both.
+    last: NodeId,
+}
 
 impl Service {
     /// At most `limit` nodes with an id above `after`.
@@ -61,18 +69,8 @@ impl Service {
         let (actor, name) = (*actor, self.cluster(cluster)?.name.clone());
         let id = self.cluster(cluster)?.id;
         let (mut after, mut forgotten) = (None, 0);
-        loop {
-            let unseen = nodes::unseen(self.store.reads(), id, since.0, after, NODES_PER_FORGET);
-            let mut unseen = self.store.timed(unseen).await?;
-            let Some(last) = unseen.last().copied() else { return Ok(forgotten) };
+        while let Some(Unseen { away, last, .. }) = self.unseen(&name, since, after).await? {
             after = Some(last);
-            // A present node's last-seen time is that of its join, so present nodes are filtered out.
-            let of = name.clone();
-            let away = move |broker: &Broker| {
-                unseen.retain(|node| broker.peer(&of, node).is_none());
-                unseen
-            };
-            let away = self.broker.query(away).await.map_err(|_| StoreError::Closed)?;
             let target = name.to_string();
             let work = self.store.write(move |tx| {
                 Box::pin(async move {
@@ -86,6 +84,38 @@ impl Service {
             });
             forgotten += work.await?;
         }
+        Ok(forgotten)
+    }
+
+    /// Notes that the present nodes are seen now, unless they have been since `since`.
+    pub(crate) async fn note_present(&self, now: UnixMs, since: UnixMs) -> Result<(), ServiceError> {
+        for cluster in self.cache.clusters().keys() {
+            let mut after = None;
+            while let Some(Unseen { present, last, .. }) = self.unseen(cluster, since, after).await? {
+                after = Some(last);
+                present.into_iter().for_each(|node| self.note_seen(now, cluster, node));
+            }
+        }
+        Ok(())
+    }
+
+    /// The next nodes with an id above `after` that were last seen before `since`.
+    async fn unseen(
+        &self,
+        cluster: &ClusterName,
+        since: UnixMs,
+        after: Option<NodeId>,
+    ) -> Result<Option<Unseen>, ServiceError> {
+        let id = self.cluster(cluster.as_str())?.id;
+        let unseen =
+            self.store.timed(nodes::unseen(self.store.reads(), id, since.0, after, NODES_PER_STEP)).await?;
+        let Some(last) = unseen.last().copied() else { return Ok(None) };
+        let cluster = cluster.clone();
+        let sort = move |broker: &Broker| {
+            let (present, away) = unseen.into_iter().partition(|node| broker.peer(&cluster, node).is_some());
+            Some(Unseen { present, away, last })
+        };
+        Ok(self.broker.query(sort).await.map_err(|_| StoreError::Closed)?)
     }
 
     /// Forgets the ephemeral nodes of an earlier run of the server that did not come back.
