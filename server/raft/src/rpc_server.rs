@@ -93,21 +93,22 @@ impl RpcServer {
     }
 
     async fn serve(self, stream: TcpStream) -> io::Result<()> {
-        let Consensus { raft, machine, network, appends_received, restart, .. } = &self.consensus;
-        let mut channel = Channel::accept(stream, &self.tls, &network.credentials).await?;
+        let channel = Channel::accept(stream, &self.tls, &self.consensus.network.credentials).await?;
         let mut led_by = None;
+        let ended = self.answer(channel, &mut led_by).await;
+        if let Some(vote) = led_by {
+            takeover::campaign_if_leader_exited(&self.consensus.raft, vote).await;
+        }
+        ended
+    }
+
+    /// Answers requests until the connection ends. Sets `led_by` if it is a leader's.
+    async fn answer(&self, mut channel: Channel, led_by: &mut Option<VoteOf<Types>>) -> io::Result<()> {
+        let Consensus { raft, machine, appends_received, restart, .. } = &self.consensus;
         loop {
-            let request = match (channel.receive().await, led_by) {
-                (Ok(request), _) => request,
-                (Err(error), None) => return Err(error),
-                (Err(error), Some(vote)) => {
-                    takeover::campaign_if_leader_exited(raft, vote).await;
-                    return Err(error);
-                }
-            };
-            let response = match request {
+            let response = match channel.receive().await? {
                 Request::Append(rpc) => {
-                    led_by = Some(rpc.vote);
+                    *led_by = Some(rpc.vote);
                     appends_received.fetch_add(1, Ordering::Relaxed);
                     self.append(*rpc).await
                 }

@@ -55,6 +55,8 @@ async fn has_ended(now: &Metrics) -> bool {
     for _ in 0..CONNECT_ATTEMPTS {
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(&leader.raft)).await {
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => return true,
+            // A port that closes resets the connections that it has not accepted.
+            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionReset => {}
             Ok(Ok(_)) => sleep(PROBE_INTERVAL).await,
             Ok(Err(_)) | Err(_) => return false,
         }
@@ -96,5 +98,12 @@ mod tests {
         assert!(!has_ended(&leading).await);
         drop(listener);
         assert!(has_ended(&leading).await);
+    }
+
+    #[tokio::test]
+    async fn leader_counts_as_exited_if_its_port_closes_during_the_probe() {
+        let listener = TcpListener::bind("127.0.0.4:0").await.expect("a port");
+        let leading = follower(1, &listener.local_addr().expect("its address").to_string());
+        assert!(tokio::join!(biased; has_ended(&leading), async { drop(listener) }).0);
     }
 }
