@@ -72,6 +72,8 @@ impl Consensus {
     /// The consensus has ended.
     pub async fn other_leader(&self) -> io::Result<Option<(u64, Address)>> {
         let now = until(&self.raft, None, |now| now.current_leader.is_some_and(|id| id != now.id)).await?;
+        // The last state of an ended consensus still names a leader.
+        now.running_state.clone().map_err(failed)?;
         Ok(now.current_leader.zip(leader(&now)))
     }
 
@@ -80,7 +82,7 @@ impl Consensus {
         let _ = until(&self.raft, None, |now| now.current_leader.is_some_and(|id| id != leader)).await;
     }
 
-    /// Runs `link` with whichever other server leads, until it fails or the leader changes, and again after `pause`. Never returns.
+    /// Runs `link` with whichever other server leads: at once with each new leader, and again `pause` after a failure. Never returns.
     pub async fn follow_leader(
         &self,
         pause: Duration,
@@ -88,13 +90,18 @@ impl Consensus {
         on_error: impl Fn(io::Error),
     ) {
         loop {
-            if let Ok(Some((id, leader))) = self.other_leader().await {
-                tokio::select! {
-                    Err(error) = link(&leader) => on_error(error),
-                    _ = until(&self.raft, None, |later| later.current_leader != Some(id)) => {}
-                }
+            let Ok(Some((id, leader))) = self.other_leader().await else {
+                sleep(pause).await;
+                continue;
+            };
+            let attempt = async {
+                link(&leader).await.unwrap_or_else(&on_error);
+                sleep(pause).await;
+            };
+            tokio::select! {
+                () = attempt => {}
+                _ = until(&self.raft, None, |later| later.current_leader != Some(id)) => {}
             }
-            sleep(pause).await;
         }
     }
 

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use openraft::entry::RaftEntry as _;
-use openraft::raft::{AppendEntriesResponse, VoteResponse};
-use openraft::type_config::alias::{EntryOf, LeaderIdOf};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteResponse};
+use openraft::type_config::alias::{EntryOf, LeaderIdOf, VoteOf};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
@@ -128,4 +128,31 @@ async fn leader_hands_over_if_no_majority_stores_its_first_entry() {
         ended = server.track_confirmations() => panic!("{ended:?}"),
         done = timeout(TEST_TIMEOUT, leads) => done.unwrap(),
     }
+}
+
+/// The link to a leader that has ended fails, and the next leader is there long before the pause is over.
+#[tokio::test]
+async fn a_new_leader_is_followed_without_the_pause() {
+    let (server, _guards) = beside(Arc::default()).await;
+    let attempts = Notify::new();
+    let fail = async |_: &Address| Err(io::ErrorKind::ConnectionRefused.into());
+    let other_leads = async |term| {
+        let vote = VoteOf::<Types>::new_committed(term, OTHER);
+        let heartbeat =
+            AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+        server.raft.append_entries(heartbeat).await.unwrap();
+        attempts.notified().await;
+    };
+    let changes = async {
+        other_leads(100).await;
+        server.wait_for_leadership(true).await;
+        other_leads(200).await;
+    };
+    tokio::select! {
+        ended = server.track_confirmations() => panic!("{ended:?}"),
+        () = server.follow_leader(2 * TEST_TIMEOUT, fail, |_| attempts.notify_one()) => panic!("it has returned"),
+        done = timeout(TEST_TIMEOUT, changes) => done.unwrap(),
+    }
+    server.shutdown().await;
+    assert!(server.other_leader().await.is_err(), "or its callers would not wait");
 }

@@ -12,7 +12,7 @@ use meetpoint_broker::{RelayAccess, Site};
 use meetpoint_door::Door;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_raft::{
-    Channel, Consensus, MAX_CONNECTIONS, RETRY_INTERVAL, SiteAddresses, Tasks, accept_each,
+    Address, Channel, Consensus, MAX_CONNECTIONS, RETRY_INTERVAL, SiteAddresses, Tasks, accept_each,
 };
 use meetpoint_relay::{ConnectionLimiter, TLS_HANDSHAKE};
 use tokio::io::{AsyncBufReadExt as _, BufReader, copy_bidirectional_with_sizes};
@@ -192,51 +192,54 @@ impl LeaderProxy {
 
     /// Connects to the leader, retrying until one answers: the known leader may have just ended.
     pub(super) async fn any_link(&self) -> LeaderLink {
-        loop {
-            match self.link().await {
-                Ok(link) => return link,
-                Err(error) => debug!(%error, "the leading server does not answer; trying again"),
-            }
-            sleep(RETRY_INTERVAL).await;
-        }
-    }
-
-    async fn link(&self) -> io::Result<LeaderLink> {
         let mut link = self.link.lock().await;
         loop {
-            let Some((to, address)) = self.consensus.other_leader().await? else {
+            let Ok(Some((to, address))) = self.consensus.other_leader().await else {
                 sleep(RETRY_INTERVAL).await;
                 continue;
             };
             let is_usable =
                 |link: &&LeaderLink| link.to == to && !link.opener.has_ended() && !link.over.is_cancelled();
             if let Some(link) = link.as_ref().filter(is_usable) {
-                return Ok(link.clone());
+                return link.clone();
             }
-            let mut moved = self.turn.addresses.subscribe();
-            let site = addresses_of(&self.turn.site());
-            let connected = tokio::select! {
-                connected = self.consensus.connect_clients(to, &address, site) => connected?,
-                () = self.consensus.leader_replaced(to) => continue,
-            };
-            let new = LeaderLink {
-                to,
-                takes_terminated_clients: connected.takes_terminated_clients(),
-                opener: StreamOpener::new(connected, &self.tasks),
-                over: CancellationToken::new(),
-            };
-            let (proxy, over) = (self.clone(), new.over.clone());
-            self.tasks.spawn("watch over the connection to the leader", async move {
-                let _over = over.drop_guard();
-                // The leader has got this server's addresses with the connection, so a change of them needs a new one.
-                tokio::select! {
-                    () = proxy.consensus.leader_replaced(to) => {}
-                    _ = moved.changed() => {}
-                }
-            });
-            *link = Some(new.clone());
-            return Ok(new);
+            tokio::select! {
+                connected = self.connect(to, &address) => if let Some(new) = connected {
+                    return link.insert(new).clone();
+                },
+                () = self.consensus.leader_replaced(to) => {}
+            }
         }
+    }
+
+    /// Opens the connection to a leader. `None`, after a pause, if that fails.
+    async fn connect(&self, to: u64, address: &Address) -> Option<LeaderLink> {
+        let mut moved = self.turn.addresses.subscribe();
+        let connected =
+            match self.consensus.connect_clients(to, address, addresses_of(&self.turn.site())).await {
+                Ok(connected) => connected,
+                Err(error) => {
+                    debug!(%error, "the leading server does not answer; trying again");
+                    sleep(RETRY_INTERVAL).await;
+                    return None;
+                }
+            };
+        let new = LeaderLink {
+            to,
+            takes_terminated_clients: connected.takes_terminated_clients(),
+            opener: StreamOpener::new(connected, &self.tasks),
+            over: CancellationToken::new(),
+        };
+        let (proxy, over) = (self.clone(), new.over.clone());
+        self.tasks.spawn("watch over the connection to the leader", async move {
+            let _over = over.drop_guard();
+            // The leader has got this server's addresses with the connection, so a change of them needs a new one.
+            tokio::select! {
+                () = proxy.consensus.leader_replaced(to) => {}
+                _ = moved.changed() => {}
+            }
+        });
+        Some(new)
     }
 }
 
