@@ -15,6 +15,7 @@ mod operator;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -206,6 +207,8 @@ impl Rounds<'_> {
             return Err(self.group.failed("no server accepts a write"));
         }
         self.group.restart_ended()?;
+        // The pause holds all clients up until the slowest has its answer, which is no gap of the servers.
+        let round = began..Instant::now();
         let paused = self.clients.pause();
         let rows = self.group.agree()?;
         if !self.clients.read_all() {
@@ -215,7 +218,7 @@ impl Rounds<'_> {
         let append_gap = self.log.check(is_last).map_err(|error| self.group.failed(&error.to_string()))?;
         drop(paused);
         self.summary.log = self.log.counts();
-        let gap = longest_gap(&writes, began);
+        let gap = longest_gap(&writes, &round);
         let (count, entries) = (writes.len(), self.summary.log.entries);
         eprintln!(
             "{fault}: {count} writes so far, none for {gap:.1?}; {entries} entries, none for {append_gap:.1?}"
@@ -259,9 +262,10 @@ impl Rounds<'_> {
 }
 
 /// The longest time between two acknowledged writes.
-fn longest_gap(writes: &[Acknowledged], since: Instant) -> Duration {
-    let mut moments: Vec<Instant> = writes.iter().map(|write| write.at).filter(|at| *at > since).collect();
-    moments.push(since);
+fn longest_gap(writes: &[Acknowledged], during: &Range<Instant>) -> Duration {
+    let mut moments: Vec<Instant> =
+        writes.iter().map(|write| write.at).filter(|at| during.contains(at)).collect();
+    moments.push(during.start);
     moments.sort_unstable();
     moments.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
 }
