@@ -23,7 +23,7 @@ use serde_json::Value;
 use tokio::sync::{Mutex, mpsc};
 
 use crate::arrivals::{Arrivals, arrival};
-use crate::futures::{Exception, Make, exception, future_or_exception};
+use crate::futures::{Exception, Handle, Make, exception, future_or_exception};
 use crate::lease::Lease;
 use crate::node::{Endpoint, duration, exact_duration};
 use participant::Participant;
@@ -86,20 +86,7 @@ fn received(calls: mpsc::UnboundedReceiver<reply::Fields>) -> Arrivals {
     })
 }
 
-impl Cluster {
-    /// An `asyncio` future of an operation of this member.
-    fn future<'py, T, W>(
-        &self,
-        py: Python<'py>,
-        work: impl FnOnce(meetpoint_cluster::Cluster) -> W,
-    ) -> PyResult<Bound<'py, PyAny>>
-    where
-        T: for<'any> IntoPyObject<'any> + Send + 'static,
-        W: Future<Output = Result<T, Exception>> + Send + 'static,
-    {
-        future_or_exception(py, work(self.0.clone()))
-    }
-}
+impl Handle for meetpoint_cluster::Cluster {}
 
 #[pymethods]
 impl Cluster {
@@ -121,7 +108,7 @@ impl Cluster {
     }
 
     fn set_quorum<'py>(&self, py: Python<'py>, rule: String) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |cluster| async move { Ok(cluster.set_quorum(rule.parse()?).await?) })
+        self.0.future(py, |cluster| async move { Ok(cluster.set_quorum(rule.parse()?).await?) })
     }
 
     /// The cluster's events: each has a name, and its fields as JSON.
@@ -135,7 +122,7 @@ impl Cluster {
     }
 
     fn stop<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |cluster| async move {
+        self.0.future(py, |cluster| async move {
             cluster.stop().await;
             Ok(())
         })
@@ -151,7 +138,7 @@ impl Cluster {
         keep: Keep,
     ) -> PyResult<Bound<'py, PyAny>> {
         let (message, is_kept) = (message(name, payload, priority), keep.0.is_some());
-        self.future(py, |cluster| async move {
+        self.0.future(py, |cluster| async move {
             let sent = cluster.send(&to, kept(message?, keep)?).await;
             if is_kept { Ok(sent?) } else { reached(&cluster, &to, sent) }
         })
@@ -167,7 +154,7 @@ impl Cluster {
         keep: Keep,
     ) -> PyResult<Bound<'py, PyAny>> {
         let message = message(name, payload, priority);
-        self.future(py, |cluster| async move {
+        self.0.future(py, |cluster| async move {
             let outcome = cluster.broadcast(kept(message?, keep)?).await;
             let failed = outcome.failed.into_iter().map(|(member, error)| (member, Exception::from(error)));
             Ok((outcome.reached, failed.collect::<Vec<_>>()))
@@ -185,7 +172,7 @@ impl Cluster {
     ) -> PyResult<Bound<'py, PyAny>> {
         let message = message(name, payload, priority).map_err(|error| exception(py, error))?;
         let within = duration(py, within)?;
-        self.future(py, |cluster| async move {
+        self.0.future(py, |cluster| async move {
             let answer = cluster.request_within(&to, message, within).await;
             Ok(reached(&cluster, &to, answer)?.to_vec())
         })
@@ -254,17 +241,17 @@ impl Cluster {
         if repeatable {
             call = call.repeatable();
         }
-        self.future(py, |cluster| async move { Ok(cluster.call_with(call).await?.to_vec()) })
+        self.0.future(py, |cluster| async move { Ok(cluster.call_with(call).await?.to_vec()) })
     }
 
     fn publish<'py>(&self, py: Python<'py>, topic: String, payload: &[u8]) -> PyResult<Bound<'py, PyAny>> {
         let payload = Bytes::copy_from_slice(payload);
-        self.future(py, |cluster| async move { Ok(cluster.publish(&topic, payload).await?) })
+        self.0.future(py, |cluster| async move { Ok(cluster.publish(&topic, payload).await?) })
     }
 
     /// A future of a topic's messages: how many were missed so far, the sender, the payload.
     fn subscribe<'py>(&self, py: Python<'py>, topic: String) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |cluster| async move {
+        self.0.future(py, |cluster| async move {
             let messages = Arc::new(Mutex::new(cluster.subscribe(&topic).await?));
             Ok(Arrivals::new(messages, async |messages| {
                 let mut messages = messages.lock().await;
@@ -288,7 +275,7 @@ impl Cluster {
         processes: Option<u32>,
         metadata: Option<BTreeMap<String, String>>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |cluster| async move {
+        self.0.future(py, |cluster| async move {
             let change = |details: &mut Details| {
                 details.datacenter = datacenter.or(details.datacenter.take());
                 details.rack = rack.or(details.rack.take());
@@ -308,7 +295,7 @@ impl Cluster {
         within: f64,
     ) -> PyResult<Bound<'py, PyAny>> {
         let within = duration(py, within)?;
-        self.future(py, |cluster| async move {
+        self.0.future(py, |cluster| async move {
             let transaction = parts.into_iter().fold(cluster.transaction(), |transaction, part| {
                 let (member, participant, payload) = part;
                 transaction.add(&member, &participant, payload)
@@ -324,7 +311,7 @@ impl Cluster {
         name: String,
         unfinished: Vec<String>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |cluster| async move {
+        self.0.future(py, |cluster| async move {
             let (steps, queue) = mpsc::unbounded_channel();
             cluster.participant(&name, Participant::new(steps, &unfinished)?).await?;
             Ok(received(queue))
@@ -332,21 +319,21 @@ impl Cluster {
     }
 
     fn leader<'py>(&self, py: Python<'py>, role: String) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |cluster| async move { Ok(Lease::new(cluster.leader(&role).await?)) })
+        self.0.future(py, |cluster| async move { Ok(Lease::new(cluster.leader(&role).await?)) })
     }
 
     fn session_get<'py>(&self, py: Python<'py>, key: String) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |cluster| async move { Ok(cluster.sessions().get(&key).await?.map(Vec::from)) })
+        self.0.future(py, |cluster| async move { Ok(cluster.sessions().get(&key).await?.map(Vec::from)) })
     }
 
     /// A future of whether another member has a copy.
     fn session_put<'py>(&self, py: Python<'py>, key: String, state: &[u8]) -> PyResult<Bound<'py, PyAny>> {
         let state = Bytes::copy_from_slice(state);
-        self.future(py, |cluster| async move { Ok(cluster.sessions().put(&key, state).await?.has_backup) })
+        self.0.future(py, |cluster| async move { Ok(cluster.sessions().put(&key, state).await?.has_backup) })
     }
 
     fn session_remove<'py>(&self, py: Python<'py>, key: String) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |cluster| async move { Ok(cluster.sessions().remove(&key).await?.has_backup) })
+        self.0.future(py, |cluster| async move { Ok(cluster.sessions().remove(&key).await?.has_backup) })
     }
 
     fn state_get(&self, key: &str) -> Option<Vec<u8>> {
@@ -359,11 +346,11 @@ impl Cluster {
 
     fn state_set<'py>(&self, py: Python<'py>, key: String, value: &[u8]) -> PyResult<Bound<'py, PyAny>> {
         let value = Bytes::copy_from_slice(value);
-        self.future(py, |cluster| async move { Ok(cluster.state().set(&key, value).await?) })
+        self.0.future(py, |cluster| async move { Ok(cluster.state().set(&key, value).await?) })
     }
 
     fn state_delete<'py>(&self, py: Python<'py>, key: String) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |cluster| async move { Ok(cluster.state().delete(&key).await?) })
+        self.0.future(py, |cluster| async move { Ok(cluster.state().delete(&key).await?) })
     }
 
     /// Changes of the shared state: how many were missed so far, the key, and its value if it was not deleted.

@@ -62,6 +62,18 @@ where
     future_or_exception(py, async move { work.await.map_err(Exception::from) })
 }
 
+/// A handle of the SDK, whose operations take a clone of it along.
+pub(crate) trait Handle: Clone {
+    /// An `asyncio` future of an operation.
+    fn future<'py, T, W>(&self, py: Python<'py>, work: impl FnOnce(Self) -> W) -> PyResult<Bound<'py, PyAny>>
+    where
+        T: for<'any> IntoPyObject<'any> + Send + 'static,
+        W: Future<Output = Result<T, Exception>> + Send + 'static,
+    {
+        future_or_exception(py, work(self.clone()))
+    }
+}
+
 /// Like [`future`], for errors that are no [`Failure`].
 pub(crate) fn future_or_exception<'py, T>(
     py: Python<'py>,

@@ -10,7 +10,7 @@ use futures_util::future::try_join_all;
 use meetpoint::logs::{self, LogError, NewEntry, Refusal};
 use pyo3::prelude::*;
 
-use crate::futures::{Exception, future_or_exception};
+use crate::futures::{Exception, Handle};
 pub(crate) use readers::Job;
 use settings::GroupSettings;
 pub(crate) use settings::{Settings, infos};
@@ -48,20 +48,9 @@ impl Log {
             None => logs.open(&name).await?,
         }))
     }
-
-    /// An `asyncio` future of an operation on this log.
-    fn future<'py, T, W>(
-        &self,
-        py: Python<'py>,
-        work: impl FnOnce(logs::Log) -> W,
-    ) -> PyResult<Bound<'py, PyAny>>
-    where
-        T: for<'any> IntoPyObject<'any> + Send + 'static,
-        W: Future<Output = Result<T, Exception>> + Send + 'static,
-    {
-        future_or_exception(py, work(self.0.clone()))
-    }
 }
+
+impl Handle for logs::Log {}
 
 #[pymethods]
 impl Log {
@@ -77,12 +66,12 @@ impl Log {
         entry = key.into_iter().fold(entry, NewEntry::key);
         entry = id.into_iter().fold(entry, NewEntry::id);
         entry = expect.into_iter().fold(entry, NewEntry::expect);
-        self.future(py, |log| async move { Ok(log.append(entry).await?) })
+        self.0.future(py, |log| async move { Ok(log.append(entry).await?) })
     }
 
     /// A future of the entries' numbers. They are sent in order, without waiting for each.
     fn append_all<'py>(&self, py: Python<'py>, payloads: Vec<Vec<u8>>) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move {
+        self.0.future(py, |log| async move {
             let mut outcomes = Vec::with_capacity(payloads.len());
             for payload in payloads {
                 outcomes.push(log.enqueue(payload).await?);
@@ -93,7 +82,7 @@ impl Log {
 
     /// A future of the entries from a number on, or of the new ones.
     fn read<'py>(&self, py: Python<'py>, first: Option<u64>, follow: bool) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move {
+        self.0.future(py, |log| async move {
             let reader = match first {
                 Some(number) => log.read_from(number).await?,
                 None => log.read_new().await?,
@@ -110,7 +99,7 @@ impl Log {
         settings: Option<GroupSettings>,
         prefetch: u32,
     ) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move {
+        self.0.future(py, |log| async move {
             let group = match settings {
                 Some(settings) => log.group_with(&name, settings.try_into()?).await?,
                 None => log.group(&name).await?,
@@ -121,35 +110,35 @@ impl Log {
 
     /// A future of the log's state, as JSON.
     fn info<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move { Ok(settings::info(&log.info().await?).to_string()) })
+        self.0.future(py, |log| async move { Ok(settings::info(&log.info().await?).to_string()) })
     }
 
     fn configure<'py>(&self, py: Python<'py>, settings: Settings) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move { Ok(log.configure(settings.try_into()?).await?) })
+        self.0.future(py, |log| async move { Ok(log.configure(settings.try_into()?).await?) })
     }
 
     fn trim_before<'py>(&self, py: Python<'py>, number: u64) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move { Ok(log.trim_before(number).await?) })
+        self.0.future(py, |log| async move { Ok(log.trim_before(number).await?) })
     }
 
     fn delete<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move { Ok(log.delete().await?) })
+        self.0.future(py, |log| async move { Ok(log.delete().await?) })
     }
 
     fn delete_group<'py>(&self, py: Python<'py>, group: String) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move { Ok(log.delete_group(&group).await?) })
+        self.0.future(py, |log| async move { Ok(log.delete_group(&group).await?) })
     }
 
     /// A future of the number, the failures and the last reason of each entry that is set aside.
     fn aside<'py>(&self, py: Python<'py>, group: String) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move {
+        self.0.future(py, |log| async move {
             let entries = log.aside(&group).await?.into_iter();
             Ok(entries.map(|entry| (entry.number, entry.failures, entry.reason)).collect::<Vec<_>>())
         })
     }
 
     fn retry<'py>(&self, py: Python<'py>, group: String, number: Option<u64>) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move { Ok(log.retry(&group, number).await?) })
+        self.0.future(py, |log| async move { Ok(log.retry(&group, number).await?) })
     }
 
     fn dismiss<'py>(
@@ -158,6 +147,6 @@ impl Log {
         group: String,
         number: Option<u64>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        self.future(py, |log| async move { Ok(log.dismiss(&group, number).await?) })
+        self.0.future(py, |log| async move { Ok(log.dismiss(&group, number).await?) })
     }
 }
