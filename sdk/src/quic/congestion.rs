@@ -98,6 +98,7 @@ impl Controller for Reopening {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::socket::jumbo::JUMBO_PACKET_LEN;
 
     #[test]
     fn a_new_path_opens_a_window_that_is_smaller_than_the_bytes_in_flight() {
@@ -109,5 +110,16 @@ mod tests {
         assert!(controller.window() < IN_FLIGHT);
         controller.clone_box().into_any().downcast::<Reopening>().unwrap().is_reopened.store(true, Relaxed);
         assert_eq!(controller.window(), IN_FLIGHT + REOPENED_BYTES);
+    }
+
+    #[test]
+    fn long_packets_widen_the_first_window_until_one_is_lost() {
+        let (now, least) = (Instant::now(), MIN_JUMBO_PACKETS * u64::from(JUMBO_PACKET_LEN));
+        let mut controller = Arc::new(Factory).build(now, BASE_PACKET_LEN);
+        assert!(controller.window() < least);
+        controller.on_mtu_update(JUMBO_PACKET_LEN);
+        assert_eq!(controller.window(), least);
+        controller.on_congestion_event(now, now, false, 1);
+        assert!(controller.window() < least);
     }
 }

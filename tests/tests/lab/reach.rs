@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use meetpoint_agent::BackoffConfig;
-use meetpoint_lab::{Host, NatKind, Process};
+use meetpoint_lab::{Host, NatKind, Process, SERVER_ADDRS};
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::lab::lab_or_skip;
 use meetpoint_tests::ssh;
@@ -119,6 +119,54 @@ fn offer_ssh(home: &Host, data: &Path, server: &Server) -> Process {
     up.expect_line("its offers", STEP_TIMEOUT, |line| line.contains("offers").then_some(()))
         .unwrap_or_else(|error| panic!("{error}"));
     up
+}
+
+fn run(host: &Host, script: &str) -> String {
+    success(&host.command("sh").args(["-ec", script]).output().expect("sh runs"))
+}
+
+/// Replaces a machine's rules for the packets that it sends.
+fn filter_output(host: &Host, rules: &str) {
+    run(
+        host,
+        &format!(
+            "nft 'flush ruleset; table ip t {{ chain out {{ type filter hook output priority 0; {rules}; }}; }}'"
+        ),
+    );
+}
+
+/// Two machines have long packets in their LAN, until a firewall separates them.
+#[test]
+fn long_packets_pass_the_relay_in_pieces() {
+    /// The relay's Data indications and ChannelData, by their first bits.
+    const NO_RELAY: &str = "udp sport 3478 @th,64,16 0x17 drop; udp sport 3478 @th,64,2 1 drop";
+    /// A piece's mark follows the headers of UDP and of ChannelData.
+    const COUNT_PIECES: &str = "udp sport 3478 @th,96,32 0xc06d7070 counter";
+    let Some(mut lab) = lab_or_skip("long_packets_pass_the_relay_in_pieces") else { return };
+    let mut gateway = lab.gateway(NatKind::SymmetricRandom).expect("a gateway");
+    let [home, laptop] = [(); 2].map(|()| lab.host_behind(&mut gateway).expect("a host"));
+    run(&lab.router(&gateway), "for port in /sys/class/net/port*; do ip link set ${port##*/} mtu 9000; done");
+    for host in [&home, &laptop] {
+        run(host, "ip link set wan mtu 9000");
+    }
+    let (data, relay) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
+    let server =
+        Server::on_the_internet(&lab, &data.path().join("data"), &["--relay-ip", &relay, "--admit-relayed"]);
+    // The lab's relay is as near as the LAN, so the connection could begin on it.
+    filter_output(lab.server(), NO_RELAY);
+    let _sshd = ssh::start(home.command(ssh::PROGRAM), data.path());
+    let _up = offer_ssh(&home, data.path(), &server);
+    let mut session =
+        Session::start(member(laptop.command("ssh"), &data.path().join("laptop"), &server), data.path());
+    let long = "0123456789".repeat(3_000);
+    session.echo(&long);
+    filter_output(lab.server(), COUNT_PIECES);
+    filter_output(&home, &format!("ip daddr {} drop", laptop.addr()));
+    session.echo("through the relay");
+    session.echo(&long);
+    let counted = run(lab.server(), "nft list ruleset");
+    assert!(!counted.contains("packets 0 "), "{counted}");
+    session.end();
 }
 
 #[test]

@@ -118,6 +118,8 @@ async fn chatter([from, to]: [Connection; 2]) {
         repeat(&from, &to, [&[0xF7, 1, 0][..], &number.to_be_bytes()].concat().into()).await;
     }
     let longest = vec![0xF7; from.max_datagram_size().expect("the peer takes datagrams")];
+    // On loopback, QUIC's packets have room for it.
+    assert!(from.send_datagram([&longest[..], &[0; 100]].concat().into()).is_err(), "the limit holds");
     repeat(&from, &to, longest.into()).await;
 }
 

@@ -35,6 +35,31 @@ async fn notes_are_written_together() {
     assert_eq!(service.node_count(CLUSTER).await.unwrap(), 2);
 }
 
+/// Each changed row is replicated, and a new leader judges all resumed nodes again.
+#[tokio::test]
+async fn a_class_that_is_noted_again_changes_no_row() {
+    use meetpoint_proto::{Evidence, NetworkClass};
+    let (service, _dir) = service(EffectiveNetwork::Private).await;
+    let (request, cluster) =
+        (request(1, "a", &token(&service, None, None).await), service.cluster(CLUSTER).unwrap().id);
+    let node = request.node;
+    service.admit(NOW, request).await.unwrap();
+    let addr = "20.0.0.9:5000".parse().ok();
+    for (observed, expected) in [(None, 1), (None, 0), (addr, 1), (addr, 0), (None, 1)] {
+        let note = nodes::Note {
+            verdict: Some((NetworkClass::Private, Evidence::Observed, observed)),
+            ..nodes::Note::default()
+        };
+        let changed = service.store.write(move |tx| {
+            Box::pin(async move {
+                nodes::note(tx, cluster, &[((cluster, node), note)]).await?;
+                Ok::<i64, StoreError>(sqlx::query_scalar("SELECT changes()").fetch_one(&mut **tx).await?)
+            })
+        });
+        assert_eq!(changed.await.unwrap(), expected, "{observed:?}");
+    }
+}
+
 #[tokio::test]
 async fn a_registered_node_comes_back_by_its_key() {
     let (service, dir) = service(EffectiveNetwork::Private).await;

@@ -251,3 +251,6 @@ impl SharedTexts {
         slot
     }
 }
+
+#[cfg(test)]
+mod tests;
