@@ -204,17 +204,19 @@ impl AllocationTable {
         }
         allocation.to_client.count(payload.len());
         counters.to_client.count(payload.len());
-        let (head, tail) = match allocation.channel_of(now, peer) {
-            Some(number) => channel_head(number, payload.len(), allocation.transport),
+        let (channel, transport) = (allocation.channel_of(now, peer), allocation.transport);
+        let FiveTuple { listener, local, client } = allocation.tuple;
+        // Before the header is built, which would else be copied around this call.
+        if self.offloads.is_enabled() && allocation.is_sampled() {
+            self.sample(now, key, Sample { peer, sender, len: payload.len() });
+        }
+        let (head, tail) = match channel {
+            Some(number) => channel_head(number, payload.len(), transport),
             None => {
                 self.indications = self.indications.wrapping_add(1);
                 data_head(self.indications, peer, payload.len())
             }
         };
-        let FiveTuple { listener, local, client } = allocation.tuple;
-        if self.offloads.is_enabled() && allocation.is_sampled() {
-            self.sample(now, key, Sample { peer, sender, len: payload.len() });
-        }
         Some(Relay::ToClient { listener, local, to: client, head, payload, tail })
     }
 }
@@ -236,8 +238,9 @@ fn data_head(indication: u64, peer: SocketAddr, len: usize) -> (Head, &'static [
     bytes[..2].copy_from_slice(&message_type(Class::Indication, DATA).to_be_bytes());
     bytes[4..8].copy_from_slice(&MAGIC_COOKIE);
     bytes[12..HEADER_LEN].copy_from_slice(&indication.to_be_bytes());
-    let mut mask = [0; 16];
-    mask.copy_from_slice(&bytes[4..HEADER_LEN]);
+    // An address is masked by the cookie, followed by the transaction id (RFC 8489, section 14.2).
+    let cookie = u32::from_be_bytes(MAGIC_COOKIE);
+    let mask = u128::from(cookie) << 96 | u128::from(indication);
 
     let family = Family::of(peer.ip());
     let ip_len = match family {
@@ -248,16 +251,12 @@ fn data_head(indication: u64, peer: SocketAddr, len: usize) -> (Head, &'static [
     bytes[HEADER_LEN..HEADER_LEN + 2].copy_from_slice(&attr::XOR_PEER_ADDRESS.to_be_bytes());
     bytes[HEADER_LEN + 3] = 4 + ip_len as u8;
     bytes[address + 1] = family.number();
-    bytes[address + 2..address + 4].copy_from_slice(&peer.port().to_be_bytes());
+    bytes[address + 2..address + 4].copy_from_slice(&(peer.port() ^ (cookie >> 16) as u16).to_be_bytes());
     let ip = &mut bytes[address + 4..address + 4 + ip_len];
     match peer.ip() {
-        IpAddr::V4(peer) => ip.copy_from_slice(&peer.octets()),
-        IpAddr::V6(peer) => ip.copy_from_slice(&peer.octets()),
+        IpAddr::V4(peer) => ip.copy_from_slice(&(peer.to_bits() ^ cookie).to_be_bytes()),
+        IpAddr::V6(peer) => ip.copy_from_slice(&(peer.to_bits() ^ mask).to_be_bytes()),
     }
-    let port = bytes[address + 2..address + 4].iter_mut();
-    port.zip(mask).for_each(|(byte, mask)| *byte ^= mask);
-    let ip = bytes[address + 4..address + 4 + ip_len].iter_mut();
-    ip.zip(mask).for_each(|(byte, mask)| *byte ^= mask);
 
     let data = address + 4 + ip_len;
     bytes[data..data + 2].copy_from_slice(&attr::DATA.to_be_bytes());
