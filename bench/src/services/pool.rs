@@ -67,11 +67,20 @@ impl WorkerPool {
     }
 
     pub(super) fn start(&self, name: String, profile: WorkerProfile) -> Result<(), BenchError> {
-        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
-        let port = port.map_err(BenchError::io("a free port"))?.port();
-        let worker = self.spawn(name, port, profile)?;
+        let worker = self.spawn(name, self.free_port()?, profile)?;
         self.workers.lock().push(worker);
         Ok(())
+    }
+
+    /// A worker binds its port only after its join, so the system may offer the port of another one.
+    fn free_port(&self) -> Result<u16, BenchError> {
+        loop {
+            let addr = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
+            let port = addr.map_err(BenchError::io("a free port"))?.port();
+            if !self.ports().contains(&port) {
+                return Ok(port);
+            }
+        }
     }
 
     fn spawn(&self, name: String, port: u16, profile: WorkerProfile) -> Result<Worker, BenchError> {
