@@ -171,7 +171,7 @@ class Cluster:
 
     @property
     def has_quorum(self) -> bool:
-        """This side of the cluster may go on."""
+        """This side of the cluster may go on. False at the start, until this member knows the quorum rule."""
         has_quorum: bool = self._native.has_quorum()
         return has_quorum
 

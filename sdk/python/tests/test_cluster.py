@@ -77,7 +77,8 @@ class Members(unittest.IsolatedAsyncioTestCase):
 
     async def test_members_are_listed(self) -> None:
         seen = self.alice.watch()
-        self.assertTrue(self.alice.has_quorum)
+        while not self.alice.has_quorum:
+            await soon(seen.__anext__())
         self.assertEqual({member.name for member in self.alice.members if member.state == "alive"}, {"alice", "bob"})
         bob = next(member for member in self.alice.alive if member.name == "bob")
         self.assertEqual(bob.id, self.bob.node.id)

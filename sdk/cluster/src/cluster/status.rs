@@ -65,7 +65,8 @@ impl Cluster {
         self.members().into_iter().filter(|member| member.state == State::Alive).collect()
     }
 
-    /// This side of the cluster may go on by its [rule](Cluster::quorum).
+    /// This side of the cluster may go on by its [rule](Cluster::quorum). A member that has just started may know all others before it
+    /// knows the rule, and has no quorum until then: [`Cluster::with_quorum`] waits for it.
     #[must_use]
     pub fn has_quorum(&self) -> bool {
         self.core().machine().has_quorum()

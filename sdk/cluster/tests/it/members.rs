@@ -50,8 +50,7 @@ async fn members_detect_joins_and_failures_without_the_server() {
         clusters.push(start(&server, name).await);
     }
     for cluster in &clusters {
-        wait_until(cluster, |cluster| cluster.alive().len() == 4).await;
-        assert!(cluster.has_quorum());
+        wait_until(cluster, |cluster| cluster.alive().len() == 4 && cluster.has_quorum()).await;
     }
 
     let mut watch = clusters[0].watch();
