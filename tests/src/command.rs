@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use meetpoint_lab::Process;
+use meetpoint_lab::{Host, Process};
 
 use crate::binary::STEP_TIMEOUT;
 
@@ -16,6 +16,12 @@ pub fn succeeds(command: &mut Command) -> String {
         [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text).into_owned());
     assert!(output.status.success(), "{command:?}: {}\n{out}{errors}", output.status);
     out + &errors
+}
+
+/// Runs a shell script on a host, and returns its output. Each of its commands has to succeed.
+#[track_caller]
+pub fn shell(host: &Host, script: &str) -> String {
+    succeeds(host.command("sh").args(["-ec", script]))
 }
 
 /// Runs a command that has to fail with these words in its error output.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use meetpoint_lab::{Host, NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, meetpoint, send_signal};
-use meetpoint_tests::command::succeeds;
+use meetpoint_tests::command::shell;
 use meetpoint_tests::poll::wait_until;
 use nix::sys::signal::Signal;
 
@@ -20,11 +20,6 @@ use call::{CHANNEL, Call, Endpoint, channel_data};
 
 const SERVER: SocketAddr = SocketAddr::new(IpAddr::V4(SERVER_ADDRS[0]), 3478);
 const SERVER_V6: SocketAddr = SocketAddr::new(IpAddr::V6(SERVER_IPV6), 3478);
-
-fn run(host: &Host, line: &str) {
-    let mut words = line.split(' ');
-    succeeds(host.command(words.next().expect("a program")).args(words));
-}
 
 /// A rig, the hosts of a client and a peer, and a call between them over IPv4.
 async fn call(mut rig: Rig) -> (Rig, [Host; 2], Call) {
@@ -45,7 +40,9 @@ async fn all_families_lengths_and_kinds_of_checksum_are_relayed() {
     let ((client, _), (peer, peer_v6)) = (rig.public_host(), rig.public_host());
     // A veth leaves the checksum unfinished unless its offloading is off.
     for offloading in ["on", "off"] {
-        [&client, &peer].iter().for_each(|host| run(host, &format!("ethtool -K wan tx {offloading}")));
+        for host in [&client, &peer] {
+            shell(host, &format!("ethtool -K wan tx {offloading}"));
+        }
         for server in [SERVER, SocketAddr::new(SERVER_ADDRS[1].into(), 3479), SERVER_V6] {
             for peer_ip in [peer.addr().into(), peer_v6.into()] {
                 let mut call = Call::with_peer(&rig, (&client, server), (&peer, peer_ip)).await;
@@ -54,9 +51,9 @@ async fn all_families_lengths_and_kinds_of_checksum_are_relayed() {
             }
         }
     }
-    run(
+    shell(
         &client,
-        "nft add table ip zero { chain out { type filter hook output priority 0; udp checksum set 0; }; }",
+        "nft 'add table ip zero { chain out { type filter hook output priority 0; udp checksum set 0; }; }'",
     );
     let mut call = Call::with_peer(&rig, (&client, SERVER), (&peer, peer_v6.into())).await;
     call.until_offloaded(&rig).await;
@@ -111,10 +108,10 @@ async fn what_the_process_would_drop_is_not_relayed() {
     // Each round trip fails if one of those has arrived before it.
     call.expect_in_kernel(&rig, &[100]).await;
 
-    run(&peer, "ethtool -K wan tx off");
-    run(
+    shell(&peer, "ethtool -K wan tx off");
+    shell(
         &peer,
-        "nft add table ip damage { chain out { type filter hook output priority 0; udp length 15 udp checksum set 1; }; }",
+        "nft 'add table ip damage { chain out { type filter hook output priority 0; udp length 15 udp checksum set 1; }; }'",
     );
     call.ends[1].send_raw(b"damaged").await;
     call.round_trip(100).await;
@@ -191,8 +188,8 @@ async fn long_packets_and_smaller_paths_are_left_to_the_process() {
     for len in [1469, 1472, 1473, 9000] {
         call.round_trip(len).await;
     }
-    run(rig.lab.server(), &format!("ip route add {} dev wan mtu 1000", peer.addr()));
-    run(&peer, "ip link set wan mtu 1000");
+    shell(rig.lab.server(), &format!("ip route add {} dev wan mtu 1000", peer.addr()));
+    shell(&peer, "ip link set wan mtu 1000");
     call.until_relayed(1200).await;
     call.until_offloaded(&rig).await;
 }
@@ -201,15 +198,15 @@ async fn long_packets_and_smaller_paths_are_left_to_the_process() {
 async fn a_neighbour_with_a_new_hardware_address_is_found_again() {
     let Some((rig, [_, peer], mut call)) = offloaded_call("neighbour", &[]).await else { return };
     let server = rig.lab.server();
-    run(
+    shell(
         server,
         "sysctl -w net.ipv4.neigh.wan.delay_first_probe_time=1 net.ipv4.neigh.wan.retrans_time_ms=100",
     );
     // The peer does not ask for the server's address either, which would tell the server its new one.
-    let mac = succeeds(server.command("cat").arg("/sys/class/net/wan/address"));
-    run(&peer, "ip link set wan address 02:00:00:00:00:07");
-    run(&peer, &format!("ip neigh replace {} lladdr {} dev wan", SERVER.ip(), mac.trim()));
-    run(server, &format!("ip neigh change {} dev wan nud stale", peer.addr()));
+    let mac = shell(server, "cat /sys/class/net/wan/address");
+    shell(&peer, "ip link set wan address 02:00:00:00:00:07");
+    shell(&peer, &format!("ip neigh replace {} lladdr {} dev wan", SERVER.ip(), mac.trim()));
+    shell(server, &format!("ip neigh change {} dev wan nud stale", peer.addr()));
     call.until_relayed(100).await;
     call.until_offloaded(&rig).await;
 }
@@ -218,7 +215,7 @@ async fn a_neighbour_with_a_new_hardware_address_is_found_again() {
 async fn a_port_that_this_machine_translates_is_left_to_the_process() {
     let Some(mut rig) = Rig::start("translated", RelayPath::Kernel, &[], &[]) else { return };
     let rules = "table ip https { chain early { type nat hook prerouting priority dstnat; udp dport 443 redirect to 3478; }; }";
-    run(rig.lab.server(), &format!("nft add {rules}"));
+    shell(rig.lab.server(), &format!("nft 'add {rules}'"));
     let (client, peer) = (rig.public_host().0, rig.public_host().0);
     let mut translated =
         Call::with_peer(&rig, (&client, SocketAddr::new(SERVER.ip(), 443)), (&peer, peer.addr().into()))
@@ -235,10 +232,10 @@ async fn a_port_that_this_machine_translates_is_left_to_the_process() {
 #[tokio::test]
 async fn the_process_relays_while_the_other_end_of_a_veth_would_drop_packets() {
     let Some((rig, _, mut call)) = offloaded_call("veth", &[]).await else { return };
-    run(&rig.lab.switch(), "ethtool -K server gro off");
+    shell(&rig.lab.switch(), "ethtool -K server gro off");
     rig.expect_log("the kernel does not relay on wan, the process does: the other end of this veth");
     call.until_relayed(100).await;
-    run(&rig.lab.switch(), "ethtool -K server gro on");
+    shell(&rig.lab.switch(), "ethtool -K server gro on");
     call.until_offloaded(&rig).await;
 }
 

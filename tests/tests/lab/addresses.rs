@@ -2,16 +2,10 @@
 
 use meetpoint_lab::{Host, NatKind, SERVER_ADDRS_V6};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::command::shell;
 use meetpoint_tests::lab::lab_or_skip;
 use meetpoint_tests::poll::wait_until;
 use serde_json::Value;
-
-fn run(host: &Host, command: &str) {
-    let mut words = command.split(' ');
-    let mut run = host.command(words.next().expect("a program"));
-    let output = run.args(words).output().expect("it runs");
-    assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
-}
 
 /// Returns the status of `/readyz`, its entry for the relay, and the codes of the server's warnings.
 fn told(server: &Server, host: &Host) -> (u16, Value, Vec<String>) {
@@ -40,17 +34,17 @@ fn a_lost_relay_address_is_reported_or_replaced() {
         let (status, relay, warnings) = told(server, &host);
         assert_eq!((status, relay, warnings.contains(&missing)), (200, Value::Bool(true), false));
     }
-    run(&host, &format!("ip addr add {after}/24 dev wan"));
-    run(&host, &format!("ip addr del {before}/24 dev wan"));
+    shell(&host, &format!("ip addr add {after}/24 dev wan"));
+    shell(&host, &format!("ip addr del {before}/24 dev wan"));
     // Removing a primary address also removes the secondary ones of its network, unless the system promotes them.
-    run(&host, &format!("ip addr replace {after}/24 dev wan"));
+    shell(&host, &format!("ip addr replace {after}/24 dev wan"));
     given.process.expect_log(&format!("does not have the address {before}"), STEP_TIMEOUT).expect("it tells");
     found.process.expect_log(after, STEP_TIMEOUT).expect("it takes the new one");
     let (status, relay, warnings) = told(&given, &host);
     assert_eq!((status, relay, warnings.contains(&missing)), (503, Value::Bool(false), true));
     let (status, relay, warnings) = told(&found, &host);
     assert_eq!((status, relay, warnings.contains(&missing)), (200, Value::Bool(true), false));
-    run(&host, &format!("ip addr add {before}/24 dev wan"));
+    shell(&host, &format!("ip addr add {before}/24 dev wan"));
     given.process.expect_log("does not hold any more", STEP_TIMEOUT).expect("it goes on");
     // The result of `/readyz` is cached for a moment.
     wait_until(|| told(&given, &host).0 == 200, || format!("{:?}", told(&given, &host)));
@@ -65,7 +59,7 @@ fn a_server_listens_on_both_families() {
     lab.enable_ipv6().expect("IPv6");
     let (six, four) = (lab.ipv6_host().expect("a host"), lab.node(NatKind::Open).expect("a host"));
     let data = tempfile::tempdir().expect("a directory");
-    run(lab.server(), "sysctl -qw net.ipv6.bindv6only=1");
+    shell(lab.server(), "sysctl -qw net.ipv6.bindv6only=1");
     let [ipv4, ipv6] = ["20.0.0.1:8080".to_owned(), format!("[{}]:8080", SERVER_ADDRS_V6[0])];
     let args = ["--seed", &format!("main@{ipv6}"), "--admit-relayed"];
     let server = Server::start(lab.server().command(meetpoint()), data.path(), &args);

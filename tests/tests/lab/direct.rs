@@ -5,6 +5,7 @@ use std::time::Duration;
 use meetpoint_lab::probe::measure;
 use meetpoint_lab::{Host, NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, Server, meetpoint};
+use meetpoint_tests::command::shell;
 use meetpoint_tests::lab::lab_or_skip;
 
 /// Number of times that the same two hosts connect anew.
@@ -125,7 +126,7 @@ fn a_nat_that_remembers_an_earlier_node_proves_nothing() {
     let Some(mut lab) = lab_or_skip("a_nat_that_remembers_an_earlier_node_proves_nothing") else { return };
     let home = lab.node(NatKind::PortRestricted).expect("a home");
     let few_ports = "cd /proc/sys/net/ipv4 && echo 40000 40007 >ip_local_port_range && echo 1 >tcp_tw_reuse";
-    assert!(home.command("sh").args(["-c", few_ports]).status().expect("a shell").success());
+    shell(&home, few_ports);
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_the_internet(&lab, &data.path().join("data"), &[]);
     let (url, token) = (server.url(), server.join_token());

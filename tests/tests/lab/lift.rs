@@ -2,6 +2,7 @@
 
 use meetpoint_lab::{Gateway, Host, Lab, NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, Server, meetpoint};
+use meetpoint_tests::command::shell;
 use meetpoint_tests::lab::lab_or_skip;
 use serde_json::Value;
 
@@ -10,21 +11,14 @@ const INTERNAL_IP: &str = "10.200.0.1";
 const NODES: &str = "/v1/clusters/default/nodes";
 const SEED: &str = "/v1/clusters/default/seeds/far";
 
-fn run(host: &Host, command: &str) {
-    let mut words = command.split(' ');
-    let mut run = host.command(words.next().expect("a program"));
-    let output = run.args(words).output().expect("it runs");
-    assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
-}
-
 /// A home that reaches the server without translation, as through a tunnel; everything else goes through its NAT.
 fn home(lab: &mut Lab) -> (Gateway, Host) {
     let mut gateway = lab.gateway(NatKind::PortRestricted).expect("a gateway");
     let host = lab.host_behind(&mut gateway).expect("a host");
     let router = lab.router(&gateway);
-    run(&router, &format!("ip route add {INTERNAL_IP}/32 via {}", SERVER_ADDRS[0]));
-    run(&router, &format!("nft insert rule ip nat_lab to_world ip daddr {INTERNAL_IP} accept"));
-    run(lab.server(), &format!("ip route add {}/32 via {}", host.addr(), gateway.addr()));
+    shell(&router, &format!("ip route add {INTERNAL_IP}/32 via {}", SERVER_ADDRS[0]));
+    shell(&router, &format!("nft insert rule ip nat_lab to_world ip daddr {INTERNAL_IP} accept"));
+    shell(lab.server(), &format!("ip route add {}/32 via {}", host.addr(), gateway.addr()));
     (gateway, host)
 }
 
@@ -41,7 +35,7 @@ fn nodes_that_could_not_meet_do_when_their_cluster_is_lifted() {
     let Some(mut lab) = lab_or_skip("nodes_that_could_not_meet_do_when_their_cluster_is_lifted") else {
         return;
     };
-    run(lab.server(), &format!("ip addr add {INTERNAL_IP}/32 dev lo"));
+    shell(lab.server(), &format!("ip addr add {INTERNAL_IP}/32 dev lo"));
     let [(gateway_a, host_a), (gateway_b, host_b)] = [(); 2].map(|()| home(&mut lab));
     let data = tempfile::tempdir().expect("a directory");
     let [stun, alternate] = SERVER_ADDRS.map(|ip| format!("{ip}:3478"));

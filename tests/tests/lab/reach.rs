@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use meetpoint_agent::BackoffConfig;
 use meetpoint_lab::{Host, NatKind, Process, SERVER_ADDRS};
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::command::shell;
 use meetpoint_tests::lab::lab_or_skip;
 use meetpoint_tests::ssh;
 
@@ -121,13 +122,9 @@ fn offer_ssh(home: &Host, data: &Path, server: &Server) -> Process {
     up
 }
 
-fn run(host: &Host, script: &str) -> String {
-    success(&host.command("sh").args(["-ec", script]).output().expect("sh runs"))
-}
-
 /// Replaces a machine's rules for the packets that it sends.
 fn filter_output(host: &Host, rules: &str) {
-    run(
+    shell(
         host,
         &format!(
             "nft 'flush ruleset; table ip t {{ chain out {{ type filter hook output priority 0; {rules}; }}; }}'"
@@ -145,9 +142,12 @@ fn long_packets_pass_the_relay_in_pieces() {
     let Some(mut lab) = lab_or_skip("long_packets_pass_the_relay_in_pieces") else { return };
     let mut gateway = lab.gateway(NatKind::SymmetricRandom).expect("a gateway");
     let [home, laptop] = [(); 2].map(|()| lab.host_behind(&mut gateway).expect("a host"));
-    run(&lab.router(&gateway), "for port in /sys/class/net/port*; do ip link set ${port##*/} mtu 9000; done");
+    shell(
+        &lab.router(&gateway),
+        "for port in /sys/class/net/port*; do ip link set ${port##*/} mtu 9000; done",
+    );
     for host in [&home, &laptop] {
-        run(host, "ip link set wan mtu 9000");
+        shell(host, "ip link set wan mtu 9000");
     }
     let (data, relay) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
     let server =
@@ -164,7 +164,7 @@ fn long_packets_pass_the_relay_in_pieces() {
     filter_output(&home, &format!("ip daddr {} drop", laptop.addr()));
     session.echo("through the relay");
     session.echo(&long);
-    let counted = run(lab.server(), "nft list ruleset");
+    let counted = shell(lab.server(), "nft list ruleset");
     assert!(!counted.contains("packets 0 "), "{counted}");
     session.end();
 }

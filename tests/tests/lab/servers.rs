@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint, request};
-use meetpoint_tests::command::succeeds;
+use meetpoint_tests::command::shell;
 use meetpoint_tests::lab::lab_or_skip;
 use meetpoint_tests::poll::{POLL_INTERVAL, poll};
 
@@ -114,7 +114,7 @@ fn a_follower_serves_again_after_a_firewall_has_forgotten_its_connections() {
         "nft add table ip f; nft add chain ip f c '{{ type filter hook input priority 0; }}'
          for port in $(ss -Htn dst {join} | awk '{{ sub(/.*:/, \"\", $4); print $4 }}'); do nft add rule ip f c tcp dport $port drop; done"
     );
-    succeeds(host.command("sh").args(["-ec", &forget]));
+    shell(&host, &forget);
     let (http, token) = (follower.http, leader.admin_token());
     let answers = || {
         let stream = TcpStream::connect(http)?;
@@ -148,7 +148,7 @@ fn a_node_leaves_a_server_that_is_cut_off_from_the_others() {
     std::fs::write(&seeds, first.url()).expect("a file");
     let cut = "nft add table ip f; nft add chain ip f c '{ type filter hook input priority 0; }'
                nft add rule ip f c tcp dport 8081 drop; nft add rule ip f c tcp sport 8081 drop";
-    succeeds(host.command("sh").args(["-ec", cut]));
+    shell(&host, cut);
     lonely.process.expect_log("no server leads", STEP_TIMEOUT).expect("it notices");
     let _bob = Node::start(bobs.command(meetpoint()), &first.url(), "bob", Some(&token), &["--echo"]);
     alice.event("echo");
@@ -162,7 +162,7 @@ fn a_followers_nodes_are_relayed_after_its_relay_address_has_changed() {
     let leader = serve(lab.server(), &first_ip, &data.path().join("0"), &[]);
     let (host, stays) = (lab.node(NatKind::Open).expect("a host"), "20.0.0.250");
     let add = format!("sysctl -qw net.ipv4.conf.wan.promote_secondaries=1; ip addr add {stays}/24 dev wan");
-    succeeds(host.command("sh").args(["-ec", &add]));
+    shell(&host, &add);
     let join = format!("{first_ip}:8081");
     let follower = serve_with_relay(&host, stays, "auto", &data.path().join("1"), &["--join", &join]);
     follower.process.expect_log("joined the other servers", STEP_TIMEOUT).expect("it joins");
@@ -170,7 +170,7 @@ fn a_followers_nodes_are_relayed_after_its_relay_address_has_changed() {
     let (url, token) = (follower.url(), leader.join_token());
     let mut bob = Node::start(hosts[0].command(meetpoint()), &url, "bob", Some(&token), &["--echo"]);
     bob.event("joined");
-    succeeds(host.command("ip").args(["addr", "del", &format!("{}/24", host.addr()), "dev", "wan"]));
+    shell(&host, &format!("ip addr del {}/24 dev wan", host.addr()));
     bob.event_within("joined", 3 * STEP_TIMEOUT);
     let mut alice =
         Node::start(hosts[1].command(meetpoint()), &url, "alice", Some(&token), &["--connect", "bob"]);
