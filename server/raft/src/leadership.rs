@@ -1,5 +1,6 @@
 //! Leadership: waiting for it to change, confirming it, and transferring it to another server.
 
+use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -70,7 +71,7 @@ impl Consensus {
     ///
     /// # Errors
     /// The consensus has ended.
-    pub async fn other_leader(&self) -> io::Result<Option<(u64, Address)>> {
+    pub(crate) async fn other_leader(&self) -> io::Result<Option<(u64, Address)>> {
         let now = until(&self.raft, None, |now| now.current_leader.is_some_and(|id| id != now.id)).await?;
         // The last state of an ended consensus still names a leader.
         now.running_state.clone().map_err(failed)?;
@@ -82,27 +83,47 @@ impl Consensus {
         let _ = until(&self.raft, None, |now| now.current_leader.is_some_and(|id| id != leader)).await;
     }
 
-    /// Runs `link` with whichever other server leads: at once with each new leader, and again `pause` after a failure. Never returns.
+    /// Repeats `attempt` with the id and address of whichever other server leads, until it gives a value. An attempt that
+    /// fails must pause before it returns. A new leader cancels it, the pause included.
+    pub async fn retry_with_leader<T, A: Future<Output = Option<T>>>(
+        &self,
+        attempt: impl Fn(u64, Address) -> A,
+    ) -> T {
+        loop {
+            let Ok(Some((id, address))) = self.other_leader().await else {
+                sleep(RETRY_INTERVAL).await;
+                continue;
+            };
+            tokio::select! {
+                outcome = attempt(id, address) => if let Some(value) = outcome {
+                    return value;
+                },
+                () = self.leader_replaced(id) => {}
+            }
+        }
+    }
+
+    /// Runs `link` while another server is known to lead, and again `pause` after a failure. Never returns.
     pub async fn follow_leader(
         &self,
         pause: Duration,
         link: impl AsyncFn(&Address) -> io::Result<()>,
         on_error: impl Fn(io::Error),
     ) {
-        loop {
-            let Ok(Some((id, leader))) = self.other_leader().await else {
-                sleep(pause).await;
-                continue;
-            };
-            let attempt = async {
-                link(&leader).await.unwrap_or_else(&on_error);
-                sleep(pause).await;
-            };
-            tokio::select! {
-                () = attempt => {}
-                _ = until(&self.raft, None, |later| later.current_leader != Some(id)) => {}
+        let link_and_pause = async |address: Address| {
+            link(&address).await.unwrap_or_else(&on_error);
+            sleep(pause).await;
+        };
+        let attempt = |id, address| {
+            let linked = link_and_pause(address);
+            async move {
+                tokio::select! {
+                    () = linked => None,
+                    _ = until(&self.raft, None, |later| later.current_leader != Some(id)) => None,
+                }
             }
-        }
+        };
+        let _: Infallible = self.retry_with_leader(attempt).await;
     }
 
     /// Logs which servers do not answer this leader, and why. Never returns.

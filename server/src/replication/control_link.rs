@@ -1,5 +1,6 @@
 //! Keeps the control connections that this server holds linked to a broker: the leader's, or its own while it leads or serves alone.
 
+use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
@@ -56,15 +57,11 @@ impl ControlLinker {
 
     /// Links to whichever other server leads. Never returns.
     async fn follow_leaders(&self) {
-        loop {
-            match self.consensus.other_leader().await {
-                Ok(Some((id, address))) => tokio::select! {
-                    () = self.link_to(id, &address) => {}
-                    () = self.consensus.leader_replaced(id) => {}
-                },
-                Ok(None) | Err(_) => sleep(RETRY_INTERVAL).await,
-            }
-        }
+        let attempt = |id, address| async move {
+            self.link_to(id, &address).await;
+            None
+        };
+        let _: Infallible = self.consensus.retry_with_leader(attempt).await;
     }
 
     /// Links to the leader until that fails, or this server's addresses change: the leader has got them with the link.

@@ -193,23 +193,17 @@ impl LeaderProxy {
     /// Connects to the leader, retrying until one answers: the known leader may have just ended.
     pub(super) async fn any_link(&self) -> LeaderLink {
         let mut link = self.link.lock().await;
-        loop {
-            let Ok(Some((to, address))) = self.consensus.other_leader().await else {
-                sleep(RETRY_INTERVAL).await;
-                continue;
-            };
+        let known = link.as_ref();
+        let attempt = |to, address| async move {
             let is_usable =
                 |link: &&LeaderLink| link.to == to && !link.opener.has_ended() && !link.over.is_cancelled();
-            if let Some(link) = link.as_ref().filter(is_usable) {
-                return link.clone();
+            match known.filter(is_usable) {
+                Some(link) => Some(link.clone()),
+                None => self.connect(to, &address).await,
             }
-            tokio::select! {
-                connected = self.connect(to, &address) => if let Some(new) = connected {
-                    return link.insert(new).clone();
-                },
-                () = self.consensus.leader_replaced(to) => {}
-            }
-        }
+        };
+        let found = self.consensus.retry_with_leader(attempt).await;
+        link.insert(found).clone()
     }
 
     /// Opens the connection to a leader. `None`, after a pause, if that fails.
