@@ -82,10 +82,13 @@ impl Lab {
         self.await_server_v6(host)
     }
 
-    /// Adds an address without duplicate address detection, which would keep it unusable for a second.
+    /// Adds an address without duplicate address detection, which would keep it unusable for a second. A link-local address comes with
+    /// it: without one the kernel can't probe a neighbour, and forgets it eight seconds after its first use.
     fn add_addr_v6(&self, namespace: &str, device: &str, addr: Ipv6Addr) -> Result<(), LabError> {
-        let batch = format!("addr add {addr}/{PREFIX_LEN} dev {device} nodad\n");
-        self.tools.ip(Some(namespace), &batch)
+        let link_local = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, addr.segments()[7]);
+        let batch =
+            [addr, link_local].map(|addr| format!("addr add {addr}/{PREFIX_LEN} dev {device} nodad\n"));
+        self.tools.ip(Some(namespace), &batch.concat())
     }
 
     fn await_server_v6(&self, host: &Host) -> Result<(), LabError> {
