@@ -13,7 +13,7 @@ const KILLS_VARIABLE: &str = "MEETPOINT_KILLS";
 /// Seed of the random delays; the environment variable sets another one.
 const SEED: u64 = 1;
 const SEED_VARIABLE: &str = "MEETPOINT_KILL_SEED";
-/// Longest delay in milliseconds between the first acknowledged write and the kill.
+/// Longest delay in milliseconds between the first acknowledged change of a seed and the kill.
 const SPAN_MS: u64 = 60;
 
 fn number<T: std::str::FromStr>(variable: &str, default: T) -> T {
@@ -42,7 +42,8 @@ fn no_acknowledged_write_is_lost() {
         starting += start.elapsed();
         let writers = Writers::start(&server, states);
         let deadline = Instant::now() + STEP_TIMEOUT;
-        while writers.answered.load(Ordering::Relaxed) == 0 {
+        // Each writer begins with a token, so one more answer is that to a change of a seed.
+        while writers.answered.load(Ordering::Relaxed) as usize <= WRITERS {
             assert!(Instant::now() < deadline, "{}", server.process.output());
             std::thread::sleep(Duration::from_millis(1));
         }
