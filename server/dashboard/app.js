@@ -106,19 +106,19 @@ let said = '';
 /** Shows the state of the connection, and counts down to the next attempt. */
 function connection(inside) {
   const left = Math.max(0, Math.ceil((store.retryAt - Date.now()) / 1000));
-  const words = !inside ? '' : store.link === 'away' ? `away ${left}` : `${store.link} ${store.reason}`;
-  if (words === said) return;
-  const [again, counting] = [said.startsWith('away') && words.startsWith('away'), link.querySelector('.left')];
-  said = words;
-  if (again && counting) {
-    counting.textContent = span(left);
+  const reason = store.reason || (store.link === 'live' ? store.failure : '');
+  const words = inside ? `${store.link} ${reason}` : '';
+  if (words === said) {
+    const counting = link.querySelector('.left');
+    if (counting) counting.textContent = span(left);
     return;
   }
+  said = words;
   if (!inside) set(link);
-  else if (store.link === 'live') set(link, store.reason ? state('warn', `live, but: ${store.reason}`) : state('good', 'live'));
+  else if (store.link === 'live') set(link, reason ? state('warn', `live, but: ${reason}`) : state('good', 'live'));
   // Hidden from screen readers, which would read the number out each second.
   else if (store.link === 'away') {
-    set(link, state('bad', store.reason || `The server does not answer.${location.protocol === 'https:' ? ' If its certificate has changed, reload this page.' : ''}`), h('span', { 'aria-hidden': 'true' }, 'Retrying in ', h('span', { class: 'left num' }, span(left))),
+    set(link, state('bad', reason || `The server does not answer.${location.protocol === 'https:' ? ' If its certificate has changed, reload this page.' : ''}`), h('span', { 'aria-hidden': 'true' }, 'Retrying in ', h('span', { class: 'left num' }, span(left))),
       h('button', { type: 'button', class: 'quiet', onclick: () => store.tryNow() }, 'Retry now'));
   } else set(link, state('idle', 'connecting'));
 }

@@ -27,8 +27,10 @@ export class Store {
   link = 'connecting';
   /** The time of the next attempt, if the server does not answer. */
   retryAt = 0;
-  /** Why the token was refused, or a request failed. */
+  /** Why the token was refused, or the event stream has failed. */
   reason = '';
+  /** Why a request has failed since the state was last read. */
+  failure = '';
   /** How far the server's clock is ahead of this one, in milliseconds. */
   skew = 0;
   status = null;
@@ -203,7 +205,7 @@ export class Store {
 
   #failed(error) {
     if (error?.name === 'AbortError' || this.#refused(error)) return;
-    this.reason = error.message;
+    this.failure = error instanceof Refused ? error.message : 'a request got no answer';
     this.changed();
   }
 
@@ -235,6 +237,7 @@ export class Store {
     // A slow answer must not bring back what a later one no longer has.
     if (read < this.#reads.ended) return;
     this.#reads.ended = read;
+    this.failure = '';
     this.nodes = new Map(lists[0].map((node) => [node.id, node]));
     this.paths = new Map(lists[1].map((path) => [pair(path.a, path.b), path]));
     this.seeds = lists[2].items;

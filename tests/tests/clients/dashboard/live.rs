@@ -146,6 +146,25 @@ fn comes_back(page: &mut Page, mut server: Server) {
 }
 
 #[test]
+fn a_failed_request_is_reported_until_the_next_one_succeeds() {
+    if !has_browser("a_failed_request_is_reported_until_the_next_one_succeeds") {
+        return;
+    }
+    let (server, _dir) = server();
+    let mut page = Page::open();
+    page.go(&format!("http://{}/", server.http));
+    sign_in(&mut page, &token(&server, "viewer-token"));
+    page.until("document.querySelector('#link').innerText === 'live'");
+    for (blocked, expected) in
+        [(json!(["*/seeds"]), "live, but: a request got no answer"), (json!([]), "live")]
+    {
+        page.call("Network.setBlockedURLs", &json!({ "urls": blocked }));
+        page.eval("dispatchEvent(new Event('online'))");
+        page.until(&format!("document.querySelector('#link').innerText === {expected:?}"));
+    }
+}
+
+#[test]
 fn an_empty_cluster_says_what_to_do_next() {
     if !has_browser("an_empty_cluster_says_what_to_do_next") {
         return;
