@@ -128,6 +128,10 @@ impl Health {
         self.links.lock().get(member).and_then(Link::health)
     }
 
+    pub(crate) fn is_poor(&self, member: &NodeId) -> bool {
+        self.links.lock().get(member).is_some_and(Link::is_poor)
+    }
+
     pub(crate) fn detour_to(&self, member: &NodeId) -> Option<Detour> {
         self.detours.lock().get(member).copied()
     }
@@ -170,15 +174,16 @@ impl Health {
         self.set_detours(detours.collect());
         let mut measured: HashMap<NodeId, (Duration, LinkTraffic)> =
             paths.iter().map(|(peer, path)| (*peer, (path.rtt, LinkTraffic::default()))).collect();
-        for (peer, _, stats) in connections {
+        let (now, mut links) = (Instant::now(), self.links.lock());
+        for (peer, path, stats) in connections {
             let carried = LinkTraffic {
                 packets: stats.sent_packets,
                 lost: stats.lost_packets,
                 bytes: stats.sent_bytes + stats.received_bytes,
             };
-            measured.insert(peer, (stats.rtt, carried));
+            let is_idle = links.get(&peer).is_some_and(|link| link.is_idle(carried));
+            measured.insert(peer, (if is_idle { path.rtt } else { stats.rtt }, carried));
         }
-        let (now, mut links) = (Instant::now(), self.links.lock());
         links.retain(|peer, _| measured.contains_key(peer));
         for (peer, (round_trip, carried)) in measured {
             links.entry(peer).or_default().measured(now, round_trip, carried);

@@ -7,6 +7,12 @@ use std::time::{Duration, Instant};
 const MAX_ROUND_TRIPS: usize = 100;
 /// The round trip that halves the score.
 const HALF_SCORE_ROUND_TRIP: Duration = Duration::from_millis(100);
+/// A connection with a smaller score is poor.
+const POOR_SCORE: u8 = 30;
+/// A connection is poor no longer after this many good round trips. The percentile remembers a single slow one for eight minutes.
+const RECOVERY_ROUND_TRIPS: usize = 4;
+/// Fewer packets than this hardly renew QUIC's estimate of the round trip: each counts for an eighth (RFC 9002, section 5.3).
+const IDLE_PACKETS: u64 = 16;
 
 /// The traffic of a connection since it was opened.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -63,6 +69,12 @@ impl Link {
         self.last = Some((now, carried));
     }
 
+    /// Whether so little was sent since the last measurement that the connection's own estimate of the round trip is an old one.
+    #[must_use]
+    pub fn is_idle(&self, carried: LinkTraffic) -> bool {
+        self.last.is_some_and(|(_, last)| last.packets.abs_diff(carried.packets) < IDLE_PACKETS)
+    }
+
     /// `None`: nothing was measured yet.
     #[must_use]
     pub fn health(&self) -> Option<LinkHealth> {
@@ -70,14 +82,26 @@ impl Link {
         sorted.sort_unstable();
         let p99 = *sorted.get((sorted.len() * 99).div_ceil(100).checked_sub(1)?)?;
         let average = sorted.iter().sum::<Duration>() / u32::try_from(sorted.len()).unwrap_or(u32::MAX);
-        let speed = HALF_SCORE_ROUND_TRIP.as_secs_f64() / (HALF_SCORE_ROUND_TRIP + p99).as_secs_f64();
         Some(LinkHealth {
             average,
             p99,
             lost_per_mille: (self.loss * 1_000.0) as u16,
             bytes_per_second: self.bytes_per_second,
-            score: (100.0 * speed * (1.0 - self.loss).powi(8)).round() as u8,
+            score: self.score(p99),
         })
+    }
+
+    /// Whether the score is low, and the newest measurements confirm it.
+    #[must_use]
+    pub fn is_poor(&self) -> bool {
+        let mut newest = self.round_trips.iter().rev().take(RECOVERY_ROUND_TRIPS);
+        newest.any(|round_trip| self.score(*round_trip) < POOR_SCORE)
+            && self.health().is_some_and(|health| health.score < POOR_SCORE)
+    }
+
+    fn score(&self, round_trip: Duration) -> u8 {
+        let speed = HALF_SCORE_ROUND_TRIP.as_secs_f64() / (HALF_SCORE_ROUND_TRIP + round_trip).as_secs_f64();
+        (100.0 * speed * (1.0 - self.loss).powi(8)).round() as u8
     }
 }
 
@@ -102,5 +126,34 @@ mod tests {
         // The connection was reopened.
         link.measured(begun + Duration::from_secs(1_001), Duration::from_millis(100), LinkTraffic::default());
         assert_eq!(link.health(), Some(health));
+    }
+
+    #[test]
+    fn link_with_a_few_packets_is_idle() {
+        let (mut link, sent) = (Link::default(), |packets| LinkTraffic { packets, ..LinkTraffic::default() });
+        assert!(!link.is_idle(sent(3)), "a new connection has a new estimate");
+        link.measured(start_of_time(), Duration::from_millis(1), sent(100));
+        assert_eq!([100, 102, 200].map(|packets| link.is_idle(sent(packets))), [true, true, false]);
+    }
+
+    #[test]
+    fn link_is_poor_while_it_is_slow_or_lossy_and_recovers_after_a_pause() {
+        let (mut link, mut now, mut carried) = (Link::default(), start_of_time(), LinkTraffic::default());
+        let mut is_poor_after = |measurements: usize, round_trip_ms: u64, lost: u64| {
+            for _ in 0..measurements {
+                now += Duration::from_secs(5);
+                carried = LinkTraffic { packets: carried.packets + 100, lost: carried.lost + lost, bytes: 0 };
+                link.measured(now, Duration::from_millis(round_trip_ms), carried);
+            }
+            link.is_poor()
+        };
+        assert!(!is_poor_after(10, 1, 0));
+        assert!(is_poor_after(1, 400, 0), "a pause");
+        assert!(is_poor_after(RECOVERY_ROUND_TRIPS - 1, 1, 0));
+        assert!(!is_poor_after(1, 1, 0), "the percentile still has the pause");
+        assert!(is_poor_after(1, 1, 20), "a fifth is lost");
+        assert!(!is_poor_after(MAX_ROUND_TRIPS, 1, 0));
+        assert!(!is_poor_after(1, 400, 0), "one in a hundred is above the percentile");
+        assert!(is_poor_after(1, 400, 0));
     }
 }

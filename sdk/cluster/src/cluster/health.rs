@@ -8,9 +8,6 @@ use super::{Cluster, Status};
 use crate::health::Problem;
 use crate::member::State;
 
-/// A connection with a smaller score is a problem.
-const POOR_SCORE: u8 = 30;
-
 impl Cluster {
     /// How this member is connected to another one, and why not better, in a sentence for people. Tells also what a detour saves, and
     /// what [`Cluster::why_unreachable`] does. A further line for each service that this member has called there has the weight that
@@ -92,7 +89,7 @@ impl Cluster {
         for member in members.into_iter().filter(|member| member.state == State::Alive) {
             if without.contains(&member.id) {
                 problems.push(Problem::NoConnection(member.name));
-            } else if let Some(health) = member.link.filter(|link| link.score < POOR_SCORE) {
+            } else if let Some(health) = member.link.filter(|_| self.0.health.is_poor(&member.id)) {
                 problems.push(Problem::PoorLink { member: member.name, health });
             }
         }

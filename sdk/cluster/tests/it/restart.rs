@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use meetpoint_cluster::{Call, Cluster, RestartError, RestartStep};
+use meetpoint_cluster::{Call, Cluster, Problem, RestartError, RestartStep};
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
 use tokio::time::{sleep, timeout};
 
@@ -85,8 +85,9 @@ async fn no_call_fails_during_a_rolling_restart() {
         caller.await.expect("no call has failed");
     }
 
+    // A busy machine makes connections poor, which stops no restart.
+    until(|| boss.health_check().iter().all(|problem| matches!(problem, Problem::PoorLink { .. }))).await;
     // The supervisors do not start these members again.
-    until(|| boss.health_check().is_empty()).await;
     let stopped = boss.rolling_restart().only("services").patience(Duration::from_secs(3)).run(drop).await;
     assert!(
         matches!(&stopped, Err(RestartError::NotBack { member, state: "away", .. }) if member == "ada"),
