@@ -174,6 +174,7 @@ async fn read(
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
+    use std::sync::Weak;
     use std::time::Duration;
 
     use super::*;
@@ -181,13 +182,13 @@ mod tests {
     const SOCKET_COUNT: u16 = 256;
     const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-    fn ports(punch_sockets: &PunchSockets) -> Vec<u16> {
+    fn sockets(punch_sockets: &PunchSockets) -> Vec<Weak<UdpSocket>> {
         let table = punch_sockets.table.read();
-        table.sockets.values().map(|extra| extra.socket.local_addr().unwrap().port()).collect()
+        table.sockets.values().map(|extra| Arc::downgrade(&extra.socket)).collect()
     }
 
-    /// A closed socket's port is free, and its reader is gone.
-    async fn left(punch_sockets: &PunchSockets, tasks: &Tasks, ports: &[u16], kept: usize) {
+    /// A closed socket is dropped, and its reader is gone.
+    async fn left(punch_sockets: &PunchSockets, tasks: &Tasks, sockets: &[Weak<UdpSocket>], kept: usize) {
         assert_eq!(punch_sockets.table.read().sockets.len(), kept);
         let ended = async {
             while tasks.count() > kept {
@@ -195,8 +196,7 @@ mod tests {
             }
         };
         tokio::time::timeout(TEST_TIMEOUT, ended).await.expect("the readers end");
-        let is_free = |port: &&u16| std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, **port)).is_ok();
-        assert_eq!(ports.iter().filter(is_free).count(), ports.len() - kept);
+        assert_eq!(sockets.iter().filter_map(Weak::upgrade).count(), kept);
     }
 
     #[tokio::test]
@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(punch_sockets.open(0, 2, false, &tasks), 2);
         punch_sockets.stop_reading();
         tokio::time::timeout(TEST_TIMEOUT, tasks.wait()).await.expect("the readers end");
-        assert_eq!(ports(&punch_sockets).len(), 2);
+        assert_eq!(sockets(&punch_sockets).len(), 2);
     }
 
     #[tokio::test]
@@ -216,14 +216,14 @@ mod tests {
         let (punch_sockets, _quic) = PunchSockets::new(Arc::new(Egress::new(false)), stun);
         let tasks = Tasks::in_current_runtime();
         assert_eq!(punch_sockets.open(0, SOCKET_COUNT, false, &tasks), SOCKET_COUNT);
-        let ports = ports(&punch_sockets);
+        let sockets = sockets(&punch_sockets);
         let remote = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         punch_sockets.carry(remote, Some(7));
         punch_sockets.close_others(&[7]);
-        left(&punch_sockets, &tasks, &ports, 1).await;
+        left(&punch_sockets, &tasks, &sockets, 1).await;
         assert!(punch_sockets.carries.load(Ordering::Relaxed));
         punch_sockets.close_others(&[]);
-        left(&punch_sockets, &tasks, &ports, 0).await;
+        left(&punch_sockets, &tasks, &sockets, 0).await;
         assert!(!punch_sockets.carries.load(Ordering::Relaxed));
     }
 }
