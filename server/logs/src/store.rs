@@ -35,8 +35,9 @@ pub(crate) const FILE: &str = "logs.db";
 /// The version of `schema.sql`, in SQLite's `user_version`.
 const FORMAT: u32 = 1;
 const SCHEMA: &str = include_str!("store/schema.sql");
-/// The writer's settings.
-const PRAGMAS: &str = "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA fullfsync = ON; PRAGMA cache_size = -8192";
+/// The writer's settings. No write depends on the system's temporary folder, which may be full.
+const PRAGMAS: &str = "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA fullfsync = ON; PRAGMA cache_size = -8192;
+                       PRAGMA temp_store = MEMORY";
 /// The size at which the write-ahead log is checkpointed. After a long transaction it is cut back to twice that.
 const WAL_BYTES: u64 = 16 << 20;
 /// SQLite's default.

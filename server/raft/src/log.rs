@@ -56,6 +56,8 @@ impl Log {
             .create_if_missing(true)
             .journal_mode(SqliteJournalMode::Wal)
             .synchronous(SqliteSynchronous::Full)
+            // The system's temporary folder may be full.
+            .pragma("temp_store", "MEMORY")
             .busy_timeout(BUSY_TIMEOUT)
             .disable_statement_logging();
         // A connection to a file needs no test, which would cost each entry a round trip to the connection's thread.

@@ -205,7 +205,6 @@ pub(super) struct Capture {
 impl Capture {
     pub(super) async fn install(conn: &mut SqliteConnection) -> Result<Self, StoreError> {
         let tables = tables(conn).await?;
-        run(conn, "PRAGMA temp_store = MEMORY".to_owned()).await?;
         run(conn, "CREATE TEMP TABLE touched (t INTEGER, k0, k1, k2)".to_owned()).await?;
         for (number, table) in tables.iter().enumerate() {
             let note = |row: &str| {

@@ -208,6 +208,7 @@ impl Store {
             .foreign_keys(true)
             // Keys that were dropped are overwritten.
             .pragma("secure_delete", "ON")
+            .pragma("temp_store", space::TEMP_STORE)
             .pragma("journal_size_limit", space::WAL_LIMIT_BYTES)
             .busy_timeout(BUSY_TIMEOUT)
             .disable_statement_logging();

@@ -23,6 +23,7 @@ pub(crate) async fn open(path: &Path) -> Result<SqliteConnection, OpenError> {
         .synchronous(SYNC)
         .foreign_keys(false)
         .pragma("secure_delete", "ON")
+        .pragma("temp_store", space::TEMP_STORE)
         .pragma("journal_size_limit", space::WAL_LIMIT_BYTES)
         .busy_timeout(BUSY_TIMEOUT)
         .disable_statement_logging();

@@ -3,25 +3,35 @@
 //! SQLite does not release space by itself: neither the pages of removed rows, nor the length that the write-ahead log reached during a
 //! long read such as a backup.
 
-use sqlx::SqliteConnection;
+use sqlx::{AssertSqlSafe, SqliteConnection};
 use tracing::{info, warn};
 
 /// The write-ahead log is truncated to this length once no reader needs the rest. It usually has a quarter of that.
 pub(crate) const WAL_LIMIT_BYTES: &str = "16777216";
+/// Where SQLite keeps the journal of a statement that changes many rows. With a file, such writes fail if the system's temporary folder is
+/// full or read-only.
+pub(super) const TEMP_STORE: &str = "MEMORY";
 /// Less free space than this is not worth rewriting the registry.
 const MIN_FREE_BYTES: i64 = 16 << 20;
 
 /// Releases the pages of removed rows if they are the greater part of the file. The registry must not be in use yet.
 pub(super) async fn shrink(conn: &mut SqliteConnection) {
     match free_bytes(conn).await {
-        Ok(Some(bytes)) => match sqlx::query("VACUUM").execute(conn).await {
-            Ok(_) => info!(bytes, "the registry has given free room back to the disk"),
+        Ok(Some(bytes)) => match vacuum(conn).await {
+            Ok(()) => info!(bytes, "the registry has given free room back to the disk"),
             // VACUUM needs some free space itself.
             Err(error) => warn!(%error, bytes, "the registry can't give free room back to the disk yet"),
         },
         Ok(None) => {}
         Err(error) => warn!(%error, "the registry does not say how much of it is free"),
     }
+}
+
+/// Rewrites the registry by way of a temporary file, because a copy of it may not fit into memory.
+async fn vacuum(conn: &mut SqliteConnection) -> sqlx::Result<()> {
+    let outcome = sqlx::query("PRAGMA temp_store = FILE; VACUUM").execute(&mut *conn).await;
+    sqlx::query(AssertSqlSafe(format!("PRAGMA temp_store = {TEMP_STORE}"))).execute(conn).await?;
+    outcome.map(drop)
 }
 
 /// The bytes that a VACUUM would release; `None` if that is not worth it.

@@ -228,3 +228,21 @@ async fn wal_and_registry_shrink_after_growth() {
     ended.await.unwrap();
     assert!(len("t.db") < limit);
 }
+
+#[tokio::test]
+async fn writers_keep_statement_journals_in_memory_also_after_a_vacuum() {
+    const MEMORY: i64 = 2;
+    let temp_store = || sqlx::query_scalar::<_, i64>("PRAGMA temp_store");
+    let (store, _ended, _tasks, dir) = store().await;
+    let of_writer = store.write(move |tx| {
+        Box::pin(async move { Ok::<_, StoreError>(temp_store().fetch_one(&mut **tx).await?) })
+    });
+    assert_eq!(of_writer.await.unwrap(), MEMORY);
+    let mut follower = replica::open(&dir.path().join("follower.db")).await.unwrap();
+    assert_eq!(temp_store().fetch_one(&mut follower).await.unwrap(), MEMORY);
+    let waste = "CREATE TABLE waste AS SELECT zeroblob(20000000); DROP TABLE waste";
+    sqlx::query(waste).execute(&mut follower).await.unwrap();
+    space::shrink(&mut follower).await;
+    let free: i64 = sqlx::query_scalar("PRAGMA freelist_count").fetch_one(&mut follower).await.unwrap();
+    assert_eq!((free, temp_store().fetch_one(&mut follower).await.unwrap()), (0, MEMORY));
+}
