@@ -13,6 +13,9 @@ use super::{BindError, ListenerKind};
 const PORT_ATTEMPTS: usize = 16;
 /// The size of a listener's kernel buffers, for a burst of Bindings from many nodes.
 const STUN_BUFFER_BYTES: usize = 1 << 20;
+/// The size of a relay socket's receive buffer, for a video's key frame: some 450 packets, where Linux's default holds 92. Only waiting
+/// packets take memory.
+const RELAY_BUFFER_BYTES: usize = 512 << 10;
 
 /// A bound UDP listener.
 pub(crate) struct StunSocket {
@@ -133,6 +136,10 @@ pub(crate) fn bind_relay(addr: SocketAddr) -> io::Result<UdpSocket> {
     if addr.is_ipv6() {
         socket.set_only_v6(true)?;
     }
+    // Linux doubles the size, up to its limit. An operator may have set a larger default.
+    if socket.recv_buffer_size()? < 2 * RELAY_BUFFER_BYTES {
+        let _ = socket.set_recv_buffer_size(RELAY_BUFFER_BYTES);
+    }
     socket.bind(&addr.into())?;
     Ok(socket.into())
 }
@@ -141,6 +148,18 @@ pub(crate) fn bind_relay(addr: SocketAddr) -> io::Result<UdpSocket> {
 mod tests {
     use super::*;
     use crate::addresses::both_families;
+
+    #[test]
+    fn a_relay_socket_holds_a_key_frame_that_is_not_read_yet() {
+        const PACKETS: usize = 150;
+        let relay = bind_relay(([127, 0, 0, 1], 0).into()).unwrap();
+        let (peer, mut packet) = (UdpSocket::bind("127.0.0.1:0").unwrap(), [0; 1_200]);
+        for _ in 0..PACKETS {
+            peer.send_to(&packet, relay.local_addr().unwrap()).unwrap();
+        }
+        relay.set_read_timeout(Some(std::time::Duration::from_secs(5))).unwrap();
+        assert_eq!((0..PACKETS).take_while(|_| relay.recv(&mut packet).is_ok()).count(), PACKETS);
+    }
 
     #[test]
     fn two_addresses_get_the_same_two_free_ports() {
