@@ -13,7 +13,7 @@ use tracing::{error, warn};
 
 use crate::channel::{Channel, Credentials};
 use crate::codec::failed;
-use crate::handle::{Raft, state, until};
+use crate::handle::{Raft, state, until_leader};
 use crate::log::Log;
 use crate::peer::Network;
 use crate::proposer::Proposer;
@@ -157,10 +157,9 @@ impl Consensus {
 
     /// Waits for the consensus to end by itself, for example because its log can't be written.
     async fn wait_for_failure(&self) {
-        match until(&self.raft, None, |now| now.running_state.is_err()).await {
-            Ok(now) => error!(reason = ?now.running_state, "the consensus has ended"),
-            Err(error) => error!(%error, "the consensus has ended"),
-        }
+        // Only the end of the consensus ends this wait.
+        let _ = until_leader(&self.raft, |_| false).await;
+        error!(reason = ?state(&self.raft).running_state.err(), "the consensus has ended");
     }
 
     /// Ends the consensus and closes the registry. A [`RegistryLock`] has to be dropped first.

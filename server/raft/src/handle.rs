@@ -25,3 +25,19 @@ pub(crate) async fn until(
 ) -> io::Result<Metrics> {
     raft.wait(within).metrics(wanted, "the state that is wanted").await.map_err(failed)
 }
+
+/// Waits until the leader's id meets a condition. Unlike [`until`], this is not woken by each entry and heartbeat.
+///
+/// # Errors
+/// The consensus has ended.
+pub(crate) async fn until_leader(
+    raft: &Raft,
+    wanted: impl Fn(Option<u64>) -> bool + Send + Sync,
+) -> io::Result<Metrics> {
+    let mut roles = raft.server_metrics();
+    while !wanted(roles.borrow_watched().current_leader) {
+        roles.changed().await.map_err(failed)?;
+    }
+    // openraft publishes the whole state a moment later.
+    until(raft, None, |now| wanted(now.current_leader)).await
+}

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::codec::failed;
-use crate::handle::{state, until};
+use crate::handle::{state, until, until_leader};
 use crate::rpc::Request;
 use crate::types::{Address, Metrics, leader};
 use crate::{Consensus, RETRY_INTERVAL};
@@ -22,6 +22,8 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long other servers may take to say whether they have the block directory. Clients wait meanwhile.
 const BLOCKS_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The time between two checks of the leader lease, which expires without an event.
+const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of polls without an append request after which the leader counts as lost. An election takes a second at most.
 const SILENT_POLLS: u32 = 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -35,15 +37,29 @@ impl Consensus {
         state(&self.raft).current_leader.is_some()
     }
 
-    /// Waits until this server leads (`true`), or until it leads no longer (`false`).
-    pub async fn wait_for_leadership(&self, wanted: bool) {
-        // The lease can expire without a change of the metrics, so the condition is polled too.
-        while until(&self.raft, Some(RETRY_INTERVAL), |now| {
-            self.network.followers.has_leader_lease(now) == wanted
-        })
-        .await
-        .is_err()
-        {}
+    /// Waits until this server leads, and a majority answers it.
+    pub async fn leadership_gained(&self) {
+        let has_lease = |now: &Metrics| self.network.followers.has_leader_lease(now);
+        while until_leader(&self.raft, |leader| leader == Some(self.id)).await.is_ok() {
+            // An answer need not change the metrics, so the lease is polled too.
+            if until(&self.raft, Some(RETRY_INTERVAL), has_lease).await.is_ok() {
+                return;
+            }
+        }
+        std::future::pending::<()>().await;
+    }
+
+    /// Waits until this server leads no longer, or its lease has expired.
+    pub async fn leadership_lost(&self) {
+        let expired = async {
+            while self.network.followers.has_leader_lease(&state(&self.raft)) {
+                sleep(LEASE_POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = expired => {}
+            Ok(_) = until_leader(&self.raft, |leader| leader != Some(self.id)) => {}
+        }
     }
 
     /// Waits until no leading server has been heard for [`LEADER_LOST_TIMEOUT`].
@@ -72,7 +88,7 @@ impl Consensus {
     /// # Errors
     /// The consensus has ended.
     pub(crate) async fn other_leader(&self) -> io::Result<Option<(u64, Address)>> {
-        let now = until(&self.raft, None, |now| now.current_leader.is_some_and(|id| id != now.id)).await?;
+        let now = until_leader(&self.raft, |leader| leader.is_some_and(|id| id != self.id)).await?;
         // The last state of an ended consensus still names a leader.
         now.running_state.clone().map_err(failed)?;
         Ok(now.current_leader.zip(leader(&now)))
@@ -80,7 +96,7 @@ impl Consensus {
 
     /// Waits until a server other than `leader` leads, or the consensus ends.
     pub async fn leader_replaced(&self, leader: u64) {
-        let _ = until(&self.raft, None, |now| now.current_leader.is_some_and(|id| id != leader)).await;
+        let _ = until_leader(&self.raft, |now| now.is_some_and(|id| id != leader)).await;
     }
 
     /// Repeats `attempt` with the id and address of whichever other server leads, until it gives a value. An attempt that
@@ -119,7 +135,7 @@ impl Consensus {
             async move {
                 tokio::select! {
                     () = linked => None,
-                    _ = until(&self.raft, None, |later| later.current_leader != Some(id)) => None,
+                    _ = until_leader(&self.raft, |later| later != Some(id)) => None,
                 }
             }
         };

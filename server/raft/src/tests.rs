@@ -120,7 +120,7 @@ async fn leader_hands_over_if_no_majority_stores_its_first_entry() {
     let other = Arc::new(Other::default());
     let (server, _guards) = beside(Arc::clone(&other)).await;
     let leads = async {
-        server.wait_for_leadership(true).await;
+        server.leadership_gained().await;
         assert!(!server.has_majority(Duration::from_millis(50)).await);
         other.is_to_lead.notified().await;
     };
@@ -145,7 +145,7 @@ async fn a_new_leader_is_followed_without_the_pause() {
     };
     let changes = async {
         other_leads(100).await;
-        server.wait_for_leadership(true).await;
+        server.leadership_gained().await;
         other_leads(200).await;
     };
     tokio::select! {
@@ -155,4 +155,12 @@ async fn a_new_leader_is_followed_without_the_pause() {
     }
     server.shutdown().await;
     assert!(server.other_leader().await.is_err(), "or its callers would not wait");
+}
+
+#[tokio::test]
+async fn the_end_of_the_consensus_is_noticed_without_a_change_of_the_leader() {
+    let (server, _guards) = beside(Arc::default()).await;
+    let waits = timeout(TEST_TIMEOUT, crate::handle::until_leader(&server.raft, |_| false));
+    let (waited, ()) = tokio::join!(waits, server.shutdown());
+    assert!(waited.unwrap().is_err());
 }

@@ -40,7 +40,7 @@ impl RaftServer {
         let upgrade = upgrade::complete(server.store().clone(), &self.consensus);
         let end = async {
             tokio::select! {
-                () = self.consensus.wait_for_leadership(false) => {}
+                () = self.consensus.leadership_lost() => {}
                 () = self.replicas.failed() => {}
                 () = self.hand_over_when_full() => {}
                 () = self.consensus.log_silent_followers() => {}

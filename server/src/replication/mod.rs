@@ -262,7 +262,7 @@ impl RaftServer {
         tokio::select! {
             () = visitors::pass_on(&self.config, public, for_visitors, &self.tasks) => false,
             () = self.serve_metrics() => false,
-            () = self.consensus.wait_for_leadership(true) => false,
+            () = self.consensus.leadership_gained() => false,
             () = self.relay.follow(&self.registry) => false,
             () = self.anew_after_moves(|| self.relay.stun_router.follow(&self.consensus)) => false,
             () = self.anew_after_moves(|| self.follow_blocks()) => false,
