@@ -12,6 +12,7 @@
 
 mod access;
 mod answer;
+mod chunks;
 mod connections;
 mod files;
 mod forward;

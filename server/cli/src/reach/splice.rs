@@ -9,13 +9,18 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use meetpoint_io::local;
-use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::tcp;
 use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::stream::{BUFFER_LEN, Receiving, Sending, Stream};
+use super::stream::{MAX_WRITE_LEN, Receiving, Sending, Stream};
 use super::wire;
+
+/// The buffer of a direction that carries little.
+const MIN_BUFFER_LEN: usize = 16 << 10;
+/// The silence after which a grown buffer is given back.
+const BUFFER_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The local end of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,13 +117,12 @@ pub(super) async fn splice(
 /// Sends until the local program's output ends, or until the answer has ended. After an error the sending half is dropped, so that the
 /// other side learns of it: at once, or after the given delay if the local program has broken off.
 async fn send_all(
-    read: impl AsyncRead + Unpin,
+    mut read: impl AsyncRead + Unpin,
     mut send: Sending,
     answered: &Notify,
     has_gone: &AtomicBool,
     reset_delay: Duration,
 ) -> io::Result<Sending> {
-    let mut read = BufReader::with_capacity(BUFFER_LEN, read);
     let passed = tokio::select! {
         passed = pass_on(&mut read, &mut send) => passed,
         () = answered.notified() => Ok(()),
@@ -158,18 +162,52 @@ async fn take_all(
     Ok(())
 }
 
-/// Copies until the regular end.
+/// Copies until the regular end. The buffer grows while reads fill it, so a transfer makes few system calls.
 async fn pass_on(
-    from: &mut (impl AsyncBufRead + Unpin),
+    from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
 ) -> Result<(), Broken> {
+    let mut buffer = vec![0; MIN_BUFFER_LEN];
     loop {
-        let bytes = from.fill_buf().await.map_err(Broken::Source)?;
-        if bytes.is_empty() {
+        let len = read_or_shrink(from, &mut buffer).await.map_err(Broken::Source)?;
+        if len == 0 {
             return Ok(());
         }
-        let count = to.write(bytes).await.map_err(Broken::Target)?;
-        from.consume(count);
+        to.write_all(&buffer[..len]).await.map_err(Broken::Target)?;
         to.flush().await.map_err(Broken::Target)?;
+        if len == buffer.len() {
+            buffer.resize(MAX_WRITE_LEN.min(2 * len), 0);
+        }
+    }
+}
+
+/// Reads into `buffer`, and shrinks it if that takes long.
+async fn read_or_shrink(from: &mut (impl AsyncRead + Unpin), buffer: &mut Vec<u8>) -> io::Result<usize> {
+    if buffer.len() > MIN_BUFFER_LEN {
+        match timeout(BUFFER_IDLE_TIMEOUT, from.read(buffer)).await {
+            Ok(read) => return read,
+            Err(_) => *buffer = vec![0; MIN_BUFFER_LEN],
+        }
+    }
+    from.read(buffer).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_idle_direction_gives_its_buffer_back() {
+        for (silence, expected) in
+            [(BUFFER_IDLE_TIMEOUT / 2, MAX_WRITE_LEN), (BUFFER_IDLE_TIMEOUT * 2, MIN_BUFFER_LEN)]
+        {
+            let ((mut near, mut far), mut buffer) = (tokio::io::duplex(8), vec![0; MAX_WRITE_LEN]);
+            let write = async {
+                sleep(silence).await;
+                near.write_all(b"late").await
+            };
+            let ((), len) = tokio::try_join!(write, read_or_shrink(&mut far, &mut buffer)).unwrap();
+            assert_eq!((&buffer[..len], buffer.capacity()), (&b"late"[..], expected));
+        }
     }
 }

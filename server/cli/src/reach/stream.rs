@@ -1,9 +1,7 @@
 //! A byte stream to another node, or to a local socket.
 //!
-//! In the protocol `offers/2` each direction travels in chunks: a length in two bytes, then that many bytes. A chunk of length 0 is the
-//! regular end; without it the other program has broken off. So all data before an abort still arrives, whereas QUIC drops unread data when
-//! a stream is reset. A receiver that has passed on a whole direction stops it with the code [`TAKEN`], so the sender knows that nothing
-//! was lost.
+//! In the protocol `offers/2` each direction travels in [`chunks`]. A receiver that has passed on a whole direction stops it with the code
+//! [`TAKEN`], so the sender knows that nothing was lost.
 //!
 //! The first releases speak `offers/1`: unframed bytes, and a reset if the other program has broken off.
 
@@ -17,12 +15,14 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use hyper::body::Bytes;
 use meetpoint::{RecvStream, SendStream};
-use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, BufReader, ReadBuf};
+use meetpoint_io::local;
+use tokio::io::{AsyncRead, AsyncWrite, ReadHalf};
 
+use super::chunks::{self, ChunkReader};
 use super::wire;
 
-pub(super) const BUFFER_LEN: usize = 64 << 10;
-const MAX_CHUNK_LEN: usize = BUFFER_LEN / 2;
+/// The most bytes that one write takes. QUIC gets them as one buffer, because it searches its list of buffers for each packet.
+pub(super) const MAX_WRITE_LEN: usize = 256 << 10;
 /// The reset code of `offers/1`: the other node's program gets no regular end.
 const BROKEN: u32 = 1;
 /// In `offers/1` a reset overtakes earlier data, so it is delayed until the other node has read that.
@@ -43,7 +43,7 @@ pub(super) enum Framing {
 pub(super) type Sending = Box<dyn AsyncWrite + Send + Unpin>;
 
 /// The receiving half.
-pub(super) trait Receiving: AsyncBufRead + Send + Unpin {
+pub(super) trait Receiving: AsyncRead + Send + Unpin {
     /// Tells the sender that all was passed on.
     fn confirm(&mut self) {}
 }
@@ -68,12 +68,11 @@ impl Stream {
             (Some(code), Framing::Chunks) if code == TAKEN.into() => Ok(()),
             _ => Err(io::Error::other("not all that was sent has been taken")),
         });
-        let recv = BufReader::with_capacity(BUFFER_LEN, recv);
         let (send, recv): (Sending, Box<dyn Receiving>) = match framing {
             Framing::Plain => (Box::new(PlainSending { send, is_finished: false }), Box::new(recv)),
             Framing::Chunks => (
                 Box::new(ChunkSending { send, rest: Bytes::new(), is_ended: false }),
-                Box::new(ChunkReceiving { recv, length_start: None, left: 0, is_ended: false }),
+                Box::new(ChunkReader::new(recv)),
             ),
         };
         let reset_delay = if framing == Framing::Plain { RESET_DELAY } else { Duration::ZERO };
@@ -83,9 +82,8 @@ impl Stream {
     /// A stream to a local socket.
     pub(super) fn local(
         send: impl AsyncWrite + Send + Unpin + 'static,
-        recv: impl AsyncRead + Send + Unpin + 'static,
+        recv: impl Receiving + 'static,
     ) -> Self {
-        let recv = BufReader::with_capacity(BUFFER_LEN, recv);
         Self {
             send: Box::new(send),
             recv: Box::new(recv),
@@ -104,7 +102,16 @@ impl Stream {
     }
 }
 
-impl<R: AsyncRead + Send + Unpin> Receiving for BufReader<R> {}
+impl Receiving for RecvStream {}
+impl Receiving for local::OwnedReadHalf {}
+impl<T: AsyncRead + Send> Receiving for ReadHalf<T> {}
+
+impl Receiving for ChunkReader<RecvStream> {
+    fn confirm(&mut self) {
+        // The stream may have ended meanwhile.
+        let _ = self.get_mut().stop(TAKEN.into());
+    }
+}
 
 /// The sending half in `offers/1`.
 struct PlainSending {
@@ -139,17 +146,12 @@ impl AsyncWrite for PlainSending {
 /// The sending half in `offers/2`. QUIC finishes the stream when this is dropped, which is no regular end in this protocol.
 struct ChunkSending {
     send: SendStream,
-    /// The unsent rest of the last chunk.
+    /// The unsent rest of the last write.
     rest: Bytes,
     is_ended: bool,
 }
 
 impl ChunkSending {
-    fn put(&mut self, bytes: &[u8]) {
-        let len = u16::try_from(bytes.len()).expect("a chunk is shorter");
-        self.rest = [&len.to_be_bytes()[..], bytes].concat().into();
-    }
-
     fn poll_rest(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.rest.is_empty() {
             let rest = std::slice::from_mut(&mut self.rest);
@@ -162,10 +164,8 @@ impl ChunkSending {
 impl AsyncWrite for ChunkSending {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.poll_rest(cx))?;
-        let len = bytes.len().min(MAX_CHUNK_LEN);
-        if len > 0 {
-            self.put(&bytes[..len]);
-        }
+        let len = bytes.len().min(MAX_WRITE_LEN);
+        self.rest = chunks::encode(&bytes[..len]).into();
         // Bytes that do not fit now are sent by the next call.
         match self.poll_rest(cx) {
             Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
@@ -180,81 +180,8 @@ impl AsyncWrite for ChunkSending {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_rest(cx))?;
         if !std::mem::replace(&mut self.is_ended, true) {
-            self.put(&[]);
+            self.rest = Bytes::from_static(&chunks::END);
         }
         self.poll_rest(cx)
-    }
-}
-
-/// The receiving half in `offers/2`.
-struct ChunkReceiving {
-    recv: BufReader<RecvStream>,
-    /// The first byte of a chunk's length.
-    length_start: Option<u8>,
-    /// Bytes of the chunk that are still to come.
-    left: u16,
-    is_ended: bool,
-}
-
-impl ChunkReceiving {
-    /// Reads the length of the next chunk if there is nothing left of the last one.
-    fn poll_length(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.left == 0 && !self.is_ended {
-            let byte = *ready!(Pin::new(&mut self.recv).poll_fill_buf(cx))?.first().ok_or_else(broken_off)?;
-            Pin::new(&mut self.recv).consume(1);
-            match self.length_start.take() {
-                None => self.length_start = Some(byte),
-                Some(first) => {
-                    self.left = u16::from_be_bytes([first, byte]);
-                    self.is_ended = self.left == 0;
-                }
-            }
-        }
-        Poll::Ready(Ok(()))
-    }
-}
-
-fn broken_off() -> io::Error {
-    io::Error::new(io::ErrorKind::ConnectionReset, "the other side has broken off")
-}
-
-impl AsyncBufRead for ChunkReceiving {
-    fn poll_fill_buf(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<&[u8]>> {
-        let this = self.get_mut();
-        ready!(this.poll_length(cx))?;
-        if this.is_ended {
-            return Poll::Ready(Ok(&[]));
-        }
-        let bytes = ready!(Pin::new(&mut this.recv).poll_fill_buf(cx))?;
-        if bytes.is_empty() {
-            return Poll::Ready(Err(broken_off()));
-        }
-        Poll::Ready(Ok(&bytes[..bytes.len().min(this.left.into())]))
-    }
-
-    fn consume(mut self: Pin<&mut Self>, count: usize) {
-        self.left -= u16::try_from(count).expect("no more than there was");
-        Pin::new(&mut self.recv).consume(count);
-    }
-}
-
-impl AsyncRead for ChunkReceiving {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let bytes = ready!(self.as_mut().poll_fill_buf(cx))?;
-        let len = bytes.len().min(into.remaining());
-        into.put_slice(&bytes[..len]);
-        self.consume(len);
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl Receiving for ChunkReceiving {
-    fn confirm(&mut self) {
-        // The stream may have ended meanwhile.
-        let _ = self.recv.get_mut().stop(TAKEN.into());
     }
 }
