@@ -30,6 +30,11 @@ impl Backoff {
         self.failures = 0;
     }
 
+    /// Whether a failure was counted since the last reset.
+    pub(crate) const fn has_failed(&self) -> bool {
+        self.failures > 0
+    }
+
     /// Counts a failure, and says how long to wait before the next try.
     pub(crate) fn next_delay(&mut self, rng: &mut impl Rng) -> Duration {
         let doublings = self.failures.min(MAX_DOUBLINGS);

@@ -125,6 +125,8 @@ enum State {
     Member(Presence),
     Waiting {
         until: Instant,
+        /// The wait only spreads the nodes of a lost server over time, and other servers are known.
+        is_optional: bool,
     },
     Leaving {
         give_up: Instant,
@@ -208,7 +210,7 @@ impl Control {
                 let next = next.min(renewal);
                 Some(presence.trial_at.map_or(next, |at| at.min(next)))
             }
-            State::Waiting { until } => Some(*until),
+            State::Waiting { until, .. } => Some(*until),
             State::Ended => None,
         }
     }
@@ -254,9 +256,16 @@ impl Control {
         Step::Quiet
     }
 
+    /// A connect request waits for a server, so this node goes before the idle ones that have lost the same server.
+    pub(crate) fn skip_optional_wait(&mut self, now: Instant) {
+        if let State::Waiting { until, is_optional: true } = &mut self.state {
+            *until = now;
+        }
+    }
+
     /// Starts a scheduled attempt at once.
     fn retry_now(&mut self, now: Instant) {
-        if let State::Waiting { until } = &mut self.state
+        if let State::Waiting { until, .. } = &mut self.state
             && self.servers.is_any_free(now)
         {
             self.backoff.reset();
@@ -350,7 +359,7 @@ impl Control {
             State::Member(presence) if presence.next_ping() <= now => {
                 presence.ping(env, now);
             }
-            State::Waiting { until } if *until <= now => {
+            State::Waiting { until, .. } if *until <= now => {
                 let server = self.servers.begin(Some(now), &mut env.rng);
                 self.open(env, now, server);
             }
@@ -455,7 +464,7 @@ impl Control {
             return;
         }
         self.pinned = None;
-        if let State::Waiting { until } = &mut self.state {
+        if let State::Waiting { until, .. } = &mut self.state {
             self.backoff.reset();
             *until = now;
         }
@@ -504,10 +513,12 @@ impl Control {
         }
         let is_recent = self.away_since.is_some_and(|since| now < since + PORTAL_TIMEOUT);
         let longest = if self.is_intercepted && is_recent { PORTAL_RETRY_DELAY } else { Duration::MAX };
+        let is_optional =
+            was_member && refusal.is_none() && self.servers.are_several() && !self.backoff.has_failed();
         let retry_in = self.servers.wait(now, spent, &mut self.backoff, &mut env.rng).min(longest);
         env.push(Output::CloseControl);
         env.event(Event::Disconnected { refusal, retry_in });
-        self.state = State::Waiting { until: now + retry_in };
+        self.state = State::Waiting { until: now + retry_in, is_optional };
         self.away_since.get_or_insert(now);
         if was_member { Step::Lost } else { Step::Quiet }
     }

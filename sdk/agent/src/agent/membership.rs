@@ -54,6 +54,9 @@ impl Agent {
         self.nat.stop(&mut self.env);
         self.leases.server_lost();
         self.server_lost(now);
+        if !self.requests.unanswered().is_empty() {
+            self.control.skip_optional_wait(now);
+        }
     }
 
     /// Another server leads, and knows nothing that this node has said so far.

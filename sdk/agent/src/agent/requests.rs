@@ -34,6 +34,7 @@ impl Agent {
         } else {
             let number = self.requests.open(now, Purpose::Application(request), peer, wait);
             self.send_request(number);
+            self.control.skip_optional_wait(now);
             self.want_relay(now);
         }
     }

@@ -105,6 +105,43 @@ fn last_working_server_is_tried_first() {
     }
 }
 
+fn connect() -> Input<'static> {
+    Input::Connect { request: 1, peer: "bob".to_owned(), wait: false }
+}
+
+/// Whether the node opens a connection right after these inputs.
+fn goes_at_once(rig: &mut Rig, inputs: [Input<'_>; 2]) -> bool {
+    rig.take();
+    inputs.into_iter().for_each(|input| rig.input(input));
+    rig.advance(MS);
+    !gone_to(rig).0.is_empty()
+}
+
+#[test]
+fn a_connect_skips_the_first_delay_after_one_of_several_servers_is_lost() {
+    let full =
+        || Input::ControlMessage(ServerMessage::Closing(Refusal::new(Code::ServerFull).retry_after_ms(500)));
+    for (case, servers, inputs, expected) in [
+        ("asked before the loss", 3, [connect(), Input::ControlClosed], true),
+        ("asked after it", 3, [Input::ControlClosed, connect()], true),
+        ("the only server needs time to restart", 1, [Input::ControlClosed, connect()], false),
+        ("the server has asked for a pause", 3, [full(), connect()], false),
+    ] {
+        let mut rig = rig(&equals(servers));
+        rig.join();
+        assert_eq!(goes_at_once(&mut rig, inputs), expected, "{case}");
+    }
+}
+
+#[test]
+fn a_connect_does_not_storm_servers_that_close_each_connection() {
+    let mut rig = rig(&equals(3));
+    for expected in [true, false] {
+        rig.join();
+        assert_eq!(goes_at_once(&mut rig, [Input::ControlClosed, connect()]), expected);
+    }
+}
+
 #[test]
 fn servers_are_ordered_by_priority_and_weight() {
     let rank = |priority, weight| ServerRank { priority, weight };

@@ -20,7 +20,7 @@ use meetpoint_raft::Channel;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::frames::{self, Down, FrameWriter, HEARTBEAT_INTERVAL, MAX_BATCH, SHARED_SLOTS, Up};
@@ -37,6 +37,8 @@ const MAX_IDLE_RESUMPTIONS: usize = 64;
 const MAX_NEEDED_RESUMPTIONS: usize = 192;
 /// The time between two resumptions of idle connections while many nodes are joining.
 const CROWDED_RESUMPTION_INTERVAL: Duration = Duration::from_millis(5);
+/// The time after which the idle nodes of a lost leader begin to join, by their backoff.
+const NEEDED_HEAD_START: Duration = Duration::from_millis(250);
 /// How long connections are held without a link. A server begins to serve alone sooner, unless it can't.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -136,8 +138,11 @@ impl HeldConnections {
     async fn resume_all(&self, link: &mpsc::Sender<Up>) {
         let window = Arc::new(Semaphore::new(MAX_IDLE_RESUMPTIONS));
         let ids: Vec<u64> = self.state.lock().held.keys().copied().collect();
+        // With so many connections a crowd is to be expected before the leader can tell.
+        let head_start = if ids.len() > MAX_IDLE_RESUMPTIONS { NEEDED_HEAD_START } else { Duration::ZERO };
+        let slow_until = Instant::now() + head_start;
         for id in ids {
-            if self.state.lock().is_crowded {
+            if self.state.lock().is_crowded || Instant::now() < slow_until {
                 sleep(CROWDED_RESUMPTION_INTERVAL).await;
             }
             self.resume(id, link, &window).await;

@@ -76,10 +76,21 @@ async fn idle_connections_are_resumed_slowly_in_a_crowd() {
         resumptions(&mut leader).await;
         let answers = members.iter().map(|member| Down::Text { id: member.id.0, text: "resumed".to_owned() });
         leader.send(&answers.chain([Down::Crowded(is_crowded)]).collect::<Vec<_>>()).await.unwrap();
-        let begun = tokio::time::Instant::now();
+        let begun = Instant::now();
         assert_eq!(resumptions(&mut leader).await.len(), 1 + LATER as usize);
         let is_slow = begun.elapsed() - HEARTBEAT_INTERVAL >= CROWDED_RESUMPTION_INTERVAL * LATER;
         assert_eq!(is_slow, is_crowded);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_idle_connections_give_needed_ones_a_head_start() {
+    for (count, is_slow) in [(MAX_IDLE_RESUMPTIONS, false), (MAX_IDLE_RESUMPTIONS + 1, true)] {
+        let held = HeldConnections::default();
+        let _members = unlinked_members(&held, count).await;
+        let ((mut leader, _task), begun) = (link(&held).await, Instant::now());
+        assert_eq!(resumptions(&mut leader).await.len(), MAX_IDLE_RESUMPTIONS);
+        assert_eq!(begun.elapsed() - HEARTBEAT_INTERVAL >= NEEDED_HEAD_START, is_slow);
     }
 }
 
