@@ -137,6 +137,8 @@ impl Broker {
         let Some(state) = self.conns.get(&conn) else { return };
         let Phase::Admitting(joining) = &state.phase else { return };
         let Rights { admission, visitor_until_unix_s } = joining.rights.clone();
+        let (source, claims) = (state.source.ip(), Claims::from(&joining.hello));
+        let cluster = self.clusters.get(&joining.cluster);
         let request = AdmitRequest {
             conn,
             presence: joining.presence,
@@ -146,7 +148,8 @@ impl Broker {
             ephemeral: joining.hello.ephemeral,
             renamable: joining.hello.renamable,
             declared: joining.hello.declared,
-            source: state.source.ip(),
+            class: cluster.and_then(|cluster| Ruling::new(&cluster.config, source, &claims).class()),
+            source,
             version: joining.hello.version.clone(),
             profile: joining.hello.profile.clone(),
             admission,
@@ -330,7 +333,10 @@ impl Broker {
         self.timers.set(Timer::Idle(conn), Some(now + self.limits.idle_timeout));
         self.record(conn);
         self.send_directory(conn);
-        self.announce(conn);
+        // A member that gets its class at once is announced with it.
+        if ruling.class().is_none() {
+            self.announce(conn);
+        }
         self.ping(now, conn);
         self.apply(now, conn, ruling);
         self.retry_waiting_for(now, conn);

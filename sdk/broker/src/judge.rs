@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use meetpoint_proto::rules::{self, Admission, Found, NodeFacts};
 use meetpoint_proto::wire::{Hello, Refusal, ServerMessage};
-use meetpoint_proto::{Code, EffectiveNetwork, NetworkType, addr};
+use meetpoint_proto::{Code, EffectiveNetwork, Evidence, NetworkClass, NetworkType, addr};
 
 use crate::Broker;
 use crate::api::{ClusterConfig, ConnId, Event, Output, StunCredential};
@@ -59,6 +59,14 @@ impl Ruling {
         let (effective, kind, declared) = (cluster.effective, cluster.kind, claims.declared);
         let row = rules::admission(&NodeFacts { effective, kind, address, declared });
         Self { verdict: row.verdict, row: row.name }
+    }
+
+    /// The class of a node that is admitted without a measurement.
+    pub(crate) const fn class(&self) -> Option<(NetworkClass, Evidence)> {
+        match self.verdict {
+            Admission::Admit { class, evidence } => Some((class, evidence)),
+            Admission::Discover(_) | Admission::Reject(_) => None,
+        }
     }
 }
 

@@ -58,6 +58,7 @@ impl Broker {
             ephemeral: presence.ephemeral,
             renamable: false,
             declared: None,
+            class: None,
             source: state.source.ip(),
             version: String::new(),
             profile: Profile::default(),

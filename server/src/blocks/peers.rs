@@ -159,6 +159,7 @@ impl Blocks {
             ephemeral: false,
             renamable: false,
             declared: None,
+            class: None,
             source: origin.source,
             version: said.version.clone().unwrap_or_default(),
             profile: Profile { capabilities: said.capabilities.clone(), ..Profile::default() },

@@ -128,6 +128,7 @@ pub(super) fn request(key: u8, name: &str, token: &JoinToken) -> AdmitRequest {
         ephemeral: false,
         renamable: false,
         declared: None,
+        class: None,
         source: [10, 0, 0, 1].into(),
         version: hello.version,
         profile: Profile::default(),

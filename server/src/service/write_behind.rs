@@ -118,7 +118,7 @@ impl WriteBehind {
 }
 
 impl Service {
-    /// Notes a node's class. That changes no row if the registry has the same, as it has for most resumed nodes.
+    /// Notes a node's class. That changes no row if the registry has the same, from the join or from before a resumption.
     pub(crate) fn note_class(
         &self,
         cluster: &ClusterName,

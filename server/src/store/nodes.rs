@@ -120,6 +120,8 @@ pub(crate) struct Join<'a> {
     renamable: i64,
     renamed: i64,
     declared: Option<&'static str>,
+    class: Option<&'static str>,
+    evidence: Option<&'static str>,
     version: &'a str,
     /// A list as JSON.
     capabilities: String,
@@ -150,6 +152,8 @@ impl<'a> Join<'a> {
             renamable: (request.renamable && !request.ephemeral).into(),
             renamed: given_name.is_some().into(),
             declared: request.declared.map(NetworkType::as_str),
+            class: request.class.map(|(class, _)| class.as_str()),
+            evidence: request.class.map(|(_, evidence)| evidence.as_str()),
             version: &request.version,
             capabilities: text_of(capabilities)?,
             datacenter: datacenter.as_deref(),
@@ -318,7 +322,7 @@ pub(crate) async fn standing(
 ) -> Result<Standing, StoreError> {
     let row = sqlx::query!(
         r#"SELECT nodes, max_nodes, (SELECT json_group_array(lower(hex(r.node_id)))
-               FROM json_each(?2) AS wanted CROSS JOIN revocations r
+               FROM jsonb_each(?2) AS wanted CROSS JOIN revocations r
                WHERE r.cluster_id = ?1 AND r.node_id = unhex(wanted.value ->> 0)) AS "revoked!: String"
            FROM node_counts WHERE cluster_id = ?1"#,
         cluster.0,
@@ -360,11 +364,11 @@ pub(crate) async fn holders(
     let rows = sqlx::query!(
         r#"SELECT wanted.key + 0 AS "join_number!: i64", node_id AS "node_id!", name AS "name!",
                ephemeral AS "ephemeral!", renamed AS "renamed!", session_hash, session_expires_ms, token_id
-           FROM json_each(?2) AS wanted CROSS JOIN nodes
+           FROM jsonb_each(?2) AS wanted CROSS JOIN nodes
            WHERE cluster_id = ?1 AND node_id = unhex(wanted.value ->> 0)
            UNION ALL
            SELECT wanted.key + 0, node_id, name, ephemeral, renamed, session_hash, session_expires_ms, token_id
-           FROM json_each(?2) AS wanted CROSS JOIN nodes INDEXED BY nodes_by_name
+           FROM jsonb_each(?2) AS wanted CROSS JOIN nodes INDEXED BY nodes_by_name
            WHERE cluster_id = ?1 AND name COLLATE NOCASE IN (wanted.value ->> 1, (wanted.value ->> 1) || '.')
              AND node_id <> unhex(wanted.value ->> 0)"#,
         cluster.0,
@@ -410,7 +414,7 @@ fn token_id(blob: &[u8]) -> Result<TokenId, Unparsed> {
     bytes("nodes.token_id", blob).map(TokenId::from_bytes)
 }
 
-/// Stores joins in order, with one statement. The class from an earlier presence is cleared, because it is determined anew.
+/// Stores joins in order, with one statement. The class from an earlier presence is replaced or cleared, because it is determined anew.
 pub(crate) async fn join(
     db: &mut SqliteConnection,
     cluster: ClusterId,
@@ -420,19 +424,22 @@ pub(crate) async fn join(
     // Without a WHERE, SQLite parses ON as part of a JOIN.
     sqlx::query!(
         "INSERT INTO nodes (cluster_id, node_id, name, ephemeral, declared, version, first_seen_ms, last_seen_ms,
-         capabilities, datacenter, rack, metadata, session_hash, session_expires_ms, token_id, renamable, renamed)
+         capabilities, datacenter, rack, metadata, session_hash, session_expires_ms, token_id, renamable, renamed,
+         class, evidence)
          SELECT ?1, unhex(value ->> 'id'), value ->> 'name', value ->> 'ephemeral', value ->> 'declared',
              value ->> 'version', value ->> 'now_ms', value ->> 'now_ms', value ->> 'capabilities',
              value ->> 'datacenter', value ->> 'rack', value ->> 'metadata', unhex(value ->> 'session_hash'),
-             value ->> 'session_expires_ms', unhex(value ->> 'token'), value ->> 'renamable', value ->> 'renamed'
-         FROM json_each(?2) WHERE true ORDER BY key
+             value ->> 'session_expires_ms', unhex(value ->> 'token'), value ->> 'renamable', value ->> 'renamed',
+             value ->> 'class', value ->> 'evidence'
+         FROM jsonb_each(?2) WHERE true ORDER BY key
          ON CONFLICT (cluster_id, node_id) DO UPDATE
          SET name = excluded.name, ephemeral = excluded.ephemeral, declared = excluded.declared,
              version = excluded.version, last_seen_ms = excluded.last_seen_ms,
              capabilities = excluded.capabilities, datacenter = excluded.datacenter, rack = excluded.rack,
              metadata = excluded.metadata, session_hash = excluded.session_hash,
              session_expires_ms = excluded.session_expires_ms, token_id = excluded.token_id,
-             renamable = excluded.renamable, renamed = excluded.renamed, class = NULL, evidence = NULL, observed = NULL",
+             renamable = excluded.renamable, renamed = excluded.renamed, class = excluded.class,
+             evidence = excluded.evidence, observed = NULL",
         cluster.0,
         joins
     )
@@ -541,7 +548,7 @@ pub(crate) async fn note(
                  evidence = coalesce(note.value ->> 'evidence', evidence),
                  observed = CASE WHEN note.value ->> 'class' IS NULL THEN observed
                             ELSE note.value ->> 'observed' END
-             FROM json_each(?) AS note
+             FROM jsonb_each(?) AS note
              WHERE cluster_id = note.value ->> 'cluster' AND node_id = unhex(note.value ->> 'id')
                  AND (note.value ->> 'seen' IS NOT NULL OR (class, evidence, observed) IS NOT
                      (note.value ->> 'class', note.value ->> 'evidence', note.value ->> 'observed'))",

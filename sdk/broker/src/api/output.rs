@@ -6,7 +6,9 @@ use std::sync::Arc;
 use meetpoint_proto::id::{DialBackNonce, Mac, ResumeToken, SecretId, TokenId};
 use meetpoint_proto::join::Transcript;
 use meetpoint_proto::wire::{PresenceRecord, Profile, ServerMessage};
-use meetpoint_proto::{ClusterName, NetworkType, NodeId, NodeName, PresenceId, Signature};
+use meetpoint_proto::{
+    ClusterName, Evidence, NetworkClass, NetworkType, NodeId, NodeName, PresenceId, Signature,
+};
 
 #[cfg(doc)]
 use super::Input;
@@ -122,6 +124,8 @@ pub struct AdmitRequest {
     pub renamable: bool,
     /// The network type that the node declares.
     pub declared: Option<NetworkType>,
+    /// The node's class, if the rules give it without a measurement. Storing it with the join saves a second write.
+    pub class: Option<(NetworkClass, Evidence)>,
     /// The source address of the control connection.
     pub source: IpAddr,
     /// The node's software version.
@@ -135,7 +139,7 @@ pub struct AdmitRequest {
     /// The present holder of the name, if that is another node.
     pub name_holder: Option<NodeId>,
     /// The node's connection is resumed: only check that it is still registered under this name. Nothing is to be stored, and
-    /// `declared`, `version` and `profile` mean nothing.
+    /// `declared`, `class`, `version` and `profile` mean nothing.
     pub is_resumed: bool,
 }
 

@@ -433,3 +433,20 @@ fn proof_of_reachability_is_repeated() {
     rig.live(3 * S);
     assert_eq!(rig.class(conn), Some((NetworkClass::Private, Evidence::Observed)));
 }
+
+#[test]
+fn a_joining_member_is_announced_once_with_the_class_that_needs_no_measurement() {
+    for (effective, source, class) in [
+        (EffectiveNetwork::Private, "10.0.1.2:5000", Some(NetworkClass::Private)),
+        (EffectiveNetwork::Public, "20.0.0.2:5000", None),
+    ] {
+        let mut rig = Rig::new(effective);
+        let first = rig.join(1, source, "10.0.1.2");
+        rig.join(2, source, "10.0.1.2");
+        let announced = rig.sent(first).filter_map(|message| match message {
+            ServerMessage::Peers { peers } => peers.iter().find(|peer| peer.id == id(2)),
+            _ => None,
+        });
+        assert_eq!(announced.map(|peer| peer.class).collect::<Vec<_>>(), [class]);
+    }
+}

@@ -1,12 +1,13 @@
 //! Registered nodes: how they come back, their names, and how they are removed.
 
+use meetpoint_proto::{Evidence, NetworkClass};
+
 use super::*;
 use crate::data_dir::files;
 
 /// Any number of deferred updates, for known and unknown nodes, takes few statements.
 #[tokio::test]
 async fn notes_are_written_together() {
-    use meetpoint_proto::{Evidence, NetworkClass};
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let (token, cluster) = (token(&service, None, None).await, CLUSTER.parse().unwrap());
     let id = |key: u8| NodeId::from(&SigningKey::from_bytes(&[key; 32]));
@@ -38,7 +39,6 @@ async fn notes_are_written_together() {
 /// Each changed row is replicated, and a new leader judges all resumed nodes again.
 #[tokio::test]
 async fn a_class_that_is_noted_again_changes_no_row() {
-    use meetpoint_proto::{Evidence, NetworkClass};
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let (request, cluster) =
         (request(1, "a", &token(&service, None, None).await), service.cluster(CLUSTER).unwrap().id);
@@ -326,8 +326,22 @@ async fn a_resumed_node_is_checked_and_its_row_stays() {
 }
 
 #[tokio::test]
+async fn a_join_stores_its_class_instead_of_the_earlier_one() {
+    let (service, _dir) = service(EffectiveNetwork::Private).await;
+    let token = token(&service, None, None).await;
+    let (private, public) =
+        ((NetworkClass::Private, Evidence::Observed), (NetworkClass::PublicReachable, Evidence::Declared));
+    for class in [Some(private), Some(public), None] {
+        let request = AdmitRequest { class, ..request(1, "a", &token) };
+        let id = request.node;
+        service.admit(NOW, request).await.unwrap();
+        let row = service.node(CLUSTER, &id).await.unwrap();
+        assert_eq!((row.class, row.evidence), class.unzip());
+    }
+}
+
+#[tokio::test]
 async fn paced_notes_are_written_without_a_further_one() {
-    use meetpoint_proto::{Evidence, NetworkClass};
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let (token, cluster) = (token(&service, None, None).await, CLUSTER.parse().unwrap());
     let request = request(1, "a", &token);
