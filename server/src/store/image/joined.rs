@@ -1,6 +1,6 @@
 //! Joins the images of a crowd of nodes into one, in which each row has its last content.
 //!
-//! Applied one by one, they would write the same pages of the file again and again, and each row twice: with its join and with its class.
+//! Applied one by one, they would write the same pages of the file again and again, and a row once more if its class is measured.
 
 use std::collections::BTreeMap;
 
