@@ -64,7 +64,7 @@ pub(super) struct CreatedApiToken {
     before_until_unix_ms: Option<i64>,
 }
 
-/// Lists the tokens of the REST interface, without their values.
+/// Lists the API tokens, without their values.
 #[utoipa::path(
     get, path = "/v1/api-tokens", tag = "api-tokens", operation_id = "list_api_tokens", security(("viewer" = []), ("admin" = [])),
     responses(
@@ -84,8 +84,10 @@ pub(super) async fn list(Caller(caller): Caller, State(app): State<App>) -> Json
     Json(ApiTokenList { items: views.collect(), caller: caller.as_str() })
 }
 
-/// Replaces a token of the REST interface. The present one stays valid for `overlap_s`, so that other programs can be given
-/// the new one; an older one does not. Streams that were opened with a token go on.
+/// Replaces a token of the REST interface.
+///
+/// The present one stays valid for `overlap_s`, so that other programs can be given the new one; an older one does not. Streams that were
+/// opened with a token go on.
 #[utoipa::path(
     post, path = "/v1/api-tokens/{role}", tag = "api-tokens", operation_id = "replace_api_token", security(("admin" = [])),
     params(("role" = String, Path, description = "`admin` or `viewer`")),

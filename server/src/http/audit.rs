@@ -75,7 +75,9 @@ impl From<AuditRow> for AuditView {
     }
 }
 
-/// Lists who did what, when and from where. The entries form a hash chain, which `meetpoint audit verify` checks.
+/// Lists who did what, when and from where.
+///
+/// The entries form a hash chain, which `meetpoint audit verify` checks.
 #[utoipa::path(
     get, path = "/v1/audit", tag = "audit", operation_id = "list_audit_entries", security(("viewer" = []), ("admin" = [])),
     params(AuditQuery),

@@ -15,9 +15,11 @@ use crate::clock::UnixMs;
 /// RFC 9530, section 3: the digest of the whole.
 const REPR_DIGEST: HeaderName = HeaderName::from_static("repr-digest");
 
-/// Makes a backup: a SQLite database with snapshots of the registry and the logs, and the keys and tokens of the data
-/// directory. With it anybody can impersonate this server and its clusters. `Repr-Digest` is its SHA-256.
-/// The server goes on meanwhile; one backup is made at a time.
+/// Makes a backup.
+///
+/// It is a SQLite database with snapshots of the registry and the logs, and the keys and tokens of the data directory. With it anybody
+/// can impersonate this server and its clusters. `Repr-Digest` is its SHA-256. The server goes on meanwhile; one backup is made at a
+/// time.
 #[utoipa::path(
     post, path = "/v1/backup", tag = "backup", operation_id = "make_backup", security(("admin" = [])),
     responses(

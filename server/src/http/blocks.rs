@@ -164,8 +164,9 @@ impl From<Answer> for SyncView {
     }
 }
 
-/// Applies a node's batch of block updates. An invalid update is reported by its index, and the others are applied. A repeated batch is
-/// applied only once.
+/// Applies a node's batch of block updates.
+///
+/// An invalid update is reported by its index, and the others are applied. A repeated batch is applied only once.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/blocks", tag = "blocks", operation_id = "report_blocks",
     request_body(content = SignedBody, description = "The payload is `{\"cluster\", \"batchId\", \"timestamp\", \"updates\": [{\"type\", \"blockId\", \"data\"}]}`, with at most 1,000 updates. `data` is `{\"held\": true}` for the type `LOCATION`, `{\"amount\": 1}` for `TEMPERATURE`, and what `metadata` of a block has for `METADATA`"),
@@ -184,9 +185,10 @@ pub(super) async fn report(
     Ok(Json(app.blocks.report(&cluster, node, now, batch).await?.into()))
 }
 
-/// Compares a node's blocks with the directory's record of them, so that a node that was away reports only the differences.
-/// `Authorization` is as for a block, with the payload `POST /v1/clusters/... HASH`, where HASH is the SHA-256 of the body, in
-/// hexadecimal.
+/// Compares a node's blocks with the directory.
+///
+/// A node that was away then reports only the differences. `Authorization` is as for a block, with the payload `POST /v1/clusters/...
+/// HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/request", tag = "blocks", operation_id = "sync_blocks",
     request_body(content = String, content_type = "application/octet-stream",
@@ -209,9 +211,11 @@ pub(super) async fn sync(
     Ok(Json(app.blocks.compare(&cluster, node, question).await?.into()))
 }
 
-/// Shows a block with its present holders, nearest first. A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body
-/// like that of a report, in base64url without padding, whose payload is `GET /v1/clusters/...` as in the request. A node that asks
-/// often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which is valid for all blocks for five minutes.
+/// Shows a block with its present holders, nearest first.
+///
+/// A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body like that of a report, in base64url without padding, whose
+/// payload is `GET /v1/clusters/...` as in the request. A node that asks often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which
+/// is valid for all blocks for five minutes.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks/{block}", tag = "blocks", operation_id = "get_block", security(("viewer" = []), ("admin" = [])),
     responses(
@@ -226,7 +230,9 @@ pub(super) async fn get(
     Ok(Json(find(&app, caller, &place).await?.into()))
 }
 
-/// Shows a block's metadata. Fields that no node has reported are `null`.
+/// Shows a block's metadata.
+///
+/// Fields that no node has reported are `null`.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks/{block}/metadata", tag = "blocks", operation_id = "get_block_metadata", security(("viewer" = []), ("admin" = [])),
     responses(

@@ -122,8 +122,10 @@ pub(super) async fn get(
     Ok(Json(view))
 }
 
-/// Adds a cluster, which is served at once and after each restart. This server is its home, unless `public_key` names a cluster of
-/// another server. Adding a cluster that is served already changes nothing.
+/// Adds a cluster.
+///
+/// It is served at once and after each restart. This server is its home, unless `public_key` names a cluster of another server. Adding a
+/// cluster that is served already changes nothing.
 #[utoipa::path(
     post, path = "/v1/clusters", tag = "clusters", operation_id = "add_cluster", security(("admin" = [])),
     request_body = NewCluster,
@@ -161,8 +163,10 @@ pub(super) async fn add(
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(view)))
 }
 
-/// Removes a cluster. A foreign cluster's visitors are disconnected, and if a flag names the cluster, it returns at the next start. A
-/// cluster whose home is this server must have no registered nodes; its tokens and secrets are removed with it.
+/// Removes a cluster.
+///
+/// A foreign cluster's visitors are disconnected, and if a flag names the cluster, it returns at the next start. A cluster whose home is
+/// this server must have no registered nodes; its tokens and secrets are removed with it.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "remove_cluster", security(("admin" = [])),
     responses(
@@ -181,7 +185,9 @@ pub(super) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Changes a cluster. Omitted fields stay as they are.
+/// Changes a cluster.
+///
+/// Omitted fields stay as they are.
 #[utoipa::path(
     patch, path = "/v1/clusters/{cluster}", tag = "clusters", operation_id = "change_cluster", security(("admin" = [])),
     request_body = ClusterChange,

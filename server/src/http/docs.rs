@@ -36,32 +36,33 @@ const UI_POLICY: &str =
 /// Generated at the first request, because a server that takes over from another one has no time for it at its start.
 static CONTRACT: LazyLock<String> = LazyLock::new(super::contract);
 
+/// The user interface shows the tags in this order: the core first.
 #[derive(OpenApi)]
 #[openapi(
     components(schemas(Problem)),
     info(
         title = "Meetpoint rendezvous",
-        description = "Administration of a Meetpoint rendezvous server. Every refusal is a problem detail (RFC 9457) \
-                       with a stable `code` and a `hint`. Lists come in pages: give `next` of one page as `after` of \
-                       the next request. Times are milliseconds since 1970. `RateLimit-Policy` says how many requests \
-                       are allowed, `RateLimit` how many are left; beyond them the answer is 429 with `Retry-After`.",
+        description = include_str!("docs/start.txt"),
         license(name = "MIT OR Apache-2.0", identifier = "MIT OR Apache-2.0")
     ),
     tags(
-        (name = "health", description = "Probes. Public."),
-        (name = "status", description = "The server's state (public, without addresses), reload and drain."),
-        (name = "clusters", description = "Clusters and their seeds."),
-        (name = "nodes", description = "Registered nodes, and which of them are present."),
-        (name = "control", description = "The control channel by long polling, for nodes whose network breaks WebSockets."),
-        (name = "blocks", description = "The directory: which node has which block, how hot it is, and which nodes are there."),
-        (name = "logs", description = "Logs, whose entries all readers get in one order, and the messages that are kept for members."),
+        (name = "seeds", description = "The addresses at which nodes meet. A public seed makes a DYNAMIC cluster public."),
+        (name = "nodes", description = "Registered nodes, which of them are present, and the paths between them."),
+        (name = "clusters", description = "Clusters and their network types."),
         (name = "join-tokens", description = "Tokens with which nodes join a cluster."),
-        (name = "publishing", description = "Public addresses for the offers of machines, and who may have them."),
+        (name = "relay", description = "TURN: credentials and allocations. Needs a server with a relay."),
         (name = "events", description = "A stream of events. `/asyncapi.yaml` describes them."),
+        (name = "status", description = "The server's state (public, without addresses), reload and drain."),
+        (name = "health", description = "Probes. Public."),
+        (name = "cluster-secrets", description = "Shared secrets with which nodes join instead of a token."),
+        (name = "api-tokens", description = "The tokens of this interface."),
         (name = "audit", description = "Who did what, when, from where."),
         (name = "backup", description = "The registry, logs, keys and tokens as one file, while the server runs."),
-        (name = "api-tokens", description = "The tokens of this interface."),
-        (name = "relay", description = "TURN: credentials and allocations. Needs --relay-ip.")
+        (name = "control", description = "The control channel by long polling, for nodes whose network breaks WebSockets."),
+        (name = "server", description = "Add-on: several servers that replicate one registry."),
+        (name = "publishing", description = "Add-on: public addresses for the offers of machines, and who may have them."),
+        (name = "logs", description = "Add-on: logs, whose entries all readers get in one order, and the messages that are kept for members."),
+        (name = "blocks", description = "Add-on: the directory of which node has which block, how hot it is, and which nodes are there.")
     )
 )]
 struct Head;
@@ -97,7 +98,13 @@ pub(super) fn yaml(contract: &utoipa::openapi::OpenApi) -> String {
 pub(super) fn routes() -> Router<App> {
     let media_type = [(CONTENT_TYPE, HeaderValue::from_static("application/yaml"))];
     let events = (media_type.clone(), EVENTS_CONTRACT);
-    let config = Config::new([CONTRACT_FROM_UI]).validator_url("none").display_request_duration(true);
+    let config = Config::new([CONTRACT_FROM_UI])
+        .validator_url("none")
+        .display_request_duration(true)
+        .use_base_layout()
+        .doc_expansion("none")
+        .default_models_expand_depth(0)
+        .filter(true);
     let policy = HeaderValue::from_static(UI_POLICY);
     // Swagger UI's files are compiled in with gzip.
     Router::from(SwaggerUi::new("/docs").config(config))

@@ -97,7 +97,9 @@ impl FromRequestParts<App> for Watcher {
     }
 }
 
-/// Makes a ticket that opens one WebSocket, for clients that can't set headers. Never put a token into a URL.
+/// Makes a ticket that opens one WebSocket.
+///
+/// This is for clients that can't set headers. Never put a token into a URL.
 #[utoipa::path(
     post, path = "/v1/events/tickets", tag = "events", operation_id = "create_event_ticket", security(("viewer" = []), ("admin" = [])),
     responses(
@@ -115,9 +117,10 @@ pub(super) async fn create_ticket(
     Ok((StatusCode::CREATED, Json(Ticket { ticket, expires_unix_ms })))
 }
 
-/// Streams events, as an event stream or, if the request asks to upgrade, as a WebSocket.
-/// `/asyncapi.yaml` describes the events. Resume with `after` or Last-Event-ID; a `system:gap` tells of events that are no
-/// longer kept.
+/// Streams events.
+///
+/// The answer is an event stream or, if the request asks to upgrade, a WebSocket. `/asyncapi.yaml` describes the events. Resume with
+/// `after` or Last-Event-ID; a `system:gap` tells of events that are no longer kept.
 #[utoipa::path(
     get, path = "/v1/events", tag = "events", operation_id = "watch_events", security(("viewer" = []), ("admin" = [])),
     params(WatchQuery, ("Last-Event-ID" = Option<String>, Header, description = "The `id` of the last event that was received")),

@@ -61,13 +61,17 @@ pub(super) struct Ready {
     checks: Vec<Check>,
 }
 
-/// Liveness probe: succeeds as long as the process answers.
+/// Liveness probe.
+///
+/// Succeeds as long as the process answers.
 #[utoipa::path(get, path = "/healthz", tag = "health", responses((status = OK, body = Health, description = "The process is alive")))]
 pub(super) async fn healthz() -> Json<Health> {
     Json(Health { status: "ok" })
 }
 
-/// Readiness probe: tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space.
+/// Readiness probe.
+///
+/// Tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space.
 #[utoipa::path(
     get, path = "/readyz", tag = "health",
     responses(

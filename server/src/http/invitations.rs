@@ -138,8 +138,9 @@ fn is_offer(text: &str) -> bool {
         && text.split_once('=').is_some_and(has_parts)
 }
 
-/// Invites one machine, and returns the lines to paste there. The machine gets a join token of its own. To withdraw the invitation, revoke
-/// the join token with its id.
+/// Invites one machine, and returns the lines to paste there.
+///
+/// The machine gets a join token of its own. To withdraw the invitation, revoke the join token with its id.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/invitations", tag = "join-tokens", operation_id = "create_invitation", security(("admin" = [])),
     request_body = NewInvitation,

@@ -77,8 +77,9 @@ pub(super) async fn list(
     Ok(Json(LeasePage { items: rows.into_iter().map(LeaseView::from).collect(), next }))
 }
 
-/// Breaks a lease: takes it from its holder, which is notified, and gives it to the node that waits for it. The lease's stored state is
-/// kept.
+/// Breaks a lease.
+///
+/// The lease is taken from its holder, which is notified, and given to the node that waits for it. The lease's stored state is kept.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/leases/{name}", tag = "nodes", operation_id = "break_lease", security(("admin" = [])),
     params(("name" = String, Path, description = "The lease's name")),

@@ -63,8 +63,10 @@ fn member<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, Problem
     text.parse().map_err(|error| Problem::new(ProblemCode::Invalid, format!("{name}: {error}")))
 }
 
-/// Registers a machine's own join token, in exchange for an invitation or for a join token that needs approval. No API token is needed: the
-/// request is signed. Repeating it changes nothing.
+/// Registers a machine's own join token.
+///
+/// The machine presents an invitation, or a join token that needs approval. No API token is needed: the request is signed. Repeating it
+/// changes nothing.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/logins", tag = "join-tokens", operation_id = "log_in",
     request_body = LoginBody,

@@ -52,7 +52,7 @@ pub(super) async fn list(
     Ok(Json(LogPage { items: logs.into_iter().map(LogView::from).collect(), next }))
 }
 
-/// Shows a log's length and settings, and how far each group is behind.
+/// Shows a log's length, settings, and the lag of each group.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/logs/{log}", tag = "logs", operation_id = "get_log", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = LogView, description = "The log"))
@@ -65,7 +65,9 @@ pub(super) async fn get(
     Ok(Json(app.logs.describe(app.service.log_operator(&cluster)?.cluster, &log).await?.into()))
 }
 
-/// Creates a log, or replaces its settings. Omitted settings get their defaults. Whether a log is compacted can't change.
+/// Creates a log, or replaces its settings.
+///
+/// Omitted settings get their defaults. Whether a log is compacted can't change.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/logs/{log}", tag = "logs", operation_id = "put_log", security(("admin" = [])),
     request_body = LogSettings,

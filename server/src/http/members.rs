@@ -91,7 +91,9 @@ impl From<Known> for MemberView {
     }
 }
 
-/// Lists the nodes that run the cluster layer, and how the others see each of them.
+/// Lists the nodes that run the cluster layer.
+///
+/// The answer shows how the others see each of them.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/members", tag = "nodes", operation_id = "list_members", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<NodeId>),

@@ -78,8 +78,10 @@ impl FromRequestParts<App> for WebSocketCaller {
     }
 }
 
-/// Opens a WebSocket on which nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open
-/// it with `Authorization` as for a block.
+/// Opens a WebSocket to the directory.
+///
+/// On it nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open it with
+/// `Authorization` as for a block.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/messages", tag = "blocks", operation_id = "open_messages", security(("viewer" = []), ("admin" = [])),
     params(SubscriptionQuery),

@@ -76,9 +76,11 @@ pub(super) fn is_from_here(parts: &Parts) -> bool {
     is_here && !is_passed_on
 }
 
-/// Shows the metrics: joins, presences, introductions and their outcomes, STUN, TURN, the registry, HTTP and the process. They are in
-/// Prometheus' text format, or in that of OpenMetrics if `Accept` prefers it. Without a token only from this machine. The token can also be
-/// the password of Basic authentication, with any user name.
+/// Shows the metrics.
+///
+/// They cover joins, presences, introductions and their outcomes, STUN, TURN, the registry, HTTP and the process. They are in Prometheus'
+/// text format, or in that of OpenMetrics if `Accept` prefers it. Without a token only from this machine. The token can also be the
+/// password of Basic authentication, with any user name.
 #[utoipa::path(
     get, path = "/metrics", tag = "status", operation_id = "metrics", security((), ("viewer" = []), ("admin" = [])),
     responses(

@@ -89,7 +89,9 @@ fn uptime_ms(app: &App) -> u64 {
     millis(app.lifecycle.started.elapsed())
 }
 
-/// Describes this server or, if it runs inside a member, that member. A node of the cluster `default` authenticates as for a block.
+/// Describes this server.
+///
+/// A server that runs inside a member describes that member. A node of the cluster `default` authenticates as for a block.
 #[utoipa::path(
     get, path = "/node/info", tag = "blocks", operation_id = "get_node_info", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = NodeInfo, description = "The description"))
@@ -109,7 +111,9 @@ pub(super) async fn info(Caller(caller): Caller, State(app): State<App>) -> Resu
     }))
 }
 
-/// Shows this server's status and the number of present nodes. A node of the cluster `default` authenticates as for a block.
+/// Shows this server's status and the number of present nodes.
+///
+/// A node of the cluster `default` authenticates as for a block.
 #[utoipa::path(
     get, path = "/node/status", tag = "blocks", operation_id = "get_node_status", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = NodeStatus, description = "The status"))

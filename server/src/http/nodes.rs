@@ -244,8 +244,9 @@ pub(super) struct RemovedNodes {
     pub(super) removed: u64,
 }
 
-/// Forgets nodes that have been absent for long, which makes room for new ones. They are not locked out: like new nodes, they can join
-/// with a join token or a cluster secret.
+/// Forgets nodes that have been absent for long.
+///
+/// This makes room for new ones. They are not locked out: like new nodes, they can join with a join token or a cluster secret.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes", tag = "nodes", operation_id = "forget_nodes", security(("admin" = [])),
     params(AwayQuery),
@@ -297,7 +298,9 @@ pub(super) struct NodeChange {
     name: String,
 }
 
-/// Renames a node. The name stays with its key, whatever name it is started with. A present node joins anew; its connections go on.
+/// Renames a node.
+///
+/// The name stays with its key, whatever name it is started with. A present node joins anew; its connections go on.
 #[utoipa::path(
     patch, path = "/v1/clusters/{cluster}/nodes/{id}", tag = "nodes", operation_id = "rename_node", security(("admin" = [])),
     request_body = NodeChange,
@@ -322,7 +325,9 @@ pub(super) async fn rename(
     view(&app, &cluster, &id).await
 }
 
-/// Removes a node, disconnects it and tells all members. It can't join again until the revocation is lifted.
+/// Removes a node, disconnects it and tells all members.
+///
+/// It can't join again until the revocation is lifted.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes/{id}", tag = "nodes", operation_id = "remove_node", security(("admin" = [])),
     responses(
@@ -338,7 +343,9 @@ pub(super) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Disconnects a node and revokes its resume token. It stays registered, and can come back with a join token or a cluster secret.
+/// Disconnects a node and revokes its resume token.
+///
+/// It stays registered, and can come back with a join token or a cluster secret.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes/{id}/session", tag = "nodes", operation_id = "end_node_session", security(("admin" = [])),
     responses(

@@ -76,7 +76,9 @@ struct ChannelTest {
     error: Option<String>,
 }
 
-/// Lists the channels of notifications, and the latest deliveries with the reasons of their failures.
+/// Lists the notification channels and the latest deliveries.
+///
+/// A failed delivery has its reason.
 #[utoipa::path(
     get, path = "/v1/notifications", tag = "status", operation_id = "list_notifications", security(("admin" = [])),
     responses((status = OK, body = NotificationsView, description = "The channels and deliveries"))
@@ -89,7 +91,9 @@ pub(super) async fn list(_: Admin, State(app): State<App>) -> Json<Notifications
     })
 }
 
-/// Sends a test notification on each channel, once, and waits up to 25 seconds for the receivers.
+/// Sends a test notification on each channel.
+///
+/// The server tries once, and waits up to 25 seconds for the receivers.
 #[utoipa::path(
     post, path = "/v1/notifications/test", tag = "status", operation_id = "test_notifications", security(("admin" = [])),
     responses((status = OK, body = ChannelTestList, description = "The outcome on each channel"))

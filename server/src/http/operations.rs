@@ -70,7 +70,9 @@ impl App {
     }
 }
 
-/// Reads the configuration file, the certificate and the token files again, as SIGHUP does. If anything is invalid, nothing
+/// Reloads the configuration.
+///
+/// The server reads the configuration file, the certificate and the token files again, as at SIGHUP. If anything is invalid, nothing
 /// changes. No allocation and no connection ends.
 #[utoipa::path(
     post, path = "/v1/reload", tag = "status", operation_id = "reload", security(("admin" = [])),
@@ -86,8 +88,10 @@ pub(super) async fn reload(Admin(actor): Admin, State(app): State<App>) -> Resul
     Ok(Json(Reloaded { certificate, tokens, changed, needs_restart }))
 }
 
-/// Ends the server gracefully: it reports that it is not ready, refuses joins and new allocations, and tells its nodes to move to
-/// another server. It ends when they have left, or at the deadline.
+/// Ends the server gracefully.
+///
+/// It reports that it is not ready, refuses joins and new allocations, and tells its nodes to move to another server. It ends when they
+/// have left, or at the deadline.
 #[utoipa::path(
     post, path = "/v1/drain", tag = "status", operation_id = "drain", security(("admin" = [])),
     request_body = NewDrain,

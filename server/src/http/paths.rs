@@ -93,7 +93,9 @@ struct PairState {
     attempts: Vec<PairAttempt>,
 }
 
-/// Explains why two nodes have a direct path, or why not: by their NATs' behavior and the results of their last introductions.
+/// Explains why two nodes have a direct path, or why not.
+///
+/// The explanation uses their NATs' behavior and the results of their last introductions.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/paths/{a}/{b}", tag = "nodes", operation_id = "explain_path", security(("viewer" = []), ("admin" = [])),
     params(

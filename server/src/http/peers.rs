@@ -124,9 +124,11 @@ impl VerifiedMessage {
     }
 }
 
-/// Announces a node. This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of
-/// its blocks. An unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as
-/// docs/protocol.md describes. With the admin token no voucher is needed.
+/// Announces a node.
+///
+/// This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of its blocks. An
+/// unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/protocol.md
+/// describes. With the admin token no voucher is needed.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/announce", tag = "blocks", operation_id = "announce_peer", security((), ("admin" = [])),
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"node:announce\", \"data\": {...}}`; or with the admin token, and the node named. All members of `data` are optional: `addresses` (8 of `host:port`), `region`, `version`, `capabilities` (16 names), `metrics` (as in the list of peers), `join`", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa", "data": {"addresses": ["203.0.113.7:9000"], "region": "eu-west", "join": {"name": "store-1"}}})),
@@ -152,8 +154,9 @@ pub(super) async fn announce(
     Ok(Json(AnnouncedView { until: until.0 }))
 }
 
-/// Ends the presence of a node that has announced itself. The node is at once no longer listed as a holder of its blocks. A control
-/// connection stays open.
+/// Ends the presence of a node that has announced itself.
+///
+/// The node is at once no longer listed as a holder of its blocks. A control connection stays open.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/peers/disconnect", tag = "blocks", operation_id = "disconnect_peer", security((), ("admin" = [])),
     request_body(content = NodeMessage, description = "Signed by a node, with the payload `{\"type\": \"node:leave\"}`; or with the admin token, and the node named", example = json!({"nodeId": "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa"})),
@@ -172,8 +175,9 @@ pub(super) async fn disconnect(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Lists the nodes of a cluster, present or not. A server that is not the cluster's home lists those that are connected to it. A node
-/// authenticates as for a block.
+/// Lists the nodes of a cluster, present or not.
+///
+/// A server that is not the cluster's home lists those that are connected to it. A node authenticates as for a block.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/peers", tag = "blocks", operation_id = "list_peers", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<NodeId>),

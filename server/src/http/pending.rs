@@ -63,7 +63,9 @@ impl From<Waiting> for PendingView {
     }
 }
 
-/// Lists the machines that wait for approval: at most 256 for each join token.
+/// Lists the machines that wait for approval.
+///
+/// At most 256 wait for each join token.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/pending", tag = "nodes", operation_id = "list_pending", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<NodeId>),
@@ -82,7 +84,9 @@ pub(super) async fn list(
     Ok(Json(PendingPage { items: items.into_iter().map(PendingView::from).collect(), next }))
 }
 
-/// Approves a machine that waits. It joins when it next asks, which it does every five seconds.
+/// Approves a machine that waits.
+///
+/// It joins when it next asks, which it does every five seconds.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/pending/{id}/approve", tag = "nodes", operation_id = "approve_pending", security(("admin" = [])),
     responses(
@@ -98,8 +102,9 @@ pub(super) async fn approve(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Denies a machine that waits. Its key is refused until its revocation is lifted; with another key it can ask again while its join token
-/// is valid.
+/// Denies a machine that waits.
+///
+/// Its key is refused until its revocation is lifted; with another key it can ask again while its join token is valid.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/pending/{id}/deny", tag = "nodes", operation_id = "deny_pending", security(("admin" = [])),
     responses(

@@ -181,8 +181,10 @@ pub(super) async fn publishers(
     Ok(Json(PublisherList { items: rows.map(PublisherView::from).collect() }))
 }
 
-/// Lets a machine publish, or all machines of a join token. This replaces an earlier grant; addresses that the new one does not cover are
-/// withdrawn at once. A machine's own grant replaces that of its token.
+/// Lets a machine publish, or all machines of a join token.
+///
+/// This replaces an earlier grant; addresses that the new one does not cover are withdrawn at once. A machine's own grant replaces that
+/// of its token.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/publishers/{publisher}", tag = "publishing", operation_id = "put_publisher", security(("admin" = [])),
     params(("publisher" = String, Path, description = "The machine's name or id, or `token:` and a join token's id", example = "alice")),
@@ -201,7 +203,9 @@ pub(super) async fn allow(
     Ok(Json(put_in_force(&app, change).await?.into()))
 }
 
-/// Takes a grant back. Its addresses are withdrawn, and their visitors are cut off.
+/// Takes a grant back.
+///
+/// Its addresses are withdrawn, and their visitors are cut off.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/publishers/{publisher}", tag = "publishing", operation_id = "remove_publisher", security(("admin" = [])),
     params(("publisher" = String, Path, description = "The machine's name or id, or `token:` and a join token's id", example = "alice")),
@@ -237,7 +241,9 @@ async fn put_in_force<T: Send + 'static>(
     .await
 }
 
-/// Lists the published offers, also those of machines that are away.
+/// Lists the published offers.
+///
+/// Those of machines that are away are included.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/publications", tag = "publishing", operation_id = "list_publications", security(("viewer" = []), ("admin" = [])),
     responses((status = OK, body = PublicationList, description = "The public addresses"))
@@ -261,7 +267,9 @@ pub(super) async fn publications(
     }))
 }
 
-/// Frees the address of a machine that is away, so that another one can have it.
+/// Frees the address of a machine that is away.
+///
+/// Another machine can then have it.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/publications/{address}", tag = "publishing", operation_id = "release_publication", security(("admin" = [])),
     params(("address" = String, Path, description = "The host name, its label below the public domain, or the port", example = "photos")),

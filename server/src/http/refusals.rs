@@ -74,7 +74,9 @@ impl Refusal {
     }
 }
 
-/// Lists the nodes that were refused and have not joined since: at most 1,024, since the server started.
+/// Lists the nodes that were refused and have not joined since.
+///
+/// The server keeps at most 1,024, since its start.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/refusals", tag = "nodes", operation_id = "list_refusals", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<NodeId>),

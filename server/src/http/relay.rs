@@ -113,8 +113,9 @@ impl From<AllocationSnapshot> for SessionView {
     }
 }
 
-/// Makes time-limited credentials for STUN and TURN. They can't be revoked one by one, only by dropping the secret that they were
-/// made with.
+/// Makes time-limited credentials for STUN and TURN.
+///
+/// They can't be revoked one by one, only by dropping the secret that they were made with.
 #[utoipa::path(
     post, path = "/v1/relay/credentials", tag = "relay", operation_id = "create_relay_credentials", security(("admin" = [])),
     request_body = NewCredentials,
@@ -168,7 +169,9 @@ pub(super) async fn list(
     Ok(Json(SessionPage { items: items.into_iter().map(SessionView::from).collect(), next }))
 }
 
-/// Deletes an allocation. Its client can make another one as long as its credentials are valid.
+/// Deletes an allocation.
+///
+/// Its client can make another one as long as its credentials are valid.
 #[utoipa::path(
     delete, path = "/v1/relay/sessions/{id}", tag = "relay", operation_id = "end_relay_session", security(("admin" = [])),
     params(("id" = String, Path, description = "The allocation's id")),

@@ -103,8 +103,9 @@ pub(super) async fn list(
     Ok(Json(RevocationPage { items: rows.into_iter().map(RevocationView::from).collect(), next }))
 }
 
-/// Takes revocations from the home of a foreign cluster: the nodes are disconnected, and their membership certificates are
-/// refused. No token is needed: the cluster's signature is checked.
+/// Takes revocations from the home of a foreign cluster.
+///
+/// The nodes are disconnected, and their membership certificates are refused. No token is needed: the cluster's signature is checked.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/revocations", tag = "nodes", operation_id = "tell_revocations",
     params(("cluster" = String, Path, description = "The foreign cluster's name")),
@@ -130,7 +131,9 @@ pub(super) async fn tell(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Lets a removed node join again. It needs a join token or a cluster secret like any other.
+/// Lets a removed node join again.
+///
+/// It needs a join token or a cluster secret like any other.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/revocations/{id}", tag = "nodes", operation_id = "lift_revocation", security(("admin" = [])),
     responses(

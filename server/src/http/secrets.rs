@@ -71,8 +71,9 @@ pub(super) async fn list(
     Ok(Json(ClusterSecretList { items: rows.iter().map(ClusterSecretView::from).collect() }))
 }
 
-/// Adds a cluster secret; nodes can join with any of them. To replace one, add another, give it
-/// to the nodes, and drop the old one: no node is disconnected.
+/// Adds a cluster secret; nodes can join with any of them.
+///
+/// To replace one, add another, give it to the nodes, and drop the old one: no node is disconnected.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/secrets", tag = "cluster-secrets", operation_id = "add_cluster_secret", security(("admin" = [])),
     request_body = NewClusterSecret,
@@ -94,7 +95,9 @@ pub(super) async fn add(
     Ok((StatusCode::CREATED, Json(CreatedClusterSecret { secret: (&row).into(), value })))
 }
 
-/// Drops a cluster secret. Nodes that have joined with it stay members and can come back.
+/// Drops a cluster secret.
+///
+/// Nodes that have joined with it stay members and can come back.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/secrets/{id}", tag = "cluster-secrets", operation_id = "drop_cluster_secret", security(("admin" = [])),
     params(("id" = String, Path, description = "The secret's id")),

@@ -33,9 +33,11 @@ fn is_site(site: &Site, ip: IpAddr) -> bool {
     site.relay.ips.contains(&ip) || site.stun.iter().any(|stun| stun.primary.ip() == ip)
 }
 
-/// Proves that this server answers at an address, by a signature with its seed key, which `/v1/status` shows.
+/// Proves that this server answers at an address.
+///
+/// The proof is a signature with its seed key, which `/v1/status` shows.
 #[utoipa::path(
-    get, path = "/v1/seed-proof", tag = "status", operation_id = "prove_seed",
+    get, path = "/v1/seed-proof", tag = "seeds", operation_id = "prove_seed",
     params(ProofQuery),
     responses(
         (status = OK, body = SeedProof, description = "The proof"),

@@ -165,7 +165,7 @@ impl From<SeedRow> for SeedChanged {
 
 /// Lists a cluster's seeds.
 #[utoipa::path(
-    get, path = "/v1/clusters/{cluster}/seeds", tag = "clusters", operation_id = "list_seeds", security(("viewer" = []), ("admin" = [])),
+    get, path = "/v1/clusters/{cluster}/seeds", tag = "seeds", operation_id = "list_seeds", security(("viewer" = []), ("admin" = [])),
     responses(
         (status = OK, body = SeedList, description = "The seeds")
     )
@@ -181,7 +181,7 @@ pub(super) async fn list(
 
 /// Shows a seed.
 #[utoipa::path(
-    get, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "clusters", operation_id = "get_seed", security(("viewer" = []), ("admin" = [])),
+    get, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "get_seed", security(("viewer" = []), ("admin" = [])),
     params(("name" = String, Path, description = "The seed's name")),
     responses(
         (status = OK, body = SeedView, description = "The seed")
@@ -195,9 +195,11 @@ pub(super) async fn get(
     Ok(Json(app.service.seed(&cluster, &name)?.into()))
 }
 
-/// Adds a seed or replaces one. A DYNAMIC cluster becomes PUBLIC with its first approved public seed.
+/// Adds a seed or replaces one.
+///
+/// A DYNAMIC cluster becomes PUBLIC with its first approved public seed.
 #[utoipa::path(
-    put, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "clusters", operation_id = "put_seed", security(("admin" = [])),
+    put, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "put_seed", security(("admin" = [])),
     params(("name" = String, Path, description = "The seed's name")),
     request_body = SeedBody,
     responses(
@@ -223,7 +225,7 @@ pub(super) async fn put(
 
 /// Approves a seed, or takes the approval back.
 #[utoipa::path(
-    patch, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "clusters", operation_id = "change_seed", security(("admin" = [])),
+    patch, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "change_seed", security(("admin" = [])),
     params(("name" = String, Path, description = "The seed's name")),
     request_body = SeedChange,
     responses(
@@ -240,9 +242,11 @@ pub(super) async fn change(
     Ok(Json(row.into()))
 }
 
-/// Deletes a seed. A DYNAMIC cluster becomes PRIVATE with its last public one.
+/// Deletes a seed.
+///
+/// A DYNAMIC cluster becomes PRIVATE with its last public one.
 #[utoipa::path(
-    delete, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "clusters", operation_id = "delete_seed", security(("admin" = [])),
+    delete, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "delete_seed", security(("admin" = [])),
     params(("name" = String, Path, description = "The seed's name")),
     responses(
         (status = OK, body = SeedChanged, description = "Deleted")
@@ -256,10 +260,12 @@ pub(super) async fn remove(
     Ok(Json(app.service.delete_seed(UnixMs::now(), &actor, &cluster, &name).await?.into()))
 }
 
-/// A server registers itself as a seed. It needs no admin token: it signs with its seed key and with a
-/// join token. The cluster does not depend on it until the operator approves it.
+/// A server registers itself as a seed.
+///
+/// It needs no admin token: it signs with its seed key and with a join token. The cluster does not depend on it until the operator
+/// approves it.
 #[utoipa::path(
-    post, path = "/v1/clusters/{cluster}/seeds", tag = "clusters", operation_id = "register_seed",
+    post, path = "/v1/clusters/{cluster}/seeds", tag = "seeds", operation_id = "register_seed",
     request_body = RegistrationBody,
     responses(
         (status = OK, body = SeedView, description = "The seed was registered already; this is its current state"),

@@ -148,7 +148,9 @@ pub(super) async fn list(_: Reader, State(app): State<App>) -> Json<ServerList> 
     Json(ServerList { items: servers.into_iter().map(ServerView::from).collect() })
 }
 
-/// Removes a server for good, for example one that is broken. It can join again with an empty data directory.
+/// Removes a server for good, for example one that is broken.
+///
+/// It can join again with an empty data directory.
 #[utoipa::path(
     delete, path = "/v1/servers/{server}", tag = "server", operation_id = "remove_server", security(("admin" = [])),
     params(("server" = String, Path, description = "The server's name or its address")),
@@ -181,7 +183,9 @@ async fn operate(
     done.await
 }
 
-/// Shuts a server down in order, so that its supervisor (systemd, Docker, Kubernetes) restarts it.
+/// Restarts a server.
+///
+/// It shuts down in order, so that its supervisor (systemd, Docker, Kubernetes) starts it again.
 #[utoipa::path(
     post, path = "/v1/servers/{server}/restart", tag = "server", operation_id = "restart_server", security(("admin" = [])),
     params(("server" = String, Path, description = "The server's name or its address")),

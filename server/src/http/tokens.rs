@@ -184,7 +184,9 @@ pub(super) async fn list(
     Ok(Json(TokenPage { items: rows.into_iter().map(|row| TokenView::new(row, now)).collect(), next }))
 }
 
-/// Makes a join token. Its secret is only in this answer.
+/// Makes a join token.
+///
+/// Its secret is only in this answer.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/join-tokens", tag = "join-tokens", operation_id = "create_join_token", security(("admin" = [])),
     request_body = NewTokenBody,
@@ -223,7 +225,9 @@ pub(super) async fn get(
     Ok(Json(TokenView::new(row, UnixMs::now())))
 }
 
-/// Revokes a join token: no new node can join with it. Nodes that have joined with it stay members and can come back.
+/// Revokes a join token.
+///
+/// No new node can join with it. Nodes that have joined with it stay members and can come back.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/join-tokens/{id}", tag = "join-tokens", operation_id = "revoke_join_token", security(("admin" = [])),
     responses(
@@ -239,8 +243,10 @@ pub(super) async fn revoke(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Revokes a join token and removes all nodes that have joined with it. They are disconnected, and can't join again until their revocations
-/// are lifted. Nodes without `join_token` are not among them.
+/// Revokes a join token and removes its nodes.
+///
+/// These are all nodes that have joined with it. They are disconnected, and can't join again until their revocations are lifted. Nodes
+/// without `join_token` are not among them.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/join-tokens/{id}/nodes", tag = "join-tokens", operation_id = "remove_nodes_of_join_token", security(("admin" = [])),
     responses(

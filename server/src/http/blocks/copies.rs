@@ -168,7 +168,9 @@ impl From<TemperatureAnswer> for TemperatureSyncView {
     }
 }
 
-/// Lists the changes of metadata, for a program that keeps a copy. A node signs the request as for `sync/request`.
+/// Lists the changes of metadata.
+///
+/// This is for a program that keeps a copy. A node signs the request as for `sync/request`.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/metadata", tag = "blocks", operation_id = "sync_metadata", security(("viewer" = []), ("admin" = [])),
     request_body = MetadataSyncBody,
@@ -182,8 +184,9 @@ pub(in crate::http) async fn metadata(
     Ok(Json(app.blocks.changed_metadata(&place.cluster, caller, body.try_into()?).await?.into()))
 }
 
-/// Lists the blocks that were used, for a program that keeps a copy of the temperatures. A node signs the request as for
-/// `sync/request`.
+/// Lists the blocks that were used.
+///
+/// This is for a program that keeps a copy of the temperatures. A node signs the request as for `sync/request`.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/sync/temperature", tag = "blocks", operation_id = "sync_temperatures", security(("viewer" = []), ("admin" = [])),
     request_body = TemperatureSyncBody,

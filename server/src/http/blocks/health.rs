@@ -87,8 +87,9 @@ impl From<Rare> for RareBlockView {
     }
 }
 
-/// Shows the distribution of the blocks, and lists those with too few present holders. An answer may be some seconds old. A node
-/// authenticates as for a single block.
+/// Lists the blocks with too few present holders.
+///
+/// The answer also shows the distribution of all blocks. An answer may be some seconds old. A node authenticates as for a single block.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/blocks", tag = "blocks", operation_id = "list_rare_blocks", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<BlockId>),

@@ -133,7 +133,9 @@ pub(in crate::http) struct ServerMessages {
     closed: bool,
 }
 
-/// Opens a control channel without a WebSocket. The node has to join on it within 10 seconds.
+/// Opens a control channel without a WebSocket.
+///
+/// The node has to join on it within 10 seconds.
 #[utoipa::path(
     post, path = "/v1/control/open", tag = "control", operation_id = "open_channel",
     responses((status = OK, body = OpenedChannel, description = "The channel's token, or the refusal"))
@@ -192,7 +194,9 @@ async fn start(
     Ok(token)
 }
 
-/// Sends messages on a control channel. The request can be repeated.
+/// Sends messages on a control channel.
+///
+/// The request can be repeated.
 #[utoipa::path(
     post, path = "/v1/control/send", tag = "control", operation_id = "send_on_channel", request_body = NodeMessages,
     params(("meetpoint-channel" = String, Header, description = "The channel's token")),
@@ -223,7 +227,9 @@ pub(in crate::http) async fn send(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Waits for messages on a control channel. The request can be repeated; an earlier one that still waits is answered at once.
+/// Waits for messages on a control channel.
+///
+/// The request can be repeated; an earlier one that still waits is answered at once.
 #[utoipa::path(
     post, path = "/v1/control/receive", tag = "control", operation_id = "receive_on_channel", request_body = MessagePoll,
     params(("meetpoint-channel" = String, Header, description = "The channel's token")),

@@ -25,8 +25,10 @@ const DEFAULT_LIMIT: u32 = 100;
 /// How long a request with `wait` waits for an entry: less than any request may take.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Appends an entry, and answers when a majority of the servers has it on disk. A log that is new gets the default settings. With an `id` the
-/// request can be repeated safely.
+/// Appends an entry.
+///
+/// The answer comes when a majority of the servers has it on disk. A log that is new gets the default settings. With an `id` the request
+/// can be repeated safely.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/logs/{log}/entries", tag = "logs", operation_id = "append_entry", security(("admin" = [])),
     request_body = NewEntry,
@@ -68,7 +70,9 @@ pub(in crate::http) struct EntryPage {
     age_ms: Option<u64>,
 }
 
-/// Reads entries. The answer has every entry that was acknowledged before the request, as far as it reaches, or tells its age.
+/// Reads entries.
+///
+/// The answer has every entry that was acknowledged before the request, as far as it reaches, or tells its age.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/logs/{log}/entries", tag = "logs", operation_id = "read_entries", security(("admin" = [])),
     params(EntriesQuery),
@@ -100,7 +104,9 @@ pub(in crate::http) async fn read(
     Ok(Json(EntryPage { items, next: page.next, missed_below: page.missed_below, age_ms: page.age_ms }))
 }
 
-/// Removes the oldest entries. If they are many, that goes on after the answer.
+/// Removes the oldest entries.
+///
+/// If they are many, that goes on after the answer.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/logs/{log}/entries", tag = "logs", operation_id = "trim_log", security(("admin" = [])),
     params(TrimQuery),

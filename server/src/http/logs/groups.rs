@@ -15,7 +15,9 @@ use crate::http::extract::{Admin, PageQuery, Path, Query};
 use crate::http::problem::Problem;
 use crate::service::Action;
 
-/// Deletes a group. Its readers get an error, and the next one that joins creates it anew.
+/// Deletes a group.
+///
+/// Its readers get an error, and the next one that joins creates it anew.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}", tag = "logs", operation_id = "delete_group", security(("admin" = [])),
     responses((status = NO_CONTENT, description = "Deleted"))
@@ -70,7 +72,9 @@ pub(in crate::http) async fn aside(
     Ok(Json(AsidePage { items: items.collect(), next }))
 }
 
-/// Gives entries that are set aside to the group's readers again.
+/// Retries entries that are set aside.
+///
+/// The group's readers get them again.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/logs/{log}/groups/{group}/aside/retry", tag = "logs", operation_id = "retry_aside",
     security(("admin" = [])), params(AsideQuery),

@@ -41,7 +41,9 @@ pub(in crate::http) struct MailboxPage {
     next: Option<String>,
 }
 
-/// Lists how many messages are kept for which member. A mailbox disappears when it is empty and has got nothing for a day.
+/// Lists how many messages are kept for which member.
+///
+/// A mailbox disappears when it is empty and has got nothing for a day.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/mailboxes", tag = "logs", operation_id = "list_mailboxes", security(("viewer" = []), ("admin" = [])),
     params(PageQuery),
@@ -70,7 +72,9 @@ pub(in crate::http) async fn list(
     Ok(Json(MailboxPage { items: mailboxes.into_iter().map(view).collect(), next }))
 }
 
-/// Deletes all messages that are kept for a member. Their senders are not told.
+/// Deletes all messages that are kept for a member.
+///
+/// Their senders are not told.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/mailboxes/{member}", tag = "logs", operation_id = "delete_mailboxes", security(("admin" = [])),
     responses((status = NO_CONTENT, description = "Nothing is kept for the member"))

@@ -27,8 +27,10 @@ use crate::http::{App, MAX_ENTRY_BYTES};
 /// The end of a socket whose server has begun or stopped to lead.
 const ROLE_CHANGED: End = End::Close(close_code::RESTART, "the leading server changes: connect again");
 
-/// Opens a WebSocket that appends to a log, and reads it alone or in a group. A log that is new gets the default settings. `/asyncapi.yaml`
-/// describes the messages.
+/// Opens a WebSocket to a log.
+///
+/// It appends to the log, and reads it alone or in a group. A log that is new gets the default settings. `/asyncapi.yaml` describes the
+/// messages.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/logs/{log}/socket", tag = "logs", operation_id = "open_log_socket", security(("admin" = [])),
     params(SocketQuery),

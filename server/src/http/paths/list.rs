@@ -87,8 +87,9 @@ impl PathView {
     }
 }
 
-/// Lists the paths between the connected nodes of a cluster, as they last reported them. Pairs that have not been introduced since
-/// both connected are left out.
+/// Lists the paths between connected nodes.
+///
+/// Each path is as its nodes last reported it. Pairs that have not been introduced since both connected are left out.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/paths", tag = "nodes", operation_id = "list_paths", security(("viewer" = []), ("admin" = [])),
     params(PageQuery<Pair>),

@@ -91,8 +91,9 @@ pub(in crate::http) async fn list(_: Reader, State(app): State<App>) -> Result<J
     Ok(Json(SecretList { items }))
 }
 
-/// Adds a secret, with which credentials are made from now on. The previous ones are accepted until the last credential made with
-/// them has expired, and are then dropped. No allocation ends.
+/// Adds a secret, with which credentials are made from now on.
+///
+/// The previous ones are accepted until the last credential made with them has expired, and are then dropped. No allocation ends.
 #[utoipa::path(
     post, path = "/v1/relay/secrets", tag = "relay", operation_id = "add_relay_secret", security(("admin" = [])),
     request_body = NewSecret,
@@ -125,8 +126,10 @@ pub(in crate::http) async fn add(
     Ok((StatusCode::CREATED, Json(created)))
 }
 
-/// Drops a secret at once: credentials made with it become invalid, and allocations made with them
-/// can't be refreshed. Those of the other secrets are not affected.
+/// Drops a secret at once.
+///
+/// Credentials made with it become invalid, and allocations made with them can't be refreshed. Those of the other secrets are not
+/// affected.
 #[utoipa::path(
     delete, path = "/v1/relay/secrets/{id}", tag = "relay", operation_id = "drop_relay_secret", security(("admin" = [])),
     params(("id" = String, Path, description = "The secret's id")),

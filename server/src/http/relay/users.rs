@@ -81,8 +81,9 @@ pub(in crate::http) async fn list(
     Ok(Json(UserPage { items: rows.into_iter().map(UserView::from).collect(), next }))
 }
 
-/// Adds a static user, or sets the password of one. Its credentials are valid until it is removed. Only
-/// keys derived from the password are stored, which are as good as the password.
+/// Adds a static user, or sets the password of one.
+///
+/// Its credentials are valid until it is removed. Only keys derived from the password are stored, which are as good as the password.
 #[utoipa::path(
     put, path = "/v1/relay/users/{name}", tag = "relay", operation_id = "put_relay_user", security(("admin" = [])),
     params(("name" = String, Path, pattern = r"^(?!\.{1,2}$)[A-Za-z0-9._+@-]{1,63}$", description = "1 to 63 letters, digits and `.`, `_`, `-`, `+`, `@`; neither `.` nor `..`")),
@@ -114,7 +115,9 @@ pub(in crate::http) async fn put(
     Ok((status, Json(view)))
 }
 
-/// Removes a static user. Its allocations can no longer be refreshed; to end them at once, delete them.
+/// Removes a static user.
+///
+/// Its allocations can no longer be refreshed; to end them at once, delete them.
 #[utoipa::path(
     delete, path = "/v1/relay/users/{name}", tag = "relay", operation_id = "remove_relay_user", security(("admin" = [])),
     params(("name" = String, Path, description = "The user's name")),
