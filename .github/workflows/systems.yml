@@ -1,0 +1,32 @@
+# Builds the programs for other systems, runs them in the NAT lab, and installs their packages: steps that tests/run has only with --full.
+name: systems
+
+on:
+  push:
+    branches: [main]
+
+permissions:
+  contents: read
+
+env:
+  RUSTUP_TOOLCHAIN: 1.95.0
+
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [systems, packages]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    # The tests install Debian's packages, and create namespaces as root.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy
+      - run: .ci/run --full --only ${{ matrix.step }}
