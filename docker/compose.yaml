@@ -1,12 +1,22 @@
-# The server on the host's network, on a machine with a public address: recommended for production. On a Docker network, each of
-# the thousands of relay ports needs a firewall rule and a proxy process, and clients are behind one more NAT.
+# The server on the host's network. From the root of a clone, this starts it, and builds the image `meetpoint` unless `docker build` or
+# `docker load` has made it:
 #
-#   MEETPOINT_SEEDS=main@203.0.113.10:8080 docker compose --file docker/compose.yaml up --detach
+#   docker compose --file docker/compose.yaml up --detach
 #
-# Replace the address with your own public one. Behind a cloud's 1:1 NAT, also set MEETPOINT_EXTERNAL_IP. Without
-# MEETPOINT_SEEDS, the cluster accepts only nodes with private addresses. Nodes use the same image.
+# Or without compose, once the image exists:
 #
-# To try it on this machine alone, with a server and two nodes:
+#   docker run --detach --name meetpoint --network host --restart unless-stopped --volume meetpoint:/data meetpoint
+#
+# After either, these lines print the admin token, for http://127.0.0.1:8080/docs, and the token with which nodes join:
+#
+#   docker cp meetpoint:/data/meetpoint-data/admin-token - | tar -xOf -
+#   docker cp meetpoint:/data/meetpoint-data/join-token - | tar -xOf -
+#
+# The cluster is private until a public seed is registered. To start it public and with a relay, set MEETPOINT_PUBLIC to this machine's
+# public address or name. The host's network is recommended: on a Docker network, each of the thousands of relay ports needs a firewall
+# rule and a proxy process, and clients are behind one more NAT.
+#
+# To try a server and nodes on this machine alone:
 #
 #   docker compose --file docker/compose.yaml run --rm demo
 services:
@@ -15,24 +25,38 @@ services:
     build:
       context: ..
       dockerfile: docker/Dockerfile
+    container_name: ${MEETPOINT_CONTAINER:-meetpoint}
     network_mode: host
-    # Passed on from the environment of compose, or from a file `.env` beside this one. Empty variables count as not set. Each
-    # flag of `meetpoint serve` has a variable: add those that you need.
     environment:
-      - MEETPOINT_SEEDS
-      - MEETPOINT_HTTP
-      - MEETPOINT_STUN
-      - MEETPOINT_EXTERNAL_IP
-      - MEETPOINT_RELAY_IP
-      - MEETPOINT_RELAY_PORTS
-      - MEETPOINT_PUBLIC_DOMAIN
-      - MEETPOINT_PUBLIC_PORTS
-      - MEETPOINT_LOG
-      - MEETPOINT_LOG_FORMAT
       # How long nodes have to move to another server after `docker compose stop`. Must be below stop_grace_period.
-      - MEETPOINT_DRAIN_TIMEOUT=${MEETPOINT_DRAIN_TIMEOUT:-20s}
-      # URL for the health check, if the server does not listen on 127.0.0.1:8080.
-      - MEETPOINT_SERVER
+      MEETPOINT_DRAIN_TIMEOUT: ${MEETPOINT_DRAIN_TIMEOUT:-20s}
+      # The image's own value, which a name without a value would remove.
+      MEETPOINT_PROGRAMS: ${MEETPOINT_PROGRAMS:-/usr/share/meetpoint/programs}
+      # All other settings of docs/configuration.md, from the environment of compose or from a file `.env` beside this one. Paths are
+      # those in the container. MEETPOINT_SERVER is the URL for the health check, if the server does not listen on 127.0.0.1:8080.
+      <<: {
+        MEETPOINT_ACME_DIRECTORY, MEETPOINT_ADMIN_TOKEN, MEETPOINT_ADMIN_TOKEN_FILE, MEETPOINT_ADMIT_RELAYED, MEETPOINT_ANNOUNCE,
+        MEETPOINT_ANNOUNCE_GROUP, MEETPOINT_ANNOUNCE_INTERVAL, MEETPOINT_ANNOUNCE_NAME, MEETPOINT_AUDIT_RETENTION,
+        MEETPOINT_CLUSTER_NETWORK_TYPE, MEETPOINT_CONFIG, MEETPOINT_DATA, MEETPOINT_EDGE, MEETPOINT_EXTERNAL_IP,
+        MEETPOINT_FOREIGN_CLUSTERS, MEETPOINT_HTTP, MEETPOINT_JOIN, MEETPOINT_JOIN_TOKEN, MEETPOINT_LIMIT_CONNECTIONS,
+        MEETPOINT_LIMIT_INTRODUCTIONS, MEETPOINT_LIMIT_INTRODUCTIONS_BLOCK, MEETPOINT_LIMIT_JOINS, MEETPOINT_LIMIT_JOIN_FAILURES,
+        MEETPOINT_LIMIT_JOIN_FAILURES_BLOCK, MEETPOINT_LIMIT_REST, MEETPOINT_LIMIT_REST_BLOCK, MEETPOINT_LOG, MEETPOINT_LOGS_QUOTA,
+        MEETPOINT_LOG_FORMAT, MEETPOINT_METRICS, MEETPOINT_NODES_PER_SOURCE, MEETPOINT_NODE_NETWORK_TYPE, MEETPOINT_NOTIFY_CA,
+        MEETPOINT_NOTIFY_COMMAND, MEETPOINT_NOTIFY_DISK_BELOW, MEETPOINT_NOTIFY_EMAIL, MEETPOINT_NOTIFY_EMAIL_FROM,
+        MEETPOINT_NOTIFY_IGNORE, MEETPOINT_NOTIFY_KINDS, MEETPOINT_NOTIFY_MATRIX, MEETPOINT_NOTIFY_MATRIX_ROOM,
+        MEETPOINT_NOTIFY_MATRIX_TOKEN, MEETPOINT_NOTIFY_NTFY, MEETPOINT_NOTIFY_NTFY_TOKEN, MEETPOINT_NOTIFY_OFFLINE_AFTER,
+        MEETPOINT_NOTIFY_SLACK, MEETPOINT_NOTIFY_SMTP, MEETPOINT_NOTIFY_SMTP_PASSWORD, MEETPOINT_NOTIFY_SMTP_USER,
+        MEETPOINT_NOTIFY_WEBHOOK, MEETPOINT_NOTIFY_WEBHOOK_SECRET, MEETPOINT_OPEN_JOIN, MEETPOINT_PUBLIC, MEETPOINT_PUBLIC_CERT,
+        MEETPOINT_PUBLIC_DOMAIN, MEETPOINT_PUBLIC_HTTP, MEETPOINT_PUBLIC_HTTPS, MEETPOINT_PUBLIC_KEY, MEETPOINT_PUBLIC_PORTS,
+        MEETPOINT_PUBLIC_REQUESTS_PER_SOURCE, MEETPOINT_RAFT_ADDR, MEETPOINT_RAFT_ADVERTISE, MEETPOINT_REGISTER_WITH,
+        MEETPOINT_RELAY_ALLOCATIONS, MEETPOINT_RELAY_ALLOCATIONS_PER_SOURCE, MEETPOINT_RELAY_ALLOCATIONS_PER_USER,
+        MEETPOINT_RELAY_ALLOW_PEER, MEETPOINT_RELAY_CREDENTIAL_GRACE, MEETPOINT_RELAY_DENY_PEER, MEETPOINT_RELAY_IP,
+        MEETPOINT_RELAY_KERNEL, MEETPOINT_RELAY_PEERS, MEETPOINT_RELAY_PORTS, MEETPOINT_RELAY_RATE, MEETPOINT_RELAY_RATE_PER_SOURCE,
+        MEETPOINT_RELAY_RATE_PER_USER, MEETPOINT_RELAY_RATE_TOTAL, MEETPOINT_RELAY_USERNAME_ANONYMITY, MEETPOINT_SECRET_FILE,
+        MEETPOINT_SEEDS, MEETPOINT_SEED_TOKEN, MEETPOINT_SERVER, MEETPOINT_STUN, MEETPOINT_STUN_ALT_PORT, MEETPOINT_STUN_BUDGET,
+        MEETPOINT_STUN_TCP, MEETPOINT_STUN_THREADS, MEETPOINT_STUN_TLS, MEETPOINT_TLS_CERT, MEETPOINT_TLS_KEY, MEETPOINT_TRUSTED_PROXY,
+        MEETPOINT_UNSOLICITED_AFTER, MEETPOINT_VIEWER_TOKEN_FILE
+        }
     volumes:
       - data:/data
     read_only: true
