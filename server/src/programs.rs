@@ -7,12 +7,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use meetpoint_io::file::Stamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Mutex;
+use tokio::task::{JoinError, spawn_blocking};
 use tracing::{info, warn};
 
 use crate::config::ProgramSources;
@@ -52,8 +54,8 @@ pub struct ProgramList {
 /// The programs of a running server.
 pub(crate) struct Programs {
     sources: ProgramSources,
-    /// The hash of each file, with the stamp that the file had then. Locked while a file is hashed, so that it is hashed once.
-    hashes: Mutex<HashMap<PathBuf, (Stamp, Program)>>,
+    /// Locked while a file is hashed, so that it is hashed once.
+    hashes: Arc<Mutex<HashCache>>,
 }
 
 impl Programs {
@@ -61,7 +63,7 @@ impl Programs {
         if let Some(folder) = sources.folder.as_ref().filter(|folder| !folder.exists()) {
             info!(folder = %folder.display(), "--programs names no folder, so only the server's own system gets a program");
         }
-        Self { sources, hashes: Mutex::default() }
+        Self { sources, hashes: Arc::default() }
     }
 
     /// The path of a file that is handed out under this name.
@@ -72,28 +74,18 @@ impl Programs {
         self.files().find_map(|(_, file, path)| (file == name).then_some(path))
     }
 
-    /// The programs that can be read now.
-    pub(crate) async fn list(&self) -> ProgramList {
-        let mut hashes = self.hashes.lock().await;
-        let mut list = ProgramList::default();
-        for (system, file, path) in self.files() {
-            let Some(stamp) = Stamp::of(&path) else { continue };
-            if hashes.get(&path).is_none_or(|(known, _)| *known != stamp) {
-                let hashed = path.clone();
-                match tokio::task::spawn_blocking(move || describe(file, &hashed))
-                    .await
-                    .unwrap_or_else(|error| Err(error.into()))
-                {
-                    Ok(program) => hashes.insert(path.clone(), (stamp, program)),
-                    Err(error) => {
-                        warn!(%error, file = %path.display(), "a program can't be handed out");
-                        hashes.remove(&path)
-                    }
-                };
-            }
-            list.programs.extend(hashes.get(&path).map(|(_, program)| (system, program.clone())));
-        }
-        list
+    /// The programs that can be read now. A new file is hashed first, which takes long on a small or busy machine. That work goes on if
+    /// the caller gives up, so the next caller does not start it again.
+    pub(crate) async fn list(&self) -> Result<ProgramList, JoinError> {
+        let mut hashes = Arc::clone(&self.hashes).lock_owned().await;
+        let files: Vec<_> = self.files().collect();
+        spawn_blocking(move || {
+            let programs = files
+                .into_iter()
+                .filter_map(|(system, file, path)| Some((system, hashes.program(file, path)?)));
+            ProgramList { programs: programs.collect() }
+        })
+        .await
     }
 
     /// The system, the name and the path of each program. One in the folder comes before the server's own.
@@ -111,6 +103,25 @@ impl Programs {
                 found.or_else(|| Some((self.sources.own.clone().filter(|_| system == own)?, plain)))?;
             Some((system, name, path))
         })
+    }
+}
+
+/// The hash of each file, with the stamp that the file had then.
+#[derive(Default)]
+struct HashCache(HashMap<PathBuf, (Stamp, Program)>);
+
+impl HashCache {
+    /// Describes a file, which is read only if it is new or has changed.
+    fn program(&mut self, file: String, path: PathBuf) -> Option<Program> {
+        let stamp = Stamp::of(&path)?;
+        if let Some((_, program)) = self.0.get(&path).filter(|(known, _)| *known == stamp) {
+            return Some(program.clone());
+        }
+        let program = describe(file, &path)
+            .inspect_err(|error| warn!(%error, file = %path.display(), "a program can't be handed out"))
+            .ok()?;
+        self.0.insert(path, (stamp, program.clone()));
+        Some(program)
     }
 }
 

@@ -22,6 +22,7 @@ const POWERSHELL_SCRIPT: &str = include_str!("install/install.ps1");
 /// Seconds after which a refused download is tried again.
 const RETRY_AFTER_S: u32 = 5;
 
+/// These routes need a long timeout: the first request waits until the programs are hashed.
 pub(super) fn routes() -> Router<App> {
     Router::new()
         .route("/install", get(|app, headers| script(SHELL_SCRIPT, app, headers)))
@@ -44,7 +45,7 @@ async fn script(
     let host = host.ok_or_else(|| {
         Problem::new(ProblemCode::BadRequest, "the Host header is missing, or is no host and port")
     })?;
-    let programs = app.programs.list().await.programs;
+    let programs = list(State(app)).await?.0.programs;
     let lines: Vec<String> = programs
         .iter()
         .map(|(system, program)| format!("{system} {} {}", program.file, program.sha256))
@@ -52,8 +53,9 @@ async fn script(
     Ok(template.replace("@PROGRAMS@", &lines.join("\n")).replace("@URL@", &format!("https://{host}")))
 }
 
-async fn list(State(app): State<App>) -> Json<ProgramList> {
-    Json(app.programs.list().await)
+async fn list(State(app): State<App>) -> Result<Json<ProgramList>, Problem> {
+    let list = app.programs.list().await;
+    list.map(Json).map_err(|error| Problem::new(ProblemCode::Internal, error.to_string()))
 }
 
 async fn download(

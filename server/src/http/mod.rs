@@ -101,7 +101,7 @@ const MAX_ENTRY_BYTES: usize = 2 * meetpoint_proto::logs::MAX_PAYLOAD_LEN;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Concurrent requests, each counted until its response begins. They are short, so further ones are refused instead of queued.
 const MAX_REQUESTS: usize = 512;
-/// Timeout of requests that wait for other services, or whose duration grows with the registry: some GB a minute on a slow disk.
+/// Timeout of requests that wait for other services, or whose duration grows with the size of files: some GB a minute on a slow disk.
 const SLOW_REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// Concurrent slow requests. The handler of backups refuses one while another is running.
 const MAX_SLOW_REQUESTS: usize = 4;
@@ -251,7 +251,6 @@ fn router(app: App) -> Router {
     let routes = api
         .merge(docs::routes())
         .merge(dashboard::routes())
-        .merge(install::routes())
         .merge(problem::pages::routes())
         .route(&tunnel_path("{cluster}"), get(tunnel::upgrade))
         .route(&session_path("{cluster}"), get(logs::session::upgrade))
@@ -265,6 +264,7 @@ fn router(app: App) -> Router {
         .merge(bounded(sync, MAX_REQUESTS, REQUEST_TIMEOUT, MAX_SYNC_BYTES))
         .merge(bounded(entries, MAX_REQUESTS, REQUEST_TIMEOUT, MAX_ENTRY_BYTES))
         .merge(bounded(slow, MAX_SLOW_REQUESTS, SLOW_REQUEST_TIMEOUT, MAX_BODY_BYTES))
+        .merge(bounded(install::routes(), MAX_REQUESTS, SLOW_REQUEST_TIMEOUT, MAX_BODY_BYTES))
         .merge(bounded(polls, serve::MAX_CONNECTIONS, POLL_TIMEOUT, polling::MAX_BODY_BYTES))
         .layer(caller)
         .layer(outer)

@@ -2,10 +2,14 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::Duration;
 
-use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_lab::Process;
+use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint, send_signal};
 use meetpoint_tests::command::{fails, started, succeeds, write_script};
 use meetpoint_tests::lab::{is_installed, skip};
+use meetpoint_tests::poll::wait_until;
+use nix::sys::signal::Signal;
 
 use super::Site;
 use crate::release_folder::{self, own_system, stand_in};
@@ -34,6 +38,44 @@ fn the_line_installs_the_servers_own_program_and_logs_in_also_while_it_runs() {
     site.publish("9.0.0");
     succeeds(&mut site.script());
     assert_eq!((site.version().trim(), site.installed()), ("meetpoint 9.0.0", vec!["meetpoint".to_owned()]));
+}
+
+#[test]
+fn a_busy_server_hashes_a_program_once_and_answers_when_that_is_done() {
+    /// Longer than the server gives an ordinary request.
+    const STALL: Duration = Duration::from_secs(16);
+    let site = Site::new();
+    let pid = site.server.process.id();
+    let program = site.publish("9.0.0");
+    // The server reads this sparse file until the test shortens it.
+    let file = fs::File::create(&program).expect("a file");
+    file.set_len(1 << 40).expect("a sparse file");
+    let readers = || {
+        let open = fs::read_dir(format!("/proc/{pid}/fd")).expect("the server runs").flatten();
+        open.filter(|fd| fs::read_link(fd.path()).is_ok_and(|path| path == program)).count()
+    };
+    let round_trip = || assert_eq!(site.server.operate_here("GET", "/v1/status", "").0, 200);
+    let request = || {
+        let url = format!("{}/install", site.server.url());
+        let curl = Process::spawn("curl", site.command("curl").args(["-fsSkv", "-o", "script", &url]))
+            .expect("it starts");
+        curl.expect_log("> GET", STEP_TIMEOUT).expect("a request");
+        round_trip();
+        curl
+    };
+    let abandoned = request();
+    wait_until(|| readers() == 1, || "the server does not read the program".to_owned());
+    drop(abandoned);
+    let mut waiting = request();
+
+    send_signal(pid, Signal::SIGSTOP);
+    std::thread::sleep(STALL);
+    send_signal(pid, Signal::SIGCONT);
+    round_trip();
+    let concurrent_reads = readers();
+    file.set_len(1).expect("a shorter file");
+    assert!(waiting.wait(STEP_TIMEOUT).expect("it ends").success(), "{}", waiting.output());
+    assert_eq!(concurrent_reads, 1);
 }
 
 #[test]
