@@ -85,78 +85,105 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Run the rendezvous server.
     Serve(Box<ServeCommand>),
-    /// Invite another machine: prints a command that installs the program there and logs it in, without copying a join token.
+    /// Invite another machine.
+    ///
+    /// Prints a command that installs the program there and logs it in, without copying a join token.
     Invite(InviteArgs),
-    /// Remember a cluster, so that `up`, `pipe`, `forward`, `offers` and `ping` need no flags to join it.
+    /// Remember a cluster on this machine.
+    ///
+    /// `up`, `pipe`, `forward`, `offers` and `ping` then need no flags to join it.
     Login(LoginArgs),
-    /// Offer local services, such as an SSH server, to the other nodes of a cluster.
+    /// Offer local services, such as an SSH server, to other nodes.
     Up(Box<UpArgs>),
-    /// Replace this program by the newer one that the server hands out, and restart the service of `up --install`.
+    /// Replace this program by the newer one of the server.
+    ///
+    /// Also restarts the service of `up --install`.
     Upgrade(UpgradeArgs),
-    /// Add, publish or withdraw an offer while `up` runs on this machine. Open connections continue.
+    /// Add, publish or withdraw an offer while `up` runs here.
+    ///
+    /// Open connections continue.
     Offer(OfferArgs),
-    /// Print a link to a published offer of this machine, which ends by itself.
+    /// Print an expiring link to a published offer of this machine.
     Link(LinkArgs),
-    /// Connect standard input and output to a node's offer, as for ssh -o ProxyCommand='meetpoint pipe %h:ssh'.
+    /// Connect standard input and output to a node's offer.
+    ///
+    /// For example: ssh -o ProxyCommand='meetpoint pipe %h:ssh'.
     Pipe(PipeArgs),
     /// Forward local ports to the offers of other nodes.
     Forward(ForwardArgs),
-    /// Run a SOCKS5 and HTTP proxy. Programs reach nodes at NODE.meet:PORT, browsers at NODE.meet.internal:PORT, and with --via
-    /// the internet by way of another machine.
+    /// Run a SOCKS5 and HTTP proxy.
+    ///
+    /// Programs reach nodes at NODE.meet:PORT, browsers at NODE.meet.internal:PORT, and with --via the internet by way of another machine.
     Proxy(ProxyArgs),
-    /// Send files and folders to the inbox of a node. After an interruption, the same command resumes the transfer.
+    /// Send files and folders to the inbox of a node.
+    ///
+    /// After an interruption, the same command resumes the transfer.
     Send(SendFilesArgs),
-    /// List the reachable machines with their offers, or the offers of one machine and their users.
+    /// List the reachable machines with their offers.
+    ///
+    /// For one machine, lists its offers and their users.
     Offers(OffersArgs),
-    /// Let plain `ssh NODE` reach the machines that offer `ssh`: adds entries to the configuration of OpenSSH.
+    /// Let plain `ssh NODE` reach the machines that offer `ssh`.
+    ///
+    /// Adds entries to the configuration of OpenSSH.
     SshConfig(SshConfigArgs),
-    /// Join a cluster as a node; connect to peers, or echo their streams.
+    /// Join as a node; connect to peers, or echo their streams.
     Node(Box<NodeArgs>),
-    /// Start a member of a cluster, or inspect and control a running one.
+    /// Start, inspect or control a member of the cluster layer.
     Cluster(MemberArgs),
-    /// Demonstrate a direct path on this machine: starts a server and two nodes behind NATs.
+    /// Show a server and nodes behind NATs, all on this machine.
     Demo(DemoArgs),
-    /// Create, list and revoke join tokens; replace the tokens of the REST interface.
+    /// Create, list and revoke join tokens; replace the API tokens.
     Tokens(TokensArgs),
-    /// Create, list and remove cluster secrets, with which nodes can join instead of a token.
+    /// Create, list and remove cluster secrets.
+    ///
+    /// Nodes can join with one instead of a token.
     Secrets(ClusterSecretsArgs),
     /// List, add, approve and delete the seeds of a cluster.
     Seeds(SeedsArgs),
-    /// Manage replicated servers: list them with leader and lag, restart them, remove one, or recover from the last one left.
+    /// Manage replicated servers.
+    ///
+    /// List them with leader and lag, restart them, remove one, or recover from the last one left.
     Servers(ServersArgs),
     /// List the nodes of a cluster, approve new ones, or rename one.
     Nodes(NodesArgs),
-    /// Remove nodes permanently, list removed nodes, and let them join again.
+    /// Remove nodes permanently, list them, or let them join again.
     Revocations(RevocationsArgs),
-    /// List the public addresses of a cluster, and decide which machines may publish offers.
+    /// List public addresses, and decide which machines may publish.
     Publish(PublishingArgs),
-    /// List the leases of a cluster and the nodes that hold them, and break leases.
+    /// List the leases of a cluster with their holders, or break one.
     Leases(LeasesArgs),
-    /// Append to the logs of a cluster, read them, and manage their groups and the messages that are kept for members.
+    /// Append to the logs of a cluster, and read them.
+    ///
+    /// Also manages their groups, and the messages that are kept for members.
     Log(LogArgs),
-    /// Manage the users, credential secrets and allocations of a server's relay.
+    /// Manage the relay's users, credential secrets and allocations.
     Relay(RelayArgs),
     /// Verify the server's audit log.
     Audit(AuditArgs),
-    /// Show the events of a server: joins, leaves, classes, paths, seeds.
+    /// Show a server's events: joins, leaves, classes, paths, seeds.
     Events(EventsArgs),
-    /// List the notifications that a server has sent, with the reasons of failures; send a test.
+    /// List sent notifications and their failures, or send a test.
     Notifications(NotificationsArgs),
-    /// Back up a running server to one file: its registry, logs, keys and tokens.
+    /// Back up a running server to one file.
+    ///
+    /// The file has its registry, logs, keys and tokens.
     Backup(BackupArgs),
     /// Restore a server's data directory from a backup.
     Restore(RestoreArgs),
-    /// Issue certificates for servers with a private certificate authority.
+    /// Issue certificates for servers from a private authority.
     Ca(CaArgs),
-    /// Collect diagnostics in an archive for a bug report, without secrets.
+    /// Collect diagnostics for a bug report, without secrets.
     Bundle(BundleArgs),
-    /// Measure the round trip to a node: joins the cluster temporarily and connects to it. Exit code 1 if the node
-    /// does not answer.
+    /// Measure the round trip to a node.
+    ///
+    /// Joins the cluster temporarily and connects to the node. Exit code 1 if it does not answer.
     Ping(PingArgs),
-    /// Examine this machine's network: its NAT, the reachability of servers, and which nodes it could connect to
-    /// directly.
+    /// Examine this machine's network.
+    ///
+    /// Shows its NAT, the reachability of servers, and which nodes it could connect to directly.
     Netcheck(NetcheckArgs),
-    /// Explain why two nodes have a direct path, or why they are relayed.
+    /// Explain why two nodes have a direct path, or are relayed.
     Explain(ExplainArgs),
     /// Show the status of a server.
     Status(StatusArgs),

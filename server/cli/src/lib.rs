@@ -16,6 +16,7 @@ mod demo;
 mod documents;
 mod duration;
 mod exit;
+mod help;
 mod home;
 mod home_server;
 mod invitation;
@@ -50,7 +51,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{CommandFactory, FromArgMatches};
+use clap::FromArgMatches;
 use meetpoint_server::{ConfigSource, Invocation, LayerError, Layered, ReloadedConfig, Setting, date};
 
 use args::{Cli, Command};
@@ -85,7 +86,7 @@ fn run_with_stack(args: Vec<OsString>) -> ExitCode {
 }
 
 fn run(args: Vec<OsString>) -> ExitCode {
-    let invocation = Invocation::new(Cli::command(), args);
+    let invocation = Invocation::new(help::command(&args), args);
     let (cli, layered) = match parse(&invocation) {
         Ok(parsed) => parsed,
         Err(error) => return config::complain(error),

@@ -5,6 +5,7 @@ mod cluster_commands;
 mod command;
 mod deployments;
 mod formation;
+mod help;
 mod identity;
 mod install;
 mod invite;

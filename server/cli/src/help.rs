@@ -1,0 +1,121 @@
+//! The layout of `meetpoint --help` and `meetpoint serve -h`. Clap has no headings for commands, and its short help lists every flag.
+
+use std::ffi::OsString;
+use std::fmt::Write as _;
+
+use clap::{Command, CommandFactory};
+
+use crate::args::Cli;
+
+/// The commands under each heading. A test fails if a command is in no group.
+const GROUPS: [(&str, &[&str]); 5] = [
+    ("Server", &["demo", "serve", "seed", "status", "healthcheck", "backup", "restore"]),
+    (
+        "Operator",
+        &[
+            "seeds",
+            "nodes",
+            "explain",
+            "events",
+            "invite",
+            "tokens",
+            "secrets",
+            "revocations",
+            "relay",
+            "audit",
+        ],
+    ),
+    (
+        "Machines",
+        &[
+            "node",
+            "login",
+            "ping",
+            "netcheck",
+            "up",
+            "offer",
+            "offers",
+            "forward",
+            "pipe",
+            "proxy",
+            "send",
+            "ssh-config",
+            "upgrade",
+        ],
+    ),
+    ("Add-ons", &["servers", "cluster", "leases", "log", "publish", "link", "notifications"]),
+    ("Tools", &["config", "ca", "bundle", "completions", "man"]),
+];
+
+/// Arguments, and what they do.
+const EXAMPLES: [(&str, &str); 3] = [
+    ("demo", "See it work on this machine"),
+    ("serve", "Run a server for a private network"),
+    ("serve --public example.org", "Run a public server, with STUN and TURN"),
+];
+
+/// The flags of `serve -h`, each with a text that fits a line of 80 columns.
+const SERVE_FLAGS: [(&str, &str); 10] = [
+    ("public", "Public name or IP address, or `auto`"),
+    ("data", "Directory of the registry, keys and tokens"),
+    ("http", "Listener for nodes, REST, /docs and dashboard"),
+    ("cluster-network-type", "DYNAMIC (default), PRIVATE or PUBLIC"),
+    ("seed", "An address at which nodes reach a server"),
+    ("tls-cert", "Your own certificate chain, in PEM"),
+    ("tls-key", "Its private key"),
+    ("trusted-proxy", "Network of your reverse proxies"),
+    ("metrics", "Listener for Prometheus, without a token"),
+    ("config", "TOML file with settings"),
+];
+
+/// The command line, with the help pages for these arguments.
+pub(crate) fn command(args: &[OsString]) -> Command {
+    let command = Cli::command();
+    let template = overview(&command);
+    let command = command.help_template(template);
+    // A template applies to both -h and --help.
+    if !args.iter().any(|arg| arg == "-h") {
+        return command;
+    }
+    command.mut_subcommand("serve", |serve| {
+        let template = serve_summary(&serve);
+        serve.help_template(template)
+    })
+}
+
+/// The template of `meetpoint --help`.
+fn overview(command: &Command) -> String {
+    let header = command.get_styles().get_header();
+    let literal = command.get_styles().get_literal();
+    let mut page = head(command, "Examples");
+    for (args, purpose) in EXAMPLES {
+        let _ = writeln!(page, "  meetpoint {args:26}  {purpose}");
+    }
+    for (heading, names) in GROUPS {
+        let _ = writeln!(page, "\n{header}{heading}:{header:#}");
+        for entry in names.iter().filter_map(|name| command.find_subcommand(name)) {
+            let about = entry.get_about().unwrap_or_default();
+            let _ = writeln!(page, "  {literal}{:13}{literal:#}  {about}", entry.get_name());
+        }
+    }
+    format!("{page}\n{header}Options:{header:#}\n{{options}}{{after-help}}")
+}
+
+/// The template of `meetpoint serve -h`.
+fn serve_summary(serve: &Command) -> String {
+    let mut page = head(serve, "Common options");
+    for (long, purpose) in SERVE_FLAGS {
+        let Some(arg) = serve.get_arguments().find(|arg| arg.get_long() == Some(long)) else { continue };
+        let flag = format!("--{long} <{}>", arg.get_value_names().unwrap_or_default().join(" "));
+        let _ = writeln!(page, "  {flag:29}  {purpose}");
+    }
+    page + "\nWithout flags, the cluster is private until a public seed is registered.\n\
+            A public host needs only --public: it sets up the seed, STUN and the relay.\n\
+            `meetpoint serve --help` lists all flags, with variables and defaults."
+}
+
+/// The start of a template, up to its first heading.
+fn head(command: &Command, heading: &str) -> String {
+    let header = command.get_styles().get_header();
+    format!("{{about}}\n\n{{usage-heading}} {{usage}}\n\n{header}{heading}:{header:#}\n")
+}
