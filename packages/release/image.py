@@ -1,7 +1,8 @@
 """The image for all processors as one archive in the OCI image layout, written without an engine.
 
 `index.json` names the image for all processors VERSION, and each single one VERSION-ARCHITECTURE. Docker's classic image store
-reads only `manifest.json`, and has no names for several processors, so it gets the single ones.
+reads only `manifest.json`, and has no names for several processors, so it gets the single ones. `latest`, which the manual's
+commands use, is the image for all processors, and in the classic store that for amd64.
 """
 
 import hashlib
@@ -60,8 +61,10 @@ def write(release: Release, programs: dict[System, bytes], handout: Tree, licens
         stored = layout.add("config.v1+json", encode(description))
         name = f"{tag}-{system.architecture}"
         manifests[name] = layout.add_document("manifest.v1+json", {"config": stored, "layers": layers}) | {"platform": platform}
-        classic.append({"Config": blob_path(stored), "RepoTags": [f"meetpoint:{name}"], "Layers": [blob_path(each) for each in layers]})
-    tagged = {tag: layout.add_document("index.v1+json", {"manifests": list(manifests.values())}), **manifests}
+        tags = [f"meetpoint:{name}", *(["meetpoint:latest"] if system.architecture == "amd64" else [])]
+        classic.append({"Config": blob_path(stored), "RepoTags": tags, "Layers": [blob_path(each) for each in layers]})
+    combined = layout.add_document("index.v1+json", {"manifests": list(manifests.values())})
+    tagged = {tag: combined, "latest": combined, **manifests}
     index = {"schemaVersion": 2, "mediaType": MEDIA_TYPE + "index.v1+json", "manifests": [named(*each) for each in tagged.items()]}
     top = {"oci-layout": {"imageLayoutVersion": "1.0.0"}, "index.json": index, "manifest.json": classic}
     files = layout.files | {name: Entry(encode(content)) for name, content in top.items()}

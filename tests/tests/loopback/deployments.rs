@@ -1,4 +1,4 @@
-//! The deployment files for several servers. Each test starts the real binary three times, with the commands and the environment of one
+//! The deployment files. Each test of several servers starts the real binary three times, with the commands and the environment of one
 //! file; only addresses and folders are replaced.
 
 use std::collections::BTreeMap;
@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use meetpoint_lab::Process;
 use meetpoint_tests::binary::{STEP_TIMEOUT, meetpoint};
+use meetpoint_tests::command::succeeds;
 use meetpoint_tests::poll::{POLL_INTERVAL, poll};
 use serde_json::Value;
 use yaml_serde::Value as Yaml;
@@ -254,4 +255,18 @@ fn kubernetes_starts_three_servers() {
         Launch { args: list(&container["args"]), env: of_pod(&container["env"], &name, &host) }
     };
     Deployment::new().check(pods.map(plan).collect());
+}
+
+#[test]
+fn compose_passes_on_every_setting_of_the_server() {
+    let settings = succeeds(Command::new(meetpoint()).env_clear().args(["config", "explain", "serve"]));
+    let variables: Vec<&str> =
+        settings.split_whitespace().filter(|word| word.starts_with("MEETPOINT_")).collect();
+    assert!(variables.contains(&"MEETPOINT_SEEDS"), "{settings}");
+    for name in ["compose.yaml", "compose.bridge.yaml"] {
+        let compose = documents(name).remove(0);
+        let passed = &compose["services"]["server"]["environment"];
+        let missing: Vec<_> = variables.iter().filter(|variable| passed.get(variable).is_none()).collect();
+        assert!(missing.is_empty(), "add to the environment in docker/{name}: {missing:?}");
+    }
 }
