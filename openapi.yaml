@@ -1,7 +1,17 @@
 openapi: 3.1.0
 info:
   title: Meetpoint rendezvous
-  description: 'Administration of a Meetpoint rendezvous server. Every refusal is a problem detail (RFC 9457) with a stable `code` and a `hint`. Lists come in pages: give `next` of one page as `after` of the next request. Times are milliseconds since 1970. `RateLimit-Policy` says how many requests are allowed, `RateLimit` how many are left; beyond them the answer is 429 with `Retry-After`.'
+  description: |
+    ## Start here
+
+    1. **Token.** Press **Authorize**, and paste the file `admin-token` of the server's data directory. With Docker: `docker cp meetpoint:/data/meetpoint-data/admin-token - | tar -xOf -`
+    2. **Register a seed.** Under **seeds**, open `PUT /v1/clusters/{cluster}/seeds/{name}`, press **Try it out**, set `host` to this server's public address, and press **Execute**.
+    3. **List the nodes.** Under **nodes**, `GET /v1/clusters/{cluster}/nodes` shows how each one can be reached.
+    4. **Explain a pair.** Under **nodes**, `GET /v1/clusters/{cluster}/paths/{a}/{b}` says why two nodes have a direct path, or why not.
+
+    The first cluster is called `default`. The [dashboard](../) shows the same state live.
+
+    Every refusal is a problem detail (RFC 9457) with a stable `code` and a `hint`. Lists come in pages: give `next` of one page as `after` of the next request. Times are milliseconds since 1970. `RateLimit-Policy` says how many requests are allowed, `RateLimit` how many are left; beyond them the answer is 429 with `Retry-After`.
   license:
     name: MIT OR Apache-2.0
     identifier: MIT OR Apache-2.0
@@ -11,10 +21,11 @@ paths:
     get:
       tags:
       - blocks
-      summary: |-
-        Shows a block with its present holders, nearest first. A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body
-        like that of a report, in base64url without padding, whose payload is `GET /v1/clusters/...` as in the request. A node that asks
-        often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which is valid for all blocks for five minutes.
+      summary: Shows a block with its present holders, nearest first.
+      description: |-
+        A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body like that of a report, in base64url without padding, whose
+        payload is `GET /v1/clusters/...` as in the request. A node that asks often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which
+        is valid for all blocks for five minutes.
       operationId: get_block_in_default
       parameters:
       - name: block
@@ -140,7 +151,8 @@ paths:
     get:
       tags:
       - blocks
-      summary: Shows a block's metadata. Fields that no node has reported are `null`.
+      summary: Shows a block's metadata.
+      description: Fields that no node has reported are `null`.
       operationId: get_block_metadata_in_default
       parameters:
       - name: block
@@ -256,7 +268,8 @@ paths:
     get:
       tags:
       - health
-      summary: 'Liveness probe: succeeds as long as the process answers.'
+      summary: Liveness probe.
+      description: Succeeds as long as the process answers.
       operationId: healthz
       responses:
         '200':
@@ -279,9 +292,10 @@ paths:
     get:
       tags:
       - blocks
-      summary: |-
-        Opens a WebSocket on which nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open
-        it with `Authorization` as for a block.
+      summary: Opens a WebSocket to the directory.
+      description: |-
+        On it nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open it with
+        `Authorization` as for a block.
       operationId: open_messages_in_default
       parameters:
       - name: types
@@ -327,10 +341,11 @@ paths:
     get:
       tags:
       - status
-      summary: |-
-        Shows the metrics: joins, presences, introductions and their outcomes, STUN, TURN, the registry, HTTP and the process. They are in
-        Prometheus' text format, or in that of OpenMetrics if `Accept` prefers it. Without a token only from this machine. The token can also be
-        the password of Basic authentication, with any user name.
+      summary: Shows the metrics.
+      description: |-
+        They cover joins, presences, introductions and their outcomes, STUN, TURN, the registry, HTTP and the process. They are in Prometheus'
+        text format, or in that of OpenMetrics if `Accept` prefers it. Without a token only from this machine. The token can also be the
+        password of Basic authentication, with any user name.
       operationId: metrics
       responses:
         '200':
@@ -380,7 +395,8 @@ paths:
     get:
       tags:
       - blocks
-      summary: Describes this server or, if it runs inside a member, that member. A node of the cluster `default` authenticates as for a block.
+      summary: Describes this server.
+      description: A server that runs inside a member describes that member. A node of the cluster `default` authenticates as for a block.
       operationId: get_node_info
       responses:
         '200':
@@ -428,9 +444,8 @@ paths:
     get:
       tags:
       - blocks
-      summary: |-
-        Lists the nodes of a cluster, present or not. A server that is not the cluster's home lists those that are connected to it. A node
-        authenticates as for a block.
+      summary: Lists the nodes of a cluster, present or not.
+      description: A server that is not the cluster's home lists those that are connected to it. A node authenticates as for a block.
       operationId: list_peers_in_default
       parameters:
       - name: limit
@@ -504,7 +519,8 @@ paths:
     get:
       tags:
       - blocks
-      summary: Shows this server's status and the number of present nodes. A node of the cluster `default` authenticates as for a block.
+      summary: Shows this server's status and the number of present nodes.
+      description: A node of the cluster `default` authenticates as for a block.
       operationId: get_node_status
       responses:
         '200':
@@ -542,10 +558,11 @@ paths:
     post:
       tags:
       - blocks
-      summary: |-
-        Announces a node. This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of
-        its blocks. An unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as
-        docs/protocol.md describes. With the admin token no voucher is needed.
+      summary: Announces a node.
+      description: |-
+        This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of its blocks. An
+        unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/protocol.md
+        describes. With the admin token no voucher is needed.
       operationId: announce_peer_in_default
       requestBody:
         description: 'Signed by a node, with the payload `{"type": "node:announce", "data": {...}}`; or with the admin token, and the node named. All members of `data` are optional: `addresses` (8 of `host:port`), `region`, `version`, `capabilities` (16 names), `metrics` (as in the list of peers), `join`'
@@ -606,9 +623,8 @@ paths:
     post:
       tags:
       - blocks
-      summary: |-
-        Ends the presence of a node that has announced itself. The node is at once no longer listed as a holder of its blocks. A control
-        connection stays open.
+      summary: Ends the presence of a node that has announced itself.
+      description: The node is at once no longer listed as a holder of its blocks. A control connection stays open.
       operationId: disconnect_peer_in_default
       requestBody:
         description: 'Signed by a node, with the payload `{"type": "node:leave"}`; or with the admin token, and the node named'
@@ -657,7 +673,8 @@ paths:
     get:
       tags:
       - health
-      summary: 'Readiness probe: tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space.'
+      summary: Readiness probe.
+      description: Tests a durable write, the broker, a STUN Binding, a relayed datagram, and the free disk space.
       operationId: readyz
       responses:
         '200':
@@ -696,7 +713,8 @@ paths:
     post:
       tags:
       - blocks
-      summary: Lists the changes of metadata, for a program that keeps a copy. A node signs the request as for `sync/request`.
+      summary: Lists the changes of metadata.
+      description: This is for a program that keeps a copy. A node signs the request as for `sync/request`.
       operationId: sync_metadata_in_default
       requestBody:
         content:
@@ -765,10 +783,10 @@ paths:
     post:
       tags:
       - blocks
-      summary: |-
-        Compares a node's blocks with the directory's record of them, so that a node that was away reports only the differences.
-        `Authorization` is as for a block, with the payload `POST /v1/clusters/... HASH`, where HASH is the SHA-256 of the body, in
-        hexadecimal.
+      summary: Compares a node's blocks with the directory.
+      description: |-
+        A node that was away then reports only the differences. `Authorization` is as for a block, with the payload `POST /v1/clusters/...
+        HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
       operationId: sync_blocks_in_default
       requestBody:
         description: The first and the last hash of a range, and a sketch of the node's blocks within it, as docs/protocol.md has them. At most 256 KiB
@@ -818,9 +836,8 @@ paths:
     post:
       tags:
       - blocks
-      summary: |-
-        Lists the blocks that were used, for a program that keeps a copy of the temperatures. A node signs the request as for
-        `sync/request`.
+      summary: Lists the blocks that were used.
+      description: This is for a program that keeps a copy of the temperatures. A node signs the request as for `sync/request`.
       operationId: sync_temperatures_in_default
       requestBody:
         content:
@@ -878,7 +895,7 @@ paths:
     get:
       tags:
       - api-tokens
-      summary: Lists the tokens of the REST interface, without their values.
+      summary: Lists the API tokens, without their values.
       operationId: list_api_tokens
       responses:
         '200':
@@ -915,9 +932,10 @@ paths:
     post:
       tags:
       - api-tokens
-      summary: |-
-        Replaces a token of the REST interface. The present one stays valid for `overlap_s`, so that other programs can be given
-        the new one; an older one does not. Streams that were opened with a token go on.
+      summary: Replaces a token of the REST interface.
+      description: |-
+        The present one stays valid for `overlap_s`, so that other programs can be given the new one; an older one does not. Streams that were
+        opened with a token go on.
       operationId: replace_api_token
       parameters:
       - name: role
@@ -1029,7 +1047,8 @@ paths:
     get:
       tags:
       - audit
-      summary: Lists who did what, when and from where. The entries form a hash chain, which `meetpoint audit verify` checks.
+      summary: Lists who did what, when and from where.
+      description: The entries form a hash chain, which `meetpoint audit verify` checks.
       operationId: list_audit_entries
       parameters:
       - name: limit
@@ -1161,10 +1180,11 @@ paths:
     post:
       tags:
       - backup
-      summary: |-
-        Makes a backup: a SQLite database with snapshots of the registry and the logs, and the keys and tokens of the data
-        directory. With it anybody can impersonate this server and its clusters. `Repr-Digest` is its SHA-256.
-        The server goes on meanwhile; one backup is made at a time.
+      summary: Makes a backup.
+      description: |-
+        It is a SQLite database with snapshots of the registry and the logs, and the keys and tokens of the data directory. With it anybody
+        can impersonate this server and its clusters. `Repr-Digest` is its SHA-256. The server goes on meanwhile; one backup is made at a
+        time.
       operationId: make_backup
       responses:
         '200':
@@ -1250,9 +1270,10 @@ paths:
     post:
       tags:
       - clusters
-      summary: |-
-        Adds a cluster, which is served at once and after each restart. This server is its home, unless `public_key` names a cluster of
-        another server. Adding a cluster that is served already changes nothing.
+      summary: Adds a cluster.
+      description: |-
+        It is served at once and after each restart. This server is its home, unless `public_key` names a cluster of another server. Adding a
+        cluster that is served already changes nothing.
       operationId: add_cluster
       requestBody:
         content:
@@ -1407,9 +1428,10 @@ paths:
     delete:
       tags:
       - clusters
-      summary: |-
-        Removes a cluster. A foreign cluster's visitors are disconnected, and if a flag names the cluster, it returns at the next start. A
-        cluster whose home is this server must have no registered nodes; its tokens and secrets are removed with it.
+      summary: Removes a cluster.
+      description: |-
+        A foreign cluster's visitors are disconnected, and if a flag names the cluster, it returns at the next start. A cluster whose home is
+        this server must have no registered nodes; its tokens and secrets are removed with it.
       operationId: remove_cluster
       parameters:
       - name: cluster
@@ -1456,7 +1478,8 @@ paths:
     patch:
       tags:
       - clusters
-      summary: Changes a cluster. Omitted fields stay as they are.
+      summary: Changes a cluster.
+      description: Omitted fields stay as they are.
       operationId: change_cluster
       parameters:
       - name: cluster
@@ -1528,9 +1551,8 @@ paths:
     get:
       tags:
       - blocks
-      summary: |-
-        Shows the distribution of the blocks, and lists those with too few present holders. An answer may be some seconds old. A node
-        authenticates as for a single block.
+      summary: Lists the blocks with too few present holders.
+      description: The answer also shows the distribution of all blocks. An answer may be some seconds old. A node authenticates as for a single block.
       operationId: list_rare_blocks
       parameters:
       - name: cluster
@@ -1612,9 +1634,8 @@ paths:
     post:
       tags:
       - blocks
-      summary: |-
-        Applies a node's batch of block updates. An invalid update is reported by its index, and the others are applied. A repeated batch is
-        applied only once.
+      summary: Applies a node's batch of block updates.
+      description: An invalid update is reported by its index, and the others are applied. A repeated batch is applied only once.
       operationId: report_blocks
       parameters:
       - name: cluster
@@ -1679,10 +1700,11 @@ paths:
     get:
       tags:
       - blocks
-      summary: |-
-        Shows a block with its present holders, nearest first. A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body
-        like that of a report, in base64url without padding, whose payload is `GET /v1/clusters/...` as in the request. A node that asks
-        often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which is valid for all blocks for five minutes.
+      summary: Shows a block with its present holders, nearest first.
+      description: |-
+        A node authenticates with `Authorization: Node TEXT`. TEXT is a signed body like that of a report, in base64url without padding, whose
+        payload is `GET /v1/clusters/...` as in the request. A node that asks often can sign `GET /v1/clusters/{cluster}/blocks/*` once, which
+        is valid for all blocks for five minutes.
       operationId: get_block
       parameters:
       - name: cluster
@@ -1822,7 +1844,8 @@ paths:
     get:
       tags:
       - blocks
-      summary: Shows a block's metadata. Fields that no node has reported are `null`.
+      summary: Shows a block's metadata.
+      description: Fields that no node has reported are `null`.
       operationId: get_block_metadata
       parameters:
       - name: cluster
@@ -1952,9 +1975,8 @@ paths:
     post:
       tags:
       - join-tokens
-      summary: |-
-        Invites one machine, and returns the lines to paste there. The machine gets a join token of its own. To withdraw the invitation, revoke
-        the join token with its id.
+      summary: Invites one machine, and returns the lines to paste there.
+      description: The machine gets a join token of its own. To withdraw the invitation, revoke the join token with its id.
       operationId: create_invitation
       parameters:
       - name: cluster
@@ -2167,7 +2189,8 @@ paths:
     post:
       tags:
       - join-tokens
-      summary: Makes a join token. Its secret is only in this answer.
+      summary: Makes a join token.
+      description: Its secret is only in this answer.
       operationId: create_join_token
       parameters:
       - name: cluster
@@ -2310,7 +2333,8 @@ paths:
     delete:
       tags:
       - join-tokens
-      summary: 'Revokes a join token: no new node can join with it. Nodes that have joined with it stay members and can come back.'
+      summary: Revokes a join token.
+      description: No new node can join with it. Nodes that have joined with it stay members and can come back.
       operationId: revoke_join_token
       parameters:
       - name: cluster
@@ -2359,9 +2383,10 @@ paths:
     delete:
       tags:
       - join-tokens
-      summary: |-
-        Revokes a join token and removes all nodes that have joined with it. They are disconnected, and can't join again until their revocations
-        are lifted. Nodes without `join_token` are not among them.
+      summary: Revokes a join token and removes its nodes.
+      description: |-
+        These are all nodes that have joined with it. They are disconnected, and can't join again until their revocations are lifted. Nodes
+        without `join_token` are not among them.
       operationId: remove_nodes_of_join_token
       parameters:
       - name: cluster
@@ -2484,9 +2509,8 @@ paths:
     delete:
       tags:
       - nodes
-      summary: |-
-        Breaks a lease: takes it from its holder, which is notified, and gives it to the node that waits for it. The lease's stored state is
-        kept.
+      summary: Breaks a lease.
+      description: The lease is taken from its holder, which is notified, and given to the node that waits for it. The lease's stored state is kept.
       operationId: break_lease
       parameters:
       - name: cluster
@@ -2541,9 +2565,10 @@ paths:
     post:
       tags:
       - join-tokens
-      summary: |-
-        Registers a machine's own join token, in exchange for an invitation or for a join token that needs approval. No API token is needed: the
-        request is signed. Repeating it changes nothing.
+      summary: Registers a machine's own join token.
+      description: |-
+        The machine presents an invitation, or a join token that needs approval. No API token is needed: the request is signed. Repeating it
+        changes nothing.
       operationId: log_in
       parameters:
       - name: cluster
@@ -2702,7 +2727,7 @@ paths:
     get:
       tags:
       - logs
-      summary: Shows a log's length and settings, and how far each group is behind.
+      summary: Shows a log's length, settings, and the lag of each group.
       operationId: get_log
       parameters:
       - name: cluster
@@ -2775,7 +2800,8 @@ paths:
     put:
       tags:
       - logs
-      summary: Creates a log, or replaces its settings. Omitted settings get their defaults. Whether a log is compacted can't change.
+      summary: Creates a log, or replaces its settings.
+      description: Omitted settings get their defaults. Whether a log is compacted can't change.
       operationId: put_log
       parameters:
       - name: cluster
@@ -2923,7 +2949,8 @@ paths:
     get:
       tags:
       - logs
-      summary: Reads entries. The answer has every entry that was acknowledged before the request, as far as it reaches, or tells its age.
+      summary: Reads entries.
+      description: The answer has every entry that was acknowledged before the request, as far as it reaches, or tells its age.
       operationId: read_entries
       parameters:
       - name: cluster
@@ -3016,9 +3043,10 @@ paths:
     post:
       tags:
       - logs
-      summary: |-
-        Appends an entry, and answers when a majority of the servers has it on disk. A log that is new gets the default settings. With an `id` the
-        request can be repeated safely.
+      summary: Appends an entry.
+      description: |-
+        The answer comes when a majority of the servers has it on disk. A log that is new gets the default settings. With an `id` the request
+        can be repeated safely.
       operationId: append_entry
       parameters:
       - name: cluster
@@ -3099,7 +3127,8 @@ paths:
     delete:
       tags:
       - logs
-      summary: Removes the oldest entries. If they are many, that goes on after the answer.
+      summary: Removes the oldest entries.
+      description: If they are many, that goes on after the answer.
       operationId: trim_log
       parameters:
       - name: cluster
@@ -3160,7 +3189,8 @@ paths:
     delete:
       tags:
       - logs
-      summary: Deletes a group. Its readers get an error, and the next one that joins creates it anew.
+      summary: Deletes a group.
+      description: Its readers get an error, and the next one that joins creates it anew.
       operationId: delete_group
       parameters:
       - name: cluster
@@ -3368,7 +3398,8 @@ paths:
     post:
       tags:
       - logs
-      summary: Gives entries that are set aside to the group's readers again.
+      summary: Retries entries that are set aside.
+      description: The group's readers get them again.
       operationId: retry_aside
       parameters:
       - name: cluster
@@ -3436,9 +3467,10 @@ paths:
     get:
       tags:
       - logs
-      summary: |-
-        Opens a WebSocket that appends to a log, and reads it alone or in a group. A log that is new gets the default settings. `/asyncapi.yaml`
-        describes the messages.
+      summary: Opens a WebSocket to a log.
+      description: |-
+        It appends to the log, and reads it alone or in a group. A log that is new gets the default settings. `/asyncapi.yaml` describes the
+        messages.
       operationId: open_log_socket
       parameters:
       - name: cluster
@@ -3516,7 +3548,8 @@ paths:
     get:
       tags:
       - logs
-      summary: Lists how many messages are kept for which member. A mailbox disappears when it is empty and has got nothing for a day.
+      summary: Lists how many messages are kept for which member.
+      description: A mailbox disappears when it is empty and has got nothing for a day.
       operationId: list_mailboxes
       parameters:
       - name: cluster
@@ -3583,7 +3616,8 @@ paths:
     delete:
       tags:
       - logs
-      summary: Deletes all messages that are kept for a member. Their senders are not told.
+      summary: Deletes all messages that are kept for a member.
+      description: Their senders are not told.
       operationId: delete_mailboxes
       parameters:
       - name: cluster
@@ -3632,7 +3666,8 @@ paths:
     get:
       tags:
       - nodes
-      summary: Lists the nodes that run the cluster layer, and how the others see each of them.
+      summary: Lists the nodes that run the cluster layer.
+      description: The answer shows how the others see each of them.
       operationId: list_members
       parameters:
       - name: cluster
@@ -3717,9 +3752,10 @@ paths:
     get:
       tags:
       - blocks
-      summary: |-
-        Opens a WebSocket on which nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open
-        it with `Authorization` as for a block.
+      summary: Opens a WebSocket to the directory.
+      description: |-
+        On it nodes report, and subscribe to nodes and blocks. `/asyncapi.yaml` describes the messages. A node can open it with
+        `Authorization` as for a block.
       operationId: open_messages
       parameters:
       - name: cluster
@@ -3873,9 +3909,8 @@ paths:
     delete:
       tags:
       - nodes
-      summary: |-
-        Forgets nodes that have been absent for long, which makes room for new ones. They are not locked out: like new nodes, they can join
-        with a join token or a cluster secret.
+      summary: Forgets nodes that have been absent for long.
+      description: 'This makes room for new ones. They are not locked out: like new nodes, they can join with a join token or a cluster secret.'
       operationId: forget_nodes
       parameters:
       - name: cluster
@@ -4022,7 +4057,8 @@ paths:
     delete:
       tags:
       - nodes
-      summary: Removes a node, disconnects it and tells all members. It can't join again until the revocation is lifted.
+      summary: Removes a node, disconnects it and tells all members.
+      description: It can't join again until the revocation is lifted.
       operationId: remove_node
       parameters:
       - name: cluster
@@ -4070,7 +4106,8 @@ paths:
     patch:
       tags:
       - nodes
-      summary: Renames a node. The name stays with its key, whatever name it is started with. A present node joins anew; its connections go on.
+      summary: Renames a node.
+      description: The name stays with its key, whatever name it is started with. A present node joins anew; its connections go on.
       operationId: rename_node
       parameters:
       - name: cluster
@@ -4189,7 +4226,8 @@ paths:
     delete:
       tags:
       - nodes
-      summary: Disconnects a node and revokes its resume token. It stays registered, and can come back with a join token or a cluster secret.
+      summary: Disconnects a node and revokes its resume token.
+      description: It stays registered, and can come back with a join token or a cluster secret.
       operationId: end_node_session
       parameters:
       - name: cluster
@@ -4238,9 +4276,8 @@ paths:
     get:
       tags:
       - nodes
-      summary: |-
-        Lists the paths between the connected nodes of a cluster, as they last reported them. Pairs that have not been introduced since
-        both connected are left out.
+      summary: Lists the paths between connected nodes.
+      description: Each path is as its nodes last reported it. Pairs that have not been introduced since both connected are left out.
       operationId: list_paths
       parameters:
       - name: cluster
@@ -4306,7 +4343,8 @@ paths:
     get:
       tags:
       - nodes
-      summary: 'Explains why two nodes have a direct path, or why not: by their NATs'' behavior and the results of their last introductions.'
+      summary: Explains why two nodes have a direct path, or why not.
+      description: The explanation uses their NATs' behavior and the results of their last introductions.
       operationId: explain_path
       parameters:
       - name: cluster
@@ -4392,9 +4430,8 @@ paths:
     get:
       tags:
       - blocks
-      summary: |-
-        Lists the nodes of a cluster, present or not. A server that is not the cluster's home lists those that are connected to it. A node
-        authenticates as for a block.
+      summary: Lists the nodes of a cluster, present or not.
+      description: A server that is not the cluster's home lists those that are connected to it. A node authenticates as for a block.
       operationId: list_peers
       parameters:
       - name: cluster
@@ -4475,10 +4512,11 @@ paths:
     post:
       tags:
       - blocks
-      summary: |-
-        Announces a node. This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of
-        its blocks. An unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as
-        docs/protocol.md describes. With the admin token no voucher is needed.
+      summary: Announces a node.
+      description: |-
+        This makes a node without a control connection present for 90 seconds, during which it is listed as a holder of its blocks. An
+        unregistered node joins by announcing itself: its `data` has `join`, with the name that it wants and a voucher, as docs/protocol.md
+        describes. With the admin token no voucher is needed.
       operationId: announce_peer
       parameters:
       - name: cluster
@@ -4547,9 +4585,8 @@ paths:
     post:
       tags:
       - blocks
-      summary: |-
-        Ends the presence of a node that has announced itself. The node is at once no longer listed as a holder of its blocks. A control
-        connection stays open.
+      summary: Ends the presence of a node that has announced itself.
+      description: The node is at once no longer listed as a holder of its blocks. A control connection stays open.
       operationId: disconnect_peer
       parameters:
       - name: cluster
@@ -4606,7 +4643,8 @@ paths:
     get:
       tags:
       - nodes
-      summary: 'Lists the machines that wait for approval: at most 256 for each join token.'
+      summary: Lists the machines that wait for approval.
+      description: At most 256 wait for each join token.
       operationId: list_pending
       parameters:
       - name: cluster
@@ -4676,7 +4714,8 @@ paths:
     post:
       tags:
       - nodes
-      summary: Approves a machine that waits. It joins when it next asks, which it does every five seconds.
+      summary: Approves a machine that waits.
+      description: It joins when it next asks, which it does every five seconds.
       operationId: approve_pending
       parameters:
       - name: cluster
@@ -4725,9 +4764,8 @@ paths:
     post:
       tags:
       - nodes
-      summary: |-
-        Denies a machine that waits. Its key is refused until its revocation is lifted; with another key it can ask again while its join token
-        is valid.
+      summary: Denies a machine that waits.
+      description: Its key is refused until its revocation is lifted; with another key it can ask again while its join token is valid.
       operationId: deny_pending
       parameters:
       - name: cluster
@@ -4776,7 +4814,8 @@ paths:
     get:
       tags:
       - publishing
-      summary: Lists the published offers, also those of machines that are away.
+      summary: Lists the published offers.
+      description: Those of machines that are away are included.
       operationId: list_publications
       parameters:
       - name: cluster
@@ -4834,7 +4873,8 @@ paths:
     delete:
       tags:
       - publishing
-      summary: Frees the address of a machine that is away, so that another one can have it.
+      summary: Frees the address of a machine that is away.
+      description: Another machine can then have it.
       operationId: release_publication
       parameters:
       - name: cluster
@@ -4946,9 +4986,10 @@ paths:
     put:
       tags:
       - publishing
-      summary: |-
-        Lets a machine publish, or all machines of a join token. This replaces an earlier grant; addresses that the new one does not cover are
-        withdrawn at once. A machine's own grant replaces that of its token.
+      summary: Lets a machine publish, or all machines of a join token.
+      description: |-
+        This replaces an earlier grant; addresses that the new one does not cover are withdrawn at once. A machine's own grant replaces that
+        of its token.
       operationId: put_publisher
       parameters:
       - name: cluster
@@ -5034,7 +5075,8 @@ paths:
     delete:
       tags:
       - publishing
-      summary: Takes a grant back. Its addresses are withdrawn, and their visitors are cut off.
+      summary: Takes a grant back.
+      description: Its addresses are withdrawn, and their visitors are cut off.
       operationId: remove_publisher
       parameters:
       - name: cluster
@@ -5093,7 +5135,8 @@ paths:
     get:
       tags:
       - nodes
-      summary: 'Lists the nodes that were refused and have not joined since: at most 1,024, since the server started.'
+      summary: Lists the nodes that were refused and have not joined since.
+      description: The server keeps at most 1,024, since its start.
       operationId: list_refusals
       parameters:
       - name: cluster
@@ -5227,9 +5270,8 @@ paths:
     post:
       tags:
       - nodes
-      summary: |-
-        Takes revocations from the home of a foreign cluster: the nodes are disconnected, and their membership certificates are
-        refused. No token is needed: the cluster's signature is checked.
+      summary: Takes revocations from the home of a foreign cluster.
+      description: 'The nodes are disconnected, and their membership certificates are refused. No token is needed: the cluster''s signature is checked.'
       operationId: tell_revocations
       parameters:
       - name: cluster
@@ -5297,7 +5339,8 @@ paths:
     delete:
       tags:
       - nodes
-      summary: Lets a removed node join again. It needs a join token or a cluster secret like any other.
+      summary: Lets a removed node join again.
+      description: It needs a join token or a cluster secret like any other.
       operationId: lift_revocation
       parameters:
       - name: cluster
@@ -5398,9 +5441,8 @@ paths:
     post:
       tags:
       - cluster-secrets
-      summary: |-
-        Adds a cluster secret; nodes can join with any of them. To replace one, add another, give it
-        to the nodes, and drop the old one: no node is disconnected.
+      summary: Adds a cluster secret; nodes can join with any of them.
+      description: 'To replace one, add another, give it to the nodes, and drop the old one: no node is disconnected.'
       operationId: add_cluster_secret
       parameters:
       - name: cluster
@@ -5475,7 +5517,8 @@ paths:
     delete:
       tags:
       - cluster-secrets
-      summary: Drops a cluster secret. Nodes that have joined with it stay members and can come back.
+      summary: Drops a cluster secret.
+      description: Nodes that have joined with it stay members and can come back.
       operationId: drop_cluster_secret
       parameters:
       - name: cluster
@@ -5529,7 +5572,7 @@ paths:
   /v1/clusters/{cluster}/seeds:
     get:
       tags:
-      - clusters
+      - seeds
       summary: Lists a cluster's seeds.
       operationId: list_seeds
       parameters:
@@ -5583,10 +5626,11 @@ paths:
       - admin: []
     post:
       tags:
-      - clusters
-      summary: |-
-        A server registers itself as a seed. It needs no admin token: it signs with its seed key and with a
-        join token. The cluster does not depend on it until the operator approves it.
+      - seeds
+      summary: A server registers itself as a seed.
+      description: |-
+        It needs no admin token: it signs with its seed key and with a join token. The cluster does not depend on it until the operator
+        approves it.
       operationId: register_seed
       parameters:
       - name: cluster
@@ -5721,7 +5765,7 @@ paths:
   /v1/clusters/{cluster}/seeds/{name}:
     get:
       tags:
-      - clusters
+      - seeds
       summary: Shows a seed.
       operationId: get_seed
       parameters:
@@ -5781,8 +5825,9 @@ paths:
       - admin: []
     put:
       tags:
-      - clusters
-      summary: Adds a seed or replaces one. A DYNAMIC cluster becomes PUBLIC with its first approved public seed.
+      - seeds
+      summary: Adds a seed or replaces one.
+      description: A DYNAMIC cluster becomes PUBLIC with its first approved public seed.
       operationId: put_seed
       parameters:
       - name: cluster
@@ -5913,8 +5958,9 @@ paths:
       - admin: []
     delete:
       tags:
-      - clusters
-      summary: Deletes a seed. A DYNAMIC cluster becomes PRIVATE with its last public one.
+      - seeds
+      summary: Deletes a seed.
+      description: A DYNAMIC cluster becomes PRIVATE with its last public one.
       operationId: delete_seed
       parameters:
       - name: cluster
@@ -5987,7 +6033,7 @@ paths:
       - admin: []
     patch:
       tags:
-      - clusters
+      - seeds
       summary: Approves a seed, or takes the approval back.
       operationId: change_seed
       parameters:
@@ -6081,7 +6127,8 @@ paths:
     post:
       tags:
       - blocks
-      summary: Lists the changes of metadata, for a program that keeps a copy. A node signs the request as for `sync/request`.
+      summary: Lists the changes of metadata.
+      description: This is for a program that keeps a copy. A node signs the request as for `sync/request`.
       operationId: sync_metadata
       parameters:
       - name: cluster
@@ -6158,10 +6205,10 @@ paths:
     post:
       tags:
       - blocks
-      summary: |-
-        Compares a node's blocks with the directory's record of them, so that a node that was away reports only the differences.
-        `Authorization` is as for a block, with the payload `POST /v1/clusters/... HASH`, where HASH is the SHA-256 of the body, in
-        hexadecimal.
+      summary: Compares a node's blocks with the directory.
+      description: |-
+        A node that was away then reports only the differences. `Authorization` is as for a block, with the payload `POST /v1/clusters/...
+        HASH`, where HASH is the SHA-256 of the body, in hexadecimal.
       operationId: sync_blocks
       parameters:
       - name: cluster
@@ -6219,9 +6266,8 @@ paths:
     post:
       tags:
       - blocks
-      summary: |-
-        Lists the blocks that were used, for a program that keeps a copy of the temperatures. A node signs the request as for
-        `sync/request`.
+      summary: Lists the blocks that were used.
+      description: This is for a program that keeps a copy of the temperatures. A node signs the request as for `sync/request`.
       operationId: sync_temperatures
       parameters:
       - name: cluster
@@ -6287,7 +6333,8 @@ paths:
     post:
       tags:
       - control
-      summary: Opens a control channel without a WebSocket. The node has to join on it within 10 seconds.
+      summary: Opens a control channel without a WebSocket.
+      description: The node has to join on it within 10 seconds.
       operationId: open_channel
       responses:
         '200':
@@ -6322,7 +6369,8 @@ paths:
     post:
       tags:
       - control
-      summary: Waits for messages on a control channel. The request can be repeated; an earlier one that still waits is answered at once.
+      summary: Waits for messages on a control channel.
+      description: The request can be repeated; an earlier one that still waits is answered at once.
       operationId: receive_on_channel
       parameters:
       - name: meetpoint-channel
@@ -6377,7 +6425,8 @@ paths:
     post:
       tags:
       - control
-      summary: Sends messages on a control channel. The request can be repeated.
+      summary: Sends messages on a control channel.
+      description: The request can be repeated.
       operationId: send_on_channel
       parameters:
       - name: meetpoint-channel
@@ -6425,9 +6474,10 @@ paths:
     post:
       tags:
       - status
-      summary: |-
-        Ends the server gracefully: it reports that it is not ready, refuses joins and new allocations, and tells its nodes to move to
-        another server. It ends when they have left, or at the deadline.
+      summary: Ends the server gracefully.
+      description: |-
+        It reports that it is not ready, refuses joins and new allocations, and tells its nodes to move to another server. It ends when they
+        have left, or at the deadline.
       operationId: drain
       requestBody:
         content:
@@ -6476,10 +6526,10 @@ paths:
     get:
       tags:
       - events
-      summary: |-
-        Streams events, as an event stream or, if the request asks to upgrade, as a WebSocket.
-        `/asyncapi.yaml` describes the events. Resume with `after` or Last-Event-ID; a `system:gap` tells of events that are no
-        longer kept.
+      summary: Streams events.
+      description: |-
+        The answer is an event stream or, if the request asks to upgrade, a WebSocket. `/asyncapi.yaml` describes the events. Resume with
+        `after` or Last-Event-ID; a `system:gap` tells of events that are no longer kept.
       operationId: watch_events
       parameters:
       - name: types
@@ -6592,7 +6642,8 @@ paths:
     post:
       tags:
       - events
-      summary: Makes a ticket that opens one WebSocket, for clients that can't set headers. Never put a token into a URL.
+      summary: Makes a ticket that opens one WebSocket.
+      description: This is for clients that can't set headers. Never put a token into a URL.
       operationId: create_event_ticket
       responses:
         '201':
@@ -6623,7 +6674,8 @@ paths:
     get:
       tags:
       - status
-      summary: Lists the channels of notifications, and the latest deliveries with the reasons of their failures.
+      summary: Lists the notification channels and the latest deliveries.
+      description: A failed delivery has its reason.
       operationId: list_notifications
       responses:
         '200':
@@ -6666,7 +6718,8 @@ paths:
     post:
       tags:
       - status
-      summary: Sends a test notification on each channel, once, and waits up to 25 seconds for the receivers.
+      summary: Sends a test notification on each channel.
+      description: The server tries once, and waits up to 25 seconds for the receivers.
       operationId: test_notifications
       responses:
         '200':
@@ -6702,9 +6755,8 @@ paths:
     post:
       tags:
       - relay
-      summary: |-
-        Makes time-limited credentials for STUN and TURN. They can't be revoked one by one, only by dropping the secret that they were
-        made with.
+      summary: Makes time-limited credentials for STUN and TURN.
+      description: They can't be revoked one by one, only by dropping the secret that they were made with.
       operationId: create_relay_credentials
       requestBody:
         content:
@@ -6793,9 +6845,8 @@ paths:
     post:
       tags:
       - relay
-      summary: |-
-        Adds a secret, with which credentials are made from now on. The previous ones are accepted until the last credential made with
-        them has expired, and are then dropped. No allocation ends.
+      summary: Adds a secret, with which credentials are made from now on.
+      description: The previous ones are accepted until the last credential made with them has expired, and are then dropped. No allocation ends.
       operationId: add_relay_secret
       requestBody:
         content:
@@ -6862,9 +6913,10 @@ paths:
     delete:
       tags:
       - relay
-      summary: |-
-        Drops a secret at once: credentials made with it become invalid, and allocations made with them
-        can't be refreshed. Those of the other secrets are not affected.
+      summary: Drops a secret at once.
+      description: |-
+        Credentials made with it become invalid, and allocations made with them can't be refreshed. Those of the other secrets are not
+        affected.
       operationId: drop_relay_secret
       parameters:
       - name: id
@@ -6985,7 +7037,8 @@ paths:
     delete:
       tags:
       - relay
-      summary: Deletes an allocation. Its client can make another one as long as its credentials are valid.
+      summary: Deletes an allocation.
+      description: Its client can make another one as long as its credentials are valid.
       operationId: end_relay_session
       parameters:
       - name: id
@@ -7086,9 +7139,8 @@ paths:
     put:
       tags:
       - relay
-      summary: |-
-        Adds a static user, or sets the password of one. Its credentials are valid until it is removed. Only
-        keys derived from the password are stored, which are as good as the password.
+      summary: Adds a static user, or sets the password of one.
+      description: Its credentials are valid until it is removed. Only keys derived from the password are stored, which are as good as the password.
       operationId: put_relay_user
       parameters:
       - name: name
@@ -7172,7 +7224,8 @@ paths:
     delete:
       tags:
       - relay
-      summary: Removes a static user. Its allocations can no longer be refreshed; to end them at once, delete them.
+      summary: Removes a static user.
+      description: Its allocations can no longer be refreshed; to end them at once, delete them.
       operationId: remove_relay_user
       parameters:
       - name: name
@@ -7218,8 +7271,9 @@ paths:
     post:
       tags:
       - status
-      summary: |-
-        Reads the configuration file, the certificate and the token files again, as SIGHUP does. If anything is invalid, nothing
+      summary: Reloads the configuration.
+      description: |-
+        The server reads the configuration file, the certificate and the token files again, as at SIGHUP. If anything is invalid, nothing
         changes. No allocation and no connection ends.
       operationId: reload
       responses:
@@ -7269,8 +7323,9 @@ paths:
   /v1/seed-proof:
     get:
       tags:
-      - status
-      summary: Proves that this server answers at an address, by a signature with its seed key, which `/v1/status` shows.
+      - seeds
+      summary: Proves that this server answers at an address.
+      description: The proof is a signature with its seed key, which `/v1/status` shows.
       operationId: prove_seed
       parameters:
       - name: nonce
@@ -7363,7 +7418,8 @@ paths:
     delete:
       tags:
       - server
-      summary: Removes a server for good, for example one that is broken. It can join again with an empty data directory.
+      summary: Removes a server for good, for example one that is broken.
+      description: It can join again with an empty data directory.
       operationId: remove_server
       parameters:
       - name: server
@@ -7409,7 +7465,8 @@ paths:
     post:
       tags:
       - server
-      summary: Shuts a server down in order, so that its supervisor (systemd, Docker, Kubernetes) restarts it.
+      summary: Restarts a server.
+      description: It shuts down in order, so that its supervisor (systemd, Docker, Kubernetes) starts it again.
       operationId: restart_server
       parameters:
       - name: server
@@ -12367,31 +12424,37 @@ components:
       scheme: bearer
       description: 'The viewer token, which allows reading: `viewer-token` in the server''s data directory.'
 tags:
-- name: health
-  description: Probes. Public.
-- name: status
-  description: The server's state (public, without addresses), reload and drain.
-- name: clusters
-  description: Clusters and their seeds.
+- name: seeds
+  description: The addresses at which nodes meet. A public seed makes a DYNAMIC cluster public.
 - name: nodes
-  description: Registered nodes, and which of them are present.
-- name: control
-  description: The control channel by long polling, for nodes whose network breaks WebSockets.
-- name: blocks
-  description: 'The directory: which node has which block, how hot it is, and which nodes are there.'
-- name: logs
-  description: Logs, whose entries all readers get in one order, and the messages that are kept for members.
+  description: Registered nodes, which of them are present, and the paths between them.
+- name: clusters
+  description: Clusters and their network types.
 - name: join-tokens
   description: Tokens with which nodes join a cluster.
-- name: publishing
-  description: Public addresses for the offers of machines, and who may have them.
+- name: relay
+  description: 'TURN: credentials and allocations. Needs a server with a relay.'
 - name: events
   description: A stream of events. `/asyncapi.yaml` describes them.
+- name: status
+  description: The server's state (public, without addresses), reload and drain.
+- name: health
+  description: Probes. Public.
+- name: cluster-secrets
+  description: Shared secrets with which nodes join instead of a token.
+- name: api-tokens
+  description: The tokens of this interface.
 - name: audit
   description: Who did what, when, from where.
 - name: backup
   description: The registry, logs, keys and tokens as one file, while the server runs.
-- name: api-tokens
-  description: The tokens of this interface.
-- name: relay
-  description: 'TURN: credentials and allocations. Needs --relay-ip.'
+- name: control
+  description: The control channel by long polling, for nodes whose network breaks WebSockets.
+- name: server
+  description: 'Add-on: several servers that replicate one registry.'
+- name: publishing
+  description: 'Add-on: public addresses for the offers of machines, and who may have them.'
+- name: logs
+  description: 'Add-on: logs, whose entries all readers get in one order, and the messages that are kept for members.'
+- name: blocks
+  description: 'Add-on: the directory of which node has which block, how hot it is, and which nodes are there.'

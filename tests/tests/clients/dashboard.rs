@@ -13,6 +13,7 @@ mod live;
 mod logs;
 mod machines;
 mod operator;
+mod private_to_public;
 mod publishing;
 mod rendering;
 

@@ -4,29 +4,21 @@
 use serde_json::{Value, json};
 
 use super::cdp::Page;
-use super::{DESKTOP, has_browser, server, token};
+use super::{DESKTOP, has_browser, pictures, server, token};
 
-/// Tries a call by the page's own buttons: opens its block, and sends the prefilled request. Returns the response's status.
-const TRY_CALL_SCRIPT: &str = r"async (name) => {
-  const until = async (found) => { for (let at = 0; at < 1200; at += 1) { const it = found(); if (it) return it; await new Promise((done) => setTimeout(done, 50)); } return null; };
-  const text = (block, part) => block.querySelector(part).innerText.replace(/\u200b/g, '').trim();
-  const block = [...document.querySelectorAll('.opblock')].find((one) => `${text(one, '.opblock-summary-method')} ${text(one, '.opblock-summary-path')}` === name);
-  block.querySelector('.opblock-summary-control').click();
-  (await until(() => block.querySelector('.try-out__btn'))).click();
-  (await until(() => block.querySelector('.btn.execute'))).click();
-  const live = await until(() => block.querySelector('.live-responses-table .response .response-col_status'));
-  block.querySelector('.opblock-summary-control').click();
-  return live?.childNodes[0]?.textContent ?? 'nothing came back';
-}";
-/// One call of each kind: read, read a page, read a stream, create, update, delete.
-const SAMPLE_CALLS: [(&str, &str); 6] = [
-    ("GET /v1/status", "200"),
-    ("GET /v1/clusters/{cluster}/nodes", "200"),
-    ("GET /v1/events", "200"),
-    ("POST /v1/clusters/{cluster}/join-tokens", "201"),
-    ("PATCH /v1/clusters/{cluster}", "200"),
-    ("DELETE /v1/clusters/{cluster}/seeds/{name}", "404"),
+/// One call of each kind, with its status: read, read a page, read a stream, create, update, delete.
+const SAMPLE_CALLS: [(&str, &str, u16); 6] = [
+    ("status", "GET /v1/status", 200),
+    ("nodes", "GET /v1/clusters/{cluster}/nodes", 200),
+    ("events", "GET /v1/events", 200),
+    ("join-tokens", "POST /v1/clusters/{cluster}/join-tokens", 201),
+    ("clusters", "PATCH /v1/clusters/{cluster}", 200),
+    ("seeds", "DELETE /v1/clusters/{cluster}/seeds/{name}", 404),
 ];
+/// The longest summary that fits beside its path.
+const MAX_SUMMARY_CHARS: usize = 60;
+/// The names of the groups that the page shows.
+const GROUPS: &str = "[...document.querySelectorAll('.opblock-tag')].map((group) => group.dataset.tag)";
 
 /// Sends every call of the page's contract with its examples; the call that stops the server comes last. Returns each call with its
 /// actual and its allowed statuses.
@@ -48,6 +40,91 @@ const SEND_ALL_SCRIPT: &str = r"async (token) => {
   return answers;
 }";
 
+/// Loads the documentation of the server at `origin`.
+pub(super) fn open(page: &mut Page, origin: &str) {
+    page.emulate(DESKTOP, "light");
+    page.go(&format!("{origin}/docs/"));
+    page.until(&format!("{GROUPS}.length > 0"));
+}
+
+/// Enters the admin token.
+pub(super) fn authorize(page: &mut Page, admin_token: &str) {
+    page.click("document.querySelector('.btn.authorize')");
+    page.click("document.querySelector('.auth-container input')");
+    page.write(admin_token);
+    page.click("document.querySelector('.auth-btn-wrapper .authorize')");
+    page.until("document.querySelector('.auth-container').innerText.includes('Authorized')");
+    page.click("document.querySelector('.btn-done')");
+}
+
+/// Sends a call of a closed group by the page's own buttons, with `body` in place of the example. Returns the status and the body shown.
+pub(super) fn try_call(page: &mut Page, group: &str, call: &str, body: Option<&Value>) -> (u16, String) {
+    let (method, path) = call.split_once(' ').expect("a method and a path");
+    let block = format!(".opblock-{}:has([data-path={path:?}])", method.to_lowercase());
+    let part = |selector: &str| format!("document.querySelector('{block} {selector}')");
+    let heading = format!("document.querySelector('.opblock-tag[data-tag={group:?}]')");
+    page.click(&heading);
+    page.click(&part(".opblock-summary-control"));
+    page.click(&part(".try-out__btn"));
+    if let Some(body) = body {
+        page.click(&part("textarea"));
+        page.eval(&format!("{}.select()", part("textarea")));
+        page.write(&body.to_string());
+    }
+    page.click(&part(".btn.execute"));
+    let status = part(".live-responses-table .response .response-col_status");
+    page.until(&status);
+    let shown = page
+        .eval(&format!("[parseInt({status}.innerText), {}.innerText]", part(".live-responses-table pre")));
+    page.click(&heading);
+    serde_json::from_value(shown).expect("a status and a text")
+}
+
+#[test]
+fn the_documentation_begins_with_the_first_steps_and_closed_groups() {
+    if !has_browser("the_documentation_begins_with_the_first_steps_and_closed_groups") {
+        return;
+    }
+    let (server, _dir) = server();
+    let origin = format!("http://{}", server.http);
+    let mut page = Page::open();
+    open(&mut page, &origin);
+    page.picture(&pictures().join("docs.png"));
+    assert_eq!(page.eval("document.querySelector('.info .renderedMarkdown h2')?.innerText"), "Start here");
+    assert_eq!(page.eval("document.querySelector('.info .renderedMarkdown a').href"), format!("{origin}/"));
+    assert_eq!(page.eval("document.querySelectorAll('.opblock').length"), 0);
+    assert_eq!(page.eval(&format!("{GROUPS}.slice(0, 3)")), json!(["seeds", "nodes", "clusters"]));
+    let height = page.eval("document.body.scrollHeight").as_u64().expect("pixels");
+    assert!(height < u64::from(3 * DESKTOP.1), "{height}");
+
+    page.click("document.querySelector('.operation-filter-input')");
+    page.write("seed");
+    page.until(&format!("{GROUPS}.join() === 'seeds'"));
+    page.click("document.querySelector('.opblock-tag')");
+    page.until("document.querySelector('#operations-seeds-put_seed')");
+    page.picture(&pictures().join("docs-seeds.png"));
+}
+
+#[test]
+fn every_call_has_a_short_summary_and_a_described_group() {
+    let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../openapi.yaml"))
+        .expect("the contract");
+    let contract: Value = yaml_serde::from_str(&text).expect("YAML");
+    let groups = contract["tags"].as_array().expect("tags");
+    for (path, item) in contract["paths"].as_object().expect("paths") {
+        for (method, call) in item.as_object().expect("methods") {
+            let summary = call["summary"].as_str().expect("a summary");
+            assert!(
+                summary.len() <= MAX_SUMMARY_CHARS,
+                "{method} {path}: begin the handler's doc comment with a shorter paragraph"
+            );
+            let group = &call["tags"][0];
+            assert!(groups.iter().any(|known| known["name"] == *group), "{method} {path}: {group}");
+            assert_eq!(path.contains("/seed"), group == "seeds", "{method} {path}");
+        }
+    }
+}
+
 #[test]
 fn the_documentation_tries_every_call() {
     if !has_browser("the_documentation_tries_every_call") {
@@ -56,19 +133,11 @@ fn the_documentation_tries_every_call() {
     let (server, _dir) = server();
     let origin = format!("http://{}", server.http);
     let mut page = Page::open();
-    page.emulate(DESKTOP, "light");
-    page.go(&format!("{origin}/docs/"));
-    page.until("document.querySelectorAll('.opblock').length > 40");
-    page.eval("document.querySelector('.btn.authorize').click(); 0");
-    page.until("document.querySelector('.auth-container input')");
-    page.eval("document.querySelector('.auth-container input').focus(); 0");
     let admin = token(&server, "admin-token");
-    page.write(&admin);
-    page.eval("document.querySelector('.auth-btn-wrapper .authorize').click(); 0");
-    page.until("document.querySelector('.auth-container').innerText.includes('Authorized')");
-    page.eval("document.querySelector('.btn-done').click(); 0");
-    for (name, status) in SAMPLE_CALLS {
-        assert_eq!(page.eval(&format!("({TRY_CALL_SCRIPT})({name:?})")), status, "{name}");
+    open(&mut page, &origin);
+    authorize(&mut page, &admin);
+    for (group, call, status) in SAMPLE_CALLS {
+        assert_eq!(try_call(&mut page, group, call, None).0, status, "{call}");
     }
     let answers = page.eval(&format!("({SEND_ALL_SCRIPT})({admin:?})"));
     let answers = answers.as_array().expect("a list");
