@@ -380,7 +380,7 @@ components:
         $ref: '#/components/schemas/NodeStatus'
     nodeClass:
       name: node:class
-      summary: A node was classified.
+      summary: A node was classified, or its reachability has changed.
       payload:
         $ref: '#/components/schemas/NodeClass'
     pathChange:
@@ -779,7 +779,7 @@ components:
           data:
             type: object
             additionalProperties: false
-            required: [node, class, evidence, observed, relayed, rule]
+            required: [node, class, evidence, observed, relayed, reachability, public_address, rule]
             properties:
               node:
                 $ref: '#/components/schemas/NodeId'
@@ -794,6 +794,12 @@ components:
               relayed:
                 description: The node can only be reached by a relay.
                 type: boolean
+              reachability:
+                description: How peers outside the node's private network reach it.
+                enum: [private_only, hole_punching, relay_only, public]
+              public_address:
+                description: The node's public address, as IP:PORT, if one is known.
+                type: [string, 'null']
               rule:
                 description: The row of docs/rules.md that decided.
                 type: string

@@ -3879,7 +3879,9 @@ paths:
                     since_unix_ms: 1795321508536
                     source: 20.0.0.7:51234
                     udp_blocked: false
+                  public_address: 20.0.0.7:40001
                   rack: null
+                  reachability: hole_punching
                   refused: null
                   renamable: true
                   session_expires_unix_ms: 1795407968536
@@ -4028,7 +4030,9 @@ paths:
                   since_unix_ms: 1795321508536
                   source: 20.0.0.7:51234
                   udp_blocked: false
+                public_address: 20.0.0.7:40001
                 rack: null
+                reachability: hole_punching
                 refused: null
                 renamable: true
                 session_expires_unix_ms: 1795407968536
@@ -4176,7 +4180,9 @@ paths:
                   since_unix_ms: 1795321508536
                   source: 20.0.0.7:51234
                   udp_blocked: false
+                public_address: 20.0.0.7:40001
                 rack: null
+                reachability: hole_punching
                 refused: null
                 renamable: true
                 session_expires_unix_ms: 1795407968536
@@ -5844,6 +5850,13 @@ paths:
         schema:
           type: string
         example: seed1
+      - name: dry_run
+        in: query
+        description: Only answer what would happen, and change nothing.
+        required: false
+        schema:
+          type: boolean
+        example: false
       requestBody:
         content:
           application/json:
@@ -5855,12 +5868,22 @@ paths:
         required: true
       responses:
         '200':
-          description: Replaced
+          description: Replaced, or a dry run
           content:
             application/json:
               schema:
                 $ref: '#/components/schemas/SeedChanged'
               example:
+                dry_run: false
+                effect:
+                  effective: PUBLIC
+                  effective_before: PRIVATE
+                  rejected: []
+                  relay: true
+                  summary:
+                  - The cluster becomes effectively PUBLIC.
+                  - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
+                  upgraded: 2
                 seed:
                   approved: true
                   created_unix_ms: 1794934148047
@@ -5883,6 +5906,16 @@ paths:
               schema:
                 $ref: '#/components/schemas/SeedChanged'
               example:
+                dry_run: false
+                effect:
+                  effective: PUBLIC
+                  effective_before: PRIVATE
+                  rejected: []
+                  relay: true
+                  summary:
+                  - The cluster becomes effectively PUBLIC.
+                  - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
+                  upgraded: 2
                 seed:
                   approved: true
                   created_unix_ms: 1794934148047
@@ -5977,14 +6010,31 @@ paths:
         schema:
           type: string
         example: seed1
+      - name: dry_run
+        in: query
+        description: Only answer what would happen, and change nothing.
+        required: false
+        schema:
+          type: boolean
+        example: false
       responses:
         '200':
-          description: Deleted
+          description: Deleted, or a dry run
           content:
             application/json:
               schema:
                 $ref: '#/components/schemas/SeedChanged'
               example:
+                dry_run: false
+                effect:
+                  effective: PUBLIC
+                  effective_before: PRIVATE
+                  rejected: []
+                  relay: true
+                  summary:
+                  - The cluster becomes effectively PUBLIC.
+                  - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
+                  upgraded: 2
                 seed:
                   approved: true
                   created_unix_ms: 1794934148047
@@ -6051,6 +6101,13 @@ paths:
         schema:
           type: string
         example: seed1
+      - name: dry_run
+        in: query
+        description: Only answer what would happen, and change nothing.
+        required: false
+        schema:
+          type: boolean
+        example: false
       requestBody:
         content:
           application/json:
@@ -6061,12 +6118,22 @@ paths:
         required: true
       responses:
         '200':
-          description: Changed
+          description: Changed, or a dry run
           content:
             application/json:
               schema:
                 $ref: '#/components/schemas/SeedChanged'
               example:
+                dry_run: false
+                effect:
+                  effective: PUBLIC
+                  effective_before: PRIVATE
+                  rejected: []
+                  relay: true
+                  summary:
+                  - The cluster becomes effectively PUBLIC.
+                  - 2 nodes will be upgraded, if UDP passes to the seed's STUN port.
+                  upgraded: 2
                 seed:
                   approved: true
                   created_unix_ms: 1794934148047
@@ -9366,7 +9433,7 @@ components:
           type:
           - string
           - 'null'
-          description: The node's class at its last classification, which says how it can be reached.
+          description: The node's class at its last classification.
           example: Private
         datacenter:
           type:
@@ -9427,11 +9494,25 @@ components:
           - $ref: '#/components/schemas/Presence'
             description: The node's presence, if it is connected.
           - type: 'null'
+        public_address:
+          type:
+          - string
+          - 'null'
+          description: The node's public address, if it is connected and one is known.
+          example: 20.0.0.7:40001
         rack:
           type:
           - string
           - 'null'
           description: The rack that the node declares.
+        reachability:
+          type:
+          - string
+          - 'null'
+          description: |-
+            How peers outside the node's private network reach it now: `private_only`, `hole_punching`, `relay_only` or `public`. `null` if
+            the node is not connected, or not classified yet.
+          example: hole_punching
         refused:
           oneOf:
           - $ref: '#/components/schemas/Refusal'
@@ -10510,7 +10591,15 @@ components:
       description: A seed that was changed.
       required:
       - seed
+      - dry_run
+      - effect
       properties:
+        dry_run:
+          type: boolean
+          description: Whether this was a dry run, which has changed nothing.
+        effect:
+          $ref: '#/components/schemas/SeedEffect'
+          description: What the change does to the cluster and its connected nodes.
         seed:
           $ref: '#/components/schemas/SeedView'
           description: The seed after the change, or before it if it was deleted.
@@ -10519,6 +10608,40 @@ components:
           - string
           - 'null'
           description: A warning about this change.
+    SeedEffect:
+      type: object
+      description: What a change of a seed does to the cluster and its connected nodes.
+      required:
+      - effective_before
+      - effective
+      - upgraded
+      - rejected
+      - relay
+      - summary
+      properties:
+        effective:
+          type: string
+          description: The cluster's effective network after the change.
+        effective_before:
+          type: string
+          description: 'The cluster''s effective network before the change: `PRIVATE` or `PUBLIC`.'
+        rejected:
+          type: array
+          items:
+            $ref: '#/components/schemas/SeedRejection'
+          description: The nodes that no longer meet the admission rules, by reason. They are rejected after a minute.
+        relay:
+          type: boolean
+          description: Whether this server has a relay.
+        summary:
+          type: array
+          items:
+            type: string
+          description: The same in sentences, for people.
+        upgraded:
+          type: integer
+          description: How many nodes begin to look for their public addresses. The `reachability` of each node shows the result.
+          minimum: 0
     SeedList:
       type: object
       description: All seeds of a cluster.
@@ -10543,6 +10666,30 @@ components:
         signature:
           type: string
           description: The signature over nonce, key and address.
+    SeedRejection:
+      type: object
+      description: The nodes that will be rejected for one reason.
+      required:
+      - code
+      - hint
+      - count
+      - nodes
+      properties:
+        code:
+          type: string
+          description: 'The reason: a stable code.'
+        count:
+          type: integer
+          description: How many nodes will be rejected.
+          minimum: 0
+        hint:
+          type: string
+          description: Advice on what to do.
+        nodes:
+          type: array
+          items:
+            type: string
+          description: Their names in order, at most 1,000.
     SeedView:
       type: object
       description: A rendezvous server as an entry of a cluster.

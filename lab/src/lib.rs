@@ -23,6 +23,7 @@ mod kernel;
 mod namespace;
 mod nat;
 mod port_mapping;
+mod private_link;
 pub mod probe;
 mod process;
 pub mod punch;
@@ -36,6 +37,7 @@ use std::sync::Arc;
 pub use host::Host;
 pub use ipv6::SERVER_ADDRS_V6;
 pub use nat::NatKind;
+pub use private_link::SERVER_PRIVATE_ADDR;
 pub use process::{Process, ProcessError};
 
 use namespace::{Claim, Namespace};

@@ -79,7 +79,7 @@ pub use meetpoint_proto::id::Fingerprint;
 pub use meetpoint_proto::wire::{MemberReport, MemberWork, Offer, Refusal, ServiceWork, StunServer};
 pub use meetpoint_proto::{
     ClusterNetwork, Code, EffectiveNetwork, Evidence, NatBehavior, NatDepth, NetworkClass, NetworkType,
-    NodeId, SeedAddr,
+    NodeId, Reachability, SeedAddr,
 };
 pub use network::egress::Blocked;
 pub use network::http::HttpError;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_proto::wire::{MemberReport, Offer};
-use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, NodeId};
+use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, NodeId, Reachability};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -115,6 +115,12 @@ impl Node {
     #[must_use]
     pub fn class(&self) -> Option<Classification> {
         self.shared().classification()
+    }
+
+    /// How peers outside this node's private network reach it; `None` until the server has classified it.
+    #[must_use]
+    pub fn reachability(&self) -> Option<Reachability> {
+        self.class().map(|found| found.reachability())
     }
 
     /// The public addresses at which a server has last observed this node by STUN, one for each IP family at most. They outlast the loss of

@@ -26,20 +26,34 @@ export function field(name, label, { help, choices, ...attributes } = {}) {
 /**
  * Asks before a change. `effects`, `command` and `run` take the values of the fields: `effects` returns sentences, `command` the words
  * after `meetpoint`, and `run` makes the change. `run` returns the sentence that reports it, or a view that replaces the question:
- * `{ title, element, end }`.
+ * `{ title, element, end }`. With `preview`, a button asks the server what the change would do, and shows the sentences that it returns.
  */
-export function confirm(store, { title, fields = [], effects, command, verb, danger, run }) {
+export function confirm(store, { title, fields = [], effects, command, verb, danger, run, preview }) {
   const dialog = open(title);
   const [list, line] = [h('ul', { id: 'effects' }), h('div', {})];
   const wrong = h('p', { class: 'wrong', role: 'alert' });
   const cancel = h('button', { type: 'button', autofocus: fields.length === 0, onclick: () => dialog.close() }, 'Cancel');
   const submit = h('button', { type: 'submit', class: danger ? 'danger' : 'main' }, verb);
-  const form = h('form', { class: 'body', oninput: describe, onsubmit: send }, fields, list, line, wrong, h('div', { class: 'buttons' }, cancel, submit));
+  const forecast = preview && h('ul', { id: 'forecast', 'aria-live': 'polite' });
+  const dryRun = preview && h('button', { type: 'button', onclick: showForecast }, 'Dry run');
+  const form = h('form', { class: 'body', oninput: describe, onsubmit: send }, fields, list, forecast, line, wrong, h('div', { class: 'buttons' }, cancel, dryRun, submit));
   const values = () => Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, value.trim()]));
   function describe() {
     set(wrong);
+    if (forecast) set(forecast);
     set(list, effects(values()).filter(Boolean).map((words) => h('li', {}, words)));
     set(line, copyable('The same as a command', commandLine(store, command(values())), 'command'));
+  }
+  async function showForecast() {
+    if (!form.reportValidity()) return;
+    describe();
+    const asked = values();
+    try {
+      const sentences = await preview(asked);
+      if (JSON.stringify(asked) === JSON.stringify(values())) set(forecast, sentences.map((words) => h('li', {}, h('b', {}, words))));
+    } catch (error) {
+      set(wrong, error.problem ? failure(error) : 'The server did not answer.');
+    }
   }
   async function send(event) {
     event.preventDefault();

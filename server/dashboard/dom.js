@@ -80,6 +80,9 @@ export function kind(name) {
   return h('span', { class: 'what' }, shape(name), CLASSES[name] ?? (name ? String(name) : 'not classified yet'));
 }
 
+/** The reachability of a node or of its event, in words. A node that is not connected has none. */
+export const reachability = (node) => node.reachability?.replaceAll('_', ' ') ?? '–';
+
 /** A kind of path: its line and its name. */
 export function path(name) {
   const known = PATHS[name] ? name : 'none';

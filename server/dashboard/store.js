@@ -331,11 +331,11 @@ export class Store {
       case 'node:leave':
         if (!node) break;
         if (node.ephemeral && data.graceful) this.nodes.delete(node.id);
-        else Object.assign(node, { presence: null, announced_unix_ms: null, last_seen_unix_ms: timestamp });
+        else Object.assign(node, { presence: null, reachability: null, public_address: null, announced_unix_ms: null, last_seen_unix_ms: timestamp });
         for (const [key, path] of this.paths) if (path.a === node.id || path.b === node.id) this.paths.delete(key);
         break;
       case 'node:class':
-        if (node) Object.assign(node, { class: data.class, evidence: data.evidence, observed: data.observed });
+        if (node) Object.assign(node, { class: data.class, evidence: data.evidence, observed: data.observed, reachability: data.reachability, public_address: data.public_address });
         break;
       case 'path:change': {
         const [a, b] = data.nodes;

@@ -159,6 +159,7 @@ impl Server {
             member: Member::default(),
             programs: Programs::new(config.programs.clone()),
             publishing,
+            http_addr,
             broker: handle,
             service,
             raft_group,

@@ -11,5 +11,6 @@ pub use input::{AnnouncedNode, ClusterConfig, ConnId, Input, RelayAccess, Site, 
 pub use lease::{LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker};
 pub use output::{AdmissionProof, AdmitRequest, Output, SecretProof, TokenProof};
 pub use view::{
-    Census, MemberState, MemberView, NotAnnounced, PairAttempt, PathView, PeerView, PresenceView, RefusedView,
+    Census, Forecast, MemberState, MemberView, NotAnnounced, PairAttempt, PathView, PeerView, PresenceView,
+    RefusedView,
 };

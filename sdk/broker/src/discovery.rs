@@ -10,7 +10,7 @@ use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::rules::{self, Discovery, Found, StunOutcome};
 use meetpoint_proto::wire::{MAX_HOST_CANDIDATES, Refusal, ServerMessage, StunServer};
-use meetpoint_proto::{Code, EffectiveNetwork, Evidence, PresenceId, TicketId};
+use meetpoint_proto::{Code, EffectiveNetwork, Evidence, PresenceId, Reachability, TicketId};
 
 use crate::Broker;
 use crate::api::{ConnId, Event, Output};
@@ -265,7 +265,9 @@ impl Broker {
         let Some(presence) = self.presence_mut(conn) else { return };
         let is_news = presence.class != Some(found);
         presence.class = Some(found);
-        let observed = presence.mappings().next();
+        presence.reported_reachability = presence.reachability();
+        let public = presence.reported_reachability.and_then(Reachability::public_address);
+        let observed = public.or_else(|| presence.mappings().next());
         let Found { class, evidence, relayed } = found;
         let (cluster, node) = (presence.cluster.clone(), presence.node);
         self.send(conn, ServerMessage::Classified { class, evidence, observed, relayed });

@@ -9,10 +9,13 @@ use std::time::Instant;
 
 use meetpoint_proto::rules::{self, Admission, Found, NodeFacts};
 use meetpoint_proto::wire::{Hello, Refusal, ServerMessage};
-use meetpoint_proto::{Code, EffectiveNetwork, Evidence, NetworkClass, NetworkType, addr};
+use meetpoint_proto::{
+    AddressClass, ClusterName, Code, EffectiveNetwork, Evidence, NetworkClass, NetworkType, Reachability,
+    addr,
+};
 
 use crate::Broker;
-use crate::api::{ClusterConfig, ConnId, Event, Output, StunCredential};
+use crate::api::{ClusterConfig, ConnId, Event, Forecast, Output, StunCredential};
 use crate::state::{Presence, Probation, Timer};
 
 /// The node's claims that the rules need.
@@ -135,6 +138,18 @@ impl Broker {
             }
             Admission::Admit { .. } => self.apply(now, conn, ruling),
         }
+        self.report_reachability(conn, ruling.row);
+    }
+
+    /// Repeats a member's classification if its reachability has changed while its class has not. A running dial-back ends with a
+    /// classification anyway.
+    fn report_reachability(&mut self, conn: ConnId, row: &'static str) {
+        let Some(presence) = self.presence(conn) else { return };
+        let Some(found) = presence.class else { return };
+        let reported = presence.reported_reachability.map(Reachability::as_str);
+        if presence.dial_back.is_none() && presence.reachability().map(Reachability::as_str) != reported {
+            self.settle(conn, found, row);
+        }
     }
 
     /// Carries out a decision for a node that joins, or one that does not reject a member.
@@ -155,7 +170,30 @@ impl Broker {
         let (state, presence) = (self.conns.get(&conn)?, self.presence(conn)?);
         let cluster = self.clusters.get(&presence.cluster)?;
         let seen = seen_at(presence, state.source.ip());
-        Some(Ruling::new(&cluster.config, seen, &Claims::from(presence)))
+        let mut claims = Claims::from(presence);
+        // A private `--node-addr` that the control connection confirms does not contradict the public address of the node's NAT.
+        claims.node_addr.take_if(|named| {
+            named.ip() == state.source.ip() && addr::classify(named.ip()) == AddressClass::Private
+        });
+        Some(Ruling::new(&cluster.config, seen, &claims))
+    }
+
+    /// What the rules would decide on each present member if the cluster changed to this effective network.
+    #[must_use]
+    pub fn forecast(&self, cluster: &ClusterName, effective: EffectiveNetwork) -> Vec<Forecast> {
+        let Some(cluster) = self.clusters.get(cluster) else { return Vec::new() };
+        let config = ClusterConfig { effective, ..cluster.config.clone() };
+        let judge = |conn: &ConnId| {
+            let presence = self.presence(*conn)?;
+            // The change discards all observed addresses.
+            let seen = self.conns.get(conn)?.source.ip();
+            let rejection = match Ruling::new(&config, seen, &Claims::from(presence)).verdict {
+                Admission::Reject(code) => Some(code),
+                Admission::Admit { .. } | Admission::Discover(_) => None,
+            };
+            Some(Forecast { name: presence.name.clone(), rejection })
+        };
+        cluster.members.values().filter_map(judge).collect()
     }
 
     pub(crate) fn effective_of(&self, conn: ConnId) -> Option<EffectiveNetwork> {

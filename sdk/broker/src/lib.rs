@@ -59,10 +59,10 @@ use std::time::{Duration, Instant};
 
 pub use announcements::ANNOUNCED_FOR;
 pub use api::{
-    AdmissionProof, AdmitRequest, AnnouncedNode, Census, ClusterConfig, ConnId, Event, Input, LeaseAct,
-    LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, MemberState, MemberView, NotAnnounced, Output,
-    PairAttempt, PathView, PeerView, PresenceView, RefusedView, RelayAccess, SecretProof, Site, Stamp,
-    StunCredential, TicketSide, TokenProof,
+    AdmissionProof, AdmitRequest, AnnouncedNode, Census, ClusterConfig, ConnId, Event, Forecast, Input,
+    LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, MemberState, MemberView, NotAnnounced,
+    Output, PairAttempt, PathView, PeerView, PresenceView, RefusedView, RelayAccess, SecretProof, Site,
+    Stamp, StunCredential, TicketSide, TokenProof,
 };
 pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, IntroducerInput, IntroducerOutput};
 pub use limits::Limits;

@@ -5,7 +5,7 @@
 //!
 //! * [`id`], [`name`]: validated newtypes. Input from outside is used only as one of them.
 //! * [`addr`][]: classes of addresses (IANA special-purpose registries).
-//! * [`network`], [`rules`]: cluster network types, node classes and the rules of admission.
+//! * [`network`], [`reachability`], [`rules`]: cluster network types, node classes and the rules of admission.
 //! * [`seed`][]: `name@host:port`; [`srv`][]: the order of a domain's servers.
 //! * [`token`], [`secret`], [`join`], [`certificate`]: how a node proves who it is and that it may join.
 //! * [`vouch`][]: the messages that a seed signs.
@@ -34,6 +34,7 @@ pub mod name;
 pub mod network;
 pub mod number;
 pub mod rate;
+pub mod reachability;
 pub mod rules;
 pub mod secret;
 pub mod seed;
@@ -58,6 +59,7 @@ pub use network::{
     Allocator, ClusterNetwork, EffectiveNetwork, Evidence, Filtering, Mapping, NatBehavior, NatDepth,
     NetworkClass, NetworkType, SeedOrigin, SeedStatus,
 };
+pub use reachability::Reachability;
 pub use secret::ClusterSecret;
 pub use seed::SeedAddr;
 pub use timers::Timers;

@@ -48,9 +48,12 @@ class Classified(Event):
     class_: str
     evidence: str
     observed: str | None
-    """The node's public address."""
+    """The node's observed address: a public one, if there is any."""
     relayed: bool
     """Whether the node can only be reached through a relay."""
+    reachability: str = "private_only"
+    """How peers outside its network reach it: `private_only`, `hole_punching`, `relay_only` or `public`."""
+    public_address: str | None = None
 
 
 @dataclass(frozen=True)

@@ -17,7 +17,8 @@ pub(crate) fn named(event: &Event) -> (&'static str, String) {
             "Classified",
             json!({
                 "class_": found.class, "evidence": found.evidence, "observed": found.observed,
-                "relayed": found.relayed,
+                "relayed": found.relayed, "reachability": found.reachability().as_str(),
+                "public_address": found.reachability().public_address(),
             }),
         ),
         Event::ClusterChanged { effective } => ("ClusterChanged", json!({ "effective": effective })),

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use meetpoint_proto::wire::Refusal;
-use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, Evidence, NatBehavior, NetworkClass, NodeId};
+use meetpoint_proto::{
+    ClusterNetwork, EffectiveNetwork, Evidence, NatBehavior, NetworkClass, NodeId, Reachability,
+};
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::ReusableBoxFuture;
@@ -36,7 +38,7 @@ pub enum Event {
         /// The server that admitted it, as it was given: a URL, or a seed.
         server: String,
     },
-    /// The server found out how the node can be reached.
+    /// The server found out how the node can be reached. It comes again when [`Classification::reachability`] changes.
     Classified(Classification),
     /// The cluster's effective network has changed, and every member is judged again. A node that no longer fits has a
     /// minute to change that, and then gets [`Event::Rejected`].
@@ -79,10 +81,18 @@ pub struct Classification {
     pub class: NetworkClass,
     /// The evidence for the class.
     pub evidence: Evidence,
-    /// The node's public address, as the server observed it.
+    /// The address at which the server has observed the node: a public one, if there is any.
     pub observed: Option<SocketAddr>,
     /// Whether the node can only be relayed.
     pub relayed: bool,
+}
+
+impl Classification {
+    /// How peers outside the node's private network reach it.
+    #[must_use]
+    pub fn reachability(&self) -> Reachability {
+        Reachability::of(self.class, self.relayed, self.observed)
+    }
 }
 
 /// A member of the cluster that is present.

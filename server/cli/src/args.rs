@@ -56,7 +56,7 @@ pub(crate) use reach::{
     OffersArgs, PipeArgs, ProxyArgs, SendFilesArgs, SshConfigArgs, TAG, Target, UpArgs,
 };
 pub(crate) use relay::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand};
-pub(crate) use seeds::{SeedsArgs, SeedsCommand};
+pub(crate) use seeds::{SeedChangeArgs, SeedsArgs, SeedsCommand};
 pub(crate) use serve::{AnnounceArgs, AnnounceBy, ServeCommand};
 pub(crate) use servers::{ServersArgs, ServersCommand};
 pub(crate) use upgrade::UpgradeArgs;

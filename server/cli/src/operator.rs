@@ -234,17 +234,22 @@ fn node_text(list: &[Value]) -> String {
     lines.join("\n")
 }
 
-/// The table of nodes. Ids are left out so that it fits a terminal; commands accept names.
+/// The table of nodes. Ids and classes are left out so that it fits a terminal; commands accept names.
 fn node_table(list: &[Value]) -> String {
-    let mut table = Table::new(&["NAME", "STATE", "CLASS", "ADDRESS"]);
+    let mut table = Table::new(&["NAME", "STATE", "REACHABILITY", "ADDRESS"]);
     for node in list {
-        let [name, class] = ["name", "class"].map(|field| text(node, field));
         // Other nodes of the machine have other ports.
-        let observed = node["observed"].as_str().and_then(|addr| addr.parse::<SocketAddr>().ok());
+        let observed = node["public_address"].as_str().or_else(|| node["observed"].as_str());
+        let observed = observed.and_then(|addr| addr.parse::<SocketAddr>().ok());
         let address = observed.map_or_else(|| "-".to_owned(), |addr| addr.ip().to_string());
-        table.row([name, state(node).to_owned(), class, address]);
+        table.row([text(node, "name"), state(node).to_owned(), reachability(node), address]);
     }
     table.to_string()
+}
+
+/// The reachability of a node or of its event, in words.
+fn reachability(node: &Value) -> String {
+    text(node, "reachability").replace('_', " ")
 }
 
 fn state(node: &Value) -> &'static str {
@@ -265,6 +270,7 @@ fn details(node: &Value) -> String {
         ("name", text(node, "name")),
         ("id", text(node, "id")),
         ("state", state(node).to_owned()),
+        ("reachable", reachability(node)),
         ("class", format!("{} ({})", text(node, "class"), text(node, "evidence"))),
         ("address", text(node, "observed")),
         ("version", text(node, "version")),
@@ -335,7 +341,7 @@ mod tests {
     #[test]
     fn nodes_fit_a_terminal() {
         let node = json!({
-            "name": "living-room-pc", "id": "a".repeat(52), "class": "PublicReachable", "evidence": "proven",
+            "name": "living-room-pc", "id": "a".repeat(52), "reachability": "hole_punching",
             "observed": "[2001:db8:1234:5678:1234:5678:9abc:def0]:40001",
         });
         let table = node_table(&[node]);

@@ -29,10 +29,10 @@ export function addSeed(store) {
     },
     command: (values) => ['seeds', 'put', `${values.name || 'NAME'}@${seedAddress(typed({ ...values, host: values.host || 'HOST' }))}`],
     verb: 'Add',
-    async run(values) {
+    ...requests('added', (query, values) => {
       const { name, ...address } = typed(values);
-      return outcome(await change('PUT', seedPath(store, name), address), 'added');
-    },
+      return change('PUT', seedPath(store, name) + query, address);
+    }),
   });
 }
 
@@ -45,7 +45,7 @@ export function approveSeed(store, seed) {
     ],
     command: () => ['seeds', 'approve', seed.name],
     verb: 'Approve',
-    run: async () => outcome(await change('PATCH', seedPath(store, seed.name), { approved: true }), 'approved'),
+    ...requests('approved', (query) => change('PATCH', seedPath(store, seed.name) + query, { approved: true })),
   });
 }
 
@@ -61,8 +61,22 @@ export function deleteSeed(store, seed) {
     command: () => ['seeds', 'delete', seed.name],
     verb: 'Delete',
     danger: true,
-    run: async () => outcome(await change('DELETE', seedPath(store, seed.name)), 'deleted'),
+    ...requests('deleted', (query) => change('DELETE', seedPath(store, seed.name) + query)),
   });
 }
 
-const outcome = ({ seed, warning }, done) => `The seed ${seed.name} is ${done}${warning ? `, but ${warning}` : ''}.`;
+/** A dialog's change and its dry run. `send` takes the request's query and the values of the fields. */
+function requests(done, send) {
+  return {
+    preview: async (values) => (await send('?dry_run=true', values)).effect.summary.map((words) => sentence(words)),
+    run: async (values) => outcome(await send('', values), done),
+  };
+}
+
+/** A notice, or a view that stays open if the change affects the nodes. */
+function outcome({ seed, warning, effect }, done) {
+  const title = `The seed ${seed.name} is ${done}`;
+  if (effect.effective === effect.effective_before) return `${title}${warning ? `, but ${warning}` : ''}.`;
+  const sentences = [...effect.summary, warning && `${warning}.`].filter(Boolean);
+  return { title, element: h('ul', { id: 'effects' }, sentences.map((words) => h('li', {}, sentence(words)))) };
+}

@@ -1,6 +1,6 @@
 // Events in words: the page of all, and the short log of other pages.
 
-import { clock, count, h, kind, ms, path, state } from '../dom.js';
+import { clock, count, h, kind, ms, path, reachability, state } from '../dom.js';
 import { filter, head, moment, nodeLink, pairLink, saving, some } from '../parts.js';
 import { table } from '../table.js';
 
@@ -15,7 +15,7 @@ function describe(store, { type, data, cluster }) {
       return [node, data.status === 'rejected' ? ' was rejected' : ' no longer meets the admission rules and has 60 s to comply', data.reason && [': ', h('code', {}, data.reason)]];
     case 'node:approval': return [h('b', {}, data.name), data.status === 'pending' ? ' waits for approval' : ` was ${data.status}`];
     case 'node:rename': return [h('b', {}, data.former), ' was renamed to ', nodeLink(store, data.node, data.name)];
-    case 'node:class': return [node, ' was classified: ', kind(data.class), ` (${data.evidence})`, data.relayed && ', relayed only'];
+    case 'node:class': return [node, ' was classified: ', kind(data.class), ` (${data.evidence}), ${reachability(data)}`];
     case 'path:change': {
       const [a, b] = data.nodes;
       return [nodeLink(store, a), ' and ', nodeLink(store, b), ': ', pairLink(a, b, path(data.path)), typeof data.rtt_ms === 'number' && `, ${ms(data.rtt_ms)}`];
@@ -29,7 +29,7 @@ function describe(store, { type, data, cluster }) {
 }
 
 /** An event's content without its measurements. */
-const gist = ({ type, data }) => [type, data.node ?? data.nodes ?? data.name, data.peer, data.status, data.reason, data.class, data.path, data.graceful, data.former].join(' ');
+const gist = ({ type, data }) => [type, data.node ?? data.nodes ?? data.name, data.peer, data.status, data.reason, data.class, data.reachability, data.path, data.graceful, data.former].join(' ');
 
 /** The latest events. One that says the same as a later one is only counted, so that a node that comes and goes hides nothing else. */
 export function log(store, events, size) {

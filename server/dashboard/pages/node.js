@@ -3,7 +3,7 @@
 import { lockOut, remove, rename } from '../actions/nodes.js';
 import { get, seg } from '../api.js';
 import { action } from '../dialog.js';
-import { ago, card, facts, h, isolated, kind, ms, path, set, span } from '../dom.js';
+import { ago, card, facts, h, isolated, kind, ms, path, reachability, set, span } from '../dom.js';
 import { asking, head, nodeLink, pairLink, presence, refusal, withActions, yes } from '../parts.js';
 import { table } from '../table.js';
 import { log } from './events.js';
@@ -60,6 +60,7 @@ export function node(store, [id]) {
     if (known.refused) set(refused, h('b', {}, 'Refused'), h('p', {}, refusal(known.refused), ' It came from ', h('code', {}, known.refused.source), ', last ', ago(known.refused.last_unix_ms, store.skew), '.'));
     set(sub, kind(known.class), presence(known, store.skew));
     set(evidence, facts([
+      ['Reachability', [reachability(known), known.public_address && [' at ', h('code', {}, known.public_address)]]],
       ['Class', kind(known.class)], ['Evidence', known.evidence ?? 'none yet'], ['Declared type', known.declared ?? 'none'],
       ['Observed address', known.observed ? h('code', {}, known.observed) : 'none'],
       ['NAT mapping', here?.mapping ?? 'unknown'], ['NAT filtering', here?.filtering ?? 'unknown'],

@@ -4,14 +4,14 @@ import { inviteButton } from '../actions/invite.js';
 import { approve, deny, lift } from '../actions/nodes.js';
 import { all } from '../api.js';
 import { action } from '../dialog.js';
-import { ago, card, h, kind, ms, set, short } from '../dom.js';
+import { ago, card, h, kind, ms, reachability, set, short } from '../dom.js';
 import { actionColumn, asking, filter, head, moment, nodeLink, presence, refusal, saving, some, withActions } from '../parts.js';
 import { table } from '../table.js';
 
 /** Refused nodes that are listed: strangers can cause more. */
 const MAX_REFUSED = 50;
 
-const address = (node) => node.observed ?? node.presence?.source;
+const address = (node) => node.public_address ?? node.observed ?? node.presence?.source;
 
 /** The offers that a node declares. */
 export const offers = (node) => node.presence?.offers ?? [];
@@ -41,8 +41,8 @@ export function nodes(store) {
   const list = table('Nodes', [
     { title: 'Name', cut: true, cell: (node) => nodeLink(store, node.id), value: (node) => node.name },
     { title: 'State', cell: (node) => presence(node, store.skew), value: (node) => (node.refused ? `refused: ${node.refused.reason}` : node.away ? `offline since ${moment(node.last_seen_unix_ms)}` : 'online') },
-    { title: 'Class', cell: (node) => kind(node.class), value: (node) => node.class },
-    { title: 'Evidence', minor: true, cell: (node) => node.evidence ?? '–', value: (node) => node.evidence },
+    { title: 'Reachability', cell: reachability, value: (node) => node.reachability },
+    { title: 'Class', minor: true, cell: (node) => kind(node.class), value: (node) => node.class },
     { title: 'NAT mapping', minor: true, cell: (node) => node.presence?.mapping ?? '–', value: (node) => node.presence?.mapping },
     { title: 'Address', minor: true, cell: (node) => h('code', {}, address(node) ?? '–'), value: address },
     { title: 'RTT', right: true, cell: (node) => ms(node.presence?.rtt_ms), unit: 'ms', value: (node) => node.presence?.rtt_ms },
@@ -67,7 +67,7 @@ export function nodes(store) {
     turnedAway.hidden = store.refusals.length === 0;
     refused.show([...store.refusals].sort((a, b) => b.refused.last_unix_ms - a.refused.last_unix_ms).slice(0, MAX_REFUSED));
     const every = [...store.nodes.values()].map((node) => Object.assign(node, { away: !node.presence && !node.announced_unix_ms }));
-    const fitting = every.filter((node) => found.fits(node.name, node.id, node.class, node.datacenter, node.observed, node.presence?.source, node.version, ...offers(node).map((offer) => offer.name)));
+    const fitting = every.filter((node) => found.fits(node.name, node.id, node.class, reachability(node), node.datacenter, node.observed, node.presence?.source, node.version, ...offers(node).map((offer) => offer.name)));
     fitting.sort((a, b) => a.away - b.away || a.name.localeCompare(b.name));
     total.textContent = some(fitting, every, 'node');
     list.show(fitting);

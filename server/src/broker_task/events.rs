@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
 use meetpoint_broker::Event;
+use meetpoint_proto::rules::Found;
 use meetpoint_proto::wire::TicketOutcome;
 use meetpoint_proto::{ClusterName, Code, NodeId};
 use meetpoint_relay::StunRequest;
@@ -76,7 +77,8 @@ impl BrokerTask {
                 let seen_as = observed.map(tracing::field::display);
                 info!(%cluster, %node, %class, %evidence, seen_as, relayed, row, "classified");
                 self.service.note_class(&cluster, node, (class, evidence, observed));
-                let judged = events::Event::NodeClass { node, class, evidence, observed, relayed, rule: row };
+                let judged =
+                    events::Event::node_class(node, Found { class, evidence, relayed }, observed, row);
                 self.publish(&cluster, Sender::Server, &judged);
             }
             Event::Introduced { cluster, ticket, from, to, presences: [a, b] } => {

@@ -4,8 +4,10 @@ use std::fmt::{self, Display};
 use std::net::SocketAddr;
 use std::str::FromStr;
 
+use meetpoint_proto::rules::Found;
 use meetpoint_proto::{
-    ClusterNetwork, EffectiveNetwork, Evidence, NetworkClass, NodeId, NodeName, PresenceId, SeedName,
+    ClusterNetwork, EffectiveNetwork, Evidence, NetworkClass, NodeId, NodeName, PresenceId, Reachability,
+    SeedName,
 };
 use serde::{Serialize, Serializer};
 
@@ -61,6 +63,9 @@ pub(crate) enum Event {
         observed: Option<SocketAddr>,
         /// Whether the node is reachable only through a relay.
         relayed: bool,
+        /// A stable keyword.
+        reachability: &'static str,
+        public_address: Option<SocketAddr>,
         /// The row of the rules' tables that decided.
         rule: &'static str,
     },
@@ -104,6 +109,29 @@ pub(crate) enum Event {
     Pong {},
     /// The reader has missed the events with these numbers, both included.
     Gap { from: u64, to: u64, reason: GapReason },
+}
+
+impl Event {
+    /// The event of a classification, with the reachability that follows from it.
+    pub(crate) fn node_class(
+        node: NodeId,
+        found: Found,
+        observed: Option<SocketAddr>,
+        rule: &'static str,
+    ) -> Self {
+        let Found { class, evidence, relayed } = found;
+        let reachability = Reachability::of(class, relayed, observed);
+        Self::NodeClass {
+            node,
+            class,
+            evidence,
+            observed,
+            relayed,
+            reachability: reachability.as_str(),
+            public_address: reachability.public_address(),
+            rule,
+        }
+    }
 }
 
 /// Why events are missed.

@@ -10,7 +10,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use meetpoint_broker::{Broker, PresenceView, RefusedView};
 use meetpoint_proto::wire::Offer;
-use meetpoint_proto::{ClusterName, Filtering, Mapping, NodeId, NodeName};
+use meetpoint_proto::{ClusterName, Filtering, Mapping, NodeId, NodeName, Reachability};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -38,7 +38,14 @@ pub(super) struct NodeView {
     renamable: bool,
     /// The network type that the node declares: `PUBLIC` or `PRIVATE`.
     declared: Option<&'static str>,
-    /// The node's class at its last classification, which says how it can be reached.
+    /// How peers outside the node's private network reach it now: `private_only`, `hole_punching`, `relay_only` or `public`. `null` if
+    /// the node is not connected, or not classified yet.
+    #[schema(example = "hole_punching")]
+    reachability: Option<&'static str>,
+    /// The node's public address, if it is connected and one is known.
+    #[schema(example = "20.0.0.7:40001")]
+    public_address: Option<String>,
+    /// The node's class at its last classification.
     #[schema(example = "Private")]
     class: Option<&'static str>,
     /// The evidence for the class: `declared`, `observed` or `proven`.
@@ -163,12 +170,15 @@ pub(super) struct NodePage {
 
 impl NodeView {
     fn new(row: NodeRow, activity: NodeActivity, now: UnixMs) -> Self {
+        let reachability = activity.connected.as_ref().and_then(|presence| presence.reachability);
         Self {
             id: row.id.to_string(),
             name: row.name.to_string(),
             ephemeral: row.ephemeral,
             renamable: row.renamable,
             declared: row.declared.map(meetpoint_proto::NetworkType::as_str),
+            reachability: reachability.map(Reachability::as_str),
+            public_address: reachability.and_then(Reachability::public_address).map(|addr| addr.to_string()),
             class: row.class.map(meetpoint_proto::NetworkClass::as_str),
             evidence: row.evidence.map(meetpoint_proto::Evidence::as_str),
             observed: row.observed.map(|addr| addr.to_string()),

@@ -1,5 +1,8 @@
 //! REST: a cluster's seeds, and the registration of a server as a seed.
 
+mod effect;
+mod query;
+
 use std::net::SocketAddr;
 use std::time::Instant;
 
@@ -14,11 +17,14 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::App;
-use super::extract::{Admin, Body, Path, Reader};
+use super::extract::{Admin, Body, Path, Query, Reader};
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
 use crate::service::{NewSeed, SignedRegistration};
 use crate::store::seeds::SeedRow;
+
+use effect::{Baseline, SeedEffect};
+use query::DryRunQuery;
 
 /// The warning when a seed that a flag names is changed.
 const FLAG_SEED_WARNING: &str = "the server's --seed names this seed: it is as it was there again after the next start, unless it is changed there too";
@@ -75,6 +81,10 @@ pub(super) struct SeedChanged {
     seed: SeedView,
     /// A warning about this change.
     warning: Option<&'static str>,
+    /// Whether this was a dry run, which has changed nothing.
+    dry_run: bool,
+    /// What the change does to the cluster and its connected nodes.
+    effect: SeedEffect,
 }
 
 /// A seed as the operator wants it.
@@ -156,10 +166,10 @@ impl From<SeedRow> for SeedView {
     }
 }
 
-impl From<SeedRow> for SeedChanged {
-    fn from(row: SeedRow) -> Self {
+impl SeedChanged {
+    fn new(row: SeedRow, effect: SeedEffect, dry_run: bool) -> Self {
         let warning = (row.origin == SeedOrigin::Flag).then_some(FLAG_SEED_WARNING);
-        Self { seed: row.into(), warning }
+        Self { seed: row.into(), warning, dry_run, effect }
     }
 }
 
@@ -200,10 +210,10 @@ pub(super) async fn get(
 /// A DYNAMIC cluster becomes PUBLIC with its first approved public seed.
 #[utoipa::path(
     put, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "put_seed", security(("admin" = [])),
-    params(("name" = String, Path, description = "The seed's name")),
+    params(("name" = String, Path, description = "The seed's name"), DryRunQuery),
     request_body = SeedBody,
     responses(
-        (status = OK, body = SeedChanged, description = "Replaced"),
+        (status = OK, body = SeedChanged, description = "Replaced, or a dry run"),
         (status = CREATED, body = SeedChanged, description = "Added")
     )
 )]
@@ -211,6 +221,7 @@ pub(super) async fn put(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, name)): Path<(String, String)>,
+    Query(DryRunQuery { dry_run }): Query<DryRunQuery>,
     Body(body): Body<SeedBody>,
 ) -> Result<(StatusCode, Json<SeedChanged>), Problem> {
     let new = NewSeed {
@@ -219,27 +230,40 @@ pub(super) async fn put(
         public_key: body.public_key.as_deref().map(public_key).transpose()?,
         approved: body.approved.unwrap_or(true),
     };
+    let baseline = Baseline::read(&app, &cluster).await?;
+    if dry_run {
+        let (row, effective) = app.service.preview_put_seed(UnixMs::now(), &cluster, new).await?;
+        return Ok((StatusCode::OK, Json(SeedChanged::new(row, baseline.effect(effective), dry_run))));
+    }
     let (row, is_new) = app.service.put_seed(UnixMs::now(), &actor, &cluster, new).await?;
-    Ok((created(is_new), Json(row.into())))
+    let effect = baseline.effect(app.service.cluster(&cluster)?.effective);
+    Ok((created(is_new), Json(SeedChanged::new(row, effect, dry_run))))
 }
 
 /// Approves a seed, or takes the approval back.
 #[utoipa::path(
     patch, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "change_seed", security(("admin" = [])),
-    params(("name" = String, Path, description = "The seed's name")),
+    params(("name" = String, Path, description = "The seed's name"), DryRunQuery),
     request_body = SeedChange,
     responses(
-        (status = OK, body = SeedChanged, description = "Changed")
+        (status = OK, body = SeedChanged, description = "Changed, or a dry run")
     )
 )]
 pub(super) async fn change(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, name)): Path<(String, String)>,
+    Query(DryRunQuery { dry_run }): Query<DryRunQuery>,
     Body(change): Body<SeedChange>,
 ) -> Result<Json<SeedChanged>, Problem> {
-    let row = app.service.approve_seed(UnixMs::now(), &actor, &cluster, &name, change.approved).await?;
-    Ok(Json(row.into()))
+    let baseline = Baseline::read(&app, &cluster).await?;
+    let (row, effective) = if dry_run {
+        app.service.preview_approve_seed(&cluster, &name, change.approved)?
+    } else {
+        let row = app.service.approve_seed(UnixMs::now(), &actor, &cluster, &name, change.approved).await?;
+        (row, app.service.cluster(&cluster)?.effective)
+    };
+    Ok(Json(SeedChanged::new(row, baseline.effect(effective), dry_run)))
 }
 
 /// Deletes a seed.
@@ -247,17 +271,25 @@ pub(super) async fn change(
 /// A DYNAMIC cluster becomes PRIVATE with its last public one.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/seeds/{name}", tag = "seeds", operation_id = "delete_seed", security(("admin" = [])),
-    params(("name" = String, Path, description = "The seed's name")),
+    params(("name" = String, Path, description = "The seed's name"), DryRunQuery),
     responses(
-        (status = OK, body = SeedChanged, description = "Deleted")
+        (status = OK, body = SeedChanged, description = "Deleted, or a dry run")
     )
 )]
 pub(super) async fn remove(
     Admin(actor): Admin,
     State(app): State<App>,
     Path((cluster, name)): Path<(String, String)>,
+    Query(DryRunQuery { dry_run }): Query<DryRunQuery>,
 ) -> Result<Json<SeedChanged>, Problem> {
-    Ok(Json(app.service.delete_seed(UnixMs::now(), &actor, &cluster, &name).await?.into()))
+    let baseline = Baseline::read(&app, &cluster).await?;
+    let (row, effective) = if dry_run {
+        app.service.preview_delete_seed(&cluster, &name)?
+    } else {
+        let row = app.service.delete_seed(UnixMs::now(), &actor, &cluster, &name).await?;
+        (row, app.service.cluster(&cluster)?.effective)
+    };
+    Ok(Json(SeedChanged::new(row, baseline.effect(effective), dry_run)))
 }
 
 /// A server registers itself as a seed.

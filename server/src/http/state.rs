@@ -55,6 +55,8 @@ pub(crate) struct AppState {
     pub(crate) programs: Programs,
     /// `None` if this server has no public addresses.
     pub(crate) publishing: Option<Arc<Publishing>>,
+    /// The address of the listener for REST and the control channel.
+    pub(crate) http_addr: SocketAddr,
     pub(crate) keys: Keys,
     pub(crate) stun: Stun,
     pub(crate) access: Access,

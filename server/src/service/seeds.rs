@@ -5,6 +5,7 @@
 //! operator has approved.
 
 mod edit;
+mod preview;
 
 use std::net::IpAddr;
 
@@ -23,9 +24,7 @@ use crate::store::seeds::SeedRow;
 use crate::store::{Tx, tokens};
 use crate::token_fault::TokenFault;
 
-use edit::{
-    Edited, Seeds, check_address, check_count, check_rules, is_same_place, network_word, noted, put, register,
-};
+use edit::{Edited, Seeds, approve, delete, is_same_place, noted, put, register};
 pub(super) use edit::{apply, effective, fresh, registered_name};
 
 /// A seed that the operator adds or changes.
@@ -115,18 +114,7 @@ impl Service {
         let kind = self.cluster(cluster)?.kind;
         let name: SeedName = name.parse().map_err(|_| ServiceError::UnknownSeed)?;
         let act = AuditedEdit { actor: *actor, action: Action::SeedApprove, seed: name.clone() };
-        let edit = move |seeds: &mut Seeds| {
-            let seed = seeds.get_mut(&registered_name(seeds, &name)).ok_or(ServiceError::UnknownSeed)?;
-            seed.approved = approved;
-            let row = seed.clone();
-            if approved {
-                check_address(seeds, &row.addr)?;
-            }
-            check_count(seeds)?;
-            check_rules(kind, seeds, &row.addr, || network_word(row.is_public).to_owned())?;
-            Ok(row)
-        };
-        self.edit_seeds(now, cluster, Some(act), edit).await
+        self.edit_seeds(now, cluster, Some(act), move |seeds| approve(kind, seeds, &name, approved)).await
     }
 
     /// The operator deletes a seed. One of the flags comes back with the next start.
@@ -140,12 +128,7 @@ impl Service {
         let kind = self.cluster(cluster)?.kind;
         let name: SeedName = name.parse().map_err(|_| ServiceError::UnknownSeed)?;
         let act = AuditedEdit { actor: *actor, action: Action::SeedDelete, seed: name.clone() };
-        let edit = move |seeds: &mut Seeds| {
-            let gone = seeds.remove(&registered_name(seeds, &name)).ok_or(ServiceError::UnknownSeed)?;
-            check_rules(kind, seeds, &gone.addr, || "it is the last one".to_owned())?;
-            Ok(gone)
-        };
-        self.edit_seeds(now, cluster, Some(act), edit).await
+        self.edit_seeds(now, cluster, Some(act), move |seeds| delete(kind, seeds, &name)).await
     }
 
     /// A server registers itself as a seed. True if it is new. It has to be approved, and changes nothing that is approved.

@@ -18,6 +18,7 @@ mod netcheck;
 mod portmap;
 mod punching;
 mod reach;
+mod reachability;
 mod relay;
 mod rendezvous;
 mod roam;

@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use meetpoint_proto::directory::Announcement;
 use meetpoint_proto::wire::{CandidateKind, MemberWork, Offer, TicketOutcome};
-use meetpoint_proto::{ClusterName, Code, Evidence, NatBehavior, NetworkClass, NodeId, NodeName, PresenceId};
+use meetpoint_proto::{
+    ClusterName, Code, Evidence, NatBehavior, NetworkClass, NodeId, NodeName, PresenceId, Reachability,
+};
 
 /// An introduction of two nodes. In each pair of values the node that asked comes first.
 #[derive(Debug, Clone)]
@@ -108,6 +110,8 @@ pub struct PresenceView {
     pub class: Option<(NetworkClass, Evidence)>,
     /// Whether the node can only be relayed.
     pub relayed: bool,
+    /// How peers outside the node's private network reach it; `None` until it is classified.
+    pub reachability: Option<Reachability>,
     /// Whether the node breaks the rules at present. It is rejected unless that changes.
     pub on_probation: bool,
     /// The node's observed addresses, the newest first.
@@ -120,6 +124,15 @@ pub struct PresenceView {
     pub offers: Arc<[Offer]>,
     /// When the node joined.
     pub since: Instant,
+}
+
+/// What the admission rules would decide on a present member if its cluster had another effective network.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Forecast {
+    /// The node's name.
+    pub name: NodeName,
+    /// Why the node would be rejected; `None` if it would be admitted, or checked by STUN.
+    pub rejection: Option<Code>,
 }
 
 /// A node that was refused and has not joined since.

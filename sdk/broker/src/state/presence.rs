@@ -10,7 +10,7 @@ use meetpoint_proto::rules::{Discovery, Found};
 use meetpoint_proto::wire::{CertificateText, MAX_MAPPED_CANDIDATES, MAX_RELAY_CANDIDATES, Offer, PeerInfo};
 use meetpoint_proto::{
     Capability, ClusterName, Code, Evidence, LeaseName, NatBehavior, NetworkType, NodeId, NodeName,
-    PresenceId, TicketId, addr,
+    PresenceId, Reachability, TicketId, addr,
 };
 
 use super::paths::PathReports;
@@ -49,6 +49,8 @@ pub(crate) struct Presence {
     /// Whether the node is in the directory.
     pub(crate) announced: bool,
     pub(crate) class: Option<Found>,
+    /// The reachability by the last classification that the node was told.
+    pub(crate) reported_reachability: Option<Reachability>,
     pub(crate) discovery: Option<Discovery>,
     pub(crate) probation: Option<Probation>,
     /// Both sides of a ticket have said that an unsolicited check reached the node at its present address.
@@ -177,6 +179,7 @@ impl Presence {
             since: now,
             announced: false,
             class: None,
+            reported_reachability: None,
             discovery: None,
             probation: None,
             is_open: false,
@@ -278,6 +281,10 @@ impl Presence {
         self.class.is_some_and(|found| found.evidence == Evidence::Proven)
     }
 
+    pub(crate) fn reachability(&self) -> Option<Reachability> {
+        self.class.map(|found| Reachability::of(found.class, found.relayed, self.mappings()))
+    }
+
     pub(crate) fn view(&self, conn: &super::Conn) -> PresenceView {
         PresenceView {
             id: self.id,
@@ -288,6 +295,7 @@ impl Presence {
             polls: conn.polls,
             class: self.class.map(|found| (found.class, found.evidence)),
             relayed: self.class.is_some_and(|found| found.relayed),
+            reachability: self.reachability(),
             on_probation: self.probation.is_some_and(|probation| probation.failing.is_some()),
             observed: self.mappings().collect(),
             behavior: self.behavior,

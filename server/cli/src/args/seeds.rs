@@ -12,6 +12,16 @@ pub(crate) struct SeedsArgs {
     pub(crate) command: SeedsCommand,
 }
 
+/// The flags of all commands that change a seed.
+#[derive(Debug, Args)]
+pub(crate) struct SeedChangeArgs {
+    #[command(flatten)]
+    pub(crate) at: ClusterArgs,
+    /// Only print what would happen to the cluster and its nodes.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum SeedsCommand {
     /// List the seeds and the results of their verification.
@@ -22,7 +32,7 @@ pub(crate) enum SeedsCommand {
     /// Add a seed, or change its address. The first approved public seed makes a DYNAMIC cluster effectively PUBLIC.
     Put {
         #[command(flatten)]
-        at: ClusterArgs,
+        change: SeedChangeArgs,
         /// Network type of the seed: PUBLIC or PRIVATE. Default: that of its address.
         #[arg(long, value_name = "TYPE")]
         network_type: Option<NetworkType>,
@@ -37,14 +47,14 @@ pub(crate) enum SeedsCommand {
     /// Approve a seed that has registered itself. Seeds without approval do not affect the cluster's network type.
     Approve {
         #[command(flatten)]
-        at: ClusterArgs,
+        change: SeedChangeArgs,
         /// Name of the seed.
         name: String,
     },
     /// Delete a seed. Without a public seed, a DYNAMIC cluster becomes effectively PRIVATE again.
     Delete {
         #[command(flatten)]
-        at: ClusterArgs,
+        change: SeedChangeArgs,
         /// Name of the seed.
         name: String,
     },

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use meetpoint::{Event, PathInfo, Refusal};
+use meetpoint::{Classification, Event, PathInfo, Refusal};
 use serde_json::{Value, json};
 
 use crate::output;
@@ -39,18 +39,7 @@ impl EventPrinter {
                     format!("{verb} cluster {cluster} ({effective}) at {server} as {id}")
                 });
             }
-            Event::Classified(found) => {
-                let fields = json!({
-                    "class": found.class,
-                    "evidence": found.evidence,
-                    "observed": found.observed,
-                    "relayed": found.relayed,
-                });
-                self.print("classified", fields, || match found.observed {
-                    Some(addr) => format!("classified {} ({}), seen as {addr}", found.class, found.evidence),
-                    None => format!("classified {} ({})", found.class, found.evidence),
-                });
-            }
+            Event::Classified(found) => self.classified(found),
             Event::Behavior(found) => {
                 let fields = json!({
                     "mapping": found.mapping,
@@ -83,6 +72,22 @@ impl EventPrinter {
             }
             other => tracing::debug!(event = ?other),
         }
+    }
+
+    fn classified(&self, found: &Classification) {
+        let reachability = found.reachability();
+        let fields = json!({
+            "class": found.class,
+            "evidence": found.evidence,
+            "observed": found.observed,
+            "relayed": found.relayed,
+            "reachability": reachability.as_str(),
+            "public_address": reachability.public_address(),
+        });
+        self.print("classified", fields, || {
+            let seen = found.observed.map(|addr| format!(", seen as {addr}")).unwrap_or_default();
+            format!("classified {} ({}){seen}; reachability: {reachability}", found.class, found.evidence)
+        });
     }
 
     pub(crate) fn path(&self, peer: &str, path: &PathInfo) {

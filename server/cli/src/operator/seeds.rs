@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::client::{Access, Client};
 use super::table::Table;
 use super::{show, text};
-use crate::args::{ClusterArgs, SeedsArgs, SeedsCommand, ServerArgs};
+use crate::args::{ClusterArgs, SeedChangeArgs, SeedsArgs, SeedsCommand};
 use crate::exit::Failure;
 
 /// `meetpoint seeds`.
@@ -20,7 +20,7 @@ pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
             let list = list["items"].clone();
             show(&server, &list, || table(&list))?;
         }
-        SeedsCommand::Put { at: ClusterArgs { server, cluster }, network_type, public_key, seed } => {
+        SeedsCommand::Put { change, network_type, public_key, seed } => {
             let host = match &seed.host {
                 Host::Ip(ip) => ip.to_string(),
                 Host::Dns(name) => name.clone(),
@@ -31,36 +31,50 @@ pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
                 "network_type": network_type.map(meetpoint_proto::NetworkType::as_str),
                 "public_key": public_key.map(|key| key.to_string()),
             });
-            let path = path(&cluster, seed.name.as_str());
-            let put = Client::new(&server, Access::Change)?.put(&path, &body).await?;
-            changed(&server, "put", &put)?;
+            let answer = send(&change, Method::PUT, seed.name.as_str(), Some(&body)).await?;
+            changed(&change, "put", &answer)?;
         }
-        SeedsCommand::Approve { at: ClusterArgs { server, cluster }, name } => {
-            let (client, body) = (Client::new(&server, Access::Change)?, json!({ "approved": true }));
-            let approved = client.call(Method::PATCH, &path(&cluster, &name), Some(&body)).await?;
-            changed(&server, "approved", &approved)?;
+        SeedsCommand::Approve { change, name } => {
+            let answer = send(&change, Method::PATCH, &name, Some(&json!({ "approved": true }))).await?;
+            changed(&change, "approved", &answer)?;
         }
-        SeedsCommand::Delete { at: ClusterArgs { server, cluster }, name } => {
-            let client = Client::new(&server, Access::Change)?;
-            let deleted = client.call(Method::DELETE, &path(&cluster, &name), None).await?;
-            changed(&server, "deleted", &deleted)?;
+        SeedsCommand::Delete { change, name } => {
+            let answer = send(&change, Method::DELETE, &name, None).await?;
+            changed(&change, "deleted", &answer)?;
         }
     }
     Ok(())
 }
 
-fn path(cluster: &str, name: &str) -> String {
-    format!("/v1/clusters/{}/seeds/{}", segment(cluster), segment(name))
+/// Sends a change of the seed with this name.
+async fn send(
+    change: &SeedChangeArgs,
+    method: Method,
+    name: &str,
+    body: Option<&Value>,
+) -> Result<Value, Failure> {
+    let ClusterArgs { server, cluster } = &change.at;
+    let query = if change.dry_run { "?dry_run=true" } else { "" };
+    let path = format!("/v1/clusters/{}/seeds/{}{query}", segment(cluster), segment(name));
+    let answer = Client::new(server, Access::Change)?.call(method, &path, body).await?;
+    if change.dry_run && answer["dry_run"] != true {
+        return Err(Failure::failed(
+            "the server is too old for --dry-run and has made the change: check `meetpoint seeds list`, and upgrade the server",
+        ));
+    }
+    Ok(answer)
 }
 
-/// Prints a changed seed, and the server's warning if there is one.
-fn changed(server: &ServerArgs, what: &str, answer: &Value) -> Result<(), Failure> {
-    show(server, answer, || {
+/// Prints a changed seed, the server's warning if there is one, and the effect on the cluster.
+fn changed(change: &SeedChangeArgs, what: &str, answer: &Value) -> Result<(), Failure> {
+    show(&change.at.server, answer, || {
         let [name, host, port] = ["name", "host", "port"].map(|field| text(&answer["seed"], field));
-        match answer["warning"].as_str() {
-            Some(warning) => format!("{what} {name}@{host}:{port}; {warning}"),
-            None => format!("{what} {name}@{host}:{port}"),
-        }
+        let prefix = if change.dry_run { "dry run: would have " } else { "" };
+        let warning = answer["warning"].as_str().map(|warning| format!("; {warning}")).unwrap_or_default();
+        let mut lines = vec![format!("{prefix}{what} {name}@{host}:{port}{warning}")];
+        let summary = answer["effect"]["summary"].as_array().into_iter().flatten();
+        lines.extend(summary.filter_map(Value::as_str).map(str::to_owned));
+        lines.join("\n")
     })
 }
 

@@ -90,7 +90,7 @@ pub(in crate::service) fn effective<'a>(
 }
 
 /// Checks the outcome against the rules. The error names this seed.
-pub(super) fn check_rules(
+fn check_rules(
     kind: ClusterNetwork,
     seeds: &Seeds,
     seed: &SeedAddr,
@@ -150,6 +150,33 @@ pub(super) fn put(
     seeds.insert(row.addr.name.clone(), row.clone());
     check_count(seeds)?;
     Ok((row, is_new))
+}
+
+pub(super) fn approve(
+    kind: ClusterNetwork,
+    seeds: &mut Seeds,
+    name: &SeedName,
+    approved: bool,
+) -> Result<SeedRow, ServiceError> {
+    let seed = seeds.get_mut(&registered_name(seeds, name)).ok_or(ServiceError::UnknownSeed)?;
+    seed.approved = approved;
+    let row = seed.clone();
+    if approved {
+        check_address(seeds, &row.addr)?;
+    }
+    check_count(seeds)?;
+    check_rules(kind, seeds, &row.addr, || network_word(row.is_public).to_owned())?;
+    Ok(row)
+}
+
+pub(super) fn delete(
+    kind: ClusterNetwork,
+    seeds: &mut Seeds,
+    name: &SeedName,
+) -> Result<SeedRow, ServiceError> {
+    let gone = seeds.remove(&registered_name(seeds, name)).ok_or(ServiceError::UnknownSeed)?;
+    check_rules(kind, seeds, &gone.addr, || "it is the last one".to_owned())?;
+    Ok(gone)
 }
 
 pub(super) fn register(
@@ -272,7 +299,7 @@ fn check_candidate(
 }
 
 /// Two approved seeds can't have the same address: they would be one server. An unapproved seed reserves no address.
-pub(super) fn check_address(seeds: &Seeds, addr: &SeedAddr) -> Result<(), ServiceError> {
+fn check_address(seeds: &Seeds, addr: &SeedAddr) -> Result<(), ServiceError> {
     let is_there =
         |seed: &&SeedRow| seed.approved && seed.addr.name != addr.name && is_same_place(&seed.addr, addr);
     match seeds.values().find(is_there) {
@@ -281,7 +308,7 @@ pub(super) fn check_address(seeds: &Seeds, addr: &SeedAddr) -> Result<(), Servic
     }
 }
 
-pub(super) fn check_count(seeds: &Seeds) -> Result<(), ServiceError> {
+fn check_count(seeds: &Seeds) -> Result<(), ServiceError> {
     let approved = seeds.values().filter(|seed| seed.approved).count();
     if approved > MAX_SEEDS || seeds.len() - approved > MAX_PENDING {
         return Err(ServiceError::TooManySeeds);
@@ -289,6 +316,6 @@ pub(super) fn check_count(seeds: &Seeds) -> Result<(), ServiceError> {
     Ok(())
 }
 
-pub(super) const fn network_word(is_public: bool) -> &'static str {
+const fn network_word(is_public: bool) -> &'static str {
     if is_public { "it is public" } else { "it is not public" }
 }

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use meetpoint_tests::binary::{Node, Server, meetpoint};
+use meetpoint_tests::lab::lab_or_skip;
 use serde_json::json;
 
 use super::operator::{CLUSTER, Operator, word};
@@ -158,6 +159,33 @@ fn manages_seeds(admin: &mut Operator, server: &Server) {
     admin.is_told("The seed second is deleted.", &["seed.delete default/second"]);
     assert_eq!(admin.find("seeds", "name", "second"), json!(null));
     admin.page.until("!document.querySelector('tbody').innerText.includes('second')");
+}
+
+#[test]
+fn a_seeds_effect_is_shown_before_and_after_the_change() {
+    const TEST: &str = "a_seeds_effect_is_shown_before_and_after_the_change";
+    // In the lab, the public address is the server's own machine.
+    let Some(lab) = lab_or_skip(TEST).filter(|_| has_browser(TEST)) else { return };
+    let steps = || {
+        let (server, _dir) = server();
+        let _bob = joined(&server, "bob", &server.join_token(), &[]);
+        let mut admin = Operator::sign_in(&server, "admin-token");
+        admin.click("Nodes");
+        admin.sees("main", "private only");
+        admin.click("Seeds");
+        admin.click("Add a seed");
+        admin.fill("name", "main");
+        admin.fill("host", "20.0.0.1");
+        admin.click("Dry run");
+        admin.sees("#forecast", "1 node (bob) will be rejected");
+        admin.check_dialog("seed-dry-run");
+        admin.confirm("verifies the seed", "seeds put main@20.0.0.1:8080", "Add");
+        admin.sees("#effects", "1 node (bob) will be rejected");
+        admin.check_dialog("seed-added");
+        assert_eq!(admin.new_entries(), ["seed.put default/main"]);
+        admin.check_console(&[]);
+    };
+    lab.server().run_in(steps).expect("the machine");
 }
 
 /// An open dialog does not outlive its token.

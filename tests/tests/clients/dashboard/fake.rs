@@ -156,7 +156,7 @@ impl Cluster {
         };
         tell(0, "system:ping", &json!({}), &Value::Null);
         for (at, node) in self.nodes.iter().take(5).enumerate() {
-            let judged = json!({ "node": node["id"], "class": node["class"].as_str().unwrap_or("Private"), "evidence": "observed", "observed": null, "relayed": false, "rule": "x" });
+            let judged = json!({ "node": node["id"], "class": node["class"].as_str().unwrap_or("Private"), "evidence": "observed", "observed": null, "relayed": false, "reachability": node["reachability"], "rule": "x" });
             tell(at + 1, "node:class", &judged, &json!("default"));
         }
         if let Some(path) = self.paths.first() {
@@ -178,6 +178,8 @@ fn name(number: usize) -> String {
 fn node(number: usize) -> Value {
     let classes =
         ["PublicOpen", "PublicReachable", "PublicUndefined", "Private", "Private", "Loopback", "Unreachable"];
+    let reachability =
+        ["public", "public", "hole_punching", "hole_punching", "private_only", "private_only", "relay_only"];
     let addr = format!("20.{}.{}.{}", number / 62_500, number / 250 % 250, number % 250 + 1);
     let presence = is_here(number).then(|| {
         json!({ "session": format!("s{number:025}"), "source": format!("{addr}:51234"), "observed": [format!("{addr}:40001")],
@@ -186,6 +188,7 @@ fn node(number: usize) -> Value {
             "offers": offers(number) })
     });
     json!({ "id": id(number), "name": name(number), "ephemeral": false, "declared": null, "class": classes[number % classes.len()],
+        "reachability": is_here(number).then_some(reachability[number % classes.len()]),
         "evidence": "observed", "observed": format!("{addr}:40001"), "version": HOSTILE[number % 4], "capabilities": ["rendezvous", HOSTILE[0]],
         "datacenter": HOSTILE[1], "rack": null, "metadata": { "role": HOSTILE[2], (HOSTILE[3]): "x" },
         "session_expires_unix_ms": NOW_MS, "first_seen_unix_ms": NOW_MS - 86_400_000, "last_seen_unix_ms": NOW_MS - 300_000, "presence": presence, "refused": (!is_here(number)).then(refusal) })

@@ -6,7 +6,7 @@ use meetpoint_proto::url::segment;
 use serde_json::Value;
 
 use super::super::client::Client;
-use super::super::text;
+use super::super::{reachability, text};
 use crate::date;
 
 /// Most names in the cache. Beyond that, it is cleared.
@@ -66,8 +66,7 @@ fn sentence(event: &Value, names: &Names) -> String {
         "node:leave" => format!("{node} is gone without a word"),
         "node:class" => {
             let seen = data["observed"].as_str().map(|addr| format!(", seen as {addr}")).unwrap_or_default();
-            let relayed = if data["relayed"] == true { ", by a relay only" } else { "" };
-            format!("{node} can be reached as {}{seen}{relayed}", word("class"))
+            format!("{node} is classified {}{seen}; reachability: {}", word("class"), reachability(data))
         }
         "node:status" if data["status"] == "introduced" => {
             format!("{node} asks for a path to {}", names.of(&data["peer"]))
@@ -120,8 +119,8 @@ mod tests {
             ("node:leave", json!({ "node": "b2", "graceful": false }), "laptop is gone without a word"),
             (
                 "node:class",
-                json!({ "node": "a1", "class": "Private", "observed": "20.0.0.7:4000", "relayed": false }),
-                "home can be reached as Private, seen as 20.0.0.7:4000",
+                json!({ "node": "a1", "class": "Private", "observed": "20.0.0.7:4000", "reachability": "hole_punching" }),
+                "home is classified Private, seen as 20.0.0.7:4000; reachability: hole punching",
             ),
             (
                 "node:status",

@@ -1,0 +1,45 @@
+//! Dry runs: the operator's edits, applied to a copy of a cluster's seeds. They are refused for the same reasons as the real ones.
+
+use meetpoint_proto::{ClusterNetwork, EffectiveNetwork};
+
+use super::NewSeed;
+use super::edit::{Seeds, approve, delete, effective, put};
+use crate::clock::UnixMs;
+use crate::seed_facts::lookup;
+use crate::service::{Service, ServiceError};
+use crate::store::seeds::SeedRow;
+
+/// The edited seed, and the effective network that the cluster would have.
+type Preview = Result<(SeedRow, EffectiveNetwork), ServiceError>;
+
+impl Service {
+    /// A dry run of [`Self::put_seed`].
+    pub(crate) async fn preview_put_seed(&self, now: UnixMs, cluster: &str, new: NewSeed) -> Preview {
+        let ips = lookup(&new.addr).await;
+        self.preview(cluster, |kind, seeds| put(kind, seeds, new, &ips, now).map(|(row, _)| row))
+    }
+
+    /// A dry run of [`Self::approve_seed`].
+    pub(crate) fn preview_approve_seed(&self, cluster: &str, name: &str, approved: bool) -> Preview {
+        let name = self.seed(cluster, name)?.addr.name;
+        self.preview(cluster, |kind, seeds| approve(kind, seeds, &name, approved))
+    }
+
+    /// A dry run of [`Self::delete_seed`].
+    pub(crate) fn preview_delete_seed(&self, cluster: &str, name: &str) -> Preview {
+        let name = self.seed(cluster, name)?.addr.name;
+        self.preview(cluster, |kind, seeds| delete(kind, seeds, &name))
+    }
+
+    fn preview(
+        &self,
+        cluster: &str,
+        edit: impl FnOnce(ClusterNetwork, &mut Seeds) -> Result<SeedRow, ServiceError>,
+    ) -> Preview {
+        let cluster = self.cluster(cluster)?;
+        let mut seeds: Seeds = cluster.seeds.iter().map(|row| (row.addr.name.clone(), row.clone())).collect();
+        let row = edit(cluster.kind, &mut seeds)?;
+        let effective = effective(cluster.kind, seeds.values()).map_err(ServiceError::ClusterRule)?;
+        Ok((row, effective))
+    }
+}
