@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_proto::seed::Host;
-use meetpoint_relay::Addresses;
+use meetpoint_proto::{AddressClass, addr};
+use meetpoint_relay::{Addresses, machine_ips};
 use parking_lot::Mutex;
 use tokio::net::lookup_host;
 use tokio::sync::watch;
@@ -18,6 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use crate::config::{ConfigError, ServeConfig};
+use crate::seed_facts::{class, describe};
 use crate::uplink::uplink_ips;
 use crate::warning::Warning;
 
@@ -52,7 +54,7 @@ impl AddressWatch {
     /// This machine does not have an address of `--relay-ip`.
     pub(crate) async fn start(config: &ServeConfig) -> Result<Self, ConfigError> {
         let relay = match &config.relay {
-            Some(relay) if relay.finds_ips => uplink_ips(),
+            Some(relay) if relay.finds_ips => find_relay_ips(config).await,
             Some(relay) => relay.ips.clone(),
             None => Vec::new(),
         };
@@ -150,8 +152,7 @@ impl AddressWatch {
         let setting = self.0.external.borrow().clone();
         let found = match &setting {
             None => Ok(None),
-            Some(Host::Ip(ip)) => Ok(Some(*ip)),
-            Some(Host::Dns(name)) => look_up(name).await.map(Some),
+            Some(host) => look_up(host).await.map(|ips| ips.first().copied()),
         };
         let fault = match found {
             Ok(external) => {
@@ -183,9 +184,9 @@ impl AddressWatch {
         }
     }
 
-    /// Replaces each relay address by the machine's present one of the same family, if it has one.
+    /// Replaces each lost relay address by the machine's present one of the same family, if it has one.
     fn replace_relay(&self) {
-        let found = uplink_ips();
+        let found = uplink_ips(&self.now().relay);
         self.change(|now| {
             for ip in &mut now.relay {
                 let other = found.iter().find(|found| found.is_ipv4() == ip.is_ipv4());
@@ -206,13 +207,44 @@ impl AddressWatch {
     }
 }
 
-/// The address of a name. If there are several, it is an IPv4 address, because a machine has its IPv6 addresses itself.
-async fn look_up(name: &str) -> Result<IpAddr, String> {
+/// Checks that the host of `--public` is public. A name that does not resolve passes, because the resolver may be down.
+pub(crate) async fn check_public_host(config: &ServeConfig) -> Result<(), ConfigError> {
+    let Some(host) = &config.public_host else { return Ok(()) };
+    match look_up(host).await {
+        Ok(ips) if class(&ips) != AddressClass::Public => {
+            Err(ConfigError::NotPublic { host: host.clone(), found: describe(&ips) })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The addresses for `--relay-ip auto`: those of `--public`, as far as the machine has them.
+async fn find_relay_ips(config: &ServeConfig) -> Vec<IpAddr> {
+    let public = match config.public_host.as_ref().and(config.external_ip.as_ref()) {
+        Some(host) => look_up(host).await.unwrap_or_default(),
+        None => Vec::new(),
+    };
+    let mut ips = uplink_ips(&public);
+    // Without a public IPv4 address, nothing outside leads to a private one.
+    if public.first().is_some_and(IpAddr::is_ipv6) && ips.iter().any(IpAddr::is_ipv6) {
+        ips.retain(|ip| addr::classify(*ip) == AddressClass::Public);
+    }
+    ips
+}
+
+/// The addresses of a host, at least one. IPv4 comes first, because a machine has its IPv6 addresses itself. Within a family the machine's
+/// own come first, because a name may stand for several servers.
+async fn look_up(host: &Host) -> Result<Vec<IpAddr>, String> {
+    let name = match host {
+        Host::Ip(ip) => return Ok(vec![*ip]),
+        Host::Dns(name) => name.as_str(),
+    };
     let found = timeout(LOOKUP_TIMEOUT, lookup_host((name, 0))).await;
     let found = found.map_err(|_| "the resolver does not answer".to_owned())?;
     let mut ips: Vec<IpAddr> = found.map_err(|error| error.to_string())?.map(|addr| addr.ip()).collect();
-    ips.sort_by_key(IpAddr::is_ipv6);
-    ips.first().copied().ok_or_else(|| "it has no address".to_owned())
+    let machine = machine_ips();
+    ips.sort_by_key(|ip| (ip.is_ipv6(), addr::classify(*ip) != AddressClass::Public, !machine.contains(ip)));
+    if ips.is_empty() { Err("it has no address".to_owned()) } else { Ok(ips) }
 }
 
 fn try_bind(ip: IpAddr) -> std::io::Result<()> {

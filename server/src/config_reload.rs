@@ -8,6 +8,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use meetpoint_proto::seed::Host;
 use meetpoint_relay::{ConnectionLimiter, RelayHandle};
 use meetpoint_turn::RelayPolicy;
 use parking_lot::Mutex;
@@ -120,6 +121,8 @@ pub(crate) struct ConfigReloader {
     data: Arc<DataDir>,
     tokens: Arc<ApiTokens>,
     service: Arc<Service>,
+    /// The host of `--public` at the start.
+    public_host: Option<Host>,
     source: Mutex<Option<ConfigSource>>,
     state: Mutex<State>,
     /// Held during a reload, so that there is one at a time.
@@ -157,6 +160,7 @@ impl ConfigReloader {
             data,
             tokens,
             service,
+            public_host: config.public_host.clone(),
             source: Mutex::default(),
             state: Mutex::new(state),
             reloading: tokio::sync::Mutex::default(),
@@ -255,7 +259,10 @@ impl ConfigReloader {
         if let Some(policy) = next {
             targets.machines.set_policy(&policy).await;
         }
-        targets.addresses.set_external(config.external_ip);
+        // Another `--public` moves the seed too, which needs a restart.
+        if config.public_host == self.public_host {
+            targets.addresses.set_external(config.external_ip);
+        }
         targets.notifier.configure(now, config.notify);
         let limits = config.access_limits;
         targets.joining_connections.set_max_per_source(limits.joins_per_source);

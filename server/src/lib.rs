@@ -81,9 +81,9 @@ pub use audit_chain::{
 pub use config::{
     AccessArgs, AccessLimits, ClusterArgs, ConfigError, ForeignCluster, GivenToken, Invocation, LayerError,
     Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, NotifyArgs, NotifySettings,
-    Origin, PortRange, ProgramSources, PublicArgs, PublicSettings, QuotaArgs, RaftArgs, RaftSettings,
-    RegisterWith, RelayAddr, RelayArgs, RelaySettings, Secret, SeedTiming, ServeArgs, ServeConfig, Setting,
-    StreamAddr, StreamAddrs, TlsArgs, TlsFiles, parse_size,
+    Origin, PortRange, ProgramSources, PublicAddr, PublicArgs, PublicSettings, QuotaArgs, RaftArgs,
+    RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelaySettings, Secret, SeedTiming, ServeArgs,
+    ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles, parse_size,
 };
 pub use config_reload::{ConfigSource, ReloadedConfig};
 pub use data_dir::{DataError, give_to_owner_of, is_of_server};

@@ -37,6 +37,7 @@ use crate::data_dir::files;
 use crate::drain::{Drain, Draining};
 use crate::http::App;
 use crate::http::control::link;
+use crate::http::missing_relay;
 use crate::http::node::Member;
 use crate::http::raft_group::RaftGroup;
 use crate::http::serve::{Listener, PROTOCOLS};
@@ -168,6 +169,7 @@ impl Server {
         let listeners = listeners(&app, http, metrics_socket, access.head_timeout)?;
         let background = Background::new(&config, &app, &decision.verdict, listen_addrs, &data, started);
         // Logged before the caller prints anything, so that the operator finds the dashboard's address below the warnings.
+        missing_relay::log(&app);
         info.log();
         Ok(Self {
             info,

@@ -16,23 +16,39 @@ struct RouteColumns {
 const IPV4_COLUMNS: RouteColumns = RouteColumns { interface: 0, destination: 1, mask: 7 };
 const IPV6_COLUMNS: RouteColumns = RouteColumns { interface: 9, destination: 0, mask: 1 };
 
-/// At most one address of each family. Interfaces with a default route are preferred, then public addresses. Private IPv6 addresses are
-/// left out: no peer outside reaches them, and no NAT leads to them.
-pub(crate) fn uplink_ips() -> Vec<IpAddr> {
+/// At most one address of each family. Those among `preferred` come first, then those of interfaces with a default route, then public ones.
+pub(crate) fn uplink_ips(preferred: &[IpAddr]) -> Vec<IpAddr> {
+    let mut ips = ranked_ips();
+    ips.sort_by_key(|ip| !preferred.contains(ip));
+    let first = |is_ipv4| ips.iter().copied().find(|ip| ip.is_ipv4() == is_ipv4);
+    [first(true), first(false)].into_iter().flatten().collect()
+}
+
+/// A public address of this machine. IPv4 is preferred, because not every node has IPv6.
+pub(crate) fn public_ip() -> Option<IpAddr> {
+    ranked_ips()
+        .into_iter()
+        .filter(|ip| addr::classify(*ip) == AddressClass::Public)
+        .min_by_key(IpAddr::is_ipv6)
+}
+
+/// The machine's addresses, the best first. Private IPv6 addresses are left out: no peer outside reaches them, and no NAT leads to them.
+fn ranked_ips() -> Vec<IpAddr> {
     let uplinks = uplinks();
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
     let mut found: Vec<(bool, bool, IpAddr)> = Vec::new();
     for interface in &interfaces {
-        let (ip, has_route) = (interface.ip(), uplinks.contains(&interface.name));
+        let ip = interface.ip();
+        let has_route = uplinks.contains(&interface.name);
         match addr::classify(ip) {
             AddressClass::Public => found.push((!has_route, false, ip)),
             AddressClass::Private if ip.is_ipv4() => found.push((!has_route, true, ip)),
             AddressClass::Private | AddressClass::Loopback | AddressClass::Special => {}
         }
     }
-    found.sort();
-    let first = |is_ipv4| found.iter().map(|(.., ip)| *ip).find(|ip| ip.is_ipv4() == is_ipv4);
-    [first(true), first(false)].into_iter().flatten().collect()
+    // A cloud's NAT leads to an interface's primary IPv4 address, which the system lists first.
+    found.sort_by_key(|&(lacks_route, is_private, ip)| (lacks_route, is_private, ip.is_ipv6().then_some(ip)));
+    found.into_iter().map(|(.., ip)| ip).collect()
 }
 
 /// The interfaces with a default route. Only Linux has these tables.

@@ -5,7 +5,7 @@ mod certificate;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
-use meetpoint_proto::{SeedAddr, SeedName};
+use meetpoint_proto::{ClusterName, SeedAddr, SeedName};
 
 pub use certificate::CertificateWarning;
 
@@ -67,6 +67,8 @@ pub enum Warning {
     },
     /// The machine does not have this address of `--relay-ip` any more.
     RelayIpMissing(IpAddr),
+    /// This cluster admits nodes that can only be relayed, but has no relay.
+    NoRelay(ClusterName),
     /// The name of the seed that is this server leads to other addresses than this server's.
     SeedElsewhere {
         /// The seed.
@@ -98,6 +100,7 @@ impl Warning {
             Self::NoIpv6 { .. } => "no_ipv6",
             Self::ExternalIpUnresolved { .. } => "external_ip_unresolved",
             Self::RelayIpMissing(_) => "relay_ip_missing",
+            Self::NoRelay(_) => "no_relay",
             Self::SeedElsewhere { .. } => "seed_elsewhere",
         }
     }
@@ -108,7 +111,7 @@ impl fmt::Display for Warning {
         match self {
             Self::PrivateOnly { no_seed: true } => f.write_str(
                 "no seed is configured, so the cluster is effectively PRIVATE and ONLY PRIVATE NODES ARE ACCEPTED; \
-                 to serve the public network, set --seed NAME@HOST:PORT with this server's public address",
+                 to serve the public network, register a public seed, or start with --public ADDRESS",
             ),
             Self::PrivateOnly { no_seed: false } => f.write_str(
                 "no seed is public, so the cluster is effectively PRIVATE and ONLY PRIVATE NODES ARE ACCEPTED",
@@ -157,26 +160,45 @@ impl fmt::Display for Warning {
                  {flag} another port",
                 addr.port(),
             ),
-            Self::ExternalIpUnresolved { name, reason, used } => {
-                write!(f, "the name of --external-ip, {name}, does not resolve ({reason}); ")?;
-                match used {
-                    Some(ip) => write!(f, "nodes are still sent to {ip}"),
-                    None => f.write_str("nodes outside are told no public address until it does"),
-                }
-            }
+            Self::ExternalIpUnresolved { name, reason, used } => external_ip_unresolved(f, name, reason, *used),
             Self::RelayIpMissing(ip) => write!(
                 f,
                 "this machine does not have the address {ip} of --relay-ip any more, so NOTHING NEW CAN BE RELAYED; restart the \
                  server with an address that it has, or with --relay-ip auto, which follows it",
             ),
-            Self::SeedElsewhere { seed, at, external } => {
-                write!(f, "the seed {seed} is this server, but its name leads to {at} now, ")?;
-                match external {
-                    Some(ip) => write!(f, "and --external-ip still is {ip}")?,
-                    None => f.write_str("which is none of this machine's addresses")?,
-                }
-                write!(f, "; so that nodes find STUN and the relay, set --external-ip {}, which follows it", seed.host)
-            }
+            Self::NoRelay(cluster) => write!(
+                f,
+                "the cluster {cluster} admits nodes that can only be relayed, but THERE IS NO RELAY; start the server with --public \
+                 ADDRESS or --relay-ip auto, or set admit_relayed to false",
+            ),
+            Self::SeedElsewhere { seed, at, external } => seed_elsewhere(f, seed, *at, *external),
         }
     }
+}
+
+fn external_ip_unresolved(
+    f: &mut fmt::Formatter<'_>,
+    name: &str,
+    reason: &str,
+    used: Option<IpAddr>,
+) -> fmt::Result {
+    write!(f, "the name of --public or --external-ip, {name}, does not resolve ({reason}); ")?;
+    match used {
+        Some(ip) => write!(f, "nodes are still sent to {ip}"),
+        None => f.write_str("nodes outside are told no public address until it does"),
+    }
+}
+
+fn seed_elsewhere(
+    f: &mut fmt::Formatter<'_>,
+    seed: &SeedAddr,
+    at: IpAddr,
+    external: Option<IpAddr>,
+) -> fmt::Result {
+    write!(f, "the seed {seed} is this server, but its name leads to {at} now, ")?;
+    match external {
+        Some(ip) => write!(f, "and --external-ip still is {ip}")?,
+        None => f.write_str("which is none of this machine's addresses")?,
+    }
+    write!(f, "; so that nodes find STUN and the relay, set --external-ip {}, which follows it", seed.host)
 }

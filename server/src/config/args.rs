@@ -13,11 +13,17 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{ClusterName, ClusterNetwork, NetworkType, PublicKey, SeedAddr};
 use meetpoint_turn::Cidr;
 
-use super::{LimitArgs, MAX_STUN_THREADS, NotifyArgs, PublicArgs, QuotaArgs, StreamAddr};
+use super::{LimitArgs, MAX_STUN_THREADS, NotifyArgs, PublicAddr, PublicArgs, QuotaArgs, StreamAddr};
 
 /// Configuration of the rendezvous server. Each flag can also be set by an environment variable.
 #[derive(Debug, Clone, Args)]
 pub struct ServeArgs {
+    /// Public address of this server: a name, an IP address, or `auto` for the machine's own, with an optional :PORT.
+    ///
+    /// It stands for --seed main@ADDRESS:PORT, --external-ip ADDRESS, --relay-ip auto and --admit-relayed, each of which overrides its
+    /// part. The server listens at PORT, unless --http or --trusted-proxy is given.
+    #[arg(long = "public", env = "MEETPOINT_PUBLIC", value_name = "ADDRESS")]
+    pub public_addr: Option<PublicAddr>,
     /// Directory of the registry, the server's keys and its tokens. Created with mode 0700.
     #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR", default_value = "./meetpoint-data")]
     pub data: PathBuf,
@@ -145,8 +151,9 @@ pub struct ListenArgs {
 #[command(next_help_heading = "Relay")]
 pub struct RelayArgs {
     /// Address of this machine on which relayed addresses are opened, at most one per address family. If the address is not public, peers
-    /// are told --external-ip instead. `auto` finds the address, and follows its changes. Without this flag the server relays nothing.
-    #[arg(long = "relay-ip", env = "MEETPOINT_RELAY_IP", value_name = "IP|auto", value_delimiter = ',')]
+    /// are told --external-ip instead. `auto` finds the address, and follows its changes. Default: `auto` with --public,
+    /// else `off`, which relays nothing.
+    #[arg(long = "relay-ip", env = "MEETPOINT_RELAY_IP", value_name = "IP|auto|off", value_delimiter = ',')]
     pub relay_ips: Vec<RelayAddr>,
     /// UDP ports for relayed addresses. Each allocation uses one or two.
     #[arg(long, env = "MEETPOINT_RELAY_PORTS", value_name = "MIN-MAX", default_value = "49152-65535", value_parser = ports)]
@@ -184,6 +191,8 @@ pub enum RelayAddr {
     Auto,
     /// The given address.
     At(IpAddr),
+    /// No relay.
+    Off,
 }
 
 impl std::str::FromStr for RelayAddr {
@@ -192,7 +201,10 @@ impl std::str::FromStr for RelayAddr {
     fn from_str(text: &str) -> Result<Self, String> {
         match text {
             auto if auto.eq_ignore_ascii_case("auto") => Ok(Self::Auto),
-            _ => ip(text).map(Self::At).map_err(|_| "expected an IP address, or the word auto".to_owned()),
+            off if off.eq_ignore_ascii_case("off") => Ok(Self::Off),
+            _ => ip(text)
+                .map(Self::At)
+                .map_err(|_| "expected an IP address, or the word auto or off".to_owned()),
         }
     }
 }
@@ -409,7 +421,7 @@ fn ip(text: &str) -> Result<IpAddr, String> {
     bare.parse().map_err(|_| "expected an IP address".to_owned())
 }
 
-fn external(text: &str) -> Result<Host, String> {
+pub(super) fn external(text: &str) -> Result<Host, String> {
     let host = ip(text).map(Host::Ip).or_else(|_| text.parse());
     host.map_err(|_| "expected an IP address, or a name that leads to it".to_owned())
 }

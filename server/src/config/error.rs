@@ -92,6 +92,27 @@ pub enum ConfigError {
         "--relay-ip auto: this machine has no address by which others could reach it yet; connect it to a network"
     )]
     NoRelayAddress,
+    /// `--public auto` finds no address.
+    #[error(
+        "--public auto: this machine has no public address of its own; behind a cloud's NAT, a router or Docker's bridge, give the address or name that leads here: --public ADDRESS"
+    )]
+    NoPublicAddress,
+    /// The host of `--public` has no public address.
+    #[error("--public {host}: {found}; {}", public_hint(host))]
+    NotPublic {
+        /// The host.
+        host: Host,
+        /// The description of its addresses.
+        found: String,
+    },
+    /// No seed follows from `--public`.
+    #[error("--public {host}: {reason}")]
+    PublicSeed {
+        /// The host.
+        host: Host,
+        /// The cause, with the remedy.
+        reason: &'static str,
+    },
     /// Too many blocks of addresses.
     #[error("{flag}: at most {most} blocks, {count} were given")]
     TooManyBlocks {
@@ -246,6 +267,18 @@ fn bind_hint(flag: &str, error: &io::Error) -> String {
     }
 }
 
+/// Advice for a host of `--public` that is not public.
+const fn public_hint(host: &Host) -> &'static str {
+    match host {
+        Host::Ip(_) => {
+            "give the address at which the internet reaches this server; a private network needs no --public"
+        }
+        Host::Dns(_) => {
+            "if /etc/hosts or a local name server overrides the name, give the public IP address or another name"
+        }
+    }
+}
+
 impl ConfigError {
     /// True if the same configuration can never work. Other errors depend on the present state of the machine, such as a
     /// port that is still in use, or an address or a file that is not there yet: a later start may succeed.
@@ -256,7 +289,8 @@ impl ConfigError {
             Self::Bind { source, .. } => source.kind() == ErrorKind::PermissionDenied,
             Self::File { source, .. } => is_wrong_path(source),
             // Tools that renew certificates replace the two files one after the other.
-            Self::Tls { .. } | Self::NoRelayAddress => false,
+            Self::Tls { .. } | Self::NoRelayAddress | Self::NoPublicAddress => false,
+            Self::NotPublic { host, .. } => matches!(host, Host::Ip(_)),
             Self::Seed { seed, .. } => matches!(seed.host, Host::Ip(_)),
             Self::NodeNetworkType { is_final, .. } | Self::RegisterWhom { is_final } => *is_final,
             _ => true,

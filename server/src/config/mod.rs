@@ -12,6 +12,7 @@ mod layers;
 mod limits;
 mod notify;
 mod public;
+mod public_addr;
 mod quotas;
 mod settings;
 mod streams;
@@ -25,6 +26,7 @@ use meetpoint_proto::{AddressClass, ClusterSecret, SeedAddr, addr};
 use meetpoint_turn::MAX_PEER_BLOCKS;
 
 use crate::text_file::read_secret;
+use crate::uplink::public_ip;
 pub(crate) use api_tokens::read_api_token;
 pub use api_tokens::{MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN};
 use api_tokens::{admin_token, token_file};
@@ -39,6 +41,7 @@ pub use limits::{AccessLimits, LimitArgs};
 pub(crate) use notify::{Channel, ChannelKind, Email, HttpFormat, NotifyKind, NotifyRules, SmtpSecurity};
 pub use notify::{NotifyArgs, NotifySettings};
 pub use public::{PublicArgs, PublicSettings};
+pub use public_addr::PublicAddr;
 pub use quotas::QuotaArgs;
 pub use quotas::parse_size;
 pub(crate) use settings::ListensByDefault;
@@ -65,11 +68,13 @@ impl ServeArgs {
     ///
     /// # Errors
     /// [`ConfigError`] names the flag, the value and what is allowed.
-    pub fn validate(self) -> Result<ServeConfig, ConfigError> {
+    pub fn validate(mut self) -> Result<ServeConfig, ConfigError> {
+        let public_host = self.expand_public(public_ip)?;
+        let default_http = SocketAddr::new(DEFAULT_HTTP.ip(), self.default_http_port());
         let ListenArgs { http, metrics, stun, stun_alt_port, stun_threads, stun_tcp, stun_tls, external_ip } =
             self.listen;
         let listens_by_default = ListensByDefault { http: http.is_none(), stun: stun.is_empty() };
-        let http = http.unwrap_or(DEFAULT_HTTP);
+        let http = http.unwrap_or(default_http);
         let stun = if stun.is_empty() { vec![DEFAULT_STUN] } else { stun };
         check_hosts(http, &stun, external_ip.as_ref())?;
         let stun = stun_pairs(stun, stun_alt_port)?;
@@ -91,6 +96,7 @@ impl ServeArgs {
             stun_tcp,
             stun_tls,
             external_ip,
+            public_host,
             relay,
             public: self.public.settings(),
             stun_limits: self.quotas.limits(),
@@ -209,14 +215,18 @@ fn relay_settings(args: RelayArgs) -> Result<Option<RelaySettings>, ConfigError>
         relay_username_anonymity: username_anonymity,
         relay_kernel: in_kernel,
     } = args;
-    if in_kernel && relay_ips.is_empty() {
+    let is_off = relay_ips.iter().all(|given| *given == RelayAddr::Off);
+    if !is_off && relay_ips.contains(&RelayAddr::Off) {
+        return Err(ConfigError::StreamOff { flag: "--relay-ip" });
+    }
+    if in_kernel && is_off {
         return Err(ConfigError::KernelWithoutRelay);
     }
     let finds_ips = relay_ips.contains(&RelayAddr::Auto);
     let ips: Vec<IpAddr> = relay_ips
         .iter()
         .filter_map(|given| match given {
-            RelayAddr::Auto => None,
+            RelayAddr::Auto | RelayAddr::Off => None,
             RelayAddr::At(ip) => Some(*ip),
         })
         .collect();
@@ -237,7 +247,7 @@ fn relay_settings(args: RelayArgs) -> Result<Option<RelaySettings>, ConfigError>
         }
     }
     let settings = RelaySettings { ips, finds_ips, ports, allow, deny, username_anonymity, in_kernel };
-    Ok((!relay_ips.is_empty()).then_some(settings))
+    Ok((!is_off).then_some(settings))
 }
 
 fn check_seeds(seeds: &[SeedAddr]) -> Result<(), ConfigError> {

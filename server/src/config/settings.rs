@@ -35,6 +35,8 @@ pub struct ServeConfig {
     pub stun_tls: StreamAddrs,
     /// The public address of this server, or a name that leads to it, if the machine does not have it itself.
     pub external_ip: Option<Host>,
+    /// The host of `--public`. The settings that it stands for are in the other fields.
+    pub public_host: Option<Host>,
     /// The relay's settings; `None` if this server relays nothing.
     pub relay: Option<RelaySettings>,
     /// The settings of public addresses; `None` if nothing can be published.

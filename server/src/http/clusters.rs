@@ -208,6 +208,9 @@ pub(super) async fn change(
     let max_nodes = max_nodes.map(i64::from);
     let changed =
         app.service.limit_cluster(UnixMs::now(), &actor, &cluster, admit_relayed, max_nodes).await?;
+    if admit_relayed == Some(true) {
+        super::missing_relay::log(&app);
+    }
     Ok(Json(view(&app, &changed).await?))
 }
 

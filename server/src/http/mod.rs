@@ -30,6 +30,7 @@ mod logs;
 mod members;
 mod messages;
 mod metrics;
+pub(crate) mod missing_relay;
 pub(crate) mod node;
 mod node_message;
 mod nodes;

@@ -138,6 +138,7 @@ fn warnings(app: &App, effective: EffectiveNetwork) -> Vec<StatusWarning> {
         .chain(app.access.proxies.warning())
         .chain(app.keys.identity.warnings(UnixMs::now()))
         .chain(app.stun.addresses.faults())
+        .chain(super::missing_relay::warnings(app))
         .collect();
     holds.into_iter().chain(others).chain(plain).chain(&found).map(StatusWarning::from).collect()
 }

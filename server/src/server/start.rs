@@ -13,6 +13,7 @@ use tracing::info;
 
 use super::StartError;
 use super::sockets::Sockets;
+use crate::addresses::check_public_host;
 use crate::broker_channel::BrokerHandle;
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, RegisterWith, ServeConfig};
@@ -68,6 +69,7 @@ pub(super) async fn decide(config: &ServeConfig, sockets: &Sockets) -> Result<Ne
         }
         (given, stored) => stored.or(given).unwrap_or(ClusterNetwork::Dynamic),
     };
+    check_public_host(config).await?;
     let seeds = seeds::resolve(config, sockets.http_addr.port()).await;
     let machine = machine_ips();
     let here = Here { http: sockets.http_addr, external_ip: sockets.external(), machine: &machine };

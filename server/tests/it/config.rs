@@ -39,6 +39,18 @@ async fn check(flags: &[&str], parts: &[&str]) {
 }
 
 #[tokio::test]
+async fn a_bad_public_address_is_named() {
+    for value in ["https://meet.example.org", "meet.example.org:0", "main@20.0.0.1:8080", "20.0.0"] {
+        check(&["--public", value], &["--public", value, "optional port"]).await;
+    }
+    check(&["--public", "0.0.0.0"], &["--public 0.0.0.0", "reserved"]).await;
+    check(&["--public", "20.0.0.1", "--http", "127.0.0.1:0"], &["--public 20.0.0.1", "--http"]).await;
+    check(&["--public", "20.0.0.1", "--cluster-network-type", "PRIVATE"], &["--public 20.0.0.1", "PRIVATE"])
+        .await;
+    check(&["--relay-ip", "off,auto"], &["--relay-ip", "not both"]).await;
+}
+
+#[tokio::test]
 async fn each_bad_flag_is_named() {
     check(&["--http", "nonsense"], &["--http", "nonsense", "IP:PORT"]).await;
     check(&["--http", "localhost:80"], &["--http", "localhost:80", "IP:PORT"]).await;

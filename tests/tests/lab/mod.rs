@@ -16,6 +16,7 @@ mod isolation;
 mod lift;
 mod netcheck;
 mod portmap;
+mod public_host;
 mod punching;
 mod reach;
 mod reachability;

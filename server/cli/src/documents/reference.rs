@@ -32,12 +32,12 @@ Most servers need only these flags of `meetpoint serve`. [deployment.md](deploym
 ";
 
 /// The flags of `serve` that most operators set, each with its purpose.
-const COMMON_FLAGS: [(&str, &str); 10] = [
-    ("seed", "give the address at which nodes reach this server. A public address makes the cluster public"),
+const COMMON_FLAGS: [(&str, &str); 7] = [
+    (
+        "public",
+        "give this server's public name or address. It makes the cluster public, with STUN and the relay",
+    ),
     ("stun", "choose the STUN addresses. With two, nodes can classify their NAT"),
-    ("relay-ip", "relay for nodes without a direct path. Without it the server relays nothing"),
-    ("admit-relayed", "admit nodes whose network blocks UDP"),
-    ("external-ip", "give the public address of a machine behind a NAT, as in most clouds"),
     ("http", "serve the control channel, REST and the dashboard on another address or port than 8080"),
     ("data", "keep the registry, keys and tokens elsewhere than in `./meetpoint-data`"),
     (

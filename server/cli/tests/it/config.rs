@@ -74,6 +74,7 @@ const SERVE: &[Row] = &[
     ("--notify-webhook-secret", "hunter2", "24 to 64 bytes"),
     ("--open-join", "maybe", SWITCH),
     ("--programs", "/dev/null", "expected a folder"),
+    ("--public", "https://example.org", "a name, an IP address or auto"),
     ("--public-cert", "/nonexistent/cert", "No such file"),
     ("--public-domain", "https://example.org", "without https://"),
     ("--public-http", "80", "IP:PORT"),
