@@ -10231,7 +10231,7 @@ components:
           description: The present nodes that have reported blocks, those with the most blocks first. At most 500; empty if the caller is a node.
         regionDistribution:
           type: object
-          description: Present nodes per region, counting those that announce one. Limited to the 100 regions with the most nodes.
+          description: Present nodes per announced region, or else per data center. Limited to the 100 regions with the most nodes.
           additionalProperties:
             type: integer
             minimum: 0

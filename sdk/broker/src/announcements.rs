@@ -3,7 +3,7 @@
 //! Such a node is no member: nothing is sent to it, and it is not introduced. A node with a control connection can announce itself
 //! too. Then its presence is that of the connection, and only its description of itself is kept here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -180,14 +180,18 @@ impl Broker {
     pub fn census(&self, cluster: &ClusterName) -> Census {
         let Some(known) = self.clusters.get(cluster) else { return Census::default() };
         let mut regions = BTreeMap::new();
+        let mut without_region: BTreeSet<NodeId> = known.members.keys().copied().collect();
         for (node, last) in &known.announcements {
+            if last.is_present() {
+                without_region.insert(*node);
+            }
             let region = last.current.as_ref().and_then(|current| current.said.region.as_ref());
             if let Some(region) = region
-                && (last.is_present() || known.members.contains_key(node))
+                && without_region.remove(node)
             {
                 *regions.entry(region.clone()).or_default() += 1;
             }
         }
-        Census { present: self.present(cluster), regions }
+        Census { present: self.present(cluster), regions, without_region }
     }
 }

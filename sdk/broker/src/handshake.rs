@@ -314,7 +314,7 @@ impl Broker {
             cluster.announced.insert(conn);
         }
         cluster.members.insert(presence.node, conn);
-        cluster.refused.remove(&presence.node);
+        cluster.refused.remove(&presence.node, &presence.name);
         cluster.names.insert(presence.name.clone(), conn);
         self.presences.insert(presence.id, conn);
         self.outputs.push_back(Output::Event(Event::Joined {

@@ -97,6 +97,8 @@ pub struct Broker {
     conns: BTreeMap<ConnId, Conn>,
     presences: BTreeMap<PresenceId, ConnId>,
     tickets: BTreeMap<TicketId, Ticket>,
+    /// Tickets that wait a moment for a late report.
+    expired_tickets: BTreeMap<TicketId, Ticket>,
     /// How many members each address has.
     sources: Sources,
     /// How the last introductions ended.
@@ -122,6 +124,7 @@ impl Broker {
             conns: BTreeMap::new(),
             presences: BTreeMap::new(),
             tickets: BTreeMap::new(),
+            expired_tickets: BTreeMap::new(),
             sources: Sources::default(),
             pairs: Pairs::default(),
             hints: Hints::default(),
@@ -209,7 +212,7 @@ impl Broker {
                 Timer::Discovery(conn) => self.discovery_timeout(now, conn),
                 Timer::Probation(conn) => self.probation_timeout(now, conn),
                 Timer::Request(conn, request) => self.request_timeout(now, conn, request),
-                Timer::Ticket(ticket) => self.end_ticket(ticket),
+                Timer::Ticket(ticket) => self.ticket_timeout(now, ticket),
                 Timer::Lease(cluster, name) => self.lease_due(now, cluster, name),
                 Timer::Forget(cluster, node) => self.outputs.push_back(Output::Forget { cluster, node }),
                 Timer::Announcement(cluster, node) => self.announcement_due(now, &cluster, &node),

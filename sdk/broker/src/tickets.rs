@@ -13,7 +13,10 @@ use crate::Broker;
 use crate::api::{ConnId, Event, Output};
 use crate::candidates::window;
 use crate::introduce::Cause;
-use crate::state::{Presence, Timer};
+use crate::state::{Presence, Ticket, Timer};
+
+/// How long an expired ticket waits for a report. A node reports a relayed path when its own checks end, a round trip after the expiry here.
+const LATE_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Broker {
     /// A member has told its NAT's behavior. If one of the two NATs is symmetric, a ticket that was minted before both were
@@ -102,12 +105,18 @@ impl Broker {
         ticket: TicketId,
         (outcome, rtt): (TicketOutcome, Option<Duration>),
     ) {
-        let Some(record) = self.tickets.get(&ticket) else { return };
+        // A late failure says nothing, because a later ticket may have found a path.
+        let expired = self.expired_tickets.get(&ticket).filter(|_| outcome == TicketOutcome::Relayed);
+        let is_late = expired.is_some();
+        let Some(record) = self.tickets.get(&ticket).or(expired) else { return };
         let both = [record.asker, record.target];
         let Some(side) = both.into_iter().position(|side| side == conn) else { return };
         let passive_target = record.is_target_passive.then_some(record.target);
         self.pairs.said(&record.cluster, record.nodes, ticket, (side, outcome));
         self.note_path(now, both, ticket, (outcome, rtt));
+        if is_late {
+            return self.end_ticket(ticket);
+        }
         let TicketOutcome::Direct { elapsed_ms } = outcome else {
             if let Some(target) = passive_target.filter(|_| side == 0) {
                 self.doubt_proof(now, target);
@@ -127,16 +136,35 @@ impl Broker {
         }
     }
 
-    pub(crate) fn end_ticket(&mut self, ticket: TicketId) {
-        let Some(record) = self.tickets.remove(&ticket) else { return };
-        self.timers.set(Timer::Ticket(ticket), None);
+    /// A ticket expires, or has waited for a late report in vain.
+    pub(crate) fn ticket_timeout(&mut self, now: Instant, ticket: TicketId) {
+        let Some(record) = self.take_running(ticket) else { return self.end_ticket(ticket) };
         let sides = self.pairs.ended(&record.cluster, record.nodes, ticket);
+        self.expired_tickets.insert(ticket, record);
+        if sides.iter().any(|side| side.said.is_some()) {
+            return self.end_ticket(ticket);
+        }
+        self.timers.set(Timer::Ticket(ticket), Some(now + LATE_REPORT_TIMEOUT));
+    }
+
+    /// Removes a running ticket, which makes room for another at both nodes.
+    fn take_running(&mut self, ticket: TicketId) -> Option<Ticket> {
+        let record = self.tickets.remove(&ticket)?;
         if let Some(asker) = self.presence_mut(record.asker) {
             asker.asked.remove(&ticket);
         }
         if let Some(target) = self.presence_mut(record.target) {
             target.targeted.remove(&ticket);
         }
+        Some(record)
+    }
+
+    pub(crate) fn end_ticket(&mut self, ticket: TicketId) {
+        let Some(record) = self.take_running(ticket).or_else(|| self.expired_tickets.remove(&ticket)) else {
+            return;
+        };
+        self.timers.set(Timer::Ticket(ticket), None);
+        let sides = self.pairs.ended(&record.cluster, record.nodes, ticket);
         let direct_after = record.direct_after;
         let event = Event::TicketEnded { cluster: record.cluster, ticket, direct_after, sides };
         self.outputs.push_back(Output::Event(event));

@@ -35,7 +35,7 @@ pub(super) type ResultCache = Mutex<HashMap<(ClusterName, Option<BlockId>), (Ins
 pub(crate) struct Health {
     /// Present nodes, with blocks or without.
     pub(crate) active_nodes: usize,
-    /// Present nodes per region, counting those that announce one. At most [`MAX_REGIONS`] regions.
+    /// Present nodes per announced region, or else per data center. At most [`MAX_REGIONS`] regions.
     pub(crate) regions: BTreeMap<String, usize>,
     /// Blocks that at least one node has, present or not.
     pub(crate) total_blocks: u64,
@@ -103,9 +103,9 @@ impl Blocks {
 
     async fn scan(&self, cluster: &ClusterName, after: Option<BlockId>) -> Result<Health, BlocksError> {
         let name = cluster.clone();
-        let Census { present: active_nodes, regions } =
-            self.broker.query(move |broker| broker.census(&name)).await?;
-        let regions = largest(regions);
+        let census = self.broker.query(move |broker| broker.census(&name)).await?;
+        let active_nodes = census.present;
+        let regions = largest(self.regions(cluster, census).await?);
         let Some(directory) = self.existing().await? else {
             return Ok(Health { active_nodes, regions, ..Health::default() });
         };
@@ -128,6 +128,30 @@ impl Blocks {
             nodes,
             rare: rare.into_iter().map(Rare::from).collect(),
         })
+    }
+
+    /// Counts the present nodes by region. For a node that announces none, that is the data center of its last join.
+    async fn regions(
+        &self,
+        cluster: &ClusterName,
+        census: Census,
+    ) -> Result<BTreeMap<String, usize>, BlocksError> {
+        let Census { mut regions, mut without_region, .. } = census;
+        // The registry of a foreign cluster is at its home server.
+        if self.service.cache().foreign().contains_key(cluster) {
+            return Ok(regions);
+        }
+        let mut after = None;
+        while !without_region.is_empty() {
+            let rows = self.service.nodes(cluster.as_str(), after, MAX_LIMIT).await?.items;
+            let Some(last) = rows.last() else { break };
+            after = Some(last.id);
+            let present = rows.into_iter().filter(|row| without_region.remove(&row.id));
+            for datacenter in present.filter_map(|row| row.profile.datacenter) {
+                *regions.entry(datacenter).or_default() += 1;
+            }
+        }
+        Ok(regions)
     }
 
     /// The directory, unless no node has ever reported.

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, Server, meetpoint};
+use meetpoint_tests::command::shell;
 use meetpoint_tests::lab::{keep_apart, lab_or_skip};
+use meetpoint_tests::poll::wait_until;
 use serde_json::Value;
 
 /// Bytes that `--connect` sends through a stream and expects back.
@@ -79,6 +81,23 @@ fn without_udp_on_both_sides_the_relay_is_reached_by_tcp() {
 #[test]
 fn where_tcp_is_closed_too_the_relay_is_reached_by_tls() {
     is_relayed([NatKind::UdpBlocked, NatKind::SymmetricRandom], &["--stun-tcp", "off"]);
+}
+
+/// The two check for a direct path until their ticket expires, and only then report the relayed one.
+#[test]
+fn a_pair_that_is_relayed_over_tcp_is_listed_and_counted() {
+    let Some(mut lab) = lab_or_skip("a_pair_that_is_relayed_over_tcp_is_listed_and_counted") else { return };
+    let hosts = [NatKind::UdpBlocked, NatKind::PortRestricted].map(|kind| lab.node(kind).expect("a host"));
+    let data = tempfile::tempdir().expect("a directory");
+    let server = serve(&lab, &data.path().join("data"), &[]);
+    let mut nodes = pair(&server, &hosts[0], &hosts[1]);
+    nodes[0].event("echo");
+    let is_counted = |line: &str| line.contains("outcome=\"relay") && !line.ends_with(" 0");
+    let metrics = || shell(lab.server(), "curl -sS --noproxy '*' http://127.0.0.1:8080/metrics");
+    server.process.expect_log("introduction ended", FALLBACK_TIMEOUT).expect("the ticket ends");
+    wait_until(|| metrics().lines().any(is_counted), metrics);
+    let (_, paths) = server.operate(lab.server(), "GET", "/v1/clusters/default/paths", "");
+    assert_eq!(paths["items"][0]["path"], "relay", "{paths}");
 }
 
 /// A direct path is used while the NATs allow it, and the relay takes over when it is cut.

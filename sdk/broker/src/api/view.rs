@@ -1,6 +1,6 @@
 //! Views of the broker's state, for operators.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -192,6 +192,8 @@ pub struct Census {
     pub present: usize,
     /// The number of nodes in each region, counting only nodes that announce one.
     pub regions: BTreeMap<String, usize>,
+    /// The present nodes that announce no region.
+    pub without_region: BTreeSet<NodeId>,
 }
 
 /// Why a node can't announce itself.

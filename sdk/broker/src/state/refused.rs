@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use meetpoint_proto::NodeId;
+use meetpoint_proto::name::is_same_name;
+use meetpoint_proto::{NodeId, NodeName};
 
 use crate::api::RefusedView;
 
@@ -33,8 +34,8 @@ impl RefusedNodes {
         }
     }
 
-    /// The node has joined.
-    pub(crate) fn remove(&mut self, node: &NodeId) {
-        self.0.remove(node);
+    /// The node has joined. Refusals of its name go too, because a node without a key file has another id at each start.
+    pub(crate) fn remove(&mut self, node: &NodeId, name: &NodeName) {
+        self.0.retain(|id, refused| id != node && !is_same_name(refused.name.as_str(), name.as_str()));
     }
 }

@@ -460,6 +460,8 @@ fn tickets_and_requests_are_capped() {
     assert_eq!(rig.introductions(b).len(), Limits::default().tickets_per_asker);
     assert_eq!(rig.connect_failure(a), Some(Code::TooManyIntroductions));
     rig.pass(Limits::default().ticket_lifetime);
+    // The time for late reports.
+    rig.pass(Duration::from_secs(2));
     let ended = rig.log.iter().filter(|o| matches!(o, Output::Event(Event::TicketEnded { .. }))).count();
     assert_eq!(ended, Limits::default().tickets_per_asker);
 

@@ -41,6 +41,19 @@ fn a_refused_node_is_known_until_it_joins() {
 }
 
 #[test]
+fn a_refusal_is_forgotten_when_its_name_joins_with_another_key() {
+    let mut rig = Rig::new(EffectiveNetwork::Public);
+    for (number, name) in [(3, "NODE-2"), (4, "other")] {
+        let old = Hello { protocol: 9, name: name.to_owned(), ..hello(number, "10.0.1.2") };
+        rig.handshake(SOURCE, &old, &key(number), &token());
+    }
+    rig.join(2, SOURCE, "10.0.1.2");
+    let left: Vec<String> =
+        rig.broker.refused_after(&cluster(), None).map(|refused| refused.name.to_string()).collect();
+    assert_eq!(left, ["other"]);
+}
+
+#[test]
 fn the_oldest_refusals_are_forgotten() {
     let mut rig = Rig::new(EffectiveNetwork::Public);
     for n in 0..1100_u32 {

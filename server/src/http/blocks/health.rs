@@ -22,7 +22,7 @@ use crate::page::Page;
 pub(in crate::http) struct RareBlockPage {
     /// Nodes that are present, with blocks or without.
     active_nodes: usize,
-    /// Present nodes per region, counting those that announce one. Limited to the 100 regions with the most nodes.
+    /// Present nodes per announced region, or else per data center. Limited to the 100 regions with the most nodes.
     #[schema(example = json!({"eu-west": 2}))]
     region_distribution: BTreeMap<String, usize>,
     /// Blocks that at least one node has, present or not.
