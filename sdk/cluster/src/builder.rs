@@ -2,7 +2,7 @@
 //!
 //! A member **founds** the cluster if it names no other seed, or itself as the first one. It then runs the cluster's server,
 //! which needs the feature `seed`. All others join by any of the seeds that they name. With that feature each member that has a
-//! port is a seed too.
+//! port is a seed too. A member that names neither seed nor port joins the seed at the default port of its machine, if there is one.
 //!
 //! Members have a new key at each start, unless they are told to keep theirs, and so no claim to their name once they are gone. The one
 //! that comes back in a new container or from another address gets it at once.
@@ -27,10 +27,12 @@ use crate::seed as embedded;
 
 mod environment;
 mod handlers;
+mod network;
 #[cfg(feature = "seed")]
 mod seed;
 
 use handlers::Handlers;
+use network::Network;
 
 /// The port of a seed, for TCP and UDP.
 pub const DEFAULT_PORT: u16 = 4369;
@@ -57,6 +59,7 @@ pub struct Builder {
     has_token: bool,
     pub(crate) seeds: Vec<String>,
     has_sources: bool,
+    network: Network,
     node: meetpoint::Builder,
     config: Option<Config>,
     new_founder: Option<NewFounder>,
@@ -76,6 +79,7 @@ impl Builder {
             has_token: false,
             seeds: Vec::new(),
             has_sources: false,
+            network: Network::default(),
             node: meetpoint::Builder::default().detours(DETOUR_AFTER),
             config: None,
             new_founder: None,
@@ -200,7 +204,7 @@ impl Builder {
         let ip = self.ip()?;
         let (known, handlers) = (secrets.clone(), std::mem::take(&mut self.handlers));
         let cluster = match seeds.first() {
-            None if !self.has_sources => self.found(ip, DEFAULT_PORT, secrets).await,
+            None if !self.has_sources => self.start_without_seed(ip, secrets).await,
             Some(first) if is_same_name(first.name.as_str(), &self.name) => {
                 self.found(ip, first.port, secrets).await
             }
@@ -239,15 +243,55 @@ impl Builder {
         }
     }
 
+    /// Founds the cluster, or joins the seed that has the default port. Founding comes first, so that the port decides between two members
+    /// that start together.
+    #[cfg(feature = "seed")]
+    async fn start_without_seed(
+        self,
+        ip: IpAddr,
+        secrets: Vec<ClusterSecret>,
+    ) -> Result<Cluster, StartError> {
+        let founded = self.clone().found(ip, DEFAULT_PORT, secrets.clone()).await;
+        if self.port.is_none()
+            && matches!(founded, Err(StartError::Server(_)))
+            && let Some(seed) =
+                embedded::local_listener(SocketAddr::new(ip, DEFAULT_PORT), &self.server).await
+        {
+            return self.join_local(ip, seed, &secrets).await;
+        }
+        founded
+    }
+
+    #[cfg(not(feature = "seed"))]
+    async fn start_without_seed(
+        self,
+        ip: IpAddr,
+        secrets: Vec<ClusterSecret>,
+    ) -> Result<Cluster, StartError> {
+        let host = if ip.is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { ip };
+        self.join_local(ip, SocketAddr::new(host, DEFAULT_PORT), &secrets).await
+    }
+
+    async fn join_local(
+        self,
+        ip: IpAddr,
+        seed: SocketAddr,
+        secrets: &[ClusterSecret],
+    ) -> Result<Cluster, StartError> {
+        tracing::warn!("no seed is given, so the member tries {seed}, the default one on this machine");
+        // A seed of the member's own name would stand for the member itself.
+        let name = if is_same_name(&self.name, "default") { "local" } else { "default" };
+        self.join(ip, &parse_seeds(&[format!("{name}@{seed}")])?, secrets).await
+    }
+
     #[cfg(feature = "seed")]
     async fn found(self, ip: IpAddr, port: u16, secrets: Vec<ClusterSecret>) -> Result<Cluster, StartError> {
         let addr = SocketAddr::new(ip, self.port.unwrap_or(port));
         let server = embedded::Server::start(&self.name, addr, &secrets, &self.server, None).await?;
         let setup = self.setup();
-        let mut node = with_secrets(self.node, &secrets).server(server.url()).name(&self.name);
-        if self.host.is_some() {
-            node = node.udp_addr(SocketAddr::new(ip, 0));
-        }
+        let mut node = with_secrets(self.bound_node(ip, Some(addr.port()), true), &secrets)
+            .server(server.url())
+            .name(&self.name);
         if let Some(token) = server.join_token() {
             node = node.join_token(token);
         }
@@ -274,15 +318,12 @@ impl Builder {
         secrets: &[ClusterSecret],
     ) -> Result<Cluster, StartError> {
         let setup = self.setup();
-        let mut node = with_secrets(self.node, secrets).name(&self.name);
         // All members may have the same list of seeds.
         let listed =
             seeds.iter().find(|seed| is_same_name(seed.name.as_str(), &self.name)).map(|own| own.port);
         let port = self.port.or(listed);
         let is_seed = cfg!(feature = "seed") && port.is_some() && !secrets.is_empty();
-        if self.host.is_some() || port.is_some() {
-            node = node.udp_addr(SocketAddr::new(ip, port.filter(|_| !is_seed).unwrap_or(0)));
-        }
+        let mut node = with_secrets(self.bound_node(ip, port, is_seed), secrets).name(&self.name);
         if secrets.is_empty() && !self.has_token {
             if !seeds.iter().all(is_here) {
                 tracing::warn!("NO SECRET IS SET: ANYONE CAN JOIN THIS CLUSTER, AND POSE AS ITS SEED");

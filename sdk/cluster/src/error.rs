@@ -61,9 +61,9 @@ pub enum StartError {
         /// The reason why its value can't be used.
         reason: String,
     },
-    /// There is no seed, and this program can't be one.
+    /// This member names itself as the first seed, and this program can't be one.
     #[error(
-        "no seed is named, and this program can't found a cluster: name a seed as name@host:port, or build it with the feature \
+        "this member is the first seed, but this program can't found a cluster: name another seed first, as name@host:port, or build it with the feature \
          `seed` of meetpoint-cluster"
     )]
     NoSeed,

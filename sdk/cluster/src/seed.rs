@@ -10,24 +10,30 @@
 //! Deliberately absent: a relay, unless [`Builder::server_flags`](crate::Builder::server_flags) asks for it, and more than one thread for
 //! STUN.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use meetpoint::tasks::catch_panic;
-use meetpoint_proto::{AddressClass, ClusterSecret, NodeId, SeedAddr, addr};
+use meetpoint_proto::{AddressClass, ClusterNetwork, ClusterSecret, NodeId, SeedAddr, addr};
 use meetpoint_server::{ClusterSecrets, Member, ServeArgs};
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::error::StartError;
+
+/// Timeout of a connection within this machine.
+const LOCAL_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings of a seed's server: the registry's folder, and further flags.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Settings {
     pub(crate) data: Data,
     pub(crate) external_ip: Option<IpAddr>,
+    pub(crate) network_type: Option<ClusterNetwork>,
     pub(crate) flags: Vec<String>,
 }
 
@@ -89,9 +95,13 @@ impl Server {
             flags.extend(["--foreign-cluster".to_owned(), format!("{cluster}={key}")]);
             let others = seeds.iter().filter(|seed| seed.name.as_str() != name);
             flags.extend(others.flat_map(|seed| ["--seed".to_owned(), seed.to_string()]));
+        } else if let Some(kind) = settings.network_type {
+            flags.extend(["--cluster-network-type".to_owned(), kind.to_string()]);
         }
         let args = ServeArgs::of_flags(flags).map_err(|error| failed(&error))?;
-        let config = args.validate().map_err(|error| failed(&error))?;
+        let mut config = args.validate().map_err(|error| failed(&error))?;
+        // Members that insist on the type come here while the founder is away.
+        config.foreign_network_type = settings.network_type.unwrap_or(config.foreign_network_type);
         let server = meetpoint_server::Server::bind(config).await.map_err(|error| failed(&error))?;
         let (known, member) = (server.cluster_secrets(), server.member());
         known.replace(secrets).await.map_err(|error| failed(&error))?;
@@ -176,6 +186,18 @@ impl Server {
     }
 }
 
+/// The address at which another program of this machine listens on `bound`. Loopback comes last, for the reason that [`Server::url`] gives.
+pub(crate) async fn local_listener(bound: SocketAddr, settings: &Settings) -> Option<SocketAddr> {
+    for ip in [interface_ip(bound.ip(), settings), Ipv4Addr::LOCALHOST.into()] {
+        let addr = SocketAddr::new(ip, bound.port());
+        let url = format!("http://{addr}").parse().ok()?;
+        if let Ok(Ok(_)) = timeout(LOCAL_CONNECT_TIMEOUT, meetpoint::open_stream(&url, None, true)).await {
+            return Some(addr);
+        }
+    }
+    None
+}
+
 fn flags(
     name: &str,
     addr: SocketAddr,
@@ -211,22 +233,24 @@ fn flags(
     flags
 }
 
-/// The address by which others know this machine: the one that the server is bound to or, if that is all of them, the most
-/// public one.
+/// The address by which others know this machine.
 fn own_ip(bound: IpAddr, settings: &Settings) -> IpAddr {
-    if let Some(external) = settings.external_ip {
-        return external;
-    }
+    settings.external_ip.unwrap_or_else(|| interface_ip(bound, settings))
+}
+
+/// The address that the server is bound to or, if that is all of them, the most public one that the cluster's type allows.
+fn interface_ip(bound: IpAddr, settings: &Settings) -> IpAddr {
     if !bound.is_unspecified() {
         return bound;
     }
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
     let usable = interfaces.iter().map(if_addrs::Interface::ip).filter(|ip| ip.is_ipv4() || bound.is_ipv6());
     let rank = |ip: &IpAddr| match addr::classify(*ip) {
+        AddressClass::Public if settings.network_type == Some(ClusterNetwork::Private) => 4,
         AddressClass::Public => 0,
         AddressClass::Private => 1 + u8::from(ip.is_ipv6()),
         AddressClass::Loopback => 3,
         AddressClass::Special => 4,
     };
-    usable.min_by_key(rank).unwrap_or(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST))
+    usable.min_by_key(rank).unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST))
 }

@@ -38,6 +38,8 @@ use crate::sources::pool::{self, ConfiguredServer, ConnectFailures, InitialServe
 use crate::sources::{MAX_SOURCES, SeedSource, ServerError, Sources};
 use crate::tasks::Tasks;
 
+/// The seed of a server on this machine that was started without flags.
+const DEFAULT_SEED: &str = "default@127.0.0.1:8080";
 /// Commands waiting for the driver; more make their callers wait.
 const COMMAND_QUEUE: usize = 64;
 /// Shortest delay between attempts: less is a busy loop.
@@ -73,6 +75,7 @@ pub struct Builder {
     key_file: Option<PathBuf>,
     node_addr: Option<SocketAddr>,
     udp_addr: Option<SocketAddr>,
+    port: Option<u16>,
     declared: Option<NetworkType>,
     expect: Option<ClusterNetwork>,
     insecure_http: bool,
@@ -113,6 +116,7 @@ impl Default for Builder {
             key_file: None,
             node_addr: None,
             udp_addr: None,
+            port: None,
             declared: None,
             expect: None,
             insecure_http: false,
@@ -239,7 +243,8 @@ impl Builder {
         self
     }
 
-    /// The node's public address, if it has one that it does not see itself (a cloud's 1:1 NAT).
+    /// The node's public address, if it has one that it does not see itself (a cloud's 1:1 NAT). The node listens at its port, unless
+    /// [`Builder::port`] or [`Builder::udp_addr`] is set.
     pub fn node_addr(mut self, addr: SocketAddr) -> Self {
         self.node_addr = Some(addr);
         self
@@ -249,6 +254,13 @@ impl Builder {
     /// used alone.
     pub fn udp_addr(mut self, addr: SocketAddr) -> Self {
         self.udp_addr = Some(addr);
+        self
+    }
+
+    /// The port of the node's UDP socket, for a firewall rule or a forwarded port; 0 is any free one. It replaces the port of
+    /// [`Builder::udp_addr`].
+    pub fn port(mut self, port: u16) -> Self {
+        self.port = Some(port);
         self
     }
 
@@ -337,11 +349,15 @@ impl Builder {
         self
     }
 
-    /// Starts the node and joins the cluster.
+    /// Starts the node and joins the cluster. Without any server or source, it warns and tries `default@127.0.0.1:8080`.
     ///
     /// # Errors
     /// [`StartError`]; nothing is left behind.
-    pub async fn start(self) -> Result<Node, StartError> {
+    pub async fn start(mut self) -> Result<Node, StartError> {
+        if self.servers.is_empty() && self.sources.is_empty() {
+            tracing::warn!("no seed is given, so the node tries {DEFAULT_SEED}, a server on this machine");
+            self = self.seed(DEFAULT_SEED);
+        }
         let given = self.clone();
         let joined = self.join().await;
         match &joined {
@@ -368,9 +384,6 @@ impl Builder {
         let deadline = Instant::now() + self.backoff.give_up_after.unwrap_or(self.start_timeout);
         let after_approval = self.backoff.give_up_after.is_none().then_some(self.start_timeout);
         let egress = Arc::new(Egress::new(self.expect == Some(ClusterNetwork::Private)));
-        if self.servers.is_empty() && self.sources.is_empty() {
-            return Err(ServerError::None.into());
-        }
         let InitialServers { mut servers, mut failures, domains } =
             pool::all(&self.servers, self.insecure_http, &egress).await?;
         let all: Vec<_> = self.sources.iter().cloned().chain(domains).collect();
@@ -416,6 +429,13 @@ impl Builder {
         }
     }
 
+    /// The address of the UDP socket.
+    fn bind_addr(&self) -> SocketAddr {
+        let ip = self.udp_addr.map_or(Ipv4Addr::UNSPECIFIED.into(), |addr| addr.ip());
+        let port = self.port.or(self.udp_addr.or(self.node_addr).map(|addr| addr.port()));
+        SocketAddr::new(ip, port.unwrap_or(0))
+    }
+
     fn assemble(
         self,
         servers: &[Server],
@@ -435,7 +455,7 @@ impl Builder {
         let sealed = self.expect == Some(ClusterNetwork::Private);
         let of_token = token.as_ref().and_then(JoinToken::fingerprint);
         let pins: Pins = self.fingerprints.iter().copied().chain(of_token).collect();
-        let (mux, stun) = bind(&key, self.udp_addr, sealed, &egress).map_err(|e| io(&e))?;
+        let (mux, stun) = bind(&key, self.bind_addr(), sealed, &egress).map_err(|e| io(&e))?;
         let allowlist = Arc::new(PeerAllowlist::default());
         let (quic, acceptor) =
             Quic::start(Arc::clone(&mux), &key, Arc::clone(&allowlist), self.path_loss_timeout)
@@ -530,12 +550,12 @@ async fn first_heard_of(sources: &mut Sources, insecure_http: bool) -> Option<Se
 /// The node's socket. A sealed node has no IPv6, because the machine may get a global IPv6 address at any time.
 fn bind(
     key: &NodeKey,
-    addr: Option<SocketAddr>,
+    addr: SocketAddr,
     sealed: bool,
     egress: &Arc<Egress>,
 ) -> Result<(Arc<Mux>, mpsc::Receiver<StunDatagram>), BindError> {
-    let port = addr.map_or(0, |addr| addr.port());
-    let (v4, v6) = match addr.map(|addr| addr.ip()).filter(|ip| !ip.is_unspecified()) {
+    let port = addr.port();
+    let (v4, v6) = match Some(addr.ip()).filter(|ip| !ip.is_unspecified()) {
         None => (Ipv4Addr::UNSPECIFIED, Some(Ipv6Addr::UNSPECIFIED)),
         Some(IpAddr::V4(v4)) => (v4, None),
         // There is always a socket for IPv4; this one reaches nobody else.

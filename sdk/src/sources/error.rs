@@ -11,7 +11,7 @@ use crate::server::url::{MAX_SERVERS, UrlError};
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ServerError {
-    /// No server was given.
+    /// No server was given. Only earlier releases return this; a node now tries the server on its own machine.
     #[error("no server: give a URL or a seed, NAME@HOST:PORT")]
     None,
     /// More servers were given than a node can know.

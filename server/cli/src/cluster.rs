@@ -91,6 +91,9 @@ fn builder(name: &str, args: &StartArgs) -> Result<Builder, Failure> {
     if let Some(host) = args.host {
         builder = builder.host(host);
     }
+    builder = args.network.cluster_network_type.into_iter().fold(builder, Builder::cluster_network_type);
+    builder = args.network.node_network_type.into_iter().fold(builder, Builder::node_network_type);
+    builder = args.network.node_addr.into_iter().fold(builder, Builder::node_addr);
     if let Some(data) = &args.data {
         builder = builder.data(data);
     }

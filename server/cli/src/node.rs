@@ -100,13 +100,16 @@ pub(crate) fn builder(args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
     if let Some(file) = &args.key {
         builder = builder.key_file(PathBuf::clone(file));
     }
-    if let Some(addr) = args.node_addr {
+    if let Some(port) = args.port {
+        builder = builder.port(port);
+    }
+    if let Some(addr) = args.network.node_addr {
         builder = builder.node_addr(addr);
     }
-    if let Some(kind) = args.cluster_network_type {
+    if let Some(kind) = args.network.cluster_network_type {
         builder = builder.expect_network(kind);
     }
-    if let Some(kind) = args.node_network_type {
+    if let Some(kind) = args.network.node_network_type {
         builder = builder.network_type(kind);
     }
     builder = args.fingerprints.iter().copied().fold(builder, meetpoint::Builder::fingerprint);

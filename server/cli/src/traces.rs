@@ -18,7 +18,7 @@ use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
 use tokio::runtime::{self, Runtime};
 
 use self::collector::Collector;
-use crate::args::Command;
+use crate::args::{Command, MemberArgs, MemberCommand};
 
 /// How long the program's exit waits for the last spans to leave.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -65,7 +65,7 @@ impl Exporter {
         let Some(collector) = Collector::named_by(|name| std::env::var(name).ok())? else { return Ok(None) };
         let runtime = runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| error.to_string())?;
-        let is_sealed = matches!(command, Command::Node(args) if args.cluster_network_type == Some(ClusterNetwork::Private));
+        let is_sealed = declared_cluster_type(command) == Some(ClusterNetwork::Private);
         let service = if matches!(command, Command::Serve(_)) { "meetpoint-server" } else { "meetpoint" };
         Ok(Some(Self {
             collector,
@@ -74,6 +74,17 @@ impl Exporter {
             runtime,
             is_failing: false.into(),
         }))
+    }
+}
+
+/// The type of cluster on which a node or member insists.
+fn declared_cluster_type(command: &Command) -> Option<ClusterNetwork> {
+    match command {
+        Command::Node(args) => args.network.cluster_network_type,
+        Command::Cluster(MemberArgs { command: MemberCommand::Start(args) }) => {
+            args.network.cluster_network_type
+        }
+        _ => None,
     }
 }
 

@@ -52,6 +52,7 @@ pub(crate) async fn rig() -> Rig {
     let (handle, broker_requests) = channel();
     let context = ServiceContext {
         is_leaderless: false,
+        foreign_kind: ClusterNetwork::Dynamic,
         data: Arc::new(DataDir::open(dir.path()).unwrap()),
         broker: handle.clone(),
         stun: Vec::new(),

@@ -22,7 +22,7 @@ use std::num::{NonZeroU8, NonZeroU16, NonZeroU32};
 
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::seed::Host;
-use meetpoint_proto::{AddressClass, ClusterSecret, SeedAddr, addr};
+use meetpoint_proto::{AddressClass, ClusterNetwork, ClusterSecret, SeedAddr, addr};
 use meetpoint_turn::MAX_PEER_BLOCKS;
 
 use crate::text_file::read_secret;
@@ -109,6 +109,7 @@ impl ServeArgs {
             join_token,
             open_join: self.access.open_join,
             foreign_clusters: self.access.foreign_clusters,
+            foreign_network_type: ClusterNetwork::Dynamic,
             admin_token: admin_token(self.access.admin_token, self.access.admin_token_file)?,
             viewer_token: token_file("--viewer-token-file", self.access.viewer_token_file)?,
             tls,

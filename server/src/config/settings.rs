@@ -61,6 +61,8 @@ pub struct ServeConfig {
     pub open_join: bool,
     /// Clusters whose home is another server.
     pub foreign_clusters: Vec<ForeignCluster>,
+    /// The type that they are served as: DYNAMIC, unless a program that embeds the server knows it.
+    pub foreign_network_type: ClusterNetwork,
     /// The admin token given.
     pub admin_token: Option<GivenToken>,
     /// The viewer token given.

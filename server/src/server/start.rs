@@ -158,6 +158,7 @@ pub(super) fn service_context(
         broker: broker.clone(),
         stun: sockets.listen_addrs.stun_servers(sockets.external()),
         open_join: config.open_join,
+        foreign_kind: config.foreign_network_type,
         announces_hashes: config.relay.as_ref().is_some_and(|relay| relay.username_anonymity),
         credential_grace: config.stun_limits.relay.credential_grace,
         is_leaderless: raft_group.leaderless_since.is_some(),

@@ -21,6 +21,7 @@ use crate::store::relay::SecretRow;
 pub(crate) struct Cache {
     clusters: RwLock<Clusters>,
     foreign: RwLock<ForeignClusters>,
+    foreign_kind: ClusterNetwork,
     relay_secrets: RwLock<Arc<RelaySecrets>>,
     relay_keys: watch::Sender<RelayKeys>,
     /// Notified when a cluster or its seeds may have changed.
@@ -42,11 +43,16 @@ pub(super) struct RelaySecrets {
 
 impl Cache {
     /// An empty cache. `stun` are the STUN servers that nodes are given.
-    pub(super) fn new(stun: Vec<StunServer>, announces_hashes: bool) -> Result<Self, ServiceError> {
+    pub(super) fn new(
+        stun: Vec<StunServer>,
+        announces_hashes: bool,
+        foreign_kind: ClusterNetwork,
+    ) -> Result<Self, ServiceError> {
         let keys = relay_keys::closed(announces_hashes)?;
         Ok(Self {
             clusters: RwLock::default(),
             foreign: RwLock::default(),
+            foreign_kind,
             relay_secrets: RwLock::new(Arc::new(RelaySecrets {
                 rows: Vec::new(),
                 secrets: keys.secrets.clone(),
@@ -151,7 +157,7 @@ impl Cache {
     fn foreign_config(&self, cluster: &Foreign) -> ClusterConfig {
         ClusterConfig {
             name: cluster.name.clone(),
-            kind: ClusterNetwork::Dynamic,
+            kind: self.foreign_kind,
             effective: self.effective_here(),
             key: cluster.key.clone(),
             home: Some(cluster.home),

@@ -41,7 +41,7 @@ use std::time::Duration;
 
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::wire::StunServer;
-use meetpoint_proto::{ClusterName, EffectiveNetwork};
+use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork};
 use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tokio_util::task::TaskTracker;
@@ -104,6 +104,8 @@ pub(crate) struct Service {
 pub(crate) struct ServiceContext {
     pub(crate) data: Arc<DataDir>,
     pub(crate) broker: BrokerHandle,
+    /// The type of foreign clusters.
+    pub(crate) foreign_kind: ClusterNetwork,
     /// The STUN servers that nodes are given.
     pub(crate) stun: Vec<StunServer>,
     /// Nodes join without a token.
@@ -127,6 +129,7 @@ impl Service {
         let ServiceContext {
             data,
             broker,
+            foreign_kind,
             stun,
             open_join,
             announces_hashes,
@@ -134,7 +137,8 @@ impl Service {
             is_leaderless,
         } = context;
         relay::establish_secrets(&store, &data, now).await?;
-        let (cache, events) = (Arc::new(Cache::new(stun, announces_hashes)?), Hub::new());
+        let cache = Arc::new(Cache::new(stun, announces_hashes, foreign_kind)?);
+        let events = Hub::new();
         let publisher = Publisher {
             cache: Arc::clone(&cache),
             events: events.clone(),

@@ -47,6 +47,7 @@ pub(crate) async fn open(store: Store, data: Arc<DataDir>, broker: Option<Broker
     let broker = broker.unwrap_or_else(|| broker_channel::channel().0);
     let context = ServiceContext {
         is_leaderless: false,
+        foreign_kind: ClusterNetwork::Dynamic,
         data,
         broker,
         stun: Vec::new(),

@@ -15,6 +15,7 @@ mod invited;
 mod isolation;
 mod lift;
 mod netcheck;
+mod node_flags;
 mod portmap;
 mod public_host;
 mod punching;

@@ -1,5 +1,7 @@
 //! A member's settings from the environment.
 
+use std::fmt::Display;
+use std::str::FromStr;
 use std::time::Duration;
 
 use meetpoint_cluster_machine::Config;
@@ -15,6 +17,9 @@ const SEEDS: &[&str] = &["MEETPOINT_SEEDS", "CLUSTER_SEEDS"];
 const SECRET: &[&str] = &["MEETPOINT_CLUSTER_SECRET", "CLUSTER_SECRET"];
 const SECRET_FILE: &[&str] = &["MEETPOINT_CLUSTER_SECRET_FILE", "CLUSTER_SECRET_FILE"];
 const BIND_IP: &[&str] = &["MEETPOINT_BIND_IP", "CLUSTER_BIND_IP"];
+const CLUSTER_NETWORK_TYPE: &[&str] = &["MEETPOINT_CLUSTER_NETWORK_TYPE"];
+const NODE_NETWORK_TYPE: &[&str] = &["MEETPOINT_NODE_NETWORK_TYPE"];
+const NODE_ADDR: &[&str] = &["MEETPOINT_NODE_ADDR"];
 const HEARTBEAT_INTERVAL: &[&str] = &["MEETPOINT_HEARTBEAT_INTERVAL", "CLUSTER_HEARTBEAT_INTERVAL"];
 const HEARTBEAT_MISSES: &[&str] = &["MEETPOINT_HEARTBEAT_MISSES", "CLUSTER_HEARTBEAT_MISSES"];
 
@@ -31,6 +36,9 @@ impl Builder {
     /// | `CLUSTER_SECRET_FILE` | `MEETPOINT_CLUSTER_SECRET_FILE` | a file with [`Builder::secrets`], one a line |
     /// | `CLUSTER_HEARTBEAT_INTERVAL` | `MEETPOINT_HEARTBEAT_INTERVAL` | of [`Config::heartbeat`], as in `500ms` or `2s` |
     /// | `CLUSTER_HEARTBEAT_MISSES` | `MEETPOINT_HEARTBEAT_MISSES` | the same |
+    /// | | `MEETPOINT_CLUSTER_NETWORK_TYPE` | [`Builder::cluster_network_type`] |
+    /// | | `MEETPOINT_NODE_NETWORK_TYPE` | [`Builder::node_network_type`] |
+    /// | | `MEETPOINT_NODE_ADDR` | [`Builder::node_addr`] |
     ///
     /// # Errors
     /// [`StartError::Variable`] names the variable.
@@ -78,6 +86,21 @@ impl Builder {
         if self.config.is_none() {
             self.config = heartbeat(find)?;
         }
+        if self.network.cluster_type.is_none()
+            && let Some((name, text)) = find(CLUSTER_NETWORK_TYPE)
+        {
+            self = self.cluster_network_type(parse(name, &text)?);
+        }
+        if self.network.node_type.is_none()
+            && let Some((name, text)) = find(NODE_NETWORK_TYPE)
+        {
+            self = self.node_network_type(parse(name, &text)?);
+        }
+        if self.network.node_addr.is_none()
+            && let Some((name, text)) = find(NODE_ADDR)
+        {
+            self = self.node_addr(parse(name, &text)?);
+        }
         Ok(self)
     }
 }
@@ -90,6 +113,10 @@ fn environment(name: &str) -> Option<String> {
 
 fn wrong(name: &'static str, reason: String) -> StartError {
     StartError::Variable { name, reason }
+}
+
+fn parse<T: FromStr<Err: Display>>(name: &'static str, text: &str) -> Result<T, StartError> {
+    text.parse().map_err(|error| wrong(name, format!("{text}: {error}")))
 }
 
 /// The first of these variables that is set and not empty, with its value.
@@ -173,6 +200,7 @@ mod tests {
         check(&[("NODE_NAME", "a"), ("CLUSTER_PORT", "x")], Err("CLUSTER_PORT: x is not a port"));
         check(&[("NODE_NAME", "a"), ("CLUSTER_PORT", "tcp://10.0.0.1:4369")], Ok("a None None  []"));
         check(&[("NODE_NAME", "a"), ("CLUSTER_SECRET_FILE", "/nowhere")], Err("/nowhere"));
+        check(&[("NODE_NAME", "a"), ("MEETPOINT_CLUSTER_NETWORK_TYPE", "OPEN")], Err("NETWORK_TYPE: OPEN"));
         check(&[("NODE_NAME", "a"), ("CLUSTER_HEARTBEAT_INTERVAL", "soon")], Err("500ms or 2s"));
     }
 

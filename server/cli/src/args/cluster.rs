@@ -18,7 +18,7 @@ pub(crate) struct MemberArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {
-    /// Start a member. Without --seed it founds the cluster and is its seed; all others join through a seed.
+    /// Start a member. Without --seed it founds the cluster and is its seed, unless this machine has a seed at the default port.
     Start(Box<StartArgs>),
     /// List the members that a running member knows.
     Members(AtMemberArgs),
@@ -282,6 +282,8 @@ pub(crate) struct StartArgs {
     /// Address of the interface to use. Default: all.
     #[arg(long, env = "MEETPOINT_BIND_IP", value_name = "IP")]
     pub(crate) host: Option<IpAddr>,
+    #[command(flatten)]
+    pub(crate) network: super::node::NetworkArgs,
     /// Seed of the cluster. May be repeated: the member joins through any that answers.
     #[arg(long = "seed", env = "MEETPOINT_SEEDS", value_name = "NAME@HOST:PORT", value_delimiter = ',')]
     pub(crate) seeds: Vec<SeedAddr>,

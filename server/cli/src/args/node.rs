@@ -16,14 +16,13 @@ use crate::duration;
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
     /// Rendezvous server: http://HOST:PORT or https://HOST:PORT. With a known fingerprint TLS is used in both
-    /// cases. May be repeated: a node that loses its server tries the others.
+    /// cases. May be repeated: a node that loses its server tries the others. Without any server or source: 127.0.0.1:8080.
     #[arg(
         long,
         env = "MEETPOINT_RENDEZVOUS",
         value_name = "URL",
         value_delimiter = ',',
-        value_parser = url,
-        required_unless_present_any = ["seeds", "seeds_of", "discover"]
+        value_parser = url
     )]
     pub(crate) rendezvous: Vec<String>,
     /// Rendezvous server, given as a seed of the cluster or as a URL. May be repeated.
@@ -101,16 +100,11 @@ pub(crate) struct NodeArgs {
     /// exist. Without it, both are new at each start.
     #[arg(long, env = "MEETPOINT_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// Public address of this node, if the machine itself does not have it (1:1 NAT).
-    #[arg(long, env = "MEETPOINT_NODE_ADDR", value_name = "IP:PORT", value_parser = socket)]
-    pub(crate) node_addr: Option<SocketAddr>,
-    /// Network type that the cluster must have: PRIVATE, PUBLIC or DYNAMIC. With PRIVATE, the node sends
-    /// nothing to public addresses.
-    #[arg(long, env = "MEETPOINT_CLUSTER_NETWORK_TYPE", value_name = "TYPE")]
-    pub(crate) cluster_network_type: Option<ClusterNetwork>,
-    /// Network type of this node: PUBLIC or PRIVATE. Default: the server determines it.
-    #[arg(long, env = "MEETPOINT_NODE_NETWORK_TYPE", value_name = "TYPE")]
-    pub(crate) node_network_type: Option<NetworkType>,
+    /// UDP port of this node, for a firewall rule or a forwarded port. Default: that of --node-addr, or else any free one.
+    #[arg(long, env = "MEETPOINT_NODE_PORT")]
+    pub(crate) port: Option<u16>,
+    #[command(flatten)]
+    pub(crate) network: NetworkArgs,
     /// Allow plain HTTP to servers on other machines.
     #[arg(long, env = "MEETPOINT_INSECURE_HTTP")]
     pub(crate) insecure_http: bool,
@@ -130,6 +124,21 @@ pub(crate) struct NodeArgs {
     /// Print events as JSON, one object per line.
     #[arg(long, env = "MEETPOINT_JSON")]
     pub(crate) json: bool,
+}
+
+/// The flags that declare the network of a node or member.
+#[derive(Debug, Args)]
+pub(crate) struct NetworkArgs {
+    /// Public address of this node, which the machine has itself or by a 1:1 NAT. The node listens at its UDP port.
+    #[arg(long, env = "MEETPOINT_NODE_ADDR", value_name = "IP:PORT", value_parser = socket)]
+    pub(crate) node_addr: Option<SocketAddr>,
+    /// Network type that the cluster must have: PRIVATE, PUBLIC or DYNAMIC. With PRIVATE, the node sends
+    /// nothing to public addresses.
+    #[arg(long, env = "MEETPOINT_CLUSTER_NETWORK_TYPE", value_name = "TYPE")]
+    pub(crate) cluster_network_type: Option<ClusterNetwork>,
+    /// Network type of this node: PUBLIC or PRIVATE. Default: the server determines it.
+    #[arg(long, env = "MEETPOINT_NODE_NETWORK_TYPE", value_name = "TYPE")]
+    pub(crate) node_network_type: Option<NetworkType>,
 }
 
 /// A server, given as a seed or by its URL.

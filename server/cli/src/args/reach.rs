@@ -176,6 +176,9 @@ pub(crate) struct UpArgs {
     /// Never ask the router to open a port (PCP, NAT-PMP, UPnP). More connections may then need the relay.
     #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING")]
     pub(crate) no_port_mapping: bool,
+    /// UDP port of this node, for a firewall rule or a forwarded port. Default: any free one.
+    #[arg(long, env = "MEETPOINT_NODE_PORT")]
+    pub(crate) port: Option<u16>,
     /// If the cluster refuses this machine, retry instead of exiting: after a minute, then at growing intervals of up to an hour. The
     /// service of --install uses this flag.
     #[arg(long, env = "MEETPOINT_KEEP_TRYING")]

@@ -98,6 +98,7 @@ async fn stay(
     let mut builder =
         join::builder(&args.join)?.name(args.name()).renamable(true).path_loss_timeout(SESSION_TIMEOUT);
     builder = args.tags.iter().fold(builder, Builder::capability).port_mapping(!args.no_port_mapping);
+    builder = args.port.into_iter().fold(builder, Builder::port);
     let key = args.key.clone().or_else(|| own_key(args.name()));
     match &key {
         Some(file) => builder = builder.key_file(file),

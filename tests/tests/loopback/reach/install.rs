@@ -55,7 +55,7 @@ fn the_installed_service_runs_the_same_command() {
     let refused = install(&["--join-token", &cluster.server.join_token()]);
     let refused = refused.wait_with_output().expect("it ends");
     assert_eq!(refused.status.code(), Some(2), "{}", String::from_utf8_lossy(&refused.stderr));
-    let installing = install(&[]);
+    let installing = install(&["--port", "0"]);
     let calls = || std::fs::read_to_string(home.path().join("calls")).unwrap_or_default();
     wait_until(|| calls().contains("restart"), || format!("no restart among these calls: {}", calls()));
     assert_eq!(
@@ -96,5 +96,6 @@ fn the_installed_service_runs_the_same_command() {
     let unit = std::fs::read_to_string(home.path().join(".config/systemd/user/meetpoint-up.service"));
     let unit = unit.expect("a unit file");
     assert!(unit.contains("\"--offer=web=127.0.0.1:9001\" \"--allow=web=laptop\""), "{unit}");
+    assert!(unit.contains("\"--port=0\""), "{unit}");
     assert!(calls().ends_with("systemctl --user daemon-reload\n"), "{}", calls());
 }
