@@ -40,6 +40,8 @@ fn limits() -> Limits {
         requests_per_presence: 16,
         tickets_per_asker: 8,
         tickets_per_target: 16,
+        // Guests report nothing, and their halves must not pass after the expiry.
+        late_report_timeout: Duration::ZERO,
         ..Limits::default()
     }
 }

@@ -41,6 +41,9 @@ pub struct Limits {
     pub tickets_per_target: usize,
     /// How long a ticket is valid.
     pub ticket_lifetime: Duration,
+    /// How long an expired ticket waits for a report. A node reports a relayed path when its own checks end, a round trip after the
+    /// expiry here.
+    pub late_report_timeout: Duration,
     /// Members in the directory, which all members get; others are found by name or id. Without this limit the messages of
     /// all joins would grow with the square of the cluster's size.
     pub announced_peers: usize,
@@ -73,6 +76,7 @@ impl Default for Limits {
             tickets_per_asker: 64,
             tickets_per_target: 256,
             ticket_lifetime: Duration::from_secs(10),
+            late_report_timeout: Duration::from_secs(2),
             announced_peers: 100,
             members_per_source: 1_024,
             announcements: 10_000,

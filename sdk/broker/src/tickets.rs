@@ -15,9 +15,6 @@ use crate::candidates::window;
 use crate::introduce::Cause;
 use crate::state::{Presence, Ticket, Timer};
 
-/// How long an expired ticket waits for a report. A node reports a relayed path when its own checks end, a round trip after the expiry here.
-const LATE_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
-
 impl Broker {
     /// A member has told its NAT's behavior. If one of the two NATs is symmetric, a ticket that was minted before both were
     /// known is followed by another one.
@@ -141,10 +138,10 @@ impl Broker {
         let Some(record) = self.take_running(ticket) else { return self.end_ticket(ticket) };
         let sides = self.pairs.ended(&record.cluster, record.nodes, ticket);
         self.expired_tickets.insert(ticket, record);
-        if sides.iter().any(|side| side.said.is_some()) {
+        if self.limits.late_report_timeout.is_zero() || sides.iter().any(|side| side.said.is_some()) {
             return self.end_ticket(ticket);
         }
-        self.timers.set(Timer::Ticket(ticket), Some(now + LATE_REPORT_TIMEOUT));
+        self.timers.set(Timer::Ticket(ticket), Some(now + self.limits.late_report_timeout));
     }
 
     /// Removes a running ticket, which makes room for another at both nodes.

@@ -460,8 +460,7 @@ fn tickets_and_requests_are_capped() {
     assert_eq!(rig.introductions(b).len(), Limits::default().tickets_per_asker);
     assert_eq!(rig.connect_failure(a), Some(Code::TooManyIntroductions));
     rig.pass(Limits::default().ticket_lifetime);
-    // The time for late reports.
-    rig.pass(Duration::from_secs(2));
+    rig.pass(Limits::default().late_report_timeout);
     let ended = rig.log.iter().filter(|o| matches!(o, Output::Event(Event::TicketEnded { .. }))).count();
     assert_eq!(ended, Limits::default().tickets_per_asker);
 
