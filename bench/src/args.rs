@@ -30,6 +30,7 @@ use super::sdk::SdkArgs;
 use super::servers::{Contestant, Kind};
 use super::services::{ServicesArgs, WorkerArgs};
 use super::turn::Credentials;
+use super::upgrade::UpgradeArgs;
 use super::workload::{Settings, Sources, Target, Workload};
 
 /// Measures STUN and TURN servers: cost, latency, memory.
@@ -66,6 +67,8 @@ pub enum Command {
     /// Let nodes behind all kinds of NAT meet, each kind with each, and print which pairs meet and how soon. Needs
     /// root.
     Matrix(MatrixArgs),
+    /// Register a public seed in a private cluster, and time the upgrade of its nodes behind NATs. Needs root.
+    Upgrade(UpgradeArgs),
     /// Let two members with a slow route between them speak, with a third one near to both. Needs root.
     Detours(DetoursArgs),
     /// Let a cluster of many processes behind NATs form, and kill some of them. Needs root.

@@ -16,6 +16,7 @@
 //! `matrix` ([`matrix`]) lets nodes behind all kinds of NAT meet, `members` ([`members`]) lets a cluster of many processes form,
 //! `messages` ([`messages`]) measures what members of a cluster send each other, `forgetful` ([`forgetful`]) leaves connected
 //! nodes idle behind NATs that forget mappings, `door` ([`door`]) measures public addresses beside tunnels and nginx,
+//! `upgrade` ([`upgrade`]) times the upgrade of a private cluster by a public seed,
 //! and `sdk` ([`sdk`]) measures what a program adds that embeds the SDK.
 //!
 //! `run` and `compare` use IPv4 and UDP only. A server's processor time is that of its process. Work that the kernel
@@ -55,6 +56,7 @@ pub mod services;
 pub mod socket;
 pub mod table;
 pub mod turn;
+pub mod upgrade;
 pub mod workload;
 
 use std::io;
