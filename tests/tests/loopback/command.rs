@@ -174,7 +174,7 @@ fn the_demo_runs_without_root() {
     let output = run(&["demo", "--loopback", "--once"]);
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{said}{}", stderr(&output));
-    for part in ["does not show", "joined", "classified", "introduced", "direct in"] {
+    for part in ["does not show", "joined", "private only", "direct in", "dry_run=true", "will be rejected"] {
         assert!(said.contains(part), "{part}: {said}");
     }
 }

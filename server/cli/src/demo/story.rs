@@ -1,0 +1,120 @@
+//! The demo's steps, with NATs and without.
+
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+
+use meetpoint_lab::{Host, Lab, LabError, NatKind, SERVER_ADDRS, SERVER_PRIVATE_ADDR, probe};
+
+use super::node::Node;
+use super::server::Server;
+use super::timeline::Timeline;
+use crate::exit::Failure;
+use crate::output;
+
+const PUBLIC_ADDR: Ipv4Addr = SERVER_ADDRS[0];
+const NAT: NatKind = NatKind::PortRestricted;
+const ECHO: &[&str] = &["--echo"];
+const CONNECT: &[&str] = &["--connect", "bob"];
+
+/// The running processes. The nodes come first, so that they are stopped first.
+pub(super) struct Processes {
+    _nodes: Vec<Node>,
+    pub(super) server: Server,
+}
+
+/// The machines of the nodes.
+struct Hosts {
+    alice: Host,
+    bob: Host,
+    carol: Host,
+}
+
+impl Hosts {
+    fn build(lab: &mut Lab) -> Result<Self, LabError> {
+        let mut office = lab.gateway(NAT)?;
+        lab.link_privately(&office)?;
+        Ok(Self {
+            alice: lab.host_behind(&mut office)?,
+            bob: lab.host_behind(&mut office)?,
+            carol: lab.node(NAT)?,
+        })
+    }
+}
+
+pub(super) fn behind_nats(timeline: &Timeline, lab: &mut Lab, data: PathBuf) -> Result<Processes, Failure> {
+    output::print(format_args!(
+        "An office (alice, bob) and a home (carol) behind real NAT routers, in network namespaces.\n\
+         The server has the private address {SERVER_PRIVATE_ADDR} for the office, and the public address {PUBLIC_ADDR}."
+    ))?;
+    let hosts = Hosts::build(lab).map_err(Failure::failed)?;
+    measure_nat(timeline, lab, "office", &hosts.bob)?;
+    measure_nat(timeline, lab, "home", &hosts.carol)?;
+
+    output::print(
+        "\n1. With default settings the cluster is private: the office connects, the home is refused.",
+    )?;
+    let server = Server::start(timeline, Some(lab.server().clone()), data, &[])?;
+    let mut nodes = connect_privately(timeline, &server, SERVER_PRIVATE_ADDR, Some(&hosts))?;
+    let start_carol = || Node::start("carol", Some(&hosts.carol), &server, PUBLIC_ADDR, CONNECT);
+    start_carol()?.rejected(timeline)?;
+
+    output::print("\n2. A REST request registers the server's public address as a seed.")?;
+    server.put_seed(timeline, PUBLIC_ADDR, "")?;
+
+    output::print("\n3. The running nodes are upgraded: STUN finds their public addresses.")?;
+    for node in &mut nodes {
+        node.reachable(timeline, "hole_punching")?;
+    }
+
+    output::print("\n4. The node from outside joins, and connects through both NATs by hole punching.")?;
+    let mut carol = start_carol()?;
+    carol.joined(timeline)?;
+    carol.connected(timeline)?;
+    nodes.push(carol);
+    Ok(Processes { _nodes: nodes, server })
+}
+
+pub(super) fn on_loopback(timeline: &Timeline, data: PathBuf) -> Result<Processes, Failure> {
+    output::print("A server and two nodes on loopback.\n\n1. Without a public seed the cluster is private.")?;
+    let flags = ["--http", "127.0.0.1:0", "--stun", "127.0.0.1:0", "--stun-alt-port", "0"];
+    let server = Server::start(timeline, None, data, &flags)?;
+    let nodes = connect_privately(timeline, &server, Ipv4Addr::LOCALHOST, None)?;
+
+    output::print(
+        "\n2. A dry run asks what a public seed would do. It changes nothing, and does not contact the seed.",
+    )?;
+    server.put_seed(timeline, PUBLIC_ADDR, "?dry_run=true")?;
+    output::print(
+        "\nLoopback has no public address and no NAT, so this run does not show the next steps: the nodes are upgraded,\n\
+         and a node from outside connects by hole punching. For those, run `meetpoint demo` as root on Linux, with\n\
+         iproute2 and nftables.",
+    )?;
+    Ok(Processes { _nodes: nodes, server })
+}
+
+/// Starts bob and alice, and waits until they are connected.
+fn connect_privately(
+    timeline: &Timeline,
+    server: &Server,
+    server_ip: Ipv4Addr,
+    hosts: Option<&Hosts>,
+) -> Result<Vec<Node>, Failure> {
+    let join = |name, host, flags| -> Result<Node, Failure> {
+        let mut node = Node::start(name, host, server, server_ip, flags)?;
+        node.joined(timeline)?;
+        node.reachable(timeline, "private_only")?;
+        Ok(node)
+    };
+    let bob = join("bob", hosts.map(|hosts| &hosts.bob), ECHO)?;
+    let mut alice = join("alice", hosts.map(|hosts| &hosts.alice), CONNECT)?;
+    alice.connected(timeline)?;
+    Ok(vec![alice, bob])
+}
+
+fn measure_nat(timeline: &Timeline, lab: &Lab, site: &str, host: &Host) -> Result<(), Failure> {
+    let found = probe::measure(lab.server(), host).map_err(Failure::failed)?;
+    if found != NAT.promise() {
+        return Err(Failure::failed(format!("the NAT of the {site} is not port-restricted: {found:?}")));
+    }
+    timeline.print(site, &format!("behind {}: port-restricted NAT, measured", host.public_addr()))
+}
