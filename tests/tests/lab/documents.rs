@@ -1,5 +1,5 @@
-//! Runs every block of commands in the README, the quick start, and the guides to clusters and to other languages, in order, each in a
-//! shell and on a lab machine of its own.
+//! Runs every block of commands in the README, the quick start, and the guides to seeds, clusters and other languages, in order, each
+//! in a shell and on a lab machine of its own.
 //!
 //! A line that begins with `$ ` is a command; a backslash continues it. It has to end with exit code 0. Placeholders
 //! are replaced here (see [`PLACEHOLDERS`]). A comment on the line above a block says how to run it:
@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use meetpoint_tests::binary::meetpoint;
+use meetpoint_tests::command::succeeds;
 use meetpoint_tests::lab::lab_or_skip;
 
 /// Limit for blocks that are not run, since these prove nothing. The two run the tests, and build what the tests have built.
@@ -25,8 +26,12 @@ const MAX_BLOCKS_NOT_RUN: usize = 2;
 
 /// Texts of the documents, and their replacements in the test's shell. Addresses are replaced because our classifier does not count
 /// documentation addresses as public. The token is the one that the first start wrote, the fingerprint the one that each start prints,
-/// and the binary the one under test.
-const PLACEHOLDERS: [(&str, &str); 4] = [
+/// and the binary the one under test. The container's server runs here as a process: `tests/docker` runs Docker's lines in a real engine.
+const PLACEHOLDERS: [(&str, &str); 8] = [
+    ("docker compose --file docker/compose.yaml up --detach", "meetpoint serve"),
+    ("docker cp meetpoint:/data/", "tar -cf - "),
+    ("-token - |", "-token |"),
+    ("cargo run -p meetpoint --example ", "examples/"),
     ("203.0.113.", "20.0.0."),
     ("mpj1...", "$(cat meetpoint-data/join-token)"),
     ("--fingerprint ...", "--fingerprint $(sed -n 's/^fingerprint //p' said-* | tail -n 1)"),
@@ -34,7 +39,7 @@ const PLACEHOLDERS: [(&str, &str); 4] = [
 ];
 
 /// The addresses of the machine, as the documents have them.
-const ADDRESSES: [&str; 3] = ["203.0.113.10", "203.0.113.11", "203.0.113.20"];
+const ADDRESSES: [&str; 4] = ["192.168.1.10", "203.0.113.10", "203.0.113.11", "203.0.113.20"];
 
 /// The start of each document's script. The timeouts allow for a busy machine.
 const PRELUDE: &str = r##"
@@ -53,13 +58,14 @@ finish_all() { for name in "${!running[@]}"; do finish "$name"; done; }
 trap finish_all EXIT
 run() {
     echo "\$ $1"
+    [[ $1 == export\ * ]] && eval "$1" && return
     timeout 60 bash -c "$1" </dev/null && return
     echo "FAILED with $?: $1"
     exit 1
 }
 start() {
     echo "\$ $2 &"
-    bash -c "exec $2" </dev/null >"said-$3" 2>&1 &
+    bash -c "exec ${2% &}" </dev/null >"said-$3" 2>&1 &
     running[$1]="${running[$1]:-} $!"
 }
 said() {
@@ -191,6 +197,7 @@ fn check(file: &str) {
     let home = tempfile::tempdir().expect("a directory");
     let link = |to: &Path, name| std::os::unix::fs::symlink(to, home.path().join(name)).expect("a link");
     link(meetpoint(), "meetpoint");
+    link(&meetpoint().with_file_name("examples"), "examples");
     // The library that C programs link.
     link(&meetpoint().with_file_name("libmeetpoint.a"), "libmeetpoint.a");
     link(&repository().join("sdk/c/meetpoint.h"), "meetpoint.h");
@@ -220,7 +227,53 @@ fn machine(home: &Path) -> Command {
 
 #[test]
 fn the_readme_runs() {
+    // `cargo test` builds the examples, unless it is given a package or a target.
+    if !meetpoint().with_file_name("examples/hello").exists() {
+        succeeds(Command::new(env!("CARGO")).args(["build", "--package", "meetpoint", "--example", "hello"]));
+    }
     check("README.md");
+}
+
+#[test]
+fn the_readme_quotes_its_program_and_the_lines_of_the_compose_file() {
+    let readme = source("README.md");
+    let example = source("sdk/examples/hello.rs");
+    let (_, program) = example.split_once("\n\n").expect("a comment and a program");
+    assert!(readme.contains(program), "the README has another program");
+
+    let compose = source("docker/compose.yaml");
+    let commands = readme.lines().filter(|line| line.starts_with("$ "));
+    let lines: Vec<&str> =
+        commands.filter_map(|line| Some(line[line.find("docker ")?..].trim_end_matches(')'))).collect();
+    assert!(!lines.is_empty());
+    for line in lines {
+        assert!(compose.contains(&format!("#   {line}\n")), "compose.yaml does not have: {line}");
+    }
+}
+
+#[test]
+fn the_demo_upgrades_a_private_cluster() {
+    if lab_or_skip("the_demo_upgrades_a_private_cluster").is_none() {
+        return;
+    }
+    let printed = succeeds(Command::new(meetpoint()).args(["demo", "--once"]));
+    let mut rest = printed.as_str();
+    for step in [
+        "private only",
+        "introduced to bob at 10.0.1.",
+        "public_node_in_private_cluster",
+        "curl -X PUT",
+        "2 nodes will be upgraded",
+        "hole punching, at 20.0.0.11:",
+        "introduced to bob at 20.0.0.11:",
+    ] {
+        rest = rest.split_once(step).unwrap_or_else(|| panic!("{step}:\n{printed}")).1;
+    }
+}
+
+#[test]
+fn the_guide_to_seeds_runs() {
+    check("docs/seeds.md");
 }
 
 #[test]

@@ -313,14 +313,14 @@ fn a_secret_with_a_line_break_is_refused() {
     assert!(output.status.code() == Some(2) && why.contains("line breaks"), "{why}");
 }
 
-/// The README's example, as a program of its own. Only the address differs.
-macro_rules! readme {
+/// The example of the guide to clusters, as a program of its own. Only the address differs.
+macro_rules! guide {
     ($secret:ident, $seed:ident: $($shown:tt)*) => {
-        const README_EXAMPLE: &str = stringify!($($shown)*);
+        const GUIDE_EXAMPLE: &str = stringify!($($shown)*);
 
         #[tokio::test(flavor = "multi_thread")]
         #[ignore = "another test starts it"]
-        async fn readme_example() -> Result<(), Box<dyn std::error::Error>> {
+        async fn guide_example() -> Result<(), Box<dyn std::error::Error>> {
             let $secret = SECRET;
             $($shown)*
             $seed.stop().await;
@@ -329,7 +329,7 @@ macro_rules! readme {
     };
 }
 
-readme! { secret, seed:
+guide! { secret, seed:
     let seed = Cluster::builder("seed1").secret(secret).start().await?;
     seed.serve("count", |text: Received| async move {
         let words = String::from_utf8_lossy(&text.payload).split_whitespace().count();
@@ -341,17 +341,17 @@ readme! { secret, seed:
 }
 
 #[test]
-fn the_readme_shows_a_cluster_that_works() {
-    let readme = include_str!("../../../README.md").replace("192.168.1.10", "127.0.0.1");
+fn the_guide_shows_a_cluster_that_works() {
+    let guide = include_str!("../../../docs/cluster.md").replace("192.168.1.10", "127.0.0.1");
     let dense = |text: &str| text.split_whitespace().collect::<String>();
-    assert!(dense(&readme).contains(&dense(README_EXAMPLE)), "the README has another example");
+    assert!(dense(&guide).contains(&dense(GUIDE_EXAMPLE)), "the guide has another example");
     if TcpListener::bind((Ipv4Addr::UNSPECIFIED, 4369)).is_err() {
-        // Another program has the port that the README takes.
+        // Another program has the port that the guide takes.
         return;
     }
     let folder = tempfile::tempdir().expect("a directory");
     let mut example = Command::new(program());
-    example.args(["--ignored", "--exact", "--nocapture", "loopback::formation::readme_example"]);
+    example.args(["--ignored", "--exact", "--nocapture", "loopback::formation::guide_example"]);
     let output = example.current_dir(folder.path()).output().expect("it runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
