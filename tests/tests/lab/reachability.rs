@@ -70,9 +70,7 @@ impl Rig {
 
 #[test]
 fn an_upgrade_and_its_reversal_are_foretold_and_shown() {
-    let Some(mut rig) =
-        Rig::start("an_upgrade_and_its_reversal_are_foretold_and_shown", &["--stun", "20.0.0.1:3478"])
-    else {
+    let Some(mut rig) = Rig::start("an_upgrade_and_its_reversal_are_foretold_and_shown", &[]) else {
         return;
     };
     let office = rig.office(NatKind::PortRestricted);
