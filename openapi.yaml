@@ -4,9 +4,14 @@ info:
   description: |
     ## Start here
 
-    1. **Token.** Press **Authorize**, and paste the file `admin-token` of the server's data directory. With Docker: `docker cp meetpoint:/data/meetpoint-data/admin-token - | tar -xOf -`
+    1. **Token.** Press **Authorize**, and paste the content of `admin-token` of the server's data directory. With Docker:
+
+       `docker cp meetpoint:/data/meetpoint-data/admin-token - | tar -xOf -`
+
     2. **Register a seed.** Under **seeds**, open `PUT /v1/clusters/{cluster}/seeds/{name}`, press **Try it out**, set `host` to this server's public address, and press **Execute**.
+
     3. **List the nodes.** Under **nodes**, `GET /v1/clusters/{cluster}/nodes` shows how each one can be reached.
+
     4. **Explain a pair.** Under **nodes**, `GET /v1/clusters/{cluster}/paths/{a}/{b}` says why two nodes have a direct path, or why not.
 
     The first cluster is called `default`. The [dashboard](../) shows the same state live.
