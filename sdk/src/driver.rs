@@ -371,6 +371,7 @@ impl Driver {
     fn note(&mut self, message: &ServerMessage) {
         match message {
             ServerMessage::Welcome(welcome) => self.welcome_seeds.clone_from(&welcome.seeds),
+            ServerMessage::Seeds { seeds } if self.parts.agent.is_at_home() => self.replace_servers(seeds),
             ServerMessage::Introduction(introduction) => {
                 let peer = introduction.certificate.node_id;
                 if let Some(behavior) = introduction.peer {
@@ -481,7 +482,14 @@ impl Driver {
     /// Takes the seeds of a verified welcome in place of the earlier ones. Foreign servers and earlier releases name none.
     fn learn_servers(&mut self) {
         let seeds = std::mem::take(&mut self.welcome_seeds);
-        let Some(current) = self.parts.servers.get(self.server).filter(|_| !seeds.is_empty()) else { return };
+        if !seeds.is_empty() {
+            self.replace_servers(&seeds);
+        }
+    }
+
+    /// Takes these seeds in place of those that the server has named before.
+    fn replace_servers(&mut self, seeds: &[String]) {
+        let Some(current) = self.parts.servers.get(self.server) else { return };
         let seeds = seeds.iter().take(MAX_SEEDS).filter_map(|seed| seed.parse::<SeedAddr>().ok());
         let urls: Vec<String> = seeds.map(|seed| current.server.sibling(&seed).to_string()).collect();
         let former = self.parts.shared.replace_known_servers(urls.clone());

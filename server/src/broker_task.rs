@@ -7,6 +7,7 @@
 mod events;
 mod limiters;
 mod registry;
+mod seeds;
 mod stun;
 mod traces;
 
@@ -17,9 +18,9 @@ use std::time::{Duration, Instant};
 
 use meetpoint_broker::{Broker, ConnId, Input, Limits, Output, RelayAccess};
 use meetpoint_proto::rate::TokenBucket;
-use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage, Welcome};
+use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, NodeId};
-use meetpoint_relay::{StunChannels, StunObservation};
+use meetpoint_relay::{StunChannels, StunObservation, StunRequest};
 use tokio::sync::{broadcast, mpsc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -30,6 +31,8 @@ use crate::clock::{self, UnixMs, WALL_INTERVAL, millis};
 use crate::config::AccessLimits;
 use crate::limits::{Key, Verdict};
 use crate::metrics::instruments::Meetings;
+use crate::seed_link::homes::HomeTable;
+use crate::seeds::sites::Sites;
 use crate::service::{CERTIFICATE_LIFETIME_S, Service, ServiceError};
 
 pub(crate) use events::{elapsed_ms, path_word};
@@ -58,6 +61,16 @@ struct Outbound {
     server: Option<u64>,
 }
 
+/// The STUN servers with which the broker works.
+pub(crate) struct StunEnds {
+    /// This server's own.
+    pub(crate) channels: StunChannels,
+    /// Those of its seeds.
+    pub(crate) sites: Arc<Sites>,
+    /// The home servers that use this server's own one too.
+    pub(crate) homes: Arc<HomeTable>,
+}
+
 /// The broker with its connections, channels and rate limits.
 pub(crate) struct BrokerTask {
     broker: Broker,
@@ -67,6 +80,8 @@ pub(crate) struct BrokerTask {
     awaited: broadcast::Sender<NodeId>,
     observations: mpsc::Receiver<StunObservation>,
     stun: StunQueue,
+    sites: Arc<Sites>,
+    homes: Arc<HomeTable>,
     answers: mpsc::Receiver<Answer>,
     answer_sender: mpsc::Sender<Answer>,
     connections: BTreeMap<ConnId, Outbound>,
@@ -89,7 +104,7 @@ impl BrokerTask {
         seed: [u8; 32],
         service: Arc<Service>,
         BrokerEnd { requests, awaited }: BrokerEnd,
-        stun: StunChannels,
+        stun: StunEnds,
         tasks: TaskTracker,
     ) -> Self {
         let (answer_sender, answers) = mpsc::channel(MAX_WAITING_ANSWERS);
@@ -99,8 +114,10 @@ impl BrokerTask {
             tasks,
             requests,
             awaited,
-            observations: stun.observations,
-            stun: StunQueue::new(stun.requests),
+            observations: stun.channels.observations,
+            stun: StunQueue::new(stun.channels.requests),
+            sites: stun.sites,
+            homes: stun.homes,
             answers,
             answer_sender,
             connections: BTreeMap::new(),
@@ -151,6 +168,7 @@ impl BrokerTask {
                 }
                 Some(seen) = self.observations.recv() => self.seen(seen),
                 () = self.stun.has_room() => self.stun.pass_on(),
+                () = self.sites.changed.notified() => self.refresh_all_seeds(),
                 _ = wall.tick() => self.tell_wall(),
                 () = clock::sleep_until(due) => {}
             }
@@ -159,6 +177,7 @@ impl BrokerTask {
 
     /// Passes the STUN server's observation of a member to the broker.
     fn seen(&mut self, seen: StunObservation) {
+        self.homes.observed(&seen);
         let input = match seen {
             StunObservation::Observed { presence, source } => Input::Observed { presence, source },
             StunObservation::Allocated { presence, relayed } => Input::Allocated { presence, relayed },
@@ -217,6 +236,13 @@ impl BrokerTask {
             Input::Renamed { cluster, node } => {
                 self.repeat_after_join(cluster, *node, |cluster, node| Input::Renamed { cluster, node });
             }
+            Input::Cluster(config) => {
+                // Members get the seeds together with the change. A new cluster takes them only afterwards.
+                let name = config.name.clone();
+                self.refresh_seeds(&name);
+                self.broker.handle(Instant::now(), input);
+                return self.refresh_seeds(&name);
+            }
             _ => {}
         }
         self.broker.handle(Instant::now(), input);
@@ -251,7 +277,7 @@ impl BrokerTask {
         while let Some(output) = self.traces.poll_output(&mut self.broker) {
             match output {
                 Output::Send { conn, mut message } => {
-                    self.complete(&mut message);
+                    self.complete(conn, &mut message);
                     self.deliver(conn, Outgoing::Message(Box::new(message)));
                 }
                 Output::SendFrame { conn, frame } => self.deliver(conn, Outgoing::Frame(frame)),
@@ -273,29 +299,30 @@ impl BrokerTask {
                     let server = self.connections.get(&conn).and_then(|outbound| outbound.server);
                     self.stun.dial_back(server, to, nonce);
                 }
+                Output::DialBackBySeed { cluster, seed, to, nonce } => {
+                    self.sites.links.request(
+                        &cluster,
+                        Some(&seed),
+                        StunRequest::DialBack { server: None, to, nonce },
+                    );
+                }
                 Output::Forget { cluster, node } => self.forget(&cluster, node),
                 Output::Event(event) => self.event(event),
             }
         }
     }
 
-    /// Adds what the broker does not know to the first message of a presence.
-    fn complete(&self, message: &mut ServerMessage) {
+    /// Adds what the broker does not know to its message.
+    fn complete(&mut self, conn: ConnId, message: &mut ServerMessage) {
+        self.authorize(conn, message);
         match message {
+            ServerMessage::Cluster { .. } => self.send_seeds(conn),
             ServerMessage::Welcome(welcome) => {
                 welcome.leaderless = self.service.is_leaderless();
                 self.name_seeds(welcome);
             }
             ServerMessage::Resumed(resumption) => resumption.leaderless = self.service.is_leaderless(),
             _ => {}
-        }
-    }
-
-    /// Adds the cluster's seeds to a welcome. A single seed is left out: it is this server, perhaps at an address that the node can't reach.
-    fn name_seeds(&self, welcome: &mut Welcome) {
-        let Ok(cluster) = self.service.cluster(&welcome.certificate.cluster) else { return };
-        if cluster.seeds.iter().filter(|seed| seed.approved).count() > 1 {
-            welcome.seeds = cluster.seeds_for(welcome.observed.ip());
         }
     }
 

@@ -55,6 +55,12 @@ impl Lines {
         }
     }
 
+    /// The line that installs the program on Linux, and starts a seed with this invitation.
+    pub(crate) fn install_seed(server: ServerAddress, invitation: &str) -> Line {
+        let short = invitation.to_owned();
+        Self { server, whole: short.clone(), short, cluster: None, offers: Vec::new() }.install(Shell::Sh)
+    }
+
     /// The line with the whole token, which machines with an earlier release take too.
     #[must_use]
     pub fn whole_login(&self) -> String {

@@ -13,6 +13,7 @@
 //! * `unverified_tls` is TLS for connections on which the server is authenticated in another way;
 //! * `embedded` is for programs that run a server inside themselves;
 //! * `seeds` checks the seeds at the start, and verifies them while the server runs;
+//! * `seed_link` is the link between a home server and a seed on another machine, and `seed` is the process there ([`Seed`]);
 //! * [`programs`] are the files that new machines install;
 //! * [`invitation`] has the lines that invite a machine, for REST and for the command;
 //! * `publishing` gives the offers of nodes public addresses, by the door of `meetpoint-door`;
@@ -50,6 +51,7 @@ pub mod invitation;
 mod limits;
 mod listen;
 mod metrics;
+mod mux;
 mod nearest;
 mod notify;
 mod page;
@@ -62,7 +64,9 @@ mod reload_handle;
 mod replication;
 mod restore;
 mod secrets;
+mod seed;
 mod seed_facts;
+mod seed_link;
 mod seeds;
 mod server;
 mod service;
@@ -82,7 +86,7 @@ pub use config::{
     AccessArgs, AccessLimits, ClusterArgs, ConfigError, ForeignCluster, GivenToken, Invocation, LayerError,
     Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, NotifyArgs, NotifySettings,
     Origin, PortRange, ProgramSources, PublicAddr, PublicArgs, PublicSettings, QuotaArgs, RaftArgs,
-    RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelaySettings, Secret, SeedTiming, ServeArgs,
+    RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelaySettings, Secret, SeedArgs, SeedTiming, ServeArgs,
     ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles, parse_size,
 };
 pub use config_reload::{ConfigSource, ReloadedConfig};
@@ -98,6 +102,7 @@ pub use reload_handle::ReloadHandle;
 pub use replication::{RaftServer, RecoverError, Survivor};
 pub use restore::{BackupError, BackupInfo, Restored, restore, verify_backup};
 pub use secrets::SecretsError;
+pub use seed::Seed;
 pub use server::{Info, RunError, Server, StartError};
 pub use service::{AuditError, verify_audit};
 pub use store::{OpenError, newest_schema};

@@ -2,14 +2,19 @@
 //!
 //! While the server runs, [`verifier`] verifies the seeds ([`probe`]), at the rate that [`probe_cooldown`] allows; [`seed_identity`]
 //! proves this server to others; [`registrar`] registers it as a seed of another server's cluster; and [`revocation_push`] sends
-//! revocations to the seeds.
+//! revocations to the seeds. [`linker`] opens the links to seeds on other machines, [`link`] serves one, and [`sites`] has the
+//! addresses that nodes are told.
 
 mod http_client;
+mod link;
+pub(crate) mod link_table;
+pub(crate) mod linker;
 mod probe;
 mod probe_cooldown;
 pub(crate) mod registrar;
 pub(crate) mod revocation_push;
 pub(crate) mod seed_identity;
+pub(crate) mod sites;
 pub(crate) mod verifier;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

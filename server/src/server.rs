@@ -6,6 +6,7 @@ mod door;
 mod error;
 mod info;
 mod leader_context;
+mod links;
 mod reloads;
 mod sockets;
 mod start;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use meetpoint_broker::RelayAccess;
 use meetpoint_logs::{Logs, Replica, Servers, Single};
 use meetpoint_proto::seed::Host;
 use serde_json::json;
@@ -27,8 +29,8 @@ use tracing::{info, warn};
 
 use crate::api_tokens::ApiTokens;
 use crate::blocks::Blocks;
-use crate::broker_channel::{self, BrokerHandle};
-use crate::broker_task::BrokerTask;
+use crate::broker_channel::{self, BrokerEnd, BrokerHandle};
+use crate::broker_task::{BrokerTask, StunEnds};
 use crate::clock::UnixMs;
 use crate::config::ServeConfig;
 use crate::config_reload::{ConfigReloader, ConfigSource};
@@ -97,6 +99,7 @@ impl Server {
     /// # Errors
     /// [`StartError`]; its exit code is [`StartError::exit_code`].
     pub async fn bind(config: ServeConfig) -> Result<Self, StartError> {
+        check_data(&config.data).await?;
         Self::bind_as(config, None).await
     }
 
@@ -109,9 +112,6 @@ impl Server {
     }
 
     async fn bind_as(config: ServeConfig, leader_context: Option<LeaderContext>) -> Result<Self, StartError> {
-        if leader_context.is_none() {
-            check_data(&config.data).await?;
-        }
         let sockets = Sockets::open(&config, leader_context.as_ref()).await?;
         let (replicas, raft_group) =
             leader_context.map(|context| (context.replicas, context.raft_group)).unwrap_or_default();
@@ -140,10 +140,10 @@ impl Server {
         let publishing = door.publish((&config, host), &service, &keys.identity, &raft_group, &tasks).await?;
         let (turn, TurnEnds { handle: machines, relay, channels }) =
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
-        let (limits, access, work) = (config.limits, &config.access_limits, tasks.work.clone());
-        let mut broker =
-            BrokerTask::new(limits, access, random::bytes()?, Arc::clone(&service), requests, channels, work);
-        broker.relay(relay);
+        let access = Access::new(&config.access_limits);
+        let linker = links::linker(&service, &handle, &keys, &listen_addrs, &access, &raft_group);
+        let (links, stun) = links::connect(linker, &keys, &listen_addrs, channels);
+        let broker = broker(&config, &service, requests, stun, relay, &tasks)?;
 
         let metrics =
             Metrics::new(store.times(), service.events().lag(), broker.meetings(), config.data.clone());
@@ -154,19 +154,19 @@ impl Server {
             notifier: open_notifier(&config, &service, &decision.verdict, http_addr).await?,
             config_reloader: config_reloader(&config, &keys, &data, &service),
             stun: Stun { machines, is_relaying: config.relay.is_some(), probe_addr, ports, addresses },
-            access: Access::new(access),
+            access,
+            links,
             diagnostics: Diagnostics::new(metrics, info.warnings.clone()),
             lifecycle: tasks.lifecycle(Drain::new(config.drain_timeout)),
             member: Member::default(),
             programs: Programs::new(config.programs.clone()),
             publishing,
-            http_addr,
             broker: handle,
             service,
             raft_group,
             keys,
         });
-        let listeners = listeners(&app, http, metrics_socket, access.head_timeout)?;
+        let listeners = listeners(&app, http, metrics_socket, config.access_limits.head_timeout)?;
         let background = Background::new(&config, &app, &decision.verdict, listen_addrs, &data, started);
         // Logged before the caller prints anything, so that the operator finds the dashboard's address below the warnings.
         missing_relay::log(&app);
@@ -311,6 +311,27 @@ fn open_data(
     let identity = given.map_or_else(|| Identity::load_or_make(&data), Ok)?;
     service::backup::remove_leftovers(&data)?;
     Ok((Arc::new(data), Arc::new(identity)))
+}
+
+fn broker(
+    config: &ServeConfig,
+    service: &Arc<Service>,
+    requests: BrokerEnd,
+    stun: StunEnds,
+    relay: RelayAccess,
+    tasks: &Tasks,
+) -> Result<BrokerTask, StartError> {
+    let mut broker = BrokerTask::new(
+        config.limits,
+        &config.access_limits,
+        random::bytes()?,
+        Arc::clone(service),
+        requests,
+        stun,
+        tasks.work.clone(),
+    );
+    broker.relay(relay);
+    Ok(broker)
 }
 
 /// Creates the block directory. If this server leads, the others replicate it.

@@ -5,6 +5,8 @@
 use std::io;
 use std::sync::Arc;
 
+use meetpoint_proto::secret::channel::{ChannelBinding, EXPORTER_LABEL};
+use rustls::{ConnectionCommon, ProtocolVersion};
 use tokio_rustls::TlsConnector;
 
 /// A TLS connector that accepts any certificate whose key the other side holds.
@@ -14,4 +16,13 @@ use tokio_rustls::TlsConnector;
 pub fn unverified_connector() -> io::Result<TlsConnector> {
     let config = meetpoint_io::tls::client_config(|_| Ok(())).map_err(io::Error::other)?;
     Ok(TlsConnector::from(Arc::new(config)))
+}
+
+/// The value that binds such a proof to its connection. `None` unless the connection uses TLS 1.3.
+pub(crate) fn channel_binding<D>(tls: &ConnectionCommon<D>) -> Option<ChannelBinding> {
+    if tls.protocol_version() != Some(ProtocolVersion::TLSv1_3) {
+        return None;
+    }
+    let exported = tls.export_keying_material([0; ChannelBinding::LEN], EXPORTER_LABEL, None).ok()?;
+    Some(ChannelBinding::from_bytes(exported))
 }

@@ -32,8 +32,8 @@ pub enum Warning {
     PlainHttp,
     /// A reverse proxy at this address is not named by `--trusted-proxy`.
     UnnamedProxy(IpAddr),
-    /// With one STUN address, the server can't prove that nodes are publicly reachable.
-    NoAlternateStun,
+    /// A proxy at this address rewrites the source of datagrams to the STUN server.
+    UdpProxy(IpAddr),
     /// A default address of STUN over TCP or TLS can't be bound.
     NoStream {
         /// `--stun-tcp` or `--stun-tls`.
@@ -93,7 +93,7 @@ impl Warning {
             Self::JoinTokenRevoked => "join_token_revoked",
             Self::PlainHttp => "plain_http",
             Self::UnnamedProxy(_) => "unnamed_proxy",
-            Self::NoAlternateStun => "no_alternate_stun",
+            Self::UdpProxy(_) => "udp_proxy",
             Self::NoStream { .. } => "no_stun_stream",
             Self::RegistryDamaged(_) => "registry_damaged",
             Self::Certificate(warning) => warning.code(),
@@ -140,9 +140,10 @@ impl fmt::Display for Warning {
                 "a reverse proxy at {ip} passes on clients, which all seem to be at that address: set --trusted-proxy {ip}/{}",
                 if ip.is_ipv4() { 32 } else { 128 },
             ),
-            Self::NoAlternateStun => f.write_str(
-                "there is only one STUN address, so nodes can't determine the mapping of their NAT, and the server can't \
-                 prove that they are reachable; add a second address with another --stun",
+            Self::UdpProxy(ip) => write!(
+                f,
+                "a proxy at {ip} rewrites the source of STUN requests, as Docker's does for IPv6, so nodes find no public address \
+                 in that address family; run the server on the host's network, or forward its UDP ports without a proxy",
             ),
             Self::NoStream { flag, addr, reason } => write!(
                 f,

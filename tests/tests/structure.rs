@@ -15,20 +15,21 @@ const CRATES: [(&str, &[&str]); 9] = [
     (
         "server/src",
         &[
-            "audit_chain clock date limits nearest page problem_code random reload_handle seed_facts shell text_file token_fault \
+            "audit_chain clock date limits mux nearest page problem_code random reload_handle seed_facts shell text_file token_fault \
              unverified_tls uplink warning",
             "data_dir invitation metrics trusted_proxies",
             "config events store",
             "broker_channel listen programs secrets",
             "addresses identity",
             "relay",
+            "seed_link",
             "service",
-            "api_tokens blocks broker_task notify publishing restore seeds",
-            "config_reload",
+            "api_tokens blocks notify publishing restore seeds",
+            "broker_task config_reload",
             "drain",
             "http",
             "server",
-            "embedded replication",
+            "embedded replication seed",
         ],
     ),
     (
@@ -119,8 +120,8 @@ const CRATES: [(&str, &[&str]); 9] = [
             "hints state",
             "candidates",
             "introduce judge",
-            "announcements clusters connection contention directory discovery guest handshake leases membership pairs paths refused \
-             relayed reports requests resumption returns tickets views wall",
+            "announcements clusters connection contention directory discovery guest handshake leases membership observations pairs paths \
+             refused relayed reports requests resumption returns sites tickets views wall witnesses",
             "introducer",
         ],
     ),

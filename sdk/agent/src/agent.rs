@@ -4,6 +4,7 @@
 //! [`crate::relay`] (allocations), [`crate::leases`] and, one for each peer, [`crate::path`]. None of them knows another.
 //!
 //! * `membership`: the effects of a welcome, and the node's candidates.
+//! * `sites`: the order of STUN servers and relays.
 //! * `peers`: introductions, and the outputs of paths.
 //! * `requests`: connect requests, and introductions that the agent itself asks for.
 //! * `relays`: changes of allocations.
@@ -18,11 +19,13 @@ mod peers;
 mod relays;
 mod rendezvous;
 mod requests;
+mod sites;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::{ClientMessage, MAX_TEXT_LEN, MemberReport, PeerInfo, ServerMessage};
 use meetpoint_proto::{Capability, NodeId, NodeName, Timers, addr};
 use meetpoint_stun::is_channel_data;
@@ -44,6 +47,7 @@ use offers::Offers;
 use peers::{Peer, Tickets};
 use rendezvous::Rendezvous;
 pub use rendezvous::Serving;
+use sites::Sites;
 
 /// Announced peers whose arrival is noticed; a server announces 100.
 const MAX_PRESENT_PEERS: usize = 1_024;
@@ -73,6 +77,7 @@ pub struct Agent {
     network: Network,
     /// The membership of the newest welcome; kept while the connection is lost, since tickets and paths go on.
     membership: Option<Welcomed>,
+    sites: Sites,
     nat: Nat,
     relays: Relays,
     /// The candidates that were last sent to the server.
@@ -131,6 +136,7 @@ impl Agent {
             control,
             network: Network::default(),
             membership: None,
+            sites: Sites::default(),
             nat: Nat::default(),
             relays: Relays::default(),
             told_candidates: None,
@@ -167,6 +173,12 @@ impl Agent {
     #[must_use]
     pub fn observed_addrs(&self) -> Vec<SocketAddr> {
         self.nat.observed().into_values().collect()
+    }
+
+    /// The TLS identity of the relay to which streams are opened, if it is not that of the control channel.
+    #[must_use]
+    pub fn relay_fingerprint(&self) -> Option<Fingerprint> {
+        self.relays.server()?.access.fingerprint
     }
 
     /// When the peer last asked for a path to this node, if there still is one or may soon be.
@@ -304,7 +316,14 @@ impl Agent {
     fn hear_nat(&mut self, now: Instant) {
         while let Some(news) = self.nat.poll_news() {
             match news {
-                nat::News::Asked => self.relays.await_udp(now),
+                nat::News::Asked => {
+                    self.choose_relay();
+                    self.relays.await_udp(now);
+                }
+                nat::News::Switched => {
+                    self.choose_relay();
+                    self.replace_relays(now);
+                }
                 nat::News::Answered => self.udp_works(now),
                 nat::News::Unblocked => self.tell_paths(now, || path::Input::NewNetwork),
                 nat::News::Rebound => self.rebound(now),
@@ -326,7 +345,7 @@ impl Agent {
             Step::Renewed(renewal) => self.renewed(now, *renewal),
             Step::Resumed(resumption) => self.resumed(now, *resumption),
             Step::Lost => self.presence_ended(now),
-            Step::Deliver(message) => self.deliver(now, message),
+            Step::Deliver(message) => self.deliver(now, *message),
         }
     }
 
@@ -337,6 +356,13 @@ impl Agent {
                 self.env.event(Event::Classified { class, evidence, observed, relayed });
             }
             ServerMessage::Cluster { effective, stun } => self.cluster_changed(now, effective, stun),
+            // The shell keeps the list of servers.
+            ServerMessage::Seeds { .. } => {}
+            ServerMessage::Witness { to, nonce }
+                if addr::is_public(to.ip()) && self.network.may_probe(to) =>
+            {
+                self.nat.witness(&mut self.env, now, to, nonce);
+            }
             ServerMessage::Peers { peers } => {
                 for peer in peers {
                     self.peer(now, peer);
@@ -413,7 +439,7 @@ impl Agent {
                 self.check_answered(now, pair(Base::Extra(number)), &datagram);
             }
             (Socket::Main, Class::Request) => self.check(now, pair(Base::Main), &datagram),
-            (Socket::Main, Class::Indication) => self.nat.dialled_back(env, now, &datagram),
+            (Socket::Main, Class::Indication) => self.nat.dialled_back(env, now, source.ip(), &datagram),
             (Socket::Main, Class::Success | Class::Error) => {
                 if !self.nat.heard(env, network, now, source, &datagram) {
                     self.check_answered(now, pair(Base::Main), &datagram);

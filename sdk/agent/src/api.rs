@@ -393,7 +393,7 @@ pub enum Output {
         stream: StreamId,
         /// The relay's address.
         to: SocketAddr,
-        /// TLS, with the control channel's own trust in the server.
+        /// TLS, with [`Agent::relay_fingerprint`](crate::Agent::relay_fingerprint) or else the control channel's trust in the server.
         tls: bool,
     },
     /// Close a stream, or stop opening it. No [`Input::Stream`] follows.

@@ -108,7 +108,7 @@ pub(crate) enum Step {
     /// The node was a member and lost the connection.
     Lost,
     /// A message for the rest of the agent.
-    Deliver(ServerMessage),
+    Deliver(Box<ServerMessage>),
 }
 
 #[derive(Debug)]
@@ -448,6 +448,7 @@ impl Control {
             renewal,
             clock_checked: None,
             is_leaderless: membership.leaderless,
+            is_misplaced: false,
             trial_at: None,
             heard: now,
             asked: now,

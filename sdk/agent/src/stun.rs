@@ -241,6 +241,14 @@ pub(crate) fn binding(id: TransactionId) -> Vec<u8> {
     start(Class::Request, id).finish().into()
 }
 
+/// A dial-back: a Binding indication with the server's nonce.
+pub(crate) fn dial_back(id: TransactionId, nonce: DialBackNonce) -> Vec<u8> {
+    let mut writer = start(Class::Indication, id);
+    writer.attribute(attr::MEETPOINT_NONCE, nonce.as_bytes());
+    writer.fingerprint();
+    writer.finish().into()
+}
+
 /// A Binding request whose answer is to come from elsewhere (RFC 5780, section 7.2).
 pub(crate) fn binding_changed(id: TransactionId, ip: bool, port: bool) -> Vec<u8> {
     let mut writer = start(Class::Request, id);

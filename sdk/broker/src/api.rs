@@ -4,12 +4,14 @@ mod event;
 mod input;
 mod lease;
 mod output;
+mod seeds;
 mod view;
 
 pub use event::{Event, TicketSide};
 pub use input::{AnnouncedNode, ClusterConfig, ConnId, Input, RelayAccess, Site, Stamp, StunCredential};
 pub use lease::{LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker};
 pub use output::{AdmissionProof, AdmitRequest, Output, SecretProof, TokenProof};
+pub use seeds::{LinkedSeed, Seeds};
 pub use view::{
     Census, Forecast, MemberState, MemberView, NotAnnounced, PairAttempt, PathView, PeerView, PresenceView,
     RefusedView,

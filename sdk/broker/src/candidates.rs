@@ -1,7 +1,8 @@
 //! The candidates that a node is shown of its peer, and the ports at which it may guess.
 //!
 //! Public addresses are shown only if the server has observed the node at their IP. So no node can have others send to a victim. A
-//! node's claimed local addresses are shown only to peers at the same site, or in effectively PRIVATE clusters.
+//! node's claimed local addresses are shown only to peers at the same site, among nodes in the server's private network, or in
+//! effectively PRIVATE clusters.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -36,7 +37,9 @@ pub(crate) fn candidates(effective: EffectiveNetwork, of: &Presence, to: &Presen
     let observed_hosts =
         of.hosts.iter().filter(|addr| !local(addr) && !of.mappings().any(|known| known == **addr));
     list.extend(observed_hosts.map(host));
-    if of.mappings().any(|mine| to.mappings().any(|theirs| same_site(mine.ip(), theirs.ip()))) {
+    let is_same_site =
+        of.mappings().any(|mine| to.mappings().any(|theirs| same_site(mine.ip(), theirs.ip())));
+    if is_same_site || (of.is_inside && to.is_inside && !list.is_empty()) {
         list.extend(locals.map(host));
     }
     list.dedup_by_key(|candidate| candidate.addr);

@@ -1,6 +1,5 @@
 //! Clusters that are added, change and are removed.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use meetpoint_proto::wire::Refusal;
@@ -15,7 +14,7 @@ impl Broker {
     /// changes, the members that it concerns are.
     pub(crate) fn set_cluster(&mut self, now: Instant, config: ClusterConfig) {
         let Some(cluster) = self.clusters.get_mut(&config.name) else {
-            self.clusters.insert(config.name.clone(), Cluster::new(config, Arc::clone(&self.relay)));
+            self.clusters.insert(config.name.clone(), Cluster::new(config));
             return;
         };
         let changed = cluster.config.effective != config.effective;
@@ -37,10 +36,9 @@ impl Broker {
 
     /// Members that came by way of another server use that one's addresses, and those of a PRIVATE cluster none.
     pub(crate) fn moved(&mut self, now: Instant, Site { stun, relay }: Site) {
-        self.relay = Arc::new(relay);
+        self.relay = relay;
         for cluster in self.clusters.values_mut() {
             cluster.config.stun.clone_from(&stun);
-            cluster.relay = Arc::clone(&self.relay);
         }
         let members: Vec<ConnId> = self.presences.values().copied().collect();
         for conn in members {

@@ -178,6 +178,7 @@ impl Broker {
         self.presences.remove(&presence.id);
         let Some(cluster) = self.clusters.get_mut(&presence.cluster) else { return };
         cluster.announced.remove(&conn);
+        cluster.witnesses.remove(&conn);
         cluster.members.remove(&presence.node);
         cluster.names.remove(&presence.name, conn);
         let is_graceful = departure == Departure::Goodbye;

@@ -1,4 +1,4 @@
-//! Classifies a member by STUN: observes its address, sends dial-backs, and derives the class.
+//! Classifies a member by STUN: waits for its observed address, sends dial-backs, and derives the class.
 //!
 //! A proof belongs to an address and not to a node. Each dial-back's nonce is kept with the address to which it was sent. If
 //! the address changes, the class falls back at once, and the new address has to be proven.
@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::addr::{self, AddressClass};
 use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::rules::{self, Discovery, Found, StunOutcome};
-use meetpoint_proto::wire::{MAX_HOST_CANDIDATES, Refusal, ServerMessage, StunServer};
-use meetpoint_proto::{Code, EffectiveNetwork, Evidence, PresenceId, Reachability, TicketId};
+use meetpoint_proto::wire::{MAX_HOST_CANDIDATES, Refusal, ServerMessage};
+use meetpoint_proto::{ClusterName, Code, Evidence, TicketId};
 
 use crate::Broker;
 use crate::api::{ConnId, Event, Output};
-use crate::state::{DialBackRun, Mapping, Proof, Timer};
+use crate::state::{DialBackRun, Proof, Timer};
 
 /// Assumed until the round trip is measured: a slow path.
 const UNKNOWN_RTT: Duration = Duration::from_millis(400);
@@ -50,34 +50,6 @@ impl Broker {
         self.timers.set(Timer::Discovery(conn), None);
     }
 
-    /// The STUN server has authenticated a Binding of this presence from this source.
-    pub(crate) fn observed(&mut self, now: Instant, presence: PresenceId, source: SocketAddr) {
-        let Some(&conn) = self.presences.get(&presence) else { return };
-        let Some(presence) = self.presence(conn) else { return };
-        let cluster = self.clusters.get(&presence.cluster);
-        if cluster.is_none_or(|cluster| cluster.config.effective == EffectiveNetwork::Private) {
-            // The credential is from a time when the cluster was effectively PUBLIC.
-            return;
-        }
-        let Some(presence) = self.presence_mut(conn) else { return };
-        if presence.mappings().any(|known| known == source) {
-            return;
-        }
-        let is_first = !presence.observed.iter().any(|known| known.addr.is_ipv4() == source.is_ipv4());
-        presence.observed.retain(|known| known.addr.is_ipv4() != source.is_ipv4());
-        presence.observed.push_front(Mapping { addr: source, proof: Proof::Untried });
-        presence.forget_openness();
-        presence.forget_elsewhere();
-        self.mapping_changed(now, conn);
-        if is_first {
-            self.first_seen(now, conn, source.is_ipv4());
-        } else {
-            self.seen_elsewhere(now, conn);
-        }
-        self.retry_own(now, conn);
-        self.retry_waiting_for(now, conn);
-    }
-
     /// Takes the class back if its proof is lost, and sends a dial-back to the next address that had none.
     fn go_on(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
@@ -102,6 +74,20 @@ impl Broker {
         self.go_on(now, conn);
     }
 
+    /// There is a new witness: the members that are not proven to be reachable get another dial-back.
+    pub(crate) fn repeat_missing_proofs(&mut self, now: Instant, cluster: &ClusterName) {
+        let members = self.clusters.get(cluster).into_iter().flat_map(|cluster| cluster.members.values());
+        for conn in members.copied().collect::<Vec<ConnId>>() {
+            let Some(presence) = self.presence_mut(conn).filter(|presence| !presence.has_proof()) else {
+                continue;
+            };
+            for mapping in presence.observed.iter_mut().chain(&mut presence.mapped) {
+                mapping.proof = Proof::Untried;
+            }
+            self.go_on(now, conn);
+        }
+    }
+
     /// Has a dial-back sent, when its turn has come.
     fn dial_back(&mut self, now: Instant, conn: ConnId, to: SocketAddr) {
         let nonce = DialBackNonce::from_bytes(self.random());
@@ -124,21 +110,12 @@ impl Broker {
         presence.last_dial_back = Some(now);
         presence.dial_back = Some(DialBackRun { nonce, to });
         presence.review_at = None;
-        if self.has_alternate(conn, to) {
-            self.outputs.push_back(Output::DialBack { conn, to, nonce });
+        if self.send_dial_back(conn, DialBackRun { nonce, to }) {
             self.timers.set(Timer::Discovery(conn), Some(now + timeout));
         } else {
-            // Without a second address the server can prove nothing, so there is nothing to wait for.
+            // Without a second address or a witness the server can prove nothing, so there is nothing to wait for.
             self.discovery_timeout(now, conn);
         }
-    }
-
-    fn has_alternate(&self, conn: ConnId, to: SocketAddr) -> bool {
-        let cluster = self.presence(conn).and_then(|presence| self.clusters.get(&presence.cluster));
-        let own = cluster.map(|cluster| &cluster.config.stun);
-        let servers = self.site(conn).map(|site| &site.stun).or(own);
-        let has_alternate = |stun: &StunServer| stun.alternate.is_some_and(|ip| ip.is_ipv4() == to.is_ipv4());
-        servers.is_some_and(|servers| servers.iter().any(has_alternate))
     }
 
     /// A node has received a dial-back. It proves the address to which the dial-back was sent, if the node still has it.
@@ -207,6 +184,7 @@ impl Broker {
             }
             (row, Err(code)) => self.failed(now, conn, discovery, (code, row)),
         }
+        self.review_witness(now, conn);
     }
 
     fn failed(
@@ -266,8 +244,7 @@ impl Broker {
         let is_news = presence.class != Some(found);
         presence.class = Some(found);
         presence.reported_reachability = presence.reachability();
-        let public = presence.reported_reachability.and_then(Reachability::public_address);
-        let observed = public.or_else(|| presence.mappings().next());
+        let observed = presence.mappings().next();
         let Found { class, evidence, relayed } = found;
         let (cluster, node) = (presence.cluster.clone(), presence.node);
         self.send(conn, ServerMessage::Classified { class, evidence, observed, relayed });

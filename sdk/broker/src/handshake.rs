@@ -20,7 +20,7 @@ use meetpoint_proto::wire::{
     ServerMessage, Welcome,
 };
 use meetpoint_proto::{
-    Capability, Certificate, ClusterName, Code, EffectiveNetwork, NodeName, PresenceId, PublicKey,
+    Capability, Certificate, ClusterName, Code, EffectiveNetwork, NodeName, PresenceId, PublicKey, addr,
 };
 
 use crate::api::{
@@ -244,7 +244,7 @@ impl Broker {
         }
         let now_unix_ms = self.unix_ms(now);
         let Some(state) = self.conns.get_mut(&conn) else { return };
-        let (source, site) = (state.source, state.site.clone());
+        let source = state.source;
         let Phase::Admitting(joining) = std::mem::replace(&mut state.phase, Phase::Greeting) else { return };
         let Some(cluster) = self.clusters.get_mut(&joining.cluster) else {
             return self.refuse(now, conn, Refusal::new(Code::UnknownCluster));
@@ -258,6 +258,7 @@ impl Broker {
             return self.refuse(now, conn, Refusal::new(Code::Removed));
         }
         let revoked = cluster.newest_revocations(now_unix_ms / 1000);
+        let cluster = &self.clusters[&joining.cluster];
         let Some(certificate) = certificate(cluster, &joining, now_unix_ms / 1000, not_after_unix_s) else {
             return self.refuse(now, conn, Refusal::new(Code::NotHome));
         };
@@ -271,7 +272,7 @@ impl Broker {
             observed: source,
             now_unix_ms,
             certificate: certificate.clone(),
-            stun: cluster.stun_access(credential, site.as_deref()),
+            stun: self.stun_access(conn, cluster, credential),
             idle_timeout_ms: u32::try_from(millis(self.limits.idle_timeout)).unwrap_or(u32::MAX),
             session_token: resume_token,
             revoked,
@@ -325,6 +326,8 @@ impl Broker {
         }));
         let until_unix_s = presence.certificate.not_after_unix_s;
         if let Some(state) = self.conns.get_mut(&conn) {
+            presence.is_inside =
+                !addr::is_public(presence.local_ip) && state.source.ip() == presence.local_ip;
             state.phase = Phase::Member(Box::new(presence));
             self.sources.enter(state.source.ip());
         }

@@ -88,6 +88,14 @@ impl Broker {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.observed.clear();
         presence.discovery = None;
+        self.tell_cluster(conn);
+        if let Some(ruling) = self.ruling(conn) {
+            self.judge_member(now, conn, &ruling, ProbationStart::Now);
+        }
+    }
+
+    /// Tells a member its cluster's effective network, and where to have its address observed.
+    pub(crate) fn tell_cluster(&mut self, conn: ConnId) {
         let Some(ruling) = self.ruling(conn) else { return };
         let Some(effective) = self.effective_of(conn) else { return };
         let is_checked = !matches!(ruling.verdict, Admission::Reject(_));
@@ -96,7 +104,6 @@ impl Broker {
         } else {
             self.send(conn, ServerMessage::Cluster { effective, stun: None });
         }
-        self.judge_member(now, conn, &ruling, ProbationStart::Now);
     }
 
     /// `admit_relayed` has changed. That concerns relayed members and those on probation.
@@ -159,6 +166,7 @@ impl Broker {
                 self.stop_discovery(conn);
                 self.passed(conn);
                 self.settle(conn, Found::new(class, evidence), ruling.row);
+                self.review_witness(now, conn);
             }
             Admission::Discover(discovery) => self.discover(now, conn, discovery, ruling.row),
             Admission::Reject(code) => self.refuse(now, conn, Refusal::new(code)),
@@ -263,10 +271,7 @@ impl Broker {
         if credential.is_none() {
             return self.close(now, conn, Refusal::new(Code::ClusterChanged));
         }
-        let cluster = self.presence(conn).and_then(|presence| self.clusters.get(&presence.cluster));
-        let Some(stun) = cluster.map(|cluster| cluster.stun_access(credential, self.site(conn))) else {
-            return;
-        };
+        let stun = self.cluster_of(conn).and_then(|cluster| self.stun_access(conn, cluster, credential));
         self.send(conn, ServerMessage::Cluster { effective: EffectiveNetwork::Public, stun });
     }
 }

@@ -39,6 +39,7 @@ mod judge;
 mod leases;
 mod limits;
 mod membership;
+mod observations;
 mod pairs;
 mod paths;
 mod refused;
@@ -47,22 +48,24 @@ mod reports;
 mod requests;
 mod resumption;
 mod returns;
+mod sites;
 mod source;
 mod state;
 mod tickets;
 mod views;
 mod wall;
+mod witnesses;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 pub use announcements::ANNOUNCED_FOR;
 pub use api::{
     AdmissionProof, AdmitRequest, AnnouncedNode, Census, ClusterConfig, ConnId, Event, Forecast, Input,
-    LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, MemberState, MemberView, NotAnnounced,
-    Output, PairAttempt, PathView, PeerView, PresenceView, RefusedView, RelayAccess, SecretProof, Site,
-    Stamp, StunCredential, TicketSide, TokenProof,
+    LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, LinkedSeed, MemberState, MemberView,
+    NotAnnounced, Output, PairAttempt, PathView, PeerView, PresenceView, RefusedView, RelayAccess,
+    SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide, TokenProof,
 };
 pub use introducer::{Introducer, IntroducerConfig, IntroducerCounters, IntroducerInput, IntroducerOutput};
 pub use limits::Limits;
@@ -92,7 +95,7 @@ pub struct Broker {
     /// `None` until the wall time is known, which is a server's first input.
     returns: Option<Returns>,
     /// The relay's access, shared by all clusters.
-    relay: Arc<RelayAccess>,
+    relay: RelayAccess,
     clusters: BTreeMap<ClusterName, Cluster>,
     conns: BTreeMap<ConnId, Conn>,
     presences: BTreeMap<PresenceId, ConnId>,
@@ -105,6 +108,8 @@ pub struct Broker {
     pairs: Pairs,
     /// The behavior of NATs, for the next nodes behind them.
     hints: Hints,
+    /// The last proxy that was seen to rewrite the source of datagrams to the STUN server.
+    udp_proxy: Option<IpAddr>,
     timers: Timers<Timer>,
     outputs: VecDeque<Output>,
 }
@@ -119,7 +124,7 @@ impl Broker {
             wall: None,
             renewed_at: None,
             returns: None,
-            relay: Arc::default(),
+            relay: RelayAccess::default(),
             clusters: BTreeMap::new(),
             conns: BTreeMap::new(),
             presences: BTreeMap::new(),
@@ -128,6 +133,7 @@ impl Broker {
             sources: Sources::default(),
             pairs: Pairs::default(),
             hints: Hints::default(),
+            udp_proxy: None,
             timers: Timers::new(),
             outputs: VecDeque::new(),
         }
@@ -137,11 +143,7 @@ impl Broker {
     pub fn handle(&mut self, now: Instant, input: Input) {
         match input {
             Input::Opened { conn, source } => self.opened(now, conn, addr::unmap(source)),
-            Input::Site { conn, site } => {
-                if let Some(state) = self.conns.get_mut(&conn) {
-                    state.site = Some(site);
-                }
-            }
+            Input::Site { conn, site } => self.set_site(conn, site),
             Input::LongPolling { conn } => {
                 if let Some(state) = self.conns.get_mut(&conn) {
                     state.polls = true;
@@ -170,6 +172,10 @@ impl Broker {
             }
             Input::Credential { conn, credential } => self.credential(now, conn, credential),
             Input::Observed { presence, source } => self.observed(now, presence, addr::unmap(source)),
+            Input::ObservedBySeed { cluster, presence, source } => {
+                self.observed_by_seed(now, &cluster, presence, addr::unmap(source));
+            }
+            Input::Seeds { cluster, seeds } => self.set_seeds(now, &cluster, *seeds),
             Input::Allocated { presence, relayed } => self.allocated(now, presence, relayed),
             Input::Proven { conn, source, member, certificate } => {
                 self.proven(now, conn, addr::unmap(source), *member, *certificate);
@@ -178,7 +184,7 @@ impl Broker {
                 self.time_returns(now);
                 self.wall(now, unix_ms);
             }
-            Input::Relay(access) => self.relay = Arc::new(access),
+            Input::Relay(access) => self.relay = access,
             Input::Moved(site) => self.moved(now, site),
             Input::Cluster(config) => self.set_cluster(now, config),
             Input::ClusterGone { cluster } => self.cluster_gone(now, &cluster),
@@ -248,11 +254,6 @@ impl Broker {
     /// The STUN server and the relay of another server, if the node has come by way of that.
     fn site(&self, conn: ConnId) -> Option<&Site> {
         self.conns.get(&conn)?.site.as_deref()
-    }
-
-    /// The relay that a node uses.
-    fn relay(&self, conn: ConnId) -> &RelayAccess {
-        self.site(conn).map_or(&self.relay, |site| &site.relay)
     }
 
     fn send(&mut self, conn: ConnId, message: ServerMessage) {

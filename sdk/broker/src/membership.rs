@@ -51,7 +51,7 @@ impl Broker {
             capabilities: presence.capabilities.clone(),
         }
         .sign(&cluster.config.key);
-        let stun = cluster.stun_access(credential, self.site(conn));
+        let stun = self.stun_access(conn, cluster, credential);
         let renewal = Renewal { certificate: certificate.clone(), stun };
         if let Some(presence) = self.presence_mut(conn) {
             (presence.renewing, presence.is_outdated) = (false, false);

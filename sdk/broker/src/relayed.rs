@@ -42,10 +42,11 @@ impl Broker {
         self.retry_waiting_for(now, conn);
     }
 
-    /// The addresses that are at the relay that the node uses.
+    /// The addresses that are at a relay that the node may use.
     fn own_relays(&self, conn: ConnId, relays: Vec<SocketAddr>) -> Vec<SocketAddr> {
-        let relay = self.relay(conn);
-        let fits = |addr: &SocketAddr| addr.port() != 0 && relay.ips.contains(&addr.ip());
+        let fits = |addr: &SocketAddr| {
+            addr.port() != 0 && self.relays(conn).any(|relay| relay.ips.contains(&addr.ip()))
+        };
         relays.into_iter().map(addr::unmap).filter(fits).take(MAX_RELAY_CANDIDATES).collect()
     }
 

@@ -100,7 +100,7 @@ impl Broker {
         let Some(asker) = self.presence(asker) else { return };
         let Some(cluster) = self.clusters.get(&asker.cluster) else { return };
         let effective = cluster.config.effective;
-        let has_streams = |conn: &ConnId| self.relay(*conn).tcp.or(self.relay(*conn).tls).is_some();
+        let has_streams = |conn: &ConnId| self.relays(*conn).any(|relay| relay.tcp.or(relay.tls).is_some());
         let Some(conn) = cluster.find(peer).filter(has_streams) else { return };
         let is_lost = |target: &&Presence| {
             is_nowhere(now, effective, target, asker) && target.wanted_at.is_none_or(|at| at + pause <= now)

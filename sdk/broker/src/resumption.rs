@@ -121,7 +121,8 @@ impl Broker {
         let (source, cluster) = (self.conns.get(&conn)?.source.ip(), self.clusters.get(&presence.cluster)?);
         let (now_unix_ms, until_unix_s) = (self.unix_ms(now), presence.certificate.not_after_unix_s);
         let ruling = Ruling::new(&cluster.config, source, &Claims::from(presence));
-        let (effective, stun) = (cluster.config.effective, cluster.stun_access(credential, self.site(conn)));
+        let effective = cluster.config.effective;
+        let stun = self.stun_access(conn, cluster, credential);
         let is_hindered = until_unix_s <= now_unix_ms / 1000
             || cluster.is_revoked(&presence.node, until_unix_s)
             // The node has joined elsewhere, and this connection is dead.

@@ -24,7 +24,9 @@ pub(crate) use announced::{AnnouncedPresence, LatestAnnouncement};
 pub(crate) use cluster::Cluster;
 pub(crate) use leases::{Expiry, Turn};
 pub(crate) use paths::PathReport;
-pub(crate) use presence::{DialBackRun, Mapping, Presence, Probation, Proof, RelayAllocation, Request};
+pub(crate) use presence::{
+    DialBackRun, Mapping, Observation, Presence, Probation, Proof, RelayAllocation, Request,
+};
 pub(crate) use reports::Report;
 
 /// A control connection.

@@ -1,5 +1,7 @@
 //! Answers the shell's questions about present members.
 
+use std::net::IpAddr;
+
 use meetpoint_proto::{ClusterName, NetworkClass, NodeId};
 
 use crate::Broker;
@@ -34,6 +36,12 @@ impl Broker {
     #[must_use]
     pub fn member(&self, conn: ConnId) -> Option<NodeId> {
         self.presence(conn).map(|presence| presence.node)
+    }
+
+    /// The cluster of the member whose connection this is, and the address from which it has come.
+    #[must_use]
+    pub fn origin(&self, conn: ConnId) -> Option<(&ClusterName, IpAddr)> {
+        Some((&self.presence(conn)?.cluster, self.conns.get(&conn)?.source.ip()))
     }
 
     /// How many nodes of a cluster are present, by a control connection or by their announcements.

@@ -130,6 +130,12 @@ pub fn classify(ip: IpAddr) -> AddressClass {
     }
 }
 
+/// Whether an address is globally routable.
+#[must_use]
+pub fn is_public(ip: IpAddr) -> bool {
+    classify(ip) == AddressClass::Public
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

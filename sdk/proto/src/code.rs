@@ -137,6 +137,10 @@ codes! {
     SeedWrongKey = "seed_wrong_key", "a server with another key answered at the seed's address; compare the key with `seed_key` in that server's /v1/status, and put the seed again if its key has changed";
     /// The server at a seed's address says that the address is not its own.
     SeedNotHere = "seed_not_here", "the server at the seed's address does not know the address as its own; name it there as its external address or as a seed (`external-ip`, `seed`)";
+    /// The server at a seed's address does not serve the cluster.
+    SeedOtherCluster = "seed_other_cluster", "the server at the seed's address serves another cluster; run the line of `meetpoint seeds invite` there, or name this cluster there as a foreign one (`foreign-cluster`)";
+    /// An invited seed has not been started yet.
+    SeedInvited = "seed_invited", "the seed is invited and has not answered yet; run the invitation's line on its machine, and let TCP pass to its port";
     /// Until the operator approves it, a seed that registered itself is contacted only where its message came from.
     SeedNotApproved = "seed_not_approved", "the operator has not approved this seed, so it is contacted only at the address that it registered from; approve it";
     /// No such node in the cluster at the moment.

@@ -1,4 +1,5 @@
-//! The messages that a seed signs: that it answers at an address, and that it wants to be a seed of a cluster.
+//! The messages that a seed signs: that it answers at an address, that it wants to be a seed of a cluster, and that it is one end of
+//! a link to the cluster's home server.
 //!
 //! A seed proves itself by a signature and not by its TLS certificate. So it needs neither a name nor a certificate
 //! authority, and can be verified behind a proxy that ends TLS.
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{Nonce, PublicKey, Signature, TokenId};
 use crate::join::{field, verify_strict};
 use crate::network::NetworkType;
+use crate::secret::channel::ChannelBinding;
 use crate::seed::SeedAddr;
 
 /// Where a server shows its key: `GET /v1/seed-proof?nonce=NONCE&at=HOST:PORT`.
@@ -73,6 +75,43 @@ fn proof_message(key: &PublicKey, nonce: &Nonce, at: &str) -> Vec<u8> {
     field(&mut message, nonce.as_bytes());
     field(&mut message, at.as_bytes());
     message
+}
+
+/// A key that is proven on the link between a home server and a seed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LinkKey {
+    /// The cluster's key, which the home server holds.
+    Cluster,
+    /// The seed's own key.
+    Seed,
+    /// The key of the seed's invitation.
+    Invitation,
+}
+
+impl LinkKey {
+    /// Proves `key` on the TLS connection with this binding, and on no other.
+    #[must_use]
+    pub fn sign(self, key: &SigningKey, binding: &ChannelBinding) -> Signature {
+        Signature::from_bytes(key.sign(&self.message(binding)).to_bytes())
+    }
+
+    /// Whether the other end of the TLS connection with this binding holds `key`.
+    #[must_use]
+    pub fn verify(self, key: &PublicKey, binding: &ChannelBinding, signature: &Signature) -> bool {
+        verify_strict(key, &self.message(binding), signature)
+    }
+
+    fn message(self, binding: &ChannelBinding) -> Vec<u8> {
+        let tag: &[u8] = match self {
+            Self::Cluster => b"meetpoint/v1/seed/link/cluster",
+            Self::Seed => b"meetpoint/v1/seed/link/seed",
+            Self::Invitation => b"meetpoint/v1/seed/link/invitation",
+        };
+        let mut message = Vec::new();
+        field(&mut message, tag);
+        field(&mut message, &binding.to_bytes());
+        message
+    }
 }
 
 /// A server's request to become a seed of a cluster. Signed twice: with its seed key and with the key of a

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::code::Code;
-use crate::id::{DialBackNonce, NodeId, PresenceId, Signature, TicketId};
+use crate::id::{DialBackNonce, Fingerprint, NodeId, PresenceId, Signature, TicketId};
 use crate::network::{EffectiveNetwork, Evidence, NatBehavior, NetworkClass};
 
 pub use self::digest::FrameDigest;
@@ -43,7 +43,11 @@ pub const PROTOCOL_VERSION: u16 = 1;
 /// the server's time also from a renewed certificate, which begins when it is made.
 ///
 /// Since revision 2 a node takes [`ServerMessage::Resumed`].
-pub const REVISION: u16 = 2;
+///
+/// Since revision 3 a node takes [`ServerMessage::Witness`], and ignores a dial-back from an address to which it has sent.
+pub const REVISION: u16 = 3;
+/// The first revision whose nodes can be witnesses, and can be proven reachable by one.
+pub const TAKES_WITNESSES: u16 = 3;
 /// The first revision whose nodes stay connected when another server becomes the leader.
 pub const TAKES_RESUMPTION: u16 = 2;
 /// The first revision whose servers ignore messages of types that they do not know. Types that the first release does not have
@@ -61,6 +65,8 @@ pub const MAX_HOST_CANDIDATES: usize = 8;
 pub const MAX_RELAY_CANDIDATES: usize = 4;
 /// Mapped addresses taken of one node: a router has one for each family.
 pub const MAX_MAPPED_CANDIDATES: usize = 2;
+/// Entries of [`StunAccess::others`].
+pub const MAX_OTHER_SITES: usize = 16;
 /// Longest free text (a node's version).
 pub const MAX_TEXT_LEN: usize = 64;
 /// Cluster secrets that a node can hold at once: the one in use, the next, and some that were forgotten.
@@ -221,7 +227,8 @@ pub enum ServerMessage {
         #[serde(default)]
         relayed: bool,
     },
-    /// The cluster's effective network type has changed. The session goes on, and the server checks the node again.
+    /// The cluster's effective network type or its STUN servers have changed. The session goes on, and the server checks the node
+    /// again.
     Cluster {
         /// The effective network type now.
         effective: EffectiveNetwork,
@@ -229,6 +236,18 @@ pub enum ServerMessage {
         /// a node that a PUBLIC one does not check.
         #[serde(default)]
         stun: Option<StunAccess>,
+    },
+    /// The cluster's seeds, in place of those of the welcome. Precedes each [`ServerMessage::Cluster`].
+    Seeds {
+        /// As in [`Welcome::seeds`].
+        seeds: Vec<String>,
+    },
+    /// Asks a publicly reachable node to send another node a dial-back. Only for nodes from [`TAKES_WITNESSES`] on.
+    Witness {
+        /// An address at which the server has observed the other node.
+        to: SocketAddr,
+        /// The dial-back's nonce.
+        nonce: DialBackNonce,
     },
     /// Members that are present, in pages after welcome and one by one as they come or change.
     Peers {
@@ -383,7 +402,7 @@ pub struct CertificateText {
 }
 
 /// The STUN servers, and the credential for Bindings and allocations.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StunAccess {
     /// One entry an address family.
     pub servers: Vec<StunServer>,
@@ -404,6 +423,15 @@ pub struct StunAccess {
     /// [`crate::stun::REALM`] and under [`crate::stun::PASSWORD_ALGORITHMS`], is not challenged first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream_nonce: Option<String>,
+    /// The seed's name, if these servers are on a seed's own machine. TCP and TLS then go to their addresses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<String>,
+    /// That seed's TLS identity, in place of the control channel's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fingerprint: Option<Fingerprint>,
+    /// The other addresses of the cluster's seeds, the preferred one first. At most [`MAX_OTHER_SITES`], which have no `others`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<StunAccess>,
 }
 
 impl std::fmt::Debug for StunAccess {

@@ -114,9 +114,12 @@ impl Driver {
 
     /// Opens a stream to the relay of the server that the node is connected to.
     fn open_stream(&mut self, stream: StreamId, to: SocketAddr, tls: bool) {
-        let Some(options) = self.parts.servers.get(self.server).cloned() else {
+        let Some(mut options) = self.parts.servers.get(self.server).cloned() else {
             return self.feed(Input::Stream { stream, open: false });
         };
+        if let Some(fingerprint) = self.parts.agent.relay_fingerprint() {
+            options.pins = [fingerprint].into_iter().collect();
+        }
         let frames = self.parts.mux.streams().open(stream);
         let task = relay_stream::run(relay_stream::StreamTask {
             stream,

@@ -56,7 +56,7 @@ pub(crate) use reach::{
     OffersArgs, PipeArgs, ProxyArgs, SendFilesArgs, SshConfigArgs, TAG, Target, UpArgs,
 };
 pub(crate) use relay::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand};
-pub(crate) use seeds::{SeedChangeArgs, SeedsArgs, SeedsCommand};
+pub(crate) use seeds::{InvitedSeed, SeedChangeArgs, SeedCommand, SeedsArgs, SeedsCommand};
 pub(crate) use serve::{AnnounceArgs, AnnounceBy, ServeCommand};
 pub(crate) use servers::{ServersArgs, ServersCommand};
 pub(crate) use upgrade::UpgradeArgs;
@@ -85,6 +85,10 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Run the rendezvous server.
     Serve(Box<ServeCommand>),
+    /// Run a public seed for a server elsewhere.
+    ///
+    /// It gives the cluster STUN, a relay and a way in. `meetpoint seeds invite` prints this command.
+    Seed(Box<SeedCommand>),
     /// Invite another machine.
     ///
     /// Prints a command that installs the program there and logs it in, without copying a join token.

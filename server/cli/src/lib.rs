@@ -38,6 +38,7 @@ mod progress;
 mod qr;
 mod reach;
 mod secret_file;
+mod seed;
 mod serve;
 mod signals;
 mod stderr;
@@ -104,6 +105,7 @@ fn run(args: Vec<OsString>) -> ExitCode {
                 let source = source(invocation, layered.settings, log.change());
                 serve::run(*args, source, cli.log_format).await
             }
+            Command::Seed(args) => seed::run(*args, &layered.settings).await,
             Command::Invite(args) => operator::invite::invite(args).await,
             Command::Login(args) => login::login(args).await,
             Command::Up(args) => reach::up(*args).await,

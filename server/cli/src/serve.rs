@@ -88,7 +88,7 @@ fn ended(error: RunError) -> Failure {
     }
 }
 
-fn refused(error: StartError) -> Failure {
+pub(crate) fn refused(error: StartError) -> Failure {
     match error.exit_code() {
         2 => Failure::usage(error),
         _ => Failure::failed(error),

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 pub const STUN_QUEUE: usize = 4096;
 
 /// An event about a node that the STUN server reports to the broker.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum StunObservation {
     /// An authenticated Binding of the node came from this source.
     Observed {

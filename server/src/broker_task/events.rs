@@ -52,7 +52,7 @@ impl BrokerTask {
                 );
             }
             Event::Left { presence, cluster, node, graceful } => {
-                self.stun.tell(StunRequest::Ended { presence });
+                self.tell_relays(&cluster, StunRequest::Ended { presence });
                 info!(%cluster, %node, graceful, "left");
                 self.service.note_seen(now, &cluster, node);
                 self.publish(&cluster, Sender::Node(node), &events::Event::NodeLeave { node, graceful });
@@ -82,7 +82,7 @@ impl BrokerTask {
                 self.publish(&cluster, Sender::Server, &judged);
             }
             Event::Introduced { cluster, ticket, from, to, presences: [a, b] } => {
-                self.stun.tell(StunRequest::Introduced { a, b, lifetime: PAIR_LIFETIME });
+                self.tell_relays(&cluster, StunRequest::Introduced { a, b, lifetime: PAIR_LIFETIME });
                 info!(%cluster, %ticket, %from, %to, "introduced");
                 self.meetings.introduced();
                 let status = events::Event::NodeStatus {

@@ -13,9 +13,12 @@ use sqlx::AssertSqlSafe;
 use tempfile::TempDir;
 
 use super::*;
+use crate::addresses::AddressWatch;
 use crate::broker_channel::{BrokerHandle, Connection, MAX_WAITING_MESSAGES, channel};
 use crate::config::LimitArgs;
 use crate::data_dir::DataDir;
+use crate::relay::ListenAddrs;
+use crate::seeds::seed_identity::SeedIdentity;
 use crate::service::{Actor, DEFAULT_CLUSTER, ServiceContext, establish_cluster};
 use crate::store::{Change, Store, StoreError};
 
@@ -64,13 +67,21 @@ pub(crate) async fn rig() -> Rig {
     let (_, observations) = mpsc::channel(1);
     let (requests, stun_requests) = mpsc::channel(1);
     let channels = StunChannels { observations, requests };
+    let identity = SeedIdentity {
+        key: SigningKey::from_bytes(&[1; 32]),
+        http: "127.0.0.1:8080".parse().unwrap(),
+        addresses: AddressWatch::fixed(None),
+        own_addrs: Vec::new(),
+        proxied: None,
+    };
+    let sites = Arc::new(Sites::new(Arc::new(identity), ListenAddrs::default()));
     let task = BrokerTask::new(
         Limits::default(),
         &access(),
         [3; 32],
         Arc::clone(&service),
         broker_requests,
-        channels,
+        StunEnds { channels, sites, homes: Arc::default() },
         tasks.clone(),
     );
     let halt = CancellationToken::new();

@@ -397,7 +397,7 @@ fn other_server(text: &str) -> Result<String, String> {
     control_addr(text).map(|_| text.to_owned())
 }
 
-fn port(text: &str) -> Result<u16, String> {
+pub(super) fn port(text: &str) -> Result<u16, String> {
     text.parse().map_err(|_| "expected a port, from 0 to 65535".to_owned())
 }
 

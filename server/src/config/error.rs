@@ -18,6 +18,11 @@ use crate::text_file::is_wrong_path;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConfigError {
+    /// The invitation of `meetpoint seed` can't be used.
+    #[error(
+        "the invitation {0}; give the whole word that `meetpoint seeds invite NAME@HOST:PORT` prints at the home server"
+    )]
+    SeedInvitation(&'static str),
     /// The data directory belongs to one of several servers, but there is no `--raft-addr`: the others would not get its changes.
     #[error(
         "--data {0}: this is one of several servers; give --raft-addr and --secret-file; `meetpoint servers recover` has it go on without the others"

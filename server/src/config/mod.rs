@@ -14,6 +14,7 @@ mod notify;
 mod public;
 mod public_addr;
 mod quotas;
+mod seed;
 mod settings;
 mod streams;
 
@@ -44,6 +45,7 @@ pub use public::{PublicArgs, PublicSettings};
 pub use public_addr::PublicAddr;
 pub use quotas::QuotaArgs;
 pub use quotas::parse_size;
+pub use seed::SeedArgs;
 pub(crate) use settings::ListensByDefault;
 pub use settings::{
     GivenToken, ProgramSources, RaftSettings, RegisterWith, RelaySettings, SeedTiming, ServeConfig, TlsFiles,
@@ -57,7 +59,7 @@ const MAX_STUN_PER_FAMILY: usize = 2;
 /// Every node receives the list of its cluster's seeds, so it stays short.
 pub(crate) const MAX_SEEDS: usize = 64;
 /// The default of `--http`: all addresses of both families.
-const DEFAULT_HTTP: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 8080);
+pub(crate) const DEFAULT_HTTP: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 8080);
 /// The default of `--stun`: all addresses of both families, at the port of RFC 8489, section 8.
 const DEFAULT_STUN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 3478);
 /// Each thread has its own buffers and sockets, and no machine seen so far keeps more cores busy with packets.

@@ -1,6 +1,6 @@
 //! REST: invites a machine, and shows whether it has come.
 
-mod address;
+pub(super) mod address;
 
 use std::time::Duration;
 

@@ -53,6 +53,8 @@ mod relay;
 mod retry_after;
 mod revocations;
 mod secrets;
+mod seed_invitations;
+pub(crate) mod seed_links;
 mod seed_proof;
 mod seeds;
 pub(crate) mod serve;
@@ -63,7 +65,7 @@ pub(crate) mod status;
 pub(crate) mod tls;
 mod tokens;
 mod tunnel;
-mod write_timeout;
+pub(crate) mod write_timeout;
 
 use std::time::Duration;
 
@@ -124,6 +126,7 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(clusters::get, clusters::change, clusters::remove))
         .routes(routes!(seeds::list, seeds::register))
         .routes(routes!(seeds::get, seeds::put, seeds::change, seeds::remove))
+        .routes(routes!(seed_invitations::create))
         .routes(routes!(nodes::list, nodes::forget))
         .routes(routes!(nodes::get, nodes::rename, nodes::remove))
         .routes(routes!(nodes::end_session))
@@ -252,6 +255,7 @@ fn router(app: App) -> Router {
     let routes = api
         .merge(docs::routes())
         .merge(dashboard::routes())
+        .merge(seed_links::routes())
         .merge(problem::pages::routes())
         .route(&tunnel_path("{cluster}"), get(tunnel::upgrade))
         .route(&session_path("{cluster}"), get(logs::session::upgrade))

@@ -6,6 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
 use axum::extract::{ConnectInfo, State};
+use axum::http::HeaderMap;
+use axum::http::header::HOST;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use meetpoint_broker::Site;
@@ -27,6 +29,25 @@ pub(super) struct SeedProof {
     public_key: String,
     /// The signature over nonce, key and address.
     signature: String,
+    /// The keys of the clusters that this server serves, as their home or as a foreign server.
+    cluster_keys: Vec<String>,
+}
+
+/// Whether the address is that of a public seed which leads here. A request that was sent to a seed which the operator has
+/// registered shows that by arriving, as it does through the NAT of a cloud or of Docker.
+fn is_seed(app: &App, at: SocketAddr, headers: &HeaderMap) -> bool {
+    let sites = &app.links.linker.sites;
+    let was_sent_there = headers.get(HOST).is_some_and(|host| *host == at.to_string());
+    app.service.cache().clusters().values().any(|cluster| {
+        sites.seed_at(cluster, at).is_some_and(|seed| was_sent_there || sites.leads_here(cluster, seed))
+    })
+}
+
+fn cluster_keys(app: &App) -> Vec<String> {
+    let own = app.service.cache().clusters();
+    let foreign = app.service.cache().foreign();
+    let keys = own.values().map(|own| own.public_key()).chain(foreign.values().map(|foreign| foreign.home));
+    keys.map(|key| key.to_string()).collect()
 }
 
 fn is_site(site: &Site, ip: IpAddr) -> bool {
@@ -49,6 +70,7 @@ pub(super) async fn prove(
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     Extension(ArrivedAt(arrived_at)): Extension<ArrivedAt>,
     via: Option<Extension<Via>>,
+    headers: HeaderMap,
     Query(question): Query<ProofQuery>,
 ) -> Result<Json<SeedProof>, Response> {
     app.access.unauthenticated.pass(Instant::now(), source.ip())?;
@@ -58,10 +80,14 @@ pub(super) async fn prove(
         question.at.parse().map_err(|_| bad("at: expected IP:PORT, with IPv6 in brackets".to_owned()))?;
     // Servers that share a registry share one seed key. Behind a NAT, a server's address is known from its STUN and relay addresses.
     let is_others = via.is_some_and(|Extension(via)| is_site(&via.site, at.ip()));
-    let arrived_at = if is_others { at } else { arrived_at };
+    let arrived_at = if is_others || is_seed(&app, at, &headers) { at } else { arrived_at };
     let proof = app.keys.seed_identity.prove(&nonce, at, arrived_at).ok_or_else(|| {
         let detail = format!("{at} is not known here as an address of this server");
         Problem::new(ProblemCode::NotHere, detail).into_response()
     })?;
-    Ok(Json(SeedProof { public_key: proof.public_key.to_string(), signature: proof.signature.to_string() }))
+    Ok(Json(SeedProof {
+        public_key: proof.public_key.to_string(),
+        signature: proof.signature.to_string(),
+        cluster_keys: cluster_keys(&app),
+    }))
 }

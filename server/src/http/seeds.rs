@@ -341,7 +341,7 @@ const fn created(is_new: bool) -> StatusCode {
     if is_new { StatusCode::CREATED } else { StatusCode::OK }
 }
 
-fn seed_addr(name: &str, host: &str, port: u16) -> Result<SeedAddr, Problem> {
+pub(super) fn seed_addr(name: &str, host: &str, port: u16) -> Result<SeedAddr, Problem> {
     if port == 0 {
         return Err(invalid("port", &"from 1 to 65535"));
     }
@@ -366,6 +366,6 @@ fn public_key(text: &str) -> Result<PublicKey, Problem> {
     Ok(key)
 }
 
-fn invalid(field: &str, error: &dyn std::fmt::Display) -> Problem {
+pub(super) fn invalid(field: &str, error: &dyn std::fmt::Display) -> Problem {
     Problem::new(ProblemCode::Invalid, format!("{field}: {error}"))
 }

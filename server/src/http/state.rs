@@ -12,6 +12,7 @@ use super::control::polling::PollingChannels;
 use super::node::Member;
 use super::problem::{Problem, ProblemCode};
 use super::raft_group::RaftGroup;
+use super::seed_links::Links;
 use super::status::StunPorts;
 use super::{events, health, limit, logs, messages, plain, retry_after, serve, signed};
 use crate::addresses::AddressWatch;
@@ -55,8 +56,7 @@ pub(crate) struct AppState {
     pub(crate) programs: Programs,
     /// `None` if this server has no public addresses.
     pub(crate) publishing: Option<Arc<Publishing>>,
-    /// The address of the listener for REST and the control channel.
-    pub(crate) http_addr: SocketAddr,
+    pub(crate) links: Links,
     pub(crate) keys: Keys,
     pub(crate) stun: Stun,
     pub(crate) access: Access,

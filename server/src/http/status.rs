@@ -94,10 +94,13 @@ pub(super) async fn status(State(app): State<App>) -> Result<Json<Status>, Probl
         cluster.nodes_present = present;
     }
     let effective = app.service.cache().effective_here();
+    let mut warnings = warnings(&app, effective);
+    let udp_proxy = app.broker.query(meetpoint_broker::Broker::udp_proxy).await?;
+    warnings.extend(udp_proxy.map(|ip| StatusWarning::from(&Warning::UdpProxy(ip))));
     Ok(Json(Status {
         version: env!("CARGO_PKG_VERSION"),
         effective: effective.as_str(),
-        warnings: warnings(&app, effective),
+        warnings,
         seed_key: app.keys.seed_identity.public_key().to_string(),
         stun: app.stun.ports,
         uptime_ms: millis(app.lifecycle.started.elapsed()),

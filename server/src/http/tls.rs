@@ -3,12 +3,13 @@
 use std::io;
 use std::sync::Arc;
 
-use meetpoint_proto::secret::channel::{ChannelBinding, EXPORTER_LABEL};
-use rustls::{ProtocolVersion, ServerConnection};
+use meetpoint_proto::secret::channel::ChannelBinding;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
+
+use crate::unverified_tls::channel_binding;
 
 /// Concurrent TLS handshakes: each costs about a millisecond of CPU time for signing.
 const MAX_TLS_HANDSHAKES: usize = 256;
@@ -35,13 +36,4 @@ impl TlsTerminator {
         let binding = channel_binding(stream.get_ref().1);
         Ok((stream, binding))
     }
-}
-
-/// `None` unless the connection uses TLS 1.3.
-fn channel_binding(tls: &ServerConnection) -> Option<ChannelBinding> {
-    if tls.protocol_version() != Some(ProtocolVersion::TLSv1_3) {
-        return None;
-    }
-    let exported = tls.export_keying_material([0; ChannelBinding::LEN], EXPORTER_LABEL, None).ok()?;
-    Some(ChannelBinding::from_bytes(exported))
 }

@@ -13,17 +13,17 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
 /// How long a pending write may make no progress: enough for a phone's change of network.
-pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A stream whose writes fail if none makes progress for [`STALL_TIMEOUT`].
-pub(super) struct TimeoutWriter<S> {
+pub(crate) struct TimeoutWriter<S> {
     stream: S,
     /// Runs while a write waits; most never do.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S: AsyncWrite + Unpin> TimeoutWriter<S> {
-    pub(super) fn new(stream: S) -> Self {
+    pub(crate) fn new(stream: S) -> Self {
         Self { stream, deadline: None }
     }
 

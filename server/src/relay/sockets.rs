@@ -44,7 +44,7 @@ impl TurnSockets {
 }
 
 /// The addresses on which the STUN and TURN server listens.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct ListenAddrs {
     pub(crate) udp: Vec<(ListenerRole, SocketAddr)>,
     pub(crate) tcp: Vec<SocketAddr>,

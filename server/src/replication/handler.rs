@@ -10,12 +10,12 @@ use tokio::time::timeout;
 
 use super::blocks::{self, BlocksCopy};
 use super::leader_proxy::{HEAD_TIMEOUT, receive_client, site_of};
-use super::mux;
 use super::stun_router::StunRouter;
 use crate::broker_channel::Via;
 use crate::http::control::link::ControlLink;
 use crate::http::process::Process;
 use crate::http::raft_group::{RaftGroup, RemoveError, ServerState, Servers};
+use crate::mux;
 
 /// Passes each request of another server to the part of this server that answers it.
 pub(super) struct PeerHandler {
@@ -47,7 +47,7 @@ impl Handler for PeerHandler {
                 ),
             );
         };
-        mux::accept(channel, serve).boxed()
+        mux::accept(channel.into_inner(), mux::between_servers(), serve).boxed()
     }
 
     fn serve_control(

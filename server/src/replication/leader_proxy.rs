@@ -24,7 +24,6 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use super::client_header::ClientHeader;
-use super::mux::{self, StreamOpener};
 use super::visitors;
 use crate::broker_channel::Via;
 use crate::config::AccessLimits;
@@ -33,6 +32,7 @@ use crate::http::control::link::{ControlUpgrade, HeldConnections, is_control_req
 use crate::http::handoff::Handoff;
 use crate::http::process::Process;
 use crate::http::tls::TlsTerminator;
+use crate::mux::{self, StreamOpener};
 use crate::relay::RunningTurn;
 use crate::trusted_proxies::TrustedProxies;
 
@@ -221,7 +221,7 @@ impl LeaderProxy {
         let new = LeaderLink {
             to,
             takes_terminated_clients: connected.takes_terminated_clients(),
-            opener: StreamOpener::new(connected, &self.tasks),
+            opener: multiplex(connected, &self.tasks),
             over: CancellationToken::new(),
         };
         let (proxy, over) = (self.clone(), new.over.clone());
@@ -255,6 +255,12 @@ pub(super) async fn receive_client(
             let _ = listener.send(arrival).await;
         }
     }
+}
+
+fn multiplex(channel: Channel, tasks: &Tasks) -> StreamOpener {
+    let (opener, running) = StreamOpener::new(channel.into_inner(), mux::between_servers());
+    tasks.spawn("connection to the leader", running);
+    opener
 }
 
 /// Converts a site to the form in which it is sent to the leader.

@@ -21,7 +21,6 @@ mod handler;
 mod lead;
 mod leader_proxy;
 mod logs;
-mod mux;
 mod no_leader;
 mod recover;
 mod registry;

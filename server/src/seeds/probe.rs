@@ -10,9 +10,24 @@ use hyper::StatusCode;
 use meetpoint_proto::PublicKey;
 use meetpoint_proto::id::Nonce;
 use meetpoint_proto::vouch::{PROOF_PATH, SeedProof};
+use serde::Deserialize;
 
 use super::http_client::{Request, fetch};
 use crate::random;
+
+/// A server that has proven its key.
+pub(super) struct Proven {
+    pub(super) key: PublicKey,
+    /// The clusters that it serves. Earlier releases name none.
+    pub(super) cluster_keys: Option<Vec<PublicKey>>,
+}
+
+#[derive(Deserialize)]
+struct Answer {
+    #[serde(flatten)]
+    proof: SeedProof,
+    cluster_keys: Option<Vec<PublicKey>>,
+}
 
 /// Why there is no proof.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,16 +44,17 @@ impl From<io::Error> for Unproven {
     }
 }
 
-/// Has the server at this address prove its seed key, and returns the key. The caller limits the time.
-pub(super) async fn probe_key(at: SocketAddr) -> Result<PublicKey, Unproven> {
+/// Has the server at this address prove its seed key. The caller limits the time.
+pub(super) async fn probe_key(at: SocketAddr) -> Result<Proven, Unproven> {
     let nonce = Nonce::from_bytes(random::bytes().map_err(io::Error::other)?);
     let here = at.to_string();
     let query = here.replace('[', "%5B").replace(']', "%5D");
     let (status, body) = fetch(at, Request::get(format!("{PROOF_PATH}?nonce={nonce}&at={query}"))).await?;
     match status {
         StatusCode::OK => {
-            let proof: SeedProof = serde_json::from_slice(&body).map_err(io::Error::from)?;
-            if proof.answers(&nonce, &here) { Ok(proof.public_key) } else { Err(Unproven::Silent) }
+            let Answer { proof, cluster_keys } = serde_json::from_slice(&body).map_err(io::Error::from)?;
+            let proven = Proven { key: proof.public_key, cluster_keys };
+            proof.answers(&nonce, &here).then_some(proven).ok_or(Unproven::Silent)
         }
         StatusCode::MISDIRECTED_REQUEST => Err(Unproven::NotHere),
         _ => Err(Unproven::Silent),

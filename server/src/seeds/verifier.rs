@@ -17,14 +17,14 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::probe::{self, Unproven};
+use super::linker::Linker;
+use super::probe::{self, Proven, Unproven};
 use super::probe_cooldown::ProbeCooldown;
 use super::seed_identity::SeedIdentity;
-use crate::clock::{self, UnixMs};
+use crate::clock;
 use crate::config::SeedTiming;
 use crate::random;
 use crate::seed_facts::{Checked, class, lookup};
-use crate::service::Service;
 use crate::store::seeds::SeedRow;
 
 /// How many attempts run at once. The others wait.
@@ -55,6 +55,7 @@ struct Entry {
 /// One probe of a seed.
 struct Attempt {
     row: SeedRow,
+    cluster_key: PublicKey,
     network: (ClusterNetwork, EffectiveNetwork),
     /// Counts the attempts: each one asks the next of the host's addresses.
     number: usize,
@@ -72,7 +73,7 @@ enum Outcome {
 
 /// The task that verifies the seeds, with the schedule of each one.
 pub(crate) struct Verifier {
-    service: Arc<Service>,
+    linker: Arc<Linker>,
     seed_identity: Arc<SeedIdentity>,
     timing: SeedTiming,
     entries: BTreeMap<Key, Entry>,
@@ -81,9 +82,9 @@ pub(crate) struct Verifier {
 }
 
 impl Verifier {
-    pub(crate) fn new(service: Arc<Service>, seed_identity: Arc<SeedIdentity>, timing: SeedTiming) -> Self {
+    pub(crate) fn new(linker: Arc<Linker>, seed_identity: Arc<SeedIdentity>, timing: SeedTiming) -> Self {
         Self {
-            service,
+            linker,
             seed_identity,
             timing,
             entries: BTreeMap::new(),
@@ -94,7 +95,7 @@ impl Verifier {
 
     /// Runs until `stop`.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
-        let service = Arc::clone(&self.service);
+        let mut changes = self.linker.service.cache().watch_clusters();
         self.refresh();
         loop {
             self.start_due();
@@ -102,7 +103,7 @@ impl Verifier {
             let due = if self.running.len() < MAX_CONCURRENT_PROBES { waiting.min() } else { None };
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = service.cache().seeds_changed.notified() => self.refresh(),
+                _ = changes.changed() => self.refresh(),
                 Some(done) = self.running.join_next() => match done {
                     Ok((key, asked, outcome)) => self.done(key, asked, outcome).await,
                     Err(error) => warn!(%error, "an attempt to ask a seed broke off"),
@@ -115,8 +116,8 @@ impl Verifier {
     /// Updates the schedule from the registered seeds.
     fn refresh(&mut self) {
         let mut seen = BTreeMap::new();
-        for cluster in self.service.cache().clusters().values() {
-            for row in &cluster.seeds {
+        for cluster in self.linker.service.cache().clusters().values() {
+            for row in cluster.seeds.iter().filter(|row| !row.is_invited()) {
                 let key = (cluster.name.clone(), row.addr.name.clone());
                 let entry = self.entry(&key, row.clone(), (cluster.kind, cluster.effective));
                 seen.insert(key, entry);
@@ -149,9 +150,15 @@ impl Verifier {
             if entry.is_running || now < entry.due {
                 continue;
             }
+            let cluster = self.linker.service.cache().clusters().get(&key.0).cloned();
+            let Some(cluster) = cluster.filter(|_| !self.linker.knows(key)) else {
+                entry.due = now + self.timing.per_target;
+                continue;
+            };
             entry.is_running = true;
             let attempt = Attempt {
                 row: entry.row.clone(),
+                cluster_key: cluster.public_key(),
                 network: entry.facts.network,
                 number: entry.attempts,
                 patience: self.timing.timeout,
@@ -172,7 +179,9 @@ impl Verifier {
         // The seed may have been deleted meanwhile.
         let Some(entry) = self.entries.get_mut(&key) else { return };
         entry.is_running = false;
-        if (&entry.row.addr, entry.row.public_key) != (&asked.addr, asked.public_key) {
+        if (&entry.row.addr, entry.row.public_key) != (&asked.addr, asked.public_key)
+            || self.linker.knows(&key)
+        {
             return;
         }
         let checked = match outcome {
@@ -199,10 +208,7 @@ impl Verifier {
             entry.facts.key = Some(*key);
         }
         debug!(seed = %asked.addr, ?checked, "asked");
-        if let Err(error) = self.service.note_seed_check(UnixMs::now(), key.0.as_str(), asked, checked).await
-        {
-            warn!(%error, "what was found out about a seed could not be stored");
-        }
+        self.linker.note(&key.0, asked, checked).await;
     }
 }
 
@@ -228,7 +234,14 @@ impl Attempt {
         let ends = tokio::time::Instant::now() + self.patience;
         let found = tokio::time::timeout_at(ends, probe::probe_key(SocketAddr::new(ip, seed.port))).await;
         match found.unwrap_or(Err(Unproven::Silent)) {
-            Ok(key) => self.shown(key, ips),
+            Ok(Proven { key, cluster_keys }) => match self.shown(key, ips) {
+                Outcome::Checked(Checked::Proven { .. })
+                    if cluster_keys.is_some_and(|keys| !keys.contains(&self.cluster_key)) =>
+                {
+                    Outcome::Checked(Checked::Refused(Code::SeedOtherCluster))
+                }
+                outcome => outcome,
+            },
             Err(Unproven::NotHere) => failed(Code::SeedNotHere),
             Err(Unproven::Silent) => {
                 // A closed port fails at once and a filtered one only at the timeout; waiting hides the difference.

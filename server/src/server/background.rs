@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use tokio_util::sync::CancellationToken;
 
 use super::address_notifier::AddressNotifier;
@@ -9,7 +10,7 @@ use super::start::{own_seed, registrar};
 use super::tasks::Supervisor;
 use super::upkeep::Upkeep;
 use crate::clock::UnixMs;
-use crate::config::ServeConfig;
+use crate::config::{SeedTiming, ServeConfig};
 use crate::data_dir::DataDir;
 use crate::http::App;
 use crate::identity::{Identity, Reloader};
@@ -17,6 +18,7 @@ use crate::notify::{Certificate, Notifier, Sources};
 use crate::publishing::Publishing;
 use crate::relay::ListenAddrs;
 use crate::seeds::Verdict;
+use crate::seeds::linker::Linker;
 use crate::seeds::registrar::Registrar;
 use crate::seeds::revocation_push::RevocationPusher;
 use crate::seeds::verifier::Verifier;
@@ -27,6 +29,8 @@ pub(super) struct Background {
     upkeep: Upkeep,
     certificate_reloader: Reloader,
     verifier: Verifier,
+    linker: Arc<Linker>,
+    seed_timing: SeedTiming,
     revocation_pusher: RevocationPusher,
     registrar: Option<Registrar>,
     /// `None` while no server leads, because each of them would tell the same.
@@ -63,7 +67,13 @@ impl Background {
                 identity: Arc::clone(&app.keys.identity),
                 data: Arc::clone(data),
             },
-            verifier: Verifier::new(Arc::clone(service), Arc::clone(seed_identity), config.seed_timing),
+            linker: Arc::clone(&app.links.linker),
+            seed_timing: config.seed_timing,
+            verifier: Verifier::new(
+                Arc::clone(&app.links.linker),
+                Arc::clone(seed_identity),
+                config.seed_timing,
+            ),
             revocation_pusher: RevocationPusher::new(service, seed_identity),
             registrar: registrar(config, verdict, seed_identity),
             notifier: app
@@ -80,6 +90,10 @@ impl Background {
         supervisor.spawn("removal of expired data", self.upkeep.run(stop.clone()));
         supervisor.spawn("watch over the certificate", self.certificate_reloader.run(stop.clone()));
         supervisor.spawn("watch over the seeds", self.verifier.run(stop.clone()));
+        let links = Arc::clone(&self.linker).run(self.seed_timing.settle);
+        supervisor.spawn("links to seeds", stop.clone().run_until_cancelled_owned(links).map(drop));
+        let lookups = async move { self.linker.sites.follow(&self.linker.service).await };
+        supervisor.spawn("look-up of seeds", stop.clone().run_until_cancelled_owned(lookups).map(drop));
         supervisor.spawn("push of revocations", self.revocation_pusher.run(stop.clone()));
         if let Some(registrar) = self.registrar {
             supervisor.spawn("registration as a seed", registrar.run(stop.clone()));

@@ -122,10 +122,6 @@ fn warnings(
     if !token_usable && !config.open_join {
         warnings.push(Warning::JoinTokenRevoked);
     }
-    let has_alternate = sockets.listen_addrs.udp.iter().any(|(role, _)| *role == ListenerRole::AlternateMain);
-    if is_public && !has_alternate {
-        warnings.push(Warning::NoAlternateStun);
-    }
     warnings
 }
 

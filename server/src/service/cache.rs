@@ -7,15 +7,18 @@ use std::sync::Arc;
 
 use meetpoint_broker::ClusterConfig;
 use meetpoint_proto::wire::StunServer;
-use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork};
+use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork, PublicKey};
 use meetpoint_relay::RelayKeys;
-use meetpoint_turn::{Secrets, Users};
+use meetpoint_turn::{Secret, Secrets, Users};
 use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 
 use super::relay_keys;
 use super::{Cluster, Clusters, DEFAULT_CLUSTER, Foreign, ForeignClusters, ServiceError};
 use crate::store::relay::SecretRow;
+
+/// Home servers that can use this server's relay. Each one's secret costs an HMAC for every forged request.
+const MAX_LINK_SECRETS: usize = 8;
 
 /// The rows of the registry that are kept in memory.
 pub(crate) struct Cache {
@@ -24,8 +27,9 @@ pub(crate) struct Cache {
     foreign_kind: ClusterNetwork,
     relay_secrets: RwLock<Arc<RelaySecrets>>,
     relay_keys: watch::Sender<RelayKeys>,
-    /// Notified when a cluster or its seeds may have changed.
-    pub(crate) seeds_changed: Notify,
+    /// The credential secrets of the home servers that have linked to this one, each with its cluster's key.
+    link_secrets: RwLock<Vec<(PublicKey, Secret)>>,
+    clusters_changed: watch::Sender<()>,
     /// Notified when a node was removed.
     pub(crate) node_removed: Notify,
     /// Notified when a node was removed or renamed, or its session was ended, for its public addresses.
@@ -58,7 +62,8 @@ impl Cache {
                 secrets: keys.secrets.clone(),
             })),
             relay_keys: watch::Sender::new(keys),
-            seeds_changed: Notify::new(),
+            link_secrets: RwLock::default(),
+            clusters_changed: watch::Sender::new(()),
             node_removed: Notify::new(),
             node_changed: Notify::new(),
             stun: RwLock::new(stun),
@@ -82,11 +87,37 @@ impl Cache {
 
     pub(super) fn set_clusters(&self, clusters: Clusters) {
         write(&self.clusters, clusters);
-        self.seeds_changed.notify_one();
+        self.clusters_changed.send_replace(());
     }
 
     pub(super) fn set_foreign(&self, foreign: ForeignClusters) {
+        self.link_secrets.write().retain(|(home, _)| foreign.values().any(|cluster| cluster.home == *home));
         write(&self.foreign, foreign);
+        self.publish_secrets();
+        self.clusters_changed.send_replace(());
+    }
+
+    /// A receiver that is notified when a cluster, a foreign one or a seed may have changed.
+    pub(crate) fn watch_clusters(&self) -> watch::Receiver<()> {
+        self.clusters_changed.subscribe()
+    }
+
+    /// Accepts the credentials of a foreign cluster's home server, until that cluster is removed. False if there are too many.
+    pub(crate) fn accept_link_secret(&self, home: PublicKey, secret: Secret) -> bool {
+        let mut secrets = self.link_secrets.write();
+        secrets.retain(|(known, _)| *known != home);
+        let has_room = secrets.len() < MAX_LINK_SECRETS;
+        secrets.extend(has_room.then_some((home, secret)));
+        drop(secrets);
+        self.publish_secrets();
+        has_room
+    }
+
+    fn publish_secrets(&self) {
+        self.relay_keys.send_modify(|keys| {
+            let of_links = read(&self.link_secrets).into_iter().map(|(_, secret)| secret);
+            keys.secrets = self.relay_secrets().secrets.and(of_links);
+        });
     }
 
     pub(super) fn relay_secrets(&self) -> Arc<RelaySecrets> {
@@ -97,10 +128,10 @@ impl Cache {
         let before = self.relay_secrets();
         let ids = |rows: &[SecretRow]| rows.iter().map(|row| row.id).collect::<Vec<_>>();
         let are_others = ids(&before.rows) != ids(&rows);
-        write(&self.relay_secrets, Arc::new(RelaySecrets { rows, secrets: secrets.clone() }));
+        write(&self.relay_secrets, Arc::new(RelaySecrets { rows, secrets }));
         // The relay need not be notified if only a secret's expiry has changed.
         if are_others {
-            self.relay_keys.send_modify(|keys| keys.secrets = secrets);
+            self.publish_secrets();
         }
     }
 

@@ -8,7 +8,10 @@ use ed25519_dalek::SigningKey;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::secret::channel;
 use meetpoint_proto::seed::Host;
-use meetpoint_proto::{ClusterName, ClusterNetwork, EffectiveNetwork, PublicKey, SeedName, SeedOrigin};
+use meetpoint_proto::vouch::LinkKey;
+use meetpoint_proto::{
+    ClusterName, ClusterNetwork, EffectiveNetwork, PublicKey, SeedName, SeedOrigin, Signature,
+};
 use serde_json::json;
 use tracing::{error, warn};
 
@@ -78,6 +81,11 @@ impl Cluster {
     /// The key that verifies the cluster's certificates.
     pub(crate) fn public_key(&self) -> PublicKey {
         PublicKey::from(&self.key)
+    }
+
+    /// Proves to a seed that this is the cluster's home server.
+    pub(crate) fn prove_link(&self, binding: &channel::ChannelBinding) -> Signature {
+        LinkKey::Cluster.sign(&self.key, binding)
     }
 
     /// The approved seeds as `name@host:port`, for a node at `source`. Those with a loopback address are named only on this machine.

@@ -60,7 +60,7 @@ pub(crate) use relay::{
     MIN_PASSWORD_LEN,
 };
 pub(crate) use revocations::MAX_REVOCATIONS_PER_REQUEST;
-pub(crate) use seeds::{NewSeed, SignedRegistration};
+pub(crate) use seeds::{LinkRequest, NewSeed, SignedRegistration};
 pub(crate) use tokens::{MAX_LABEL_LEN, NewToken, TOKEN_OF_START};
 
 use crate::broker_channel::BrokerHandle;

@@ -5,6 +5,7 @@
 //! operator has approved.
 
 mod edit;
+mod invitations;
 mod preview;
 
 use std::net::IpAddr;
@@ -26,6 +27,7 @@ use crate::token_fault::TokenFault;
 
 use edit::{Edited, Seeds, approve, delete, is_same_place, noted, put, register};
 pub(super) use edit::{apply, effective, fresh, registered_name};
+pub(crate) use invitations::LinkRequest;
 
 /// A seed that the operator adds or changes.
 #[derive(Debug, Clone)]
@@ -212,7 +214,7 @@ impl Service {
         let edit = move |seeds: &mut Seeds| {
             let Some(seed) = seeds.get(&asked.addr.name) else { return Ok(()) };
             let (place, key) = (is_same_place(&seed.addr, &asked.addr), seed.public_key == asked.public_key);
-            if place && key {
+            if place && key && !seed.is_invited() {
                 let row = noted(kind, seeds, seed, checked, now);
                 seeds.insert(asked.addr.name, row);
             }
@@ -239,6 +241,9 @@ impl Service {
             Box::pin(async move {
                 let edited = apply(tx, id, kind, now, edit).await?;
                 if let Some(act) = act {
+                    if matches!(act.action, Action::SeedDelete) {
+                        invitations::withdraw(tx, id, &act.seed, now).await?;
+                    }
                     let detail = act.detail(&edited);
                     act.record(tx, now, &name, detail).await?;
                 }

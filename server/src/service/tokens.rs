@@ -19,7 +19,7 @@ use crate::store::tokens::{self, TokenKind, TokenRow};
 /// Longest label, in characters.
 pub(crate) const MAX_LABEL_LEN: usize = 100;
 /// The maximum number of a cluster's tokens. Beyond it, old tokens that admit nobody any more are forgotten.
-const MAX_TOKENS: i64 = 10_000;
+pub(super) const MAX_TOKENS: i64 = 10_000;
 /// Tokens that are forgotten at a time, so that a full cluster is not searched for each new one.
 const TOKENS_PER_FORGET: u32 = 1_000;
 /// The label of tokens that are registered at each start of the server. They are not forgotten: one that was revoked would be

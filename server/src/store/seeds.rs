@@ -31,6 +31,13 @@ pub(crate) struct SeedRow {
     pub(crate) issued_ms: Option<i64>,
 }
 
+impl SeedRow {
+    /// Whether the seed is invited, and has not linked yet.
+    pub(crate) fn is_invited(&self) -> bool {
+        !self.approved && self.reason == Some(Code::SeedInvited)
+    }
+}
+
 struct Raw {
     name: String,
     host: String,

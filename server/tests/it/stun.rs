@@ -43,6 +43,6 @@ async fn external_address_is_announced_to_nodes() {
     assert_eq!(server.info.stun[0].primary.ip().to_string(), "20.0.0.1");
     assert_eq!(server.info.effective.as_str(), "PUBLIC");
     let warnings: Vec<&str> = server.info.warnings.iter().map(|warning| warning.code()).collect();
-    assert_eq!(warnings, ["no_alternate_stun"]);
+    assert!(warnings.is_empty(), "{warnings:?}");
     server.stop().await.unwrap();
 }

@@ -102,6 +102,18 @@ impl Secrets {
         Ok(Self(secrets.into()))
     }
 
+    /// These secrets, and others that are accepted too. The caller limits their number.
+    #[must_use]
+    pub fn and(&self, others: impl IntoIterator<Item = Secret>) -> Self {
+        Self(self.iter().cloned().chain(others).collect())
+    }
+
+    /// The password of a username under the current secret.
+    #[must_use]
+    pub fn password(&self, username: &str) -> String {
+        self.current().password(username).iter().copied().map(char::from).collect()
+    }
+
     /// Mints with the current secret, see [`mint`].
     #[must_use]
     pub fn mint(&self, user: &str, expires_unix_s: u64) -> (String, String) {

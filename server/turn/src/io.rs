@@ -38,7 +38,7 @@ pub enum Input<'a> {
         /// Milliseconds since 1970.
         unix_ms: u64,
     },
-    /// Send a reachability probe from the alternate address. The caller has observed `to`.
+    /// Send a reachability probe from the alternate address, if there is one. The caller has observed `to`.
     DialBack {
         /// The target.
         to: SocketAddr,
@@ -165,7 +165,7 @@ pub enum Output {
         /// The allocation's relayed addresses, IPv4 first.
         relayed: [Option<SocketAddr>; 2],
     },
-    /// There is no alternate address of the target's family to probe it from.
+    /// There is no address of the target's family to probe it from.
     DialBackImpossible {
         /// The target.
         to: SocketAddr,

@@ -159,11 +159,12 @@ impl Listeners {
         (same_port && same_alternate_port && !other.ip().is_unspecified()).then_some(other)
     }
 
-    /// The listener from whose address a dial-back to `to` leaves: an alternate one. Never the primary address, because the target may have
-    /// sent there.
+    /// The listener from whose address a dial-back to `to` leaves: an alternate one, because the target may have sent to the primary
+    /// address. A server with one address is asked only as a witness for nodes that use another server.
     pub(crate) fn dial_back_from(&self, to: SocketAddr) -> Option<ListenerId> {
         let by_role = self.of_family(to);
-        by_role[ListenerRole::AlternateAlt.index()].or(by_role[ListenerRole::AlternateMain.index()])
+        let roles = [ListenerRole::AlternateAlt, ListenerRole::AlternateMain, ListenerRole::PrimaryMain];
+        roles.into_iter().find_map(|role| by_role[role.index()])
     }
 
     fn of_family(&self, addr: SocketAddr) -> &ByRole {

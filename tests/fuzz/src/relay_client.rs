@@ -91,7 +91,7 @@ impl Harness {
             relay: vec![ip],
             tcp: None,
             tls: None,
-            stream_nonce: None,
+            ..StunAccess::default()
         };
         node.join_with(|welcome| welcome.stun = Some(access));
         let half = node.introduction(1, 2, &[PEER]);

@@ -187,7 +187,7 @@ impl World {
                     let input = meetpoint_broker::Input::Absent { conn, request, registered: None, refusal };
                     self.broker.handle(self.start + self.now, input);
                 }
-                Out::DialBack { to, nonce, .. } => {
+                Out::DialBack { to, nonce, .. } | Out::DialBackBySeed { to, nonce, .. } => {
                     let input = meetpoint_turn::Input::DialBack { to, nonce: *nonce.as_bytes() };
                     self.stun.handle(self.start + self.now, input);
                     self.drain_stun();

@@ -38,10 +38,7 @@ fn nodes_that_could_not_meet_do_when_their_cluster_is_lifted() {
     shell(lab.server(), &format!("ip addr add {INTERNAL_IP}/32 dev lo"));
     let [(gateway_a, host_a), (gateway_b, host_b)] = [(); 2].map(|()| home(&mut lab));
     let data = tempfile::tempdir().expect("a directory");
-    let [stun, alternate] = SERVER_ADDRS.map(|ip| format!("{ip}:3478"));
-    let seed = format!("inside@{INTERNAL_IP}:8080");
-    let args = ["--http", "0.0.0.0:8080", "--stun", &stun, "--stun", &alternate, "--seed", &seed];
-    let server = Server::start(lab.server().command(meetpoint()), &data.path().join("data"), &args);
+    let server = Server::start(lab.server().command(meetpoint()), &data.path().join("data"), &[]);
     let (url, token) = (format!("https://{INTERNAL_IP}:8080"), server.join_token());
     let start = |host: &Host, name: &str, args: &[&str]| {
         Node::start(host.command(meetpoint()), &url, name, Some(&token), args)

@@ -24,6 +24,7 @@ mod reachability;
 mod relay;
 mod rendezvous;
 mod roam;
+mod seeds;
 mod self_test;
 mod servers;
 mod traces;

@@ -3,20 +3,16 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
-use meetpoint_proto::wire::{
-    ClientMessage, IGNORES_NEW_TYPES, Refusal, Renewal, Resumption, StunAccess, StunServer,
-};
+use meetpoint_proto::wire::{ClientMessage, IGNORES_NEW_TYPES, Refusal, Renewal, Resumption, StunAccess};
 use meetpoint_proto::{ClusterNetwork, Code, EffectiveNetwork, addr};
 
 use super::Agent;
+use super::sites::Sites;
 use crate::api::Event;
 use crate::control::Welcomed;
 use crate::env::ServerClock;
 use crate::network::{Network, Reach};
-use crate::{nat, path, relay};
-
-/// STUN servers accepted from a welcome. The protocol has one for each address family.
-const MAX_STUN_SERVERS: usize = 2;
+use crate::{nat, path};
 
 /// The node's own addresses, the relayed, and the mapped ones.
 pub(super) type ToldCandidates = [Vec<SocketAddr>; 3];
@@ -88,15 +84,15 @@ impl Agent {
 
     /// Starts the activities that the cluster's network allows, and stops the others.
     fn settle_in(&mut self, now: Instant, membership: Welcomed) {
-        let servers = stun_servers(&membership);
+        self.sites = Sites::new(&membership, &self.network);
         self.network.set_reach(Reach {
             private_only: membership.effective == EffectiveNetwork::Private || self.env.is_private_only(),
             loopback: membership.local.is_loopback(),
             local: membership.local,
-            alternates: servers.iter().filter_map(|server| server.alternate).collect(),
+            alternates: self.sites.alternates(),
         });
-        self.relays.set_server(relay_server(&membership, self.env.is_private_only()));
-        let servers = nat_servers(&membership);
+        self.choose_relay();
+        let servers = nat_servers(&membership, &self.sites);
         self.membership = Some(membership);
         self.end_introducers();
         if self.network.reach().is_some_and(|reach| reach.private_only) {
@@ -112,7 +108,7 @@ impl Agent {
         }
     }
 
-    /// Handles a change of the cluster's effective network.
+    /// Handles a change of the cluster's effective network, or of its STUN servers and relays.
     pub(super) fn cluster_changed(
         &mut self,
         now: Instant,
@@ -134,10 +130,19 @@ impl Agent {
             // Pending introductions name the old addresses. Only a new one can tell where the peer is reachable now.
             again = self.requests.ask_again();
         }
+        let is_misplaced = match effective {
+            EffectiveNetwork::Public => membership.local.is_loopback(),
+            EffectiveNetwork::Private => addr::is_public(membership.observed),
+        };
+        self.control.set_misplaced(&mut self.env, now, is_misplaced);
         self.settle_in(now, membership);
         for number in again {
             self.send_request(number);
         }
+        // A seed that was restarted has forgotten its allocations.
+        self.relays.renew();
+        self.relays.probe_allocations(now, &mut self.env);
+        self.replace_relays(now);
     }
 
     /// The membership goes on, with a fresh STUN credential: the mappings stay observed.
@@ -147,11 +152,12 @@ impl Agent {
         membership.certificate = renewal.certificate;
         if membership.stun.is_some() && renewal.stun.is_some() {
             membership.stun = renewal.stun;
-            self.relays.set_server(relay_server(membership, self.env.is_private_only()));
-            self.relays.renew();
-            if let Some(servers) = nat_servers(membership) {
+            self.sites = Sites::new(membership, &self.network);
+            if let Some(servers) = nat_servers(membership, &self.sites) {
                 self.nat.renew(&self.network, now, servers);
             }
+            self.choose_relay();
+            self.relays.renew();
         }
     }
 
@@ -238,38 +244,6 @@ impl Agent {
     }
 }
 
-fn nat_servers(membership: &Welcomed) -> Option<nat::Servers> {
-    let StunAccess { username, password, .. } = membership.stun.clone()?;
-    Some(nat::Servers { list: stun_servers(membership), username, password, hint: membership.hint })
-}
-
-/// A relay may be used in an effectively PUBLIC cluster, by a node that is not private-only.
-fn relay_server(membership: &Welcomed, is_private_only: bool) -> Option<relay::Server> {
-    let is_open = membership.effective == EffectiveNetwork::Public && !is_private_only;
-    let access = membership.stun.clone().filter(|access| is_open && !access.relay.is_empty())?;
-    let stun = stun_servers(membership);
-    Some(relay::Server { ip: membership.server, stun, access, round_trip: membership.round_trip })
-}
-
-/// The STUN servers: an unspecified address stands for the one at which the node reached the server.
-fn stun_servers(membership: &Welcomed) -> Vec<StunServer> {
-    let Some(access) = &membership.stun else { return Vec::new() };
-    let resolve = |server: &StunServer| {
-        let mut server = *server;
-        server.primary = addr::unmap(server.primary);
-        if server.primary.ip().is_unspecified() {
-            if server.primary.is_ipv6() != membership.server.is_ipv6() {
-                return None;
-            }
-            server.primary.set_ip(membership.server);
-        }
-        let is_usable = |ip: &IpAddr| {
-            !ip.is_unspecified() && ip.is_ipv6() == server.primary.is_ipv6() && *ip != server.primary.ip()
-        };
-        server.alternate = server.alternate.map(|ip| ip.to_canonical()).filter(is_usable);
-        server.alternate_port =
-            server.alternate_port.filter(|port| *port != 0 && *port != server.primary.port());
-        (server.primary.port() != 0).then_some(server)
-    };
-    access.servers.iter().take(MAX_STUN_SERVERS).filter_map(resolve).collect()
+fn nat_servers(membership: &Welcomed, sites: &Sites) -> Option<nat::Servers> {
+    membership.stun.is_some().then(|| nat::Servers { list: sites.endpoints.clone(), hint: membership.hint })
 }

@@ -15,8 +15,11 @@ use crate::stun::{Class, Datagram, Method};
 impl Agent {
     /// Runs `act` on the relay machine, and acts on the results.
     fn relays(&mut self, now: Instant, act: impl FnOnce(&mut Relays, &mut relay::Context<'_>)) {
-        let challenged = [false, true].map(|ipv6| self.nat.challenged(ipv6));
-        let mut cx = relay::Context { env: &mut self.env, network: &self.network, challenged };
+        let mut cx = relay::Context {
+            env: &mut self.env,
+            network: &self.network,
+            challenged: &|server| self.nat.challenged(server),
+        };
         act(&mut self.relays, &mut cx);
         self.hear_relays(now);
     }
@@ -35,6 +38,12 @@ impl Agent {
                 News::Channel { pair, channel } => {
                     self.env.push(Output::Channel { pair, channel });
                     self.tell_paths(now, || path::Input::Channel { pair, is_there: channel.is_some() });
+                }
+                News::Unreachable => {
+                    if self.relays.server().is_some_and(|relay| self.sites.give_up(relay)) {
+                        self.choose_relay();
+                        self.want_relay(now);
+                    }
                 }
                 News::Candidates => self.tell_candidates(),
                 News::Leave { id, all: false } => {
@@ -87,7 +96,17 @@ impl Agent {
         self.relays(now, |relays, cx| relays.replace(now, cx, &demand));
     }
 
+    /// Sets the relay for new allocations.
+    pub(super) fn choose_relay(&mut self) {
+        self.relays.set_server(self.sites.relay(self.nat.server()), self.sites.relay_ips());
+    }
+
+    /// A STUN server has answered. That does not count while the relay's own one is asked in vain.
     pub(super) fn udp_works(&mut self, now: Instant) {
+        let beside_relay = self.relays.server().into_iter().flat_map(|relay| &relay.stun);
+        if beside_relay.filter_map(|server| self.nat.answers(server.primary)).max() == Some(false) {
+            return;
+        }
         let is_needed = self.needs_relay();
         self.relays(now, |relays, cx| relays.udp_works(now, cx, is_needed));
     }

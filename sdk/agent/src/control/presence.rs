@@ -35,6 +35,8 @@ pub(super) struct Presence {
     pub(super) clock_checked: Option<Instant>,
     /// The server serves alone, so the node's peers may be at the others.
     pub(super) is_leaderless: bool,
+    /// The cluster has changed, and no longer admits nodes by the way that this one has come.
+    pub(super) is_misplaced: bool,
     /// When another server is tried next.
     pub(super) trial_at: Option<Instant>,
     pub(super) heard: Instant,
@@ -108,7 +110,7 @@ impl Presence {
                 env.counters.control_refused += 1;
                 Step::Quiet
             }
-            message => Step::Deliver(message),
+            message => Step::Deliver(Box::new(message)),
         }
     }
 }

@@ -43,6 +43,8 @@ const FINAL_REFUSALS: &[Code] = &[
 /// Final refusals that concern only the server that says so, if the node knows others: it does not serve this cluster,
 /// or only its members and the node has no certificate yet, or it is of another version.
 const LOCAL_REFUSALS: &[Code] = &[Code::NotHome, Code::UnknownCluster, Code::ProtocolVersion];
+/// Final refusals that concern only the address by which the node has come, if it knows others.
+const ADDRESS_REFUSALS: &[Code] = &[Code::LoopbackInPublicCluster, Code::PublicNodeInPrivateCluster];
 
 impl Control {
     /// The server broke the protocol or could not prove itself: not a verdict on this node.
@@ -55,8 +57,9 @@ impl Control {
         if refusal.code == Code::SessionRevoked {
             self.servers.forget_session();
         }
-        if LOCAL_REFUSALS.contains(&refusal.code) && self.servers.are_several() {
-            self.servers.is_unfit();
+        let is_foreign = LOCAL_REFUSALS.contains(&refusal.code);
+        if (is_foreign || ADDRESS_REFUSALS.contains(&refusal.code)) && self.servers.are_several() {
+            self.servers.note_unfit(is_foreign);
             return self.lose(env, now, Some(refusal));
         }
         if FINAL_REFUSALS.contains(&refusal.code) {

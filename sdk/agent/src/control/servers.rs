@@ -209,10 +209,10 @@ impl Servers {
         self.pause = self.pause.max(pause);
     }
 
-    /// Notes that the current server can't serve this node.
-    pub(crate) fn is_unfit(&mut self) {
+    /// Notes that the current server can't serve this node, and whether that shows that it is not the cluster's home.
+    pub(crate) fn note_unfit(&mut self, is_foreign: bool) {
         self.unfit += 1;
-        self.known[self.current].is_foreign = true;
+        self.known[self.current].is_foreign |= is_foreign;
     }
 
     /// Whether no server can serve this node.

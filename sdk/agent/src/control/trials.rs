@@ -1,7 +1,8 @@
 //! Trial connections to other servers, beside the node's own attempt or presence.
 //!
 //! A node without a server goes to the first one that opens. A visitor looks for its home. A member whose server serves alone looks for
-//! one that has a leader, because its peers are probably there.
+//! one that has a leader, because its peers are probably there. A member that came by loopback looks for another address when its
+//! cluster becomes PUBLIC, and so does one that came by a public address when it becomes PRIVATE.
 
 use std::time::Instant;
 
@@ -14,12 +15,22 @@ impl Control {
     /// Sets the time of a member's next trial, if it needs one.
     pub(super) fn plan_trial(&mut self, env: &mut Env, now: Instant) {
         let State::Member(presence) = &mut self.state else { return };
-        presence.trial_at = if presence.renewal.is_none() || presence.is_leaderless {
+        presence.trial_at = if presence.renewal.is_none() || presence.is_leaderless || presence.is_misplaced {
             self.servers.next_trial(now, env.config.backoff.base, &mut env.rng)
         } else {
             self.servers.end_trials();
             None
         };
+    }
+
+    /// Sets whether the member has to come by another address.
+    pub(crate) fn set_misplaced(&mut self, env: &mut Env, now: Instant, is_misplaced: bool) {
+        if let State::Member(presence) = &mut self.state
+            && presence.is_misplaced != is_misplaced
+        {
+            presence.is_misplaced = is_misplaced;
+            self.plan_trial(env, now);
+        }
     }
 
     /// Takes the result of a trial connection.

@@ -1,9 +1,11 @@
 //! Dial-backs: the proof that this node can be reached unasked.
 //!
 //! The server sends a nonce from an address that the main socket has never sent to. The node passes each nonce that arrives on to
-//! the server over the control connection, once, and the server checks it.
+//! the server over the control connection, once, and the server checks it. A server without such an address has a witness send
+//! the nonce: another seed, or a publicly reachable node.
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::id::DialBackNonce;
@@ -11,27 +13,45 @@ use meetpoint_proto::rate::FixedWindow;
 use meetpoint_proto::wire::ClientMessage;
 
 use crate::env::Env;
-use crate::stun::Datagram;
+use crate::stun::{self, Datagram};
 
 /// Dial-backs passed on within [`RATE_WINDOW`]. A server sends three copies of one at a time; others that
 /// write such datagrams must not make the node talk.
 const MAX_DIAL_BACKS: u32 = 8;
+/// Dial-backs sent as a witness within [`RATE_WINDOW`].
+const MAX_WITNESSED: u32 = 256;
+/// Copies of each of those, since one may get lost.
+const WITNESS_COPIES: usize = 2;
 const RATE_WINDOW: Duration = Duration::from_secs(10);
 
 /// Passes dial-backs on to the server, each once and not too many.
 #[derive(Debug)]
 pub(super) struct DialBacks {
     rate: FixedWindow,
+    witnessed: FixedWindow,
     seen: VecDeque<DialBackNonce>,
 }
 
 impl Default for DialBacks {
     fn default() -> Self {
-        Self { rate: FixedWindow::new(MAX_DIAL_BACKS, RATE_WINDOW), seen: VecDeque::new() }
+        Self {
+            rate: FixedWindow::new(MAX_DIAL_BACKS, RATE_WINDOW),
+            witnessed: FixedWindow::new(MAX_WITNESSED, RATE_WINDOW),
+            seen: VecDeque::new(),
+        }
     }
 }
 
 impl DialBacks {
+    pub(super) fn send(&mut self, env: &mut Env, now: Instant, to: SocketAddr, nonce: DialBackNonce) {
+        if self.witnessed.take(now).is_ok() {
+            let payload = stun::dial_back(env.transaction_id(), nonce);
+            for _ in 0..WITNESS_COPIES {
+                env.transmit_main(now, to, payload.clone());
+            }
+        }
+    }
+
     pub(super) fn handle(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) {
         let Some(nonce) = datagram.dial_back_nonce().filter(|nonce| !self.seen.contains(nonce)) else {
             return;

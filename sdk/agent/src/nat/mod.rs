@@ -1,6 +1,6 @@
 //! The NATs that this node is behind: the node's mappings, and the NATs' behavior.
 //!
-//! * [`observer`] has the server observe the main socket's mapping, and keeps the mapping alive.
+//! * [`observer`] has the server observe the main socket's mapping, and keeps the mapping alive. [`failover`] chooses the server.
 //! * [`dial_back`] proves that the node can be reached unasked.
 //! * [`discovery`] asks RFC 5780's questions from sockets of its own, and [`allocator`] tells from the answers how the NAT
 //!   chooses ports.
@@ -13,6 +13,7 @@
 pub(crate) mod allocator;
 mod dial_back;
 pub(crate) mod discovery;
+mod failover;
 mod lifetime;
 mod observer;
 
@@ -21,6 +22,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::addr::{self, AddressClass};
+use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::wire::{MAX_MAPPED_CANDIDATES, StunServer};
 use meetpoint_proto::{Mapping, NatBehavior};
 
@@ -30,6 +32,8 @@ use crate::network::Network;
 use crate::stun::{Credential, Datagram};
 use dial_back::DialBacks;
 use discovery::Discovery;
+pub(crate) use failover::Endpoint;
+use failover::Failover;
 use lifetime::{Lifetime, can_forget};
 use observer::{Handled, Observer};
 
@@ -47,10 +51,8 @@ const OBSERVE_AFTER_FRACTION: f64 = 0.85;
 /// The STUN servers of the newest welcome.
 #[derive(Debug, Clone)]
 pub(crate) struct Servers {
-    /// The servers, with their addresses resolved.
-    pub(crate) list: Vec<StunServer>,
-    pub(crate) username: String,
-    pub(crate) password: String,
+    /// The servers, with their addresses resolved; the preferred one first.
+    pub(crate) list: Vec<Endpoint>,
     /// The behavior of this node's NAT, as other nodes behind it have reported it to the server.
     pub(crate) hint: Option<NatBehavior>,
 }
@@ -62,6 +64,8 @@ pub(crate) enum News {
     Asked,
     /// The server has answered.
     Answered,
+    /// Another server observes the node now.
+    Switched,
     /// UDP reaches the server again, which it did not before.
     Unblocked,
     /// The NAT has given the main socket another mapping.
@@ -78,7 +82,9 @@ pub(crate) struct Nat {
     /// None while the node is no member, and in a private cluster: nothing is asked then.
     servers: Option<Servers>,
     /// By family: IPv6 or not.
-    observers: BTreeMap<bool, Observer>,
+    observers: BTreeMap<bool, Failover>,
+    /// The server that observes the node: by IPv4, unless only IPv6 gets answers.
+    current: Option<SocketAddr>,
     /// What earlier observers saw last, by family.
     formerly_observed: BTreeMap<bool, SocketAddr>,
     dial_backs: DialBacks,
@@ -96,7 +102,7 @@ pub(crate) struct Nat {
 
 impl Nat {
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let observers = self.observers.values().map(|observer| Some(observer.deadline()));
+        let observers = self.observers.values().map(Failover::deadline);
         let discovery = self.discovery.as_ref().and_then(Discovery::deadline);
         let lifetime = self.lifetime.as_ref().and_then(Lifetime::deadline);
         observers.chain([discovery, self.discover_at, lifetime]).flatten().min()
@@ -107,19 +113,46 @@ impl Nat {
         self.news.pop_front()
     }
 
-    /// The server's challenge to the main socket; other requests from that socket can use it too.
-    pub(crate) fn challenged(&self, ipv6: bool) -> Option<&Credential> {
-        self.observers.get(&ipv6)?.credential()
+    fn all_observers(&self) -> impl Iterator<Item = &Observer> {
+        self.observers.values().flat_map(Failover::observers)
+    }
+
+    fn all_observers_mut(&mut self) -> impl Iterator<Item = &mut Observer> {
+        self.observers.values_mut().flat_map(Failover::observers_mut)
+    }
+
+    fn observer(&self, server: SocketAddr) -> Option<&Observer> {
+        self.all_observers().find(|observer| observer.server() == server)
+    }
+
+    /// A server's challenge to the main socket; other requests from that socket can use it too.
+    pub(crate) fn challenged(&self, server: SocketAddr) -> Option<&Credential> {
+        self.observer(server)?.credential()
+    }
+
+    /// Whether a server answers over UDP; `None` if it is not asked.
+    pub(crate) fn answers(&self, server: SocketAddr) -> Option<bool> {
+        self.observer(server).map(Observer::answers)
+    }
+
+    /// The server that observes the node, or is expected to.
+    pub(crate) fn server(&self) -> Option<SocketAddr> {
+        self.current
+    }
+
+    fn mapping(&self, ipv6: bool) -> Option<SocketAddr> {
+        self.observers.get(&ipv6)?.current().mapped()
     }
 
     /// The server has seen the main socket's mapping of this family.
     pub(crate) fn is_observed(&self, ipv6: bool) -> bool {
-        self.observers.get(&ipv6).is_some_and(|observer| observer.mapped().is_some())
+        self.mapping(ipv6).is_some()
     }
 
     /// The last mapping of the main socket that a server has seen, by family.
     pub(crate) fn observed(&self) -> BTreeMap<bool, SocketAddr> {
-        let present = self.observers.iter().filter_map(|(ipv6, observer)| Some((*ipv6, observer.mapped()?)));
+        let present =
+            self.observers.iter().filter_map(|(ipv6, observer)| Some((*ipv6, observer.current().mapped()?)));
         self.formerly_observed.clone().into_iter().chain(present).collect()
     }
 
@@ -138,10 +171,11 @@ impl Nat {
     pub(crate) fn start(&mut self, env: &mut Env, network: &Network, now: Instant) {
         self.observe(network, now);
         let Some(servers) = &self.servers else { return };
-        let reachable = servers.list.iter().filter(|server| network.has_uplink(server.primary.is_ipv6()));
+        let reachable = self.observers.values().map(Failover::server);
+        let reachable = reachable.filter(|server| network.has_uplink(server.primary.is_ipv6()));
         // NAT is IPv4's business; IPv6 is looked at where there is nothing else.
-        let tells = |server: &&StunServer| server.alternate.is_some() || server.alternate_port.is_some();
-        let server = reachable.filter(tells).min_by_key(|server| server.primary.is_ipv6()).copied();
+        let tells = |server: &StunServer| server.alternate.is_some() || server.alternate_port.is_some();
+        let server = reachable.filter(tells).min_by_key(|server| server.primary.is_ipv6());
         if let Some(server) = server.filter(|_| self.discovery.is_none()) {
             let hint = servers.hint;
             self.stop_lifetime(env);
@@ -160,11 +194,14 @@ impl Nat {
     }
 
     fn observe(&mut self, network: &Network, now: Instant) {
-        let Some(Servers { list, username, password, .. }) = &self.servers else { return };
+        let Some(Servers { list, .. }) = &self.servers else { return };
         let before = self.observers.len();
-        for server in list.iter().filter(|server| network.has_uplink(server.primary.is_ipv6())) {
-            let observer = || Observer::new(now, server.primary, username.clone(), password.clone());
-            self.observers.entry(server.primary.is_ipv6()).or_insert_with(observer);
+        for ipv6 in [false, true].into_iter().filter(|ipv6| network.has_uplink(*ipv6)) {
+            let endpoints = list.iter().filter(|endpoint| endpoint.server.primary.is_ipv6() == ipv6);
+            if let Some(failover) = Failover::new(now, endpoints.cloned().collect()) {
+                self.current.get_or_insert(failover.server().primary);
+                self.observers.entry(ipv6).or_insert(failover);
+            }
         }
         if self.observers.len() > before {
             self.news.push_back(News::Asked);
@@ -174,11 +211,16 @@ impl Nat {
     /// The credential ends with the presence.
     pub(crate) fn stop(&mut self, env: &mut Env) {
         (self.servers, self.discover_at) = (None, None);
+        self.current = None;
         self.stop_observers();
+        self.stop_discovery(env);
+        self.stop_lifetime(env);
+    }
+
+    fn stop_discovery(&mut self, env: &mut Env) {
         if let Some(mut discovery) = self.discovery.take() {
             discovery.stop(env);
         }
-        self.stop_lifetime(env);
     }
 
     fn stop_observers(&mut self) {
@@ -203,9 +245,11 @@ impl Nat {
 
     /// Handles expired timers.
     pub(crate) fn handle_timeout(&mut self, env: &mut Env, network: &Network, now: Instant) {
-        for observer in self.observers.values_mut() {
-            observer.handle_timeout(env, now);
+        let has_answer = self.all_observers().any(Observer::answers);
+        for failover in self.observers.values_mut() {
+            failover.handle_timeout(env, now, has_answer);
         }
+        self.review_server(env, network, now);
         self.review_udp(env, network, now);
         if let Some(discovery) = &mut self.discovery {
             if discovery.deadline().is_some_and(|at| at <= now) {
@@ -267,6 +311,7 @@ impl Nat {
         if seen == Handled::Foreign {
             return false;
         }
+        self.review_server(env, network, now);
         self.news.push_back(News::Answered);
         self.review_udp(env, network, now);
         self.compare_mappings(env);
@@ -277,21 +322,35 @@ impl Nat {
         true
     }
 
-    /// Takes a dial-back of the server.
-    pub(crate) fn dialled_back(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) {
-        if !self.observers.is_empty() {
+    /// Takes a dial-back. One from an address to which the node has sent proves nothing, since the NAT takes it for an answer.
+    pub(crate) fn dialled_back(
+        &mut self,
+        env: &mut Env,
+        now: Instant,
+        from: IpAddr,
+        datagram: &Datagram<'_>,
+    ) {
+        let mut endpoints = self.servers.iter().flat_map(|servers| &servers.list);
+        let is_alternate = endpoints.any(|endpoint| endpoint.server.alternate == Some(from));
+        if !self.observers.is_empty() && (is_alternate || !env.may_have_sent(now, from)) {
             self.dial_backs.handle(env, now, datagram);
         }
     }
 
+    /// Sends another node a dial-back, as the server asks.
+    pub(crate) fn witness(&mut self, env: &mut Env, now: Instant, to: SocketAddr, nonce: DialBackNonce) {
+        self.dial_backs.send(env, now, to, nonce);
+    }
+
     /// The NAT may have moved the mappings: has them observed now rather than at the next refresh.
     pub(crate) fn suspect(&mut self, now: Instant) {
-        self.observers.values_mut().for_each(|observer| observer.look_by(now));
+        self.all_observers_mut().for_each(|observer| observer.look_by(now));
     }
 
     /// Observes the mappings whose last observation is older than `since`, with a small tolerance.
     pub(crate) fn suspect_unseen(&mut self, now: Instant, since: Instant) {
-        if !self.observers.values().all(|observer| observer.has_looked_since(since, MAX_OBSERVATION_AGE)) {
+        let mut current = self.observers.values().map(Failover::current);
+        if !current.all(|observer| observer.has_looked_since(since, MAX_OBSERVATION_AGE)) {
             self.suspect(now);
         }
     }
@@ -304,7 +363,7 @@ impl Nat {
     /// Schedules an observation shortly before a peer's next check. If this node's NAT has changed the mapping by then, the node
     /// should know first: handling that costs less than unanswered checks, after which neither side knows whose NAT was the cause.
     pub(crate) fn look_before_next_check(&mut self, now: Instant, interval: Duration) {
-        for observer in self.observers.values_mut() {
+        for observer in self.all_observers_mut().filter(|observer| !observer.is_silent()) {
             observer.look_at(now, now + interval.mul_f64(OBSERVE_AFTER_FRACTION), interval);
         }
     }
@@ -348,10 +407,24 @@ impl Nat {
         }
     }
 
+    /// Notes which server observes the node. The way to another one may lead through other NATs, so the discovery begins again.
+    fn review_server(&mut self, env: &mut Env, network: &Network, now: Instant) {
+        let mut observers = self.observers.values().map(Failover::current);
+        let Some(server) = observers.find(|observer| !observer.is_silent()).map(Observer::server) else {
+            return;
+        };
+        if self.current.replace(server).is_some_and(|former| former != server) {
+            self.news.push_back(News::Switched);
+            self.stop_discovery(env);
+            self.discoveries = 0;
+            self.start(env, network, now);
+        }
+    }
+
     /// Notes whether UDP reaches the server at all: while the control connection is there, silence of all families
     /// has no other cause.
     fn review_udp(&mut self, env: &mut Env, network: &Network, now: Instant) {
-        let is_blocked = !self.observers.is_empty() && self.observers.values().all(Observer::is_silent);
+        let is_blocked = !self.observers.is_empty() && self.all_observers().all(Observer::is_silent);
         if is_blocked == self.behavior.is_some_and(|behavior| behavior.udp_blocked) {
             return;
         }
@@ -380,7 +453,7 @@ impl Nat {
     /// Detects a double NAT from the router's port mapping: there is no other NAT if its address is the one that the server
     /// observes, and there is one if the address is not public.
     fn compare_mappings(&mut self, env: &mut Env) {
-        let observed = self.observers.get(&false).and_then(Observer::mapped).map(|mapped| mapped.ip());
+        let observed = self.mapping(false).map(|mapped| mapped.ip());
         let (Some(observed), Some(router)) = (observed, self.mapped.first().map(SocketAddr::ip)) else {
             return;
         };

@@ -31,6 +31,8 @@ const MAX_RTO: Duration = Duration::from_millis(300);
 const MAX_SENDS: u32 = 15;
 /// Delay between two attempts when nothing answers: UDP may be let through later.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// While another server answers, that delay doubles up to this: the address may be unreachable from this network for good.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(160);
 /// Challenges answered in a row; more means that the credential is not accepted.
 const MAX_CHALLENGES: u32 = 3;
 
@@ -53,7 +55,7 @@ pub(crate) enum Handled {
     Moved,
 }
 
-/// One address family's observation.
+/// The observation by one server.
 #[derive(Debug)]
 pub(crate) struct Observer {
     server: SocketAddr,
@@ -66,6 +68,8 @@ pub(crate) struct Observer {
     state: State,
     /// A request got no answer after all its transmissions, and nothing has answered since.
     is_silent: bool,
+    /// The delay after the last request that got no answer.
+    retry_delay: Duration,
     /// The mapping, and when the server last named it.
     mapped: Option<(SocketAddr, Instant)>,
     /// Shortly before a peer's next check, if that is known.
@@ -84,9 +88,24 @@ impl Observer {
             is_outdated: false,
             state,
             is_silent: false,
+            retry_delay: RETRY_DELAY,
             mapped: None,
             before_check: None,
         }
+    }
+
+    pub(crate) fn server(&self) -> SocketAddr {
+        self.server
+    }
+
+    /// Whether the server has challenged the node, and has not fallen silent since.
+    pub(crate) fn answers(&self) -> bool {
+        self.credential.is_some() && !self.is_silent
+    }
+
+    /// The mapping, unless the server has fallen silent.
+    pub(crate) fn live_mapping(&self) -> Option<SocketAddr> {
+        self.mapped().filter(|_| !self.is_silent)
     }
 
     /// The credential that answers the server's challenge; other requests from the same socket can use it too.
@@ -140,15 +159,19 @@ impl Observer {
         self.mapped = None;
     }
 
-    pub(crate) fn handle_timeout(&mut self, env: &mut Env, now: Instant) {
+    /// `has_answer` says that some server answers the node.
+    pub(crate) fn handle_timeout(&mut self, env: &mut Env, now: Instant, has_answer: bool) {
         match self.state {
             State::Idle { until } if until <= now => {
                 let is_plain = self.credential.is_some() && self.mapped.is_some();
                 self.ask(env, now, is_plain);
             }
             State::Asking { sent, again_at, .. } if again_at <= now && sent >= MAX_SENDS => {
+                let is_spare = self.is_silent && has_answer;
+                self.retry_delay =
+                    if is_spare { MAX_RETRY_DELAY.min(self.retry_delay * 2) } else { RETRY_DELAY };
                 self.is_silent = true;
-                self.rest(env, now, RETRY_DELAY);
+                self.rest(env, now, self.retry_delay);
             }
             // The server does not answer plain Bindings if too many come from one address. It does answer authenticated ones.
             State::Asking { again_at, is_plain: true, .. } if again_at <= now => self.ask(env, now, false),
@@ -157,16 +180,10 @@ impl Observer {
         }
     }
 
-    /// Takes a datagram, if it is for this observer.
-    pub(crate) fn handle(
-        &mut self,
-        env: &mut Env,
-        now: Instant,
-        source: SocketAddr,
-        datagram: &Datagram<'_>,
-    ) -> Handled {
+    /// Takes a datagram of the server, if it is for this observer.
+    pub(crate) fn handle(&mut self, env: &mut Env, now: Instant, datagram: &Datagram<'_>) -> Handled {
         let State::Asking { id, is_plain, .. } = self.state else { return Handled::Foreign };
-        if source != self.server || datagram.id() != id {
+        if datagram.id() != id {
             return Handled::Foreign;
         }
         self.is_silent = false;

@@ -108,11 +108,10 @@ impl PathAgent {
             return self.answer_check(cx, pair, ticket, check);
         }
         let punch = self.tickets.get(&ticket);
-        let is_named = punch.is_some_and(|punch| punch.is_named(pair.remote));
         // A passive side has sent nothing under this ticket. Only the path's owner knows whether it had before.
         let is_passive = punch.is_some_and(Punch::is_passive);
-        if pair.base == Base::Main && !is_named && cx.allocations.is_relay(pair.remote) {
-            self.pairs.add_relay(pair.remote);
+        if pair.base == Base::Main && cx.allocations.is_relay(pair.remote) {
+            self.pairs.presume_relay(pair.remote);
         }
         let is_direct = self.pairs.kind_of(pair) == PathKind::Direct;
         let is_wanted = self.pairs.wants(now, pair);

@@ -111,6 +111,8 @@ pub(super) struct Pairs {
     busy_until: Option<Instant>,
     /// The peer's own relayed addresses.
     relays: BTreeSet<SocketAddr>,
+    /// The peer's own addresses at a relay's IP. It has some if it is behind the same NAT as the relay.
+    beside_relay: Vec<SocketAddr>,
     /// The pairs on which keyed checks of the peer came, the newest first.
     heard: VecDeque<CandidatePair>,
     consent: Timers<CandidatePair>,
@@ -158,6 +160,19 @@ impl Pairs {
         if self.relays.len() < MAX_RELAYS || self.relays.contains(&remote) {
             self.relays.insert(remote);
         }
+    }
+
+    /// A check has come from a relay's IP. It was relayed, unless the address is the peer's own.
+    pub(super) fn presume_relay(&mut self, remote: SocketAddr) {
+        if !self.beside_relay.contains(&remote) {
+            self.add_relay(remote);
+        }
+    }
+
+    /// An introduction names these addresses at a relay's IP as the peer's own.
+    pub(super) fn set_beside_relay(&mut self, own: Vec<SocketAddr>) {
+        self.relays.retain(|relayed| !own.contains(relayed));
+        self.beside_relay = own;
     }
 
     pub(super) fn is_valid(&self, pair: CandidatePair) -> bool {

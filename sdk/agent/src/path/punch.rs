@@ -222,10 +222,6 @@ impl Punch {
         }
     }
 
-    pub(super) fn is_named(&self, remote: SocketAddr) -> bool {
-        self.named.contains(&remote)
-    }
-
     /// The addresses that were named for the peer.
     pub(super) fn named(&self) -> Vec<SocketAddr> {
         self.named.clone()

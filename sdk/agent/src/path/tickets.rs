@@ -31,13 +31,14 @@ impl PathAgent {
         punch.probe = introduced.is_probe;
         punch.is_told_elsewhere =
             is_well_off && self.tickets.is_empty() && !introduced.is_asked && !introduced.is_probe;
-        let mut named = Vec::new();
+        let all = introduced.candidates.iter().take(MAX_CANDIDATES);
+        let named: Vec<SocketAddr> = all.map(|candidate| addr::unmap(candidate.addr)).collect();
+        self.pairs
+            .set_beside_relay(named.iter().copied().filter(|own| cx.allocations.is_relay(*own)).collect());
         if introduced.is_active {
             let candidates = Self::usable_candidates(cx, &introduced);
             punch.add_candidates(start, &candidates);
             self.make_plan(cx, &mut punch, start, &introduced);
-            let all = introduced.candidates.iter().take(MAX_CANDIDATES);
-            named.extend(all.map(|candidate| addr::unmap(candidate.addr)));
             named.iter().for_each(|remote| punch.name(*remote));
         }
         self.settles_for_relay = punch.settles_for_relay;

@@ -20,6 +20,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use meetpoint_proto::Timers;
+use meetpoint_proto::wire::StunAccess;
 
 use crate::api::{AllocationId, Socket};
 use crate::env::Env;
@@ -89,6 +90,8 @@ pub(crate) struct Access {
     /// The main socket, or a stream.
     pub(crate) socket: Socket,
     pub(crate) server: SocketAddr,
+    /// The addresses at which the server relays. They tell it from other servers.
+    pub(crate) relay: Vec<IpAddr>,
     pub(crate) username: String,
     pub(crate) password: String,
     /// The addresses that the server may redirect the client to.
@@ -202,10 +205,10 @@ impl Client {
         self.news.pop_front()
     }
 
-    /// True if this username stands for the same user, whenever it expires.
-    pub(crate) fn is_of(&self, username: &str) -> bool {
+    /// Whether this is the same relay and the same user, whenever the credential expires.
+    pub(crate) fn is_of(&self, access: &StunAccess) -> bool {
         let user = |name: &str| name.split_once(':').map(|(_, user)| user.to_owned());
-        user(&self.access.username) == user(username)
+        self.access.relay == access.relay && user(&self.access.username) == user(&access.username)
     }
 
     /// Later requests name this user, who must be the same but for the expiry (RFC 8656, section 5).

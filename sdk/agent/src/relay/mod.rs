@@ -50,10 +50,10 @@ const UDP_TIMEOUT_TRIPS: f64 = 1.5;
 /// Bounds on that time. Within the upper one, a lost datagram has been repeated twice.
 const UDP_TIMEOUT_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
 
-/// The server's relay, as the newest welcome names it.
+/// A relay, as the newest welcome names it.
 #[derive(Debug, Clone)]
 pub(crate) struct Server {
-    /// Where the control connection reaches the server; streams go there too.
+    /// The address to which streams go.
     pub(crate) ip: IpAddr,
     /// The server's STUN servers, with their addresses resolved.
     pub(crate) stun: Vec<StunServer>,
@@ -66,8 +66,8 @@ pub(crate) struct Server {
 pub(crate) struct Context<'a> {
     pub(crate) env: &'a mut Env,
     pub(crate) network: &'a Network,
-    /// The server's newest challenges to the main socket, by IPv4 and by IPv6.
-    pub(crate) challenged: [Option<&'a Credential>; 2],
+    /// A server's newest challenge to the main socket.
+    pub(crate) challenged: &'a dyn Fn(SocketAddr) -> Option<&'a Credential>,
 }
 
 /// Changes of the allocations.
@@ -81,6 +81,8 @@ pub(crate) enum News {
     Lost(AllocationId),
     /// Data can go on this pair in this channel, or no longer.
     Channel { pair: CandidatePair, channel: Option<Channel> },
+    /// Neither UDP nor a stream reaches the relay.
+    Unreachable,
     /// The relayed addresses to offer may be other ones.
     Candidates,
     /// Peers that are reached through this allocation should be introduced anew: all, or the ones that no other pair reaches.
@@ -130,11 +132,19 @@ pub(crate) struct Relays {
 }
 
 impl Relays {
-    /// The relay that may be used from now on; `None`: none may, since the cluster is private or its server has none.
-    pub(crate) fn set_server(&mut self, server: Option<Server>) {
-        let relays = server.as_ref().map(|server| server.access.relay.clone());
-        self.allocations.servers = relays.unwrap_or_default();
+    /// The relay that may be used from now on; `None`: none may, since the cluster is private or its server has none. `all` are
+    /// the addresses of all relays of the cluster.
+    pub(crate) fn set_server(&mut self, server: Option<Server>, all: Vec<IpAddr>) {
+        if self.server().map(|known| &known.access.relay) != server.as_ref().map(|new| &new.access.relay) {
+            // The failures of another relay are no reason to wait.
+            self.retry = None;
+        }
+        self.allocations.servers = all;
         self.server = server;
+    }
+
+    pub(crate) fn server(&self) -> Option<&Server> {
+        self.server.as_ref()
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -188,10 +198,11 @@ impl Relays {
         let mut primaries = stun.iter().map(|server| server.primary);
         let server = primaries.find(|server| cx.network.has_uplink(server.is_ipv6()));
         let Some(server) = server else { return };
-        let credential = cx.challenged[usize::from(server.is_ipv6())].cloned();
+        let credential = (cx.challenged)(server).cloned();
         let (username, password) = (access.username.clone(), access.password.clone());
         let others = alternates(access, stun);
-        let access = Access { socket: Socket::Main, server, username, password, others };
+        let access =
+            Access { socket: Socket::Main, server, relay: access.relay.clone(), username, password, others };
         self.add_client(now, cx.env, access, credential);
         if matches!(self.udp, Udp::Waiting { .. }) {
             // Both at once, in the spirit of RFC 8305.
@@ -308,6 +319,11 @@ impl Relays {
         if self.udp == Udp::Blocked {
             self.udp = Udp::Unknown;
         }
+        self.probe_allocations(now, env);
+    }
+
+    /// Asks whether the relay still has the allocations.
+    pub(crate) fn probe_allocations(&mut self, now: Instant, env: &mut Env) {
         for client in self.clients.values_mut() {
             client.probe(env, now);
         }
@@ -318,7 +334,7 @@ impl Relays {
     pub(crate) fn follow(&mut self, now: Instant, cx: &mut Context<'_>, is_relayed: bool) {
         let is_needed = is_relayed || self.is_likely(cx.network);
         for client in self.clients.values_mut() {
-            let challenged = cx.challenged[usize::from(client.access().server.is_ipv6())];
+            let challenged = (cx.challenged)(client.access().server);
             client.moved(cx.env, now, challenged, is_needed);
         }
         self.settle();
@@ -328,7 +344,7 @@ impl Relays {
     pub(crate) fn renew(&mut self) {
         let Some(Server { access, .. }) = &self.server else { return };
         for client in self.clients.values_mut() {
-            if client.is_of(&access.username) {
+            if client.is_of(access) {
                 client.renew(&access.username, &access.password);
             }
         }
@@ -527,7 +543,7 @@ mod tests {
                 relay: relay.iter().map(|text| ip(text)).collect(),
                 tcp: None,
                 tls: None,
-                stream_nonce: None,
+                ..StunAccess::default()
             };
             let expect: Vec<IpAddr> = expect.into_iter().map(ip).collect();
             assert_eq!(alternates(&access, &servers), expect, "{relay:?}");

@@ -70,9 +70,9 @@ impl Relays {
         self.clients.values().any(|client| client.is_granted() && is_old(client))
     }
 
-    /// Whether the allocation was made in a presence that is over.
+    /// Whether the allocation was made in a presence that is over, or at another relay.
     fn is_outdated(&self, client: &Client) -> bool {
-        self.server.as_ref().is_some_and(|server| !client.is_of(&server.access.username))
+        self.server.as_ref().is_some_and(|server| !client.is_of(&server.access))
     }
 
     /// Whether the allocation is on a stream, although the main socket could carry it.

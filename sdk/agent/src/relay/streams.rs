@@ -6,8 +6,10 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::addr;
+
 use super::client::{Access, Client};
-use super::{Relays, Server, UNUSED_LIFETIME, Udp};
+use super::{News, Relays, Server, UNUSED_LIFETIME, Udp};
 use crate::api::{Output, Socket, StreamId};
 use crate::env::Env;
 use crate::stun::{Credential, MAX_ECHO_LEN};
@@ -38,13 +40,19 @@ impl Relays {
         self.tls_at = tls.map(|_| now + TLS_DELAY);
     }
 
+    /// The address of the control connection may be a proxy's, so a server that names another public one is dialled at both.
     fn open_stream(&mut self, now: Instant, env: &mut Env, port: u16, tls: bool) {
         let Some(server) = &self.server else { return };
-        let to = SocketAddr::new(server.ip, port);
-        self.last_stream = self.last_stream.wrapping_add(1);
-        let stream = StreamId(self.last_stream);
-        self.opening.push(Opening { stream, to, until: now + OPEN_TIMEOUT });
-        env.push(Output::OpenStream { stream, to, tls });
+        let named =
+            server.stun.iter().map(|stun| stun.primary.ip()).find(|ip| ip.is_ipv4() == server.ip.is_ipv4());
+        let other = named.filter(|ip| *ip != server.ip && addr::is_public(*ip));
+        for ip in [server.ip].into_iter().chain(other) {
+            let to = SocketAddr::new(ip, port);
+            self.last_stream = self.last_stream.wrapping_add(1);
+            let stream = StreamId(self.last_stream);
+            self.opening.push(Opening { stream, to, until: now + OPEN_TIMEOUT });
+            env.push(Output::OpenStream { stream, to, tls });
+        }
     }
 
     /// Tries TLS, and gives up streams that don't open in time.
@@ -98,7 +106,14 @@ impl Relays {
         let nonce = access.stream_nonce.as_deref().filter(|nonce| nonce.len() <= MAX_ECHO_LEN);
         let credential = nonce.map(|nonce| Credential::unchallenged(&username, &password, nonce));
         let others = Vec::new();
-        let access = Access { socket: Socket::Stream(stream), server, username, password, others };
+        let access = Access {
+            socket: Socket::Stream(stream),
+            server,
+            relay: access.relay.clone(),
+            username,
+            password,
+            others,
+        };
         self.add_client(now, env, access, credential);
     }
 
@@ -113,6 +128,7 @@ impl Relays {
             }
         } else if was_opening && !self.has_allocation() {
             self.retry = Some(now + STREAM_RETRY_DELAY);
+            self.news.extend((self.udp == Udp::Blocked).then_some(News::Unreachable));
         }
         for client in self.clients.values_mut() {
             if client.access().socket == Socket::Stream(stream) {

@@ -17,7 +17,7 @@ use meetpoint_proto::{
 
 #[cfg(doc)]
 use super::Output;
-use super::{LeaseChange, LeaseChanged, LeaseHolder};
+use super::{LeaseChange, LeaseChanged, LeaseHolder, Seeds};
 
 /// One control connection, numbered by the shell. A number is never used again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -130,6 +130,15 @@ pub enum Input {
         /// The source of the Binding: the node's observed address.
         source: SocketAddr,
     },
+    /// The STUN server of a linked seed has authenticated a Binding.
+    ObservedBySeed {
+        /// The seed's cluster. Presences of other clusters are ignored.
+        cluster: ClusterName,
+        /// The presence that the username names.
+        presence: PresenceId,
+        /// The source of the Binding, as the seed says.
+        source: SocketAddr,
+    },
     /// The relay has granted a member an allocation, and answers the member at this moment.
     Allocated {
         /// The member's presence.
@@ -158,6 +167,13 @@ pub enum Input {
     /// A cluster was added or has changed. If its effective network has changed, its members are judged again and stay
     /// connected.
     Cluster(ClusterConfig),
+    /// The present addresses of a cluster's seeds. If they have changed, members are told and stay connected.
+    Seeds {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The addresses.
+        seeds: Box<Seeds>,
+    },
     /// Where this server relays, if it does. Comes before the first cluster.
     Relay(RelayAccess),
     /// This server's STUN servers and its relay have other addresses. Members that use them have to join anew, and learn them

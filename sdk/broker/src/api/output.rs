@@ -7,7 +7,7 @@ use meetpoint_proto::id::{DialBackNonce, Mac, ResumeToken, SecretId, TokenId};
 use meetpoint_proto::join::Transcript;
 use meetpoint_proto::wire::{PresenceRecord, Profile, ServerMessage};
 use meetpoint_proto::{
-    ClusterName, Evidence, NetworkClass, NetworkType, NodeId, NodeName, PresenceId, Signature,
+    ClusterName, Evidence, NetworkClass, NetworkType, NodeId, NodeName, PresenceId, SeedName, Signature,
 };
 
 #[cfg(doc)]
@@ -58,7 +58,7 @@ pub enum Output {
         /// The node.
         node: NodeId,
     },
-    /// The cluster has become effectively PUBLIC, and this member needs a STUN credential: answer with
+    /// The cluster has become effectively PUBLIC or has other seeds, and this member needs a STUN credential: answer with
     /// [`Input::Credential`].
     Mint {
         /// The connection.
@@ -70,6 +70,17 @@ pub enum Output {
     DialBack {
         /// The node's connection. The STUN server that this node uses sends the dial-back.
         conn: ConnId,
+        /// An observed or mapped address of a node.
+        to: SocketAddr,
+        /// The nonce to send.
+        nonce: DialBackNonce,
+    },
+    /// Have a linked seed send a dial-back.
+    DialBackBySeed {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The seed.
+        seed: SeedName,
         /// An observed or mapped address of a node.
         to: SocketAddr,
         /// The nonce to send.

@@ -3,22 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use meetpoint_proto::NodeId;
 use meetpoint_proto::name::folded_name;
-use meetpoint_proto::wire::{MAX_REVOCATIONS, RevocationText, StunAccess};
-use meetpoint_proto::{EffectiveNetwork, NodeId};
+use meetpoint_proto::wire::{MAX_REVOCATIONS, RevocationText};
 
 use super::announced::Announced;
 use super::leases::Leases;
 use super::names::Names;
 use super::refused::RefusedNodes;
 use super::reports::LostMembers;
-use crate::api::{ClusterConfig, ConnId, RelayAccess, Site, StunCredential};
+use crate::api::{ClusterConfig, ConnId, Seeds};
 
 /// A cluster.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) config: ClusterConfig,
-    pub(crate) relay: Arc<RelayAccess>,
+    pub(crate) seeds: Seeds,
+    /// Publicly reachable members that can send dial-backs.
+    pub(crate) witnesses: BTreeSet<ConnId>,
     pub(crate) members: BTreeMap<NodeId, ConnId>,
     pub(crate) names: Names,
     /// Members in the directory.
@@ -40,10 +42,11 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) fn new(config: ClusterConfig, relay: Arc<RelayAccess>) -> Self {
+    pub(crate) fn new(config: ClusterConfig) -> Self {
         Self {
             config,
-            relay,
+            seeds: Seeds::default(),
+            witnesses: BTreeSet::new(),
             members: BTreeMap::new(),
             names: Names::default(),
             announced: BTreeSet::new(),
@@ -56,26 +59,6 @@ impl Cluster {
             refused: RefusedNodes::default(),
             announcements: BTreeMap::new(),
         }
-    }
-
-    /// A member's access to STUN; none in effectively PRIVATE clusters. `site` is that of another server.
-    pub(crate) fn stun_access(
-        &self,
-        credential: Option<StunCredential>,
-        site: Option<&Site>,
-    ) -> Option<StunAccess> {
-        let credential = credential.filter(|_| self.config.effective == EffectiveNetwork::Public)?;
-        let StunCredential { username, password, stream_nonce } = credential;
-        let (stun, relay) = site.map_or((&self.config.stun, &*self.relay), |site| (&site.stun, &site.relay));
-        Some(StunAccess {
-            servers: stun.clone(),
-            username,
-            password,
-            relay: relay.ips.clone(),
-            tcp: relay.tcp,
-            tls: relay.tls,
-            stream_nonce: stream_nonce.filter(|_| relay.tcp.is_some() || relay.tls.is_some()),
-        })
     }
 
     /// The revocations in a welcome. Forgets those that have ended.

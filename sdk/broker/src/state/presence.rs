@@ -36,6 +36,8 @@ pub(crate) struct Presence {
     pub(crate) node_addr: Option<SocketAddr>,
     pub(crate) capabilities: Vec<Capability>,
     pub(crate) local_ip: IpAddr,
+    /// The node is in the server's private network: it has come from its own private address.
+    pub(crate) is_inside: bool,
     pub(crate) certificate: CertificateText,
     /// The registry is asked for a new certificate.
     pub(crate) renewing: bool,
@@ -65,8 +67,10 @@ pub(crate) struct Presence {
     pub(crate) review_at: Option<Instant>,
     /// A mapped address has had a dial-back before the interval was over.
     pub(crate) has_hurried: bool,
-    /// One address for each family, the newest first.
+    /// One address for each family: a public one first, else the newest.
     pub(crate) observed: VecDeque<Mapping>,
+    /// How the observed addresses were found, for IPv4 and for IPv6.
+    pub(crate) observations: [Observation; 2],
     pub(crate) hosts: Vec<SocketAddr>,
     /// The node's relayed addresses, as it reports them.
     pub(crate) relays: Vec<SocketAddr>,
@@ -103,6 +107,19 @@ pub(crate) struct Probation {
 pub(crate) struct Mapping {
     pub(crate) addr: SocketAddr,
     pub(crate) proof: Proof,
+}
+
+/// How an observed address was found, from the weakest to the strongest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Observation {
+    /// The address is not public.
+    Private,
+    /// The node is behind the server's own NAT, which is presumed to keep its port.
+    Presumed,
+    /// A linked seed has seen a public address.
+    BySeed,
+    /// This server has seen a public address.
+    ByServer,
 }
 
 /// Whether anybody can reach the address.
@@ -171,6 +188,7 @@ impl Presence {
             node_addr: None,
             capabilities: Vec::new(),
             local_ip,
+            is_inside: false,
             certificate,
             renewing: false,
             is_outdated: false,
@@ -190,6 +208,7 @@ impl Presence {
             review_at: None,
             has_hurried: false,
             observed: VecDeque::new(),
+            observations: [Observation::Private; 2],
             hosts: Vec::new(),
             relays: Vec::new(),
             relay_allocation: None,

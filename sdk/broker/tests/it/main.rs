@@ -8,6 +8,7 @@ mod judge;
 mod mapped;
 mod membership;
 mod names;
+mod observations;
 mod reachability;
 mod refused;
 mod reports;

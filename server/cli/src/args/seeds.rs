@@ -1,9 +1,38 @@
-//! Flags of `meetpoint seeds`.
+//! Flags of `meetpoint seeds` and `meetpoint seed`.
 
 use clap::{Args, Subcommand};
-use meetpoint_proto::{NetworkType, SeedAddr};
+use meetpoint_proto::{NetworkType, SeedAddr, SeedName};
+use meetpoint_server::SeedArgs;
 
 use super::operator::ClusterArgs;
+
+/// `meetpoint seed`.
+#[derive(Debug, Args)]
+pub(crate) struct SeedCommand {
+    /// Run the seed as the systemd service meetpoint-seed from now on, with these flags.
+    #[arg(long)]
+    pub(crate) install: bool,
+    /// Stop and remove that service.
+    #[arg(long, conflicts_with = "install")]
+    pub(crate) uninstall: bool,
+    #[command(flatten)]
+    pub(crate) seed: SeedArgs,
+}
+
+/// A seed that is invited, with its address if that is known.
+#[derive(Debug, Clone)]
+pub(crate) enum InvitedSeed {
+    Named(SeedName),
+    At(SeedAddr),
+}
+
+fn invited_seed(text: &str) -> Result<InvitedSeed, String> {
+    if text.contains('@') {
+        text.parse().map(InvitedSeed::At).map_err(|error| error.to_string())
+    } else {
+        text.parse().map(InvitedSeed::Named).map_err(|error| error.to_string())
+    }
+}
 
 /// `meetpoint seeds`.
 #[derive(Debug, Args)]
@@ -43,6 +72,14 @@ pub(crate) enum SeedsCommand {
         /// Name and address of the seed.
         #[arg(value_name = "NAME@HOST:PORT")]
         seed: SeedAddr,
+    },
+    /// Print the line that makes a public machine a seed. It can be used once, within a day.
+    Invite {
+        #[command(flatten)]
+        at: ClusterArgs,
+        /// Name of the seed, and the address at which the server dials it. Without one, the seed dials a public server.
+        #[arg(value_name = "NAME[@HOST:PORT]", value_parser = invited_seed)]
+        seed: InvitedSeed,
     },
     /// Approve a seed that has registered itself. Seeds without approval do not affect the cluster's network type.
     Approve {

@@ -14,7 +14,7 @@ use crate::args::Cli;
 /// With this variable, the test writes the document instead of comparing it.
 const UPDATE_VARIABLE: &str = "MEETPOINT_UPDATE";
 /// Commands with their own section.
-const PROGRAMS: [&str; 2] = ["serve", "node"];
+const PROGRAMS: [&str; 3] = ["serve", "seed", "node"];
 /// A flag of the other commands is listed if at least this many of them have it.
 const MIN_COMMANDS_PER_SHARED_FLAG: usize = 3;
 /// No flag accepts this value. The error message names the allowed ones.

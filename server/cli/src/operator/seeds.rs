@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 use super::client::{Access, Client};
 use super::table::Table;
 use super::{show, text};
-use crate::args::{ClusterArgs, SeedChangeArgs, SeedsArgs, SeedsCommand};
+use crate::args::{ClusterArgs, InvitedSeed, SeedChangeArgs, SeedsArgs, SeedsCommand};
 use crate::exit::Failure;
+use crate::output;
 
 /// `meetpoint seeds`.
 pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
@@ -34,6 +35,7 @@ pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
             let answer = send(&change, Method::PUT, seed.name.as_str(), Some(&body)).await?;
             changed(&change, "put", &answer)?;
         }
+        SeedsCommand::Invite { at, seed } => invite(&at, seed).await?,
         SeedsCommand::Approve { change, name } => {
             let answer = send(&change, Method::PATCH, &name, Some(&json!({ "approved": true }))).await?;
             changed(&change, "approved", &answer)?;
@@ -55,7 +57,7 @@ async fn send(
 ) -> Result<Value, Failure> {
     let ClusterArgs { server, cluster } = &change.at;
     let query = if change.dry_run { "?dry_run=true" } else { "" };
-    let path = format!("/v1/clusters/{}/seeds/{}{query}", segment(cluster), segment(name));
+    let path = path(cluster, name) + query;
     let answer = Client::new(server, Access::Change)?.call(method, &path, body).await?;
     if change.dry_run && answer["dry_run"] != true {
         return Err(Failure::failed(
@@ -63,6 +65,37 @@ async fn send(
         ));
     }
     Ok(answer)
+}
+
+/// Prints the line for the seed's machine, and the other ways beside it on stderr.
+async fn invite(ClusterArgs { server, cluster }: &ClusterArgs, seed: InvitedSeed) -> Result<(), Failure> {
+    let body = match seed {
+        InvitedSeed::Named(name) => json!({ "name": name.as_str() }),
+        InvitedSeed::At(seed) => {
+            json!({ "name": seed.name.as_str(), "host": seed.host.to_string(), "port": seed.port })
+        }
+    };
+    let made = Client::new(server, Access::Change)?.post(&path(cluster, "invitations"), &body).await?;
+    show(server, &made, || text(&made, "docker"))?;
+    if server.json {
+        return Ok(());
+    }
+    output::complain("run this line on the public machine; without Docker, run its last three words");
+    if let Some(install) = made["install"].as_str() {
+        output::complain(format_args!("or install the program there, as a service: {install}"));
+    }
+    if made["needs_address"] == true {
+        output::complain(format_args!(
+            "this server is not public and has to dial the seed, so then give it the machine's address: \
+             meetpoint seeds put --cluster {cluster} {}@HOST:8080",
+            text(&body, "name")
+        ));
+    }
+    Ok(())
+}
+
+fn path(cluster: &str, name: &str) -> String {
+    format!("/v1/clusters/{}/seeds/{}", segment(cluster), segment(name))
 }
 
 /// Prints a changed seed, the server's warning if there is one, and the effect on the cluster.

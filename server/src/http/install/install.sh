@@ -4,7 +4,8 @@
 #   sh -s -- [URL] [INVITATION] [--cluster NAME] [--name NAME] [FLAGS]
 #
 # FLAGS are those of `meetpoint up`, such as --offer ssh=22: with any, it is installed as a service. The program goes to
-# $MEETPOINT_INSTALL_DIR, else to /usr/local/bin for root and to ~/.local/bin for other users.
+# $MEETPOINT_INSTALL_DIR, else to /usr/local/bin for root and to ~/.local/bin for other users. The invitation of a seed (mpi1...) installs
+# `meetpoint seed` as a service instead, and FLAGS are its flags.
 #
 # The braces make the shell read all of this before it runs any of it, so a script that is cut off does nothing.
 {
@@ -152,6 +153,11 @@
     find_folder
     install_program
     find_command
+    case $invitation in
+        mpi1*)
+            "$folder/meetpoint" seed --install "$invitation" "$@" </dev/null
+            exit ;;
+    esac
     [ -z "$invitation" ] || "$folder/meetpoint" login "$url" "$invitation" </dev/null
     if [ $# -gt 0 ]; then
         "$folder/meetpoint" up --install "$@" </dev/null

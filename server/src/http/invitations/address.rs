@@ -8,7 +8,6 @@ use axum::http::header::HOST;
 use axum::http::uri::Authority;
 use futures_util::future::join_all;
 use meetpoint_proto::id::Fingerprint;
-use meetpoint_proto::seed::Host;
 use meetpoint_relay::machine_ips;
 use rustls::pki_types::ServerName;
 use rustls::server::ParsedCertificate;
@@ -20,6 +19,7 @@ use crate::http::App;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::invitation::ServerAddress;
 use crate::service::Cluster;
+use crate::store::seeds::SeedRow;
 use crate::unverified_tls::unverified_connector;
 
 /// Timeout for resolving the seeds, and for seeing the certificate at the URL.
@@ -76,7 +76,7 @@ impl Endpoint {
 }
 
 /// The server's address for an invitation: `url` if that is given, or else the best that the server knows.
-pub(super) async fn find(
+pub(in crate::http) async fn find(
     app: &App,
     cluster: &Cluster,
     url: Option<&str>,
@@ -99,20 +99,25 @@ pub(super) async fn find(
     Ok(ServerAddress { url: endpoint.url(), secure_url: endpoint.url(), pin })
 }
 
-/// A seed that is this server, else the host that the client has asked, else an address of this machine.
+/// A seed that leads to this server, else the host that the client has asked, else an address of this machine.
 async fn best(app: &App, cluster: &Cluster, headers: &HeaderMap) -> Option<Endpoint> {
     let identity = &app.keys.seed_identity;
     let mut seeds: Vec<_> = cluster.seeds.iter().collect();
     seeds.sort_by_key(|seed| !seed.is_public);
-    let if_own = |host: &Host, port: u16| {
-        let endpoint = Endpoint::parse(&format!("{host}:{port}"));
+    let if_own = |seed: &SeedRow| {
+        let port = seed.addr.port;
+        let endpoint = Endpoint::parse(&format!("{}:{port}", seed.addr.host));
+        let leads_here = app.links.linker.sites.leads_here(cluster, seed);
         async move {
+            if leads_here {
+                return endpoint;
+            }
             let endpoint = endpoint?;
             let addrs = timeout(PROBE_TIMEOUT, lookup_host((endpoint.host.clone(), port))).await;
             addrs.ok()?.ok()?.any(|addr| !addr.ip().is_loopback() && identity.is_at(addr)).then_some(endpoint)
         }
     };
-    let seeds = join_all(seeds.into_iter().map(|seed| if_own(&seed.addr.host, seed.addr.port))).await;
+    let seeds = join_all(seeds.into_iter().map(if_own)).await;
     let asked = headers.get(HOST).and_then(|host| Endpoint::parse(host.to_str().ok()?));
     let listening = machine_ips().into_iter().map(|ip| SocketAddr::new(ip, identity.http.port()));
     let listening = listening.filter(|addr| identity.is_at(*addr));

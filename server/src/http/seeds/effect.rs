@@ -11,6 +11,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::http::App;
+use crate::http::missing_relay::has_relay;
 use crate::http::problem::Problem;
 
 /// Nodes that are named for each reason of rejection, in the data and in the sentence.
@@ -62,18 +63,19 @@ impl Baseline {
     pub(super) async fn read(app: &App, cluster: &str) -> Result<Self, Problem> {
         let cluster = app.service.cluster(cluster)?;
         let effective = cluster.effective;
+        let has_relay = has_relay(app, &cluster.name);
         let other = match effective {
             EffectiveNetwork::Private => EffectiveNetwork::Public,
             EffectiveNetwork::Public => EffectiveNetwork::Private,
         };
         let mut forecasts = app.broker.query(move |broker| broker.forecast(&cluster.name, other)).await?;
-        if !app.http_addr.ip().is_loopback() {
+        if !app.keys.seed_identity.http.ip().is_loopback() {
             // A node that came by loopback moves to another address of the listener.
             for forecast in &mut forecasts {
                 forecast.rejection.take_if(|code| *code == Code::LoopbackInPublicCluster);
             }
         }
-        Ok(Self { effective, forecasts, has_relay: app.stun.is_relaying })
+        Ok(Self { effective, forecasts, has_relay })
     }
 
     /// The effect of a change after which the cluster has this effective network.

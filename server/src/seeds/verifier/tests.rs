@@ -65,7 +65,15 @@ impl Scan {
             issued_ms: None,
         };
         let (network, patience, cooldown) = (self.network, self.patience, Arc::clone(&self.cooldown));
-        Attempt { row, network, number: 0, patience, seed_identity: Arc::new(seed_identity), cooldown }
+        Attempt {
+            row,
+            cluster_key: seed_identity.public_key(),
+            network,
+            number: 0,
+            patience,
+            seed_identity: Arc::new(seed_identity),
+            cooldown,
+        }
     }
 
     /// Whether this address would be asked; if not, why. Nothing is sent.

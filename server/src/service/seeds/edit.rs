@@ -299,7 +299,7 @@ fn check_candidate(
 }
 
 /// Two approved seeds can't have the same address: they would be one server. An unapproved seed reserves no address.
-fn check_address(seeds: &Seeds, addr: &SeedAddr) -> Result<(), ServiceError> {
+pub(super) fn check_address(seeds: &Seeds, addr: &SeedAddr) -> Result<(), ServiceError> {
     let is_there =
         |seed: &&SeedRow| seed.approved && seed.addr.name != addr.name && is_same_place(&seed.addr, addr);
     match seeds.values().find(is_there) {
@@ -308,7 +308,7 @@ fn check_address(seeds: &Seeds, addr: &SeedAddr) -> Result<(), ServiceError> {
     }
 }
 
-fn check_count(seeds: &Seeds) -> Result<(), ServiceError> {
+pub(super) fn check_count(seeds: &Seeds) -> Result<(), ServiceError> {
     let approved = seeds.values().filter(|seed| seed.approved).count();
     if approved > MAX_SEEDS || seeds.len() - approved > MAX_PENDING {
         return Err(ServiceError::TooManySeeds);

@@ -55,7 +55,7 @@ fn a_probe_is_an_indication_with_the_nonce_sent_three_times() {
 }
 
 #[test]
-fn a_probe_leaves_from_the_alternate_address_or_not_at_all() {
+fn a_probe_leaves_from_the_alternate_address_if_there_is_one() {
     let check = |all: Vec<Listener>, to: &str, from: Option<u8>| {
         let mut rig = Rig::new(all.clone());
         let outputs = dial_back(&mut rig, addr(to));
@@ -73,9 +73,9 @@ fn a_probe_leaves_from_the_alternate_address_or_not_at_all() {
     };
     check(square(), CLIENT, Some(3));
     check(square(), CLIENT6, None);
-    check(lone(), CLIENT, None);
+    check(lone(), CLIENT, Some(0));
     let two_ports = listeners(&[(PrimaryMain, "20.0.0.1:3478"), (PrimaryAlt, "20.0.0.1:3479")]);
-    check(two_ports, CLIENT, None);
+    check(two_ports, CLIENT, Some(0));
     let two_ips = listeners(&[(PrimaryMain, "20.0.0.1:3478"), (AlternateMain, "20.0.0.2:3478")]);
     check(two_ips, CLIENT, Some(1));
     let ipv6 = listeners(&[
@@ -84,7 +84,7 @@ fn a_probe_leaves_from_the_alternate_address_or_not_at_all() {
         (AlternateAlt, "[2a00::2]:3479"),
     ]);
     check(ipv6.clone(), CLIENT6, Some(2));
-    check(ipv6, CLIENT, None);
+    check(ipv6, CLIENT, Some(0));
 }
 
 #[test]

@@ -71,7 +71,14 @@ fn env() -> Env {
 fn access(session: u8, life_s: u64) -> Access {
     let user = node_user(&PresenceId::from_bytes([session; 16]));
     let (username, password) = secrets().mint(&user, UNIX_S + life_s);
-    Access { socket: Socket::Main, server: addr(SERVER), username, password, others: Vec::new() }
+    Access {
+        socket: Socket::Main,
+        server: addr(SERVER),
+        relay: Vec::new(),
+        username,
+        password,
+        others: Vec::new(),
+    }
 }
 
 struct Rig {

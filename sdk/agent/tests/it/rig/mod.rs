@@ -273,7 +273,7 @@ impl Rig {
             relay: Vec::new(),
             tcp: None,
             tls: None,
-            stream_nonce: None,
+            ..StunAccess::default()
         }
     }
 

@@ -7,6 +7,7 @@
 mod launchd;
 #[cfg(unix)]
 mod openrc;
+pub(crate) mod seed;
 mod settings;
 #[cfg(unix)]
 mod systemd;
@@ -50,7 +51,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time between two checks of the service's state.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The program of a system that starts services. `words` are the arguments of `meetpoint up`.
+/// The program of a system that starts services. `words` are the arguments of `meetpoint`.
 trait Manager {
     fn is_running(&self) -> bool;
     /// Creates or replaces the service, and starts it anew.
@@ -109,7 +110,11 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
 
 /// Stops and removes the service.
 pub(super) fn uninstall() -> Result<(), Failure> {
-    if manager()?.uninstall()? {
+    remove(&*manager()?)
+}
+
+fn remove(manager: &dyn Manager) -> Result<(), Failure> {
+    if manager.uninstall()? {
         output::print("the service is stopped and removed")
     } else {
         output::print("this user has installed no service. That of the system is removed by an administrator")

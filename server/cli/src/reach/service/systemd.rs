@@ -12,7 +12,19 @@ use super::{DESCRIPTION, Manager, NAME};
 use crate::exit::Failure;
 use crate::output;
 
+/// The identity of a service.
+pub(super) struct Unit {
+    pub(super) name: &'static str,
+    pub(super) description: &'static str,
+    /// The subcommand that installs it.
+    pub(super) command: &'static str,
+}
+
+/// The service of `meetpoint up`.
+pub(super) const UP: Unit = Unit { name: NAME, description: DESCRIPTION, command: "up" };
+
 pub(super) struct Systemd {
+    pub(super) unit: Unit,
     /// The user's configuration folder.
     pub(super) folder: PathBuf,
     pub(super) is_root: bool,
@@ -25,7 +37,7 @@ impl Systemd {
         } else {
             folder_of(&self.folder).join("systemd/user")
         };
-        units.join(format!("{NAME}.service"))
+        units.join(format!("{}.service", self.unit.name))
     }
 
     fn systemctl(&self, words: &[&str]) -> Result<(), Failure> {
@@ -35,11 +47,11 @@ impl Systemd {
 
 impl Manager for Systemd {
     fn is_running(&self) -> bool {
-        self.systemctl(&["is-active", NAME]).is_ok()
+        self.systemctl(&["is-active", self.unit.name]).is_ok()
     }
 
     fn install(&self, program: &Path, words: Vec<String>) -> Result<(), Failure> {
-        write(&self.unit_file(), &unit(program, &words, folder_of(&self.folder), self.is_root))?;
+        write(&self.unit_file(), &unit(&self.unit, program, &words, folder_of(&self.folder), self.is_root))?;
         // First, because this starts the service manager of a user who is not logged in.
         if !self.is_root
             && let Err(failure) = run(in_session("loginctl").arg("enable-linger"))
@@ -49,7 +61,7 @@ impl Manager for Systemd {
                 failure.message()
             ));
         }
-        [&["daemon-reload"][..], &["enable", NAME], &["restart", NAME]]
+        [&["daemon-reload"][..], &["enable", self.unit.name], &["restart", self.unit.name]]
             .into_iter()
             .try_for_each(|words| self.systemctl(words))
     }
@@ -70,13 +82,13 @@ impl Manager for Systemd {
         if !self.unit_file().exists() {
             return Ok(false);
         }
-        self.systemctl(&["disable", "--now", NAME])?;
+        self.systemctl(&["disable", "--now", self.unit.name])?;
         remove(&self.unit_file())?;
         self.systemctl(&["daemon-reload"]).map(|()| true)
     }
 
     fn log(&self) -> String {
-        format!("systemctl{} status {NAME}", if self.is_root { "" } else { " --user" })
+        format!("systemctl{} status {}", if self.is_root { "" } else { " --user" }, self.unit.name)
     }
 }
 
@@ -101,15 +113,16 @@ fn runtime_dir() -> Option<PathBuf> {
     given.into_iter().chain([format!("/run/user/{own}").into()]).find(is_own)
 }
 
-fn unit(program: &Path, words: &[String], config: &Path, is_root: bool) -> String {
+fn unit(unit: &Unit, program: &Path, words: &[String], config: &Path, is_root: bool) -> String {
+    let Unit { description, command: installer, .. } = unit;
     let network = if is_root { "Wants=network-online.target\nAfter=network-online.target\n" } else { "" };
     let target = if is_root { "multi-user.target" } else { "default.target" };
     let program = program.display().to_string();
     let command = format!("{} {}", line(&[program]), line(words));
     let config = quoted(&format!("XDG_CONFIG_HOME={}", config.display()));
     format!(
-        "# Written by `meetpoint up --install`, which replaces this file.\n\
-         [Unit]\nDescription={DESCRIPTION}\n{network}StartLimitIntervalSec=0\n\n\
+        "# Written by `meetpoint {installer} --install`, which replaces this file.\n\
+         [Unit]\nDescription={description}\n{network}StartLimitIntervalSec=0\n\n\
          [Service]\nExecStart={command}\nEnvironment={config}\nRestart=on-failure\nRestartSec=2\n\
          # This configuration can never work.\nRestartPreventExitStatus=2\n\n\
          [Install]\nWantedBy={target}\n"
@@ -133,6 +146,7 @@ mod tests {
     #[test]
     fn arguments_are_quoted_for_systemd() {
         let unit = unit(
+            &UP,
             Path::new("/opt/my apps/meetpoint"),
             &[r#"--inbox=/home/a "b"\c/100%$"#.to_owned()],
             Path::new("/home/a%"),

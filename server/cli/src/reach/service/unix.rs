@@ -11,7 +11,7 @@ use nix::unistd::Uid;
 use super::Manager;
 use super::launchd::Launchd;
 use super::openrc::OpenRc;
-use super::systemd::Systemd;
+use super::systemd::{Systemd, UP, Unit};
 use crate::exit::Failure;
 use crate::home;
 use crate::output;
@@ -27,7 +27,7 @@ pub(super) fn manager(folder: PathBuf) -> Result<Box<dyn Manager + Send>, Failur
     } else if is_installed("rc-service") && !has_systemd {
         Ok(Box::new(OpenRc::new(folder, is_root)?))
     } else if is_installed("systemctl") {
-        Ok(Box::new(Systemd { folder, is_root }))
+        Ok(Box::new(Systemd { unit: UP, folder, is_root }))
     } else {
         Err(Failure::failed(format!(
             "this machine has neither systemd, OpenRC nor launchd: let it run `{} up --keep-trying` with your other flags at its start, \
@@ -35,6 +35,14 @@ pub(super) fn manager(folder: PathBuf) -> Result<Box<dyn Manager + Send>, Failur
             program::path()?.display()
         )))
     }
+}
+
+/// The manager of a seed's service, if the machine has systemd.
+pub(super) fn seed_manager(folder: PathBuf) -> Option<Box<dyn Manager + Send>> {
+    let unit =
+        Unit { name: "meetpoint-seed", description: "A public seed of a Meetpoint cluster", command: "seed" };
+    is_installed("systemctl")
+        .then(|| Box::new(Systemd { unit, folder, is_root: Uid::effective().is_root() }) as _)
 }
 
 fn is_installed(name: &str) -> bool {

@@ -47,6 +47,11 @@ pub(super) fn manager(folder: PathBuf) -> Result<Box<dyn Manager + Send>, Failur
     Ok(Box::new(Services { folder }))
 }
 
+/// Only systemd runs a seed as a service.
+pub(super) fn seed_manager(_: PathBuf) -> Option<Box<dyn Manager + Send>> {
+    None
+}
+
 /// A file of the service.
 fn file(name: &str) -> PathBuf {
     let programs = std::env::var_os("ProgramFiles").unwrap_or_else(|| r"C:\Program Files".into());

@@ -1,53 +1,58 @@
-//! Multiplexes the connections of all clients of one server over one connection to the leader (yamux).
+//! Multiplexes the connections of many clients over one connection (yamux): from a server to the leader, or from a seed to its
+//! home server.
 
 use std::future::poll_fn;
 use std::io;
 use std::task::Poll;
 
-use meetpoint_raft::{Channel, MAX_CONNECTIONS, Tasks, Transport};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::compat::{Compat, FuturesAsyncReadCompatExt as _, TokioAsyncReadCompatExt as _};
 use yamux::{Config, Connection, Mode};
 
 /// The connection of one client, as a stream of the multiplexed connection.
-pub(super) type Stream = Compat<yamux::Stream>;
-type Multiplexer = Connection<Compat<Transport>>;
+pub(crate) type Stream = Compat<yamux::Stream>;
 
 /// The maximum number of streams that wait to be opened.
 const MAX_WAITING_REQUESTS: usize = 64;
 
-/// Opens streams on the connection to the leading server. Clones share it.
+/// Opens streams on a multiplexed connection. Clones share it.
 #[derive(Clone)]
-pub(super) struct StreamOpener(mpsc::Sender<oneshot::Sender<Stream>>);
+pub(crate) struct StreamOpener(mpsc::Sender<oneshot::Sender<Stream>>);
 
 impl StreamOpener {
-    /// Starts multiplexing on a channel whose other end is served by [`accept`].
-    pub(super) fn new(channel: Channel, tasks: &Tasks) -> Self {
+    /// Multiplexes a transport whose other end is served by [`accept`]. The future moves the bytes, until the transport ends.
+    pub(crate) fn new(
+        transport: impl AsyncRead + AsyncWrite + Unpin,
+        config: Config,
+    ) -> (Self, impl Future<Output = ()>) {
         let (opener, requests) = mpsc::channel(MAX_WAITING_REQUESTS);
-        tasks.spawn("connection to the leader", run(multiplexer(channel, Mode::Client), requests));
-        Self(opener)
+        (Self(opener), run(Connection::new(transport.compat(), config, Mode::Client), requests))
     }
 
-    pub(super) async fn open(&self) -> io::Result<Stream> {
+    pub(crate) async fn open(&self) -> io::Result<Stream> {
         let (sender, opened) = oneshot::channel();
         self.0.send(sender).await.map_err(|_| io::ErrorKind::ConnectionAborted)?;
         opened.await.map_err(|_| io::ErrorKind::ConnectionAborted.into())
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.0.is_closed()
     }
 }
 
-fn multiplexer(channel: Channel, mode: Mode) -> Multiplexer {
+/// The settings between servers. Both sides have proven the secret of all servers, so the buffers need no limit.
+pub(crate) fn between_servers() -> Config {
     let mut config = Config::default();
-    // Both sides have proven the secret of all servers.
-    config.set_max_connection_receive_window(None).set_max_num_streams(MAX_CONNECTIONS);
-    Connection::new(channel.into_inner().compat(), config, mode)
+    config.set_max_connection_receive_window(None).set_max_num_streams(meetpoint_raft::MAX_CONNECTIONS);
+    config
 }
 
 /// Drives the connection until it ends, or until all openers are dropped.
-async fn run(mut multiplexer: Multiplexer, mut requests: mpsc::Receiver<oneshot::Sender<Stream>>) {
+async fn run(
+    mut multiplexer: Connection<Compat<impl AsyncRead + AsyncWrite + Unpin>>,
+    mut requests: mpsc::Receiver<oneshot::Sender<Stream>>,
+) {
     let mut next = None;
     poll_fn(|cx| {
         loop {
@@ -80,9 +85,13 @@ async fn run(mut multiplexer: Multiplexer, mut requests: mpsc::Receiver<oneshot:
     .await;
 }
 
-/// Gives each connection that the other side opens to `serve`, until the channel ends.
-pub(super) async fn accept(channel: Channel, serve: impl Fn(Stream)) -> io::Result<()> {
-    let mut multiplexer = multiplexer(channel, Mode::Server);
+/// Gives each connection that the other side opens to `serve`, until the transport ends.
+pub(crate) async fn accept(
+    transport: impl AsyncRead + AsyncWrite + Unpin,
+    config: Config,
+    serve: impl Fn(Stream),
+) -> io::Result<()> {
+    let mut multiplexer = Connection::new(transport.compat(), config, Mode::Server);
     while let Some(stream) = poll_fn(|cx| multiplexer.poll_next_inbound(cx)).await {
         serve(stream.map_err(io::Error::other)?.compat());
     }

@@ -1,0 +1,137 @@
+//! The STUN servers and relays that the server names, in the order in which the node tries them.
+//!
+//! Only a public address shows a node how the internet sees it, so those come first, beginning with the one that the control
+//! connection has reached. The private address by which the node came is the last resort: a router without hairpinning does not
+//! let a node reach its neighbour's public address, and a seed may be down.
+
+use std::net::{IpAddr, SocketAddr};
+
+use meetpoint_proto::addr;
+use meetpoint_proto::wire::{MAX_OTHER_SITES, StunAccess, StunServer};
+
+use crate::control::Welcomed;
+use crate::network::Network;
+use crate::{nat, relay};
+
+/// STUN servers accepted of one site. The protocol has one for each address family.
+const MAX_STUN_SERVERS: usize = 2;
+
+/// The sites of the newest welcome: machines with STUN servers, and perhaps a relay.
+#[derive(Debug, Default)]
+pub(super) struct Sites {
+    pub(super) endpoints: Vec<nat::Endpoint>,
+    relays: Vec<relay::Server>,
+    /// The relays that this round has tried in vain, each by its addresses.
+    unreachable: Vec<Vec<IpAddr>>,
+}
+
+impl Sites {
+    pub(super) fn new(membership: &Welcomed, network: &Network) -> Self {
+        let Some(mut first) = membership.stun.clone() else { return Self::default() };
+        let control = membership.server;
+        let others = std::mem::take(&mut first.others).into_iter().take(MAX_OTHER_SITES);
+        let nearby = at_private_address(&first, control);
+        let all: Vec<StunAccess> = [first].into_iter().chain(others).chain(nearby).collect();
+        let is_reached =
+            |access: &StunAccess| access.servers.iter().any(|server| server.primary.ip() == control);
+        let reached_seed =
+            all.iter().filter(|access| is_reached(access)).find_map(|access| access.seed.clone());
+        let mut sites = Self::default();
+        for access in all {
+            let stun = resolve(&access, control);
+            // Streams go where the control connection has got through, if that is the same machine.
+            let elsewhere =
+                stun.iter().map(|server| server.primary.ip()).find(|ip| network.has_uplink(ip.is_ipv6()));
+            let ip = elsewhere.filter(|_| access.seed != reached_seed).unwrap_or(control);
+            sites.add(relay::Server { ip, stun, access, round_trip: membership.round_trip });
+        }
+        let rank =
+            |server: &StunServer| (!addr::is_public(server.primary.ip()), server.primary.ip() != control);
+        sites.endpoints.sort_by_key(|endpoint| rank(&endpoint.server));
+        sites.relays.sort_by_key(|relay| (relay.stun.is_empty(), relay.stun.iter().map(rank).min()));
+        sites
+    }
+
+    fn add(&mut self, site: relay::Server) {
+        let StunAccess { username, password, .. } = &site.access;
+        for &server in &site.stun {
+            if self.endpoints.iter().all(|known| known.server.primary != server.primary) {
+                self.endpoints.push(nat::Endpoint {
+                    server,
+                    username: username.clone(),
+                    password: password.clone(),
+                });
+            }
+        }
+        if !site.access.relay.is_empty() {
+            self.relays.push(site);
+        }
+    }
+
+    /// The relay to use: one that peers on the internet reach, at best beside the STUN server that observes the node.
+    pub(super) fn relay(&self, observer: Option<SocketAddr>) -> Option<relay::Server> {
+        let is_other = |server: &StunServer| Some(server.primary) != observer;
+        let is_private = |relay: &relay::Server| !relay.access.relay.iter().copied().any(addr::is_public);
+        let best = self.relays.iter().min_by_key(|relay| {
+            (self.is_unreachable(relay), is_private(relay), relay.stun.iter().all(is_other))
+        });
+        let mut relay = best?.clone();
+        relay.stun.sort_by_key(is_other);
+        Some(relay)
+    }
+
+    fn is_unreachable(&self, relay: &relay::Server) -> bool {
+        self.unreachable.contains(&relay.access.relay)
+    }
+
+    /// Notes that a relay can't be reached. True if another one is left to try; else the next round begins.
+    pub(super) fn give_up(&mut self, relay: &relay::Server) -> bool {
+        self.unreachable.push(relay.access.relay.clone());
+        let has_other = self.relays.iter().any(|relay| !self.is_unreachable(relay));
+        if !has_other {
+            self.unreachable.clear();
+        }
+        has_other
+    }
+
+    /// The addresses of all relays: peers may use others than this node.
+    pub(super) fn relay_ips(&self) -> Vec<IpAddr> {
+        self.relays.iter().flat_map(|relay| &relay.access.relay).copied().collect()
+    }
+
+    /// The addresses that only send dial-backs.
+    pub(super) fn alternates(&self) -> Vec<IpAddr> {
+        self.endpoints.iter().filter_map(|endpoint| endpoint.server.alternate).collect()
+    }
+}
+
+/// A server that names its public address, at the private one by which the node has reached it.
+fn at_private_address(access: &StunAccess, control: IpAddr) -> Option<StunAccess> {
+    let named = access.servers.iter().find(|server| server.primary.is_ipv6() == control.is_ipv6())?;
+    let primary = SocketAddr::new(control, named.primary.port());
+    let server = StunServer { primary, alternate: None, ..*named };
+    let is_beside = addr::is_public(named.primary.ip()) && !addr::is_public(control);
+    is_beside.then(|| StunAccess { servers: vec![server], ..access.clone() })
+}
+
+/// The usable STUN servers of a site. An unspecified address stands for `control`, at which the node reached the server.
+fn resolve(access: &StunAccess, control: IpAddr) -> Vec<StunServer> {
+    let resolve = |server: &StunServer| {
+        let mut server = *server;
+        server.primary = addr::unmap(server.primary);
+        if server.primary.ip().is_unspecified() {
+            if server.primary.is_ipv6() != control.is_ipv6() {
+                return None;
+            }
+            server.primary.set_ip(control);
+        }
+        let is_usable = |ip: &IpAddr| {
+            !ip.is_unspecified() && ip.is_ipv6() == server.primary.is_ipv6() && *ip != server.primary.ip()
+        };
+        server.alternate = server.alternate.map(|ip| ip.to_canonical()).filter(is_usable);
+        server.alternate_port =
+            server.alternate_port.filter(|port| *port != 0 && *port != server.primary.port());
+        (server.primary.port() != 0).then_some(server)
+    };
+    access.servers.iter().take(MAX_STUN_SERVERS).filter_map(resolve).collect()
+}

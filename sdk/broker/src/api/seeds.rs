@@ -1,0 +1,39 @@
+//! The addresses of a cluster's seeds, as the shell has found them.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::ops::RangeInclusive;
+use std::time::Instant;
+
+use meetpoint_proto::id::Fingerprint;
+use meetpoint_proto::{SeedAddr, SeedName};
+
+use super::Site;
+
+/// Where a cluster's nodes can be observed and relayed, besides the address by which each has come.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Seeds {
+    /// The approved seeds. Members are told when they change.
+    pub listed: Vec<SeedAddr>,
+    /// The public addresses of this server, the preferred one first.
+    pub own: Vec<IpAddr>,
+    /// The seeds on other machines that have a link to this server.
+    pub linked: Vec<LinkedSeed>,
+    /// The addresses of seeds that may be this server behind a NAT. Nodes ask there last.
+    pub unverified: Vec<IpAddr>,
+    /// The private networks that reach the internet by this server's public IPv4 address.
+    pub lans: Vec<RangeInclusive<Ipv4Addr>>,
+}
+
+/// A seed with a STUN server and a relay of its own. The shell has the key for its credentials, and adds the passwords to the
+/// broker's messages.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LinkedSeed {
+    /// The seed's name.
+    pub name: SeedName,
+    /// The seed's public addresses.
+    pub site: Site,
+    /// The TLS identity of its relay.
+    pub fingerprint: Fingerprint,
+    /// When the link was opened. Each new link is a change, because the seed may have been restarted.
+    pub since: Instant,
+}

@@ -1,0 +1,109 @@
+//! Chooses who sends a dial-back.
+//!
+//! A dial-back proves something only if it comes from an address to which the node has never sent. A server's second address is one.
+//! Otherwise witnesses send it: the other seeds, or else publicly reachable members. The node may have sent to any of these, so only
+//! nodes that then ignore the dial-back get one.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Instant;
+
+use meetpoint_proto::wire::{ServerMessage, StunServer, TAKES_WITNESSES};
+use meetpoint_proto::{NetworkClass, addr};
+
+use crate::Broker;
+use crate::api::{ConnId, Output};
+use crate::source::same_site;
+use crate::state::{Cluster, DialBackRun};
+
+/// Seeds that send one dial-back. The node may use one for STUN and another as its relay.
+const MAX_SEED_WITNESSES: usize = 3;
+/// Members that send one dial-back.
+const MAX_NODE_WITNESSES: usize = 2;
+/// Members that are looked at to find these.
+const MAX_WITNESS_CANDIDATES: usize = 32;
+
+impl Broker {
+    /// Has a dial-back sent. False if nobody can send one that would be a proof.
+    pub(crate) fn send_dial_back(&mut self, conn: ConnId, run: DialBackRun) -> bool {
+        let DialBackRun { nonce, to } = run;
+        if self.has_alternate(conn, to.is_ipv4()) {
+            self.outputs.push_back(Output::DialBack { conn, to, nonce });
+            return true;
+        }
+        let takes_witnesses =
+            self.presence(conn).is_some_and(|presence| presence.revision >= TAKES_WITNESSES);
+        let Some(cluster) = self.cluster_of(conn).filter(|_| takes_witnesses && addr::is_public(to.ip()))
+        else {
+            return false;
+        };
+        let orders = by_seeds(cluster, conn, run).unwrap_or_else(|| self.by_members(cluster, conn, run));
+        let is_sent = !orders.is_empty();
+        self.outputs.extend(orders);
+        is_sent
+    }
+
+    /// Whether the server that the member has reached has a second address of this family.
+    fn has_alternate(&self, conn: ConnId, is_ipv4: bool) -> bool {
+        let own = self.cluster_of(conn).map(|cluster| &cluster.config.stun);
+        let servers = self.site(conn).map(|site| &site.stun).or(own);
+        let has_alternate = |stun: &StunServer| stun.alternate.is_some_and(|ip| ip.is_ipv4() == is_ipv4);
+        servers.is_some_and(|servers| servers.iter().any(has_alternate))
+    }
+
+    /// The messages to members, which the random nonce chooses.
+    fn by_members(&self, cluster: &Cluster, conn: ConnId, run: DialBackRun) -> Vec<Output> {
+        let DialBackRun { nonce, to } = run;
+        let [high, low, ..] = *nonce.as_bytes();
+        let count = cluster.witnesses.len();
+        let first = usize::from(u16::from_be_bytes([high, low])) % count.max(1);
+        let candidates = cluster.witnesses.iter().cycle().skip(first).take(count.min(MAX_WITNESS_CANDIDATES));
+        let fits = |witness: &&ConnId| {
+            let observed = self.presence(**witness).into_iter().flat_map(|presence| presence.mappings());
+            let mut addrs = observed.chain(self.conns.get(witness).map(|state| state.source));
+            **witness != conn && addrs.any(|addr| is_elsewhere(addr.ip(), to))
+        };
+        let order = |&conn| Output::Send { conn, message: ServerMessage::Witness { to, nonce } };
+        candidates.filter(fits).take(MAX_NODE_WITNESSES).map(order).collect()
+    }
+
+    /// Notes whether a member can be a witness, after its class was set.
+    pub(crate) fn review_witness(&mut self, now: Instant, conn: ConnId) {
+        let Some(presence) = self.presence(conn) else { return };
+        let class = presence.class.map(|found| found.class);
+        let is_reachable = matches!(class, Some(NetworkClass::PublicReachable | NetworkClass::PublicOpen));
+        let is_witness = is_reachable && presence.revision >= TAKES_WITNESSES;
+        // If this member is proven, the others have had their dial-backs too.
+        let is_needed = !presence.proven_reachable() && !self.has_alternate(conn, true);
+        let name = presence.cluster.clone();
+        let Some(cluster) = self.clusters.get_mut(&name) else { return };
+        if !is_witness {
+            cluster.witnesses.remove(&conn);
+        } else if cluster.witnesses.insert(conn) && cluster.witnesses.len() == 1 && is_needed {
+            self.repeat_missing_proofs(now, &name);
+        }
+    }
+}
+
+/// The orders to this server and its seeds. `None` if they have only the address that observes the node.
+fn by_seeds(cluster: &Cluster, conn: ConnId, run: DialBackRun) -> Option<Vec<Output>> {
+    let DialBackRun { nonce, to } = run;
+    let mut orders = Vec::new();
+    let mut has_alternate = false;
+    if cluster.seeds.own.iter().any(|ip| is_elsewhere(*ip, to)) {
+        orders.push(Output::DialBack { conn, to, nonce });
+    }
+    for seed in &cluster.seeds.linked {
+        if let Some(stun) = seed.site.stun.iter().find(|stun| is_elsewhere(stun.primary.ip(), to)) {
+            has_alternate |= stun.alternate.is_some();
+            let cluster = cluster.config.name.clone();
+            orders.push(Output::DialBackBySeed { cluster, seed: seed.name.clone(), to, nonce });
+        }
+    }
+    orders.truncate(MAX_SEED_WITNESSES);
+    (orders.len() > 1 || has_alternate).then_some(orders)
+}
+
+/// Whether a datagram from this address reaches the target over the internet.
+fn is_elsewhere(witness: IpAddr, target: SocketAddr) -> bool {
+    addr::is_public(witness) && witness.is_ipv4() == target.is_ipv4() && !same_site(witness, target.ip())
+}

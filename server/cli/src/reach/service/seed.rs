@@ -1,0 +1,48 @@
+//! `meetpoint seed --install`: a service of systemd that runs the seed. The invitation is in the data directory, and not in the unit.
+
+use std::path::absolute;
+
+use meetpoint_server::{Origin, Seed, SeedArgs, Setting};
+
+use super::{Manager, remove, system};
+use crate::exit::Failure;
+use crate::serve::refused;
+use crate::{home, output, program};
+
+fn manager() -> Result<Box<dyn Manager + Send>, Failure> {
+    system::seed_manager(home::folder().ok_or_else(home::missing)?).ok_or_else(|| {
+        Failure::failed(
+            "this machine has no systemd: let it run `meetpoint seed INVITATION` at its start, or use Docker",
+        )
+    })
+}
+
+/// Installs and starts the service, with the flags and variables of `settings`.
+pub(crate) fn install(mut args: SeedArgs, settings: &[Setting]) -> Result<(), Failure> {
+    let manager = manager()?;
+    let given = || settings.iter().filter(|setting| setting.origin != Origin::Default);
+    if given().all(|setting| setting.name != "data") {
+        args.data = home::folder().ok_or_else(home::missing)?.join("seed");
+    }
+    let data = absolute(&args.data).map_err(Failure::failed)?;
+    let mut words = vec!["seed".to_owned(), format!("--data={}", data.display())];
+    for Setting { name, values, .. } in
+        given().filter(|setting| !["data", "install"].contains(&&*setting.name))
+    {
+        words.extend(values.iter().map(|value| format!("--{name}={value}")));
+    }
+    Seed::check(&args).map_err(refused)?;
+    // A seed that runs has locked its data directory.
+    manager.uninstall()?;
+    Seed::store_invitation(&args).map_err(refused)?;
+    manager.install(&program::path()?, words)?;
+    output::print(format_args!(
+        "the seed is started, also after a restart of this machine: see {}",
+        manager.log()
+    ))
+}
+
+/// Stops and removes the service. The data directory stays.
+pub(crate) fn uninstall() -> Result<(), Failure> {
+    remove(&*manager()?)
+}

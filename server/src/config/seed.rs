@@ -1,0 +1,85 @@
+//! The flags of `meetpoint seed`: the few of `meetpoint serve` that a seed has a use for.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::{Args, Command, FromArgMatches as _};
+use meetpoint_proto::seed::Host;
+use meetpoint_turn::Cidr;
+
+use super::args::{external, port, ports, socket};
+use super::{ConfigError, PortRange, QuotaArgs, RelayAddr, Secret, ServeArgs, ServeConfig, StreamAddr};
+
+/// Configuration of a seed on a public machine.
+#[derive(Debug, Clone, Args)]
+pub struct SeedArgs {
+    /// The word mpi1... that `meetpoint seeds invite` has printed. Later starts find it in the data directory.
+    #[arg(value_name = "INVITATION", hide_env_values = true)]
+    pub invitation: Option<Secret>,
+    /// Directory of the seed's own key and certificate. Without them it needs a new invitation.
+    #[arg(long, env = "MEETPOINT_DATA", value_name = "DIR", default_value = "./meetpoint-seed")]
+    pub data: PathBuf,
+    /// TCP address for nodes and the home server. Default: the invitation's port, or 8080, on all addresses.
+    #[arg(long, env = "MEETPOINT_HTTP", value_name = "IP:PORT", value_parser = socket)]
+    pub http: Option<SocketAddr>,
+    /// Address of STUN and TURN over UDP and TCP, at most two per address family. Default: port 3478 on all addresses.
+    #[arg(long, env = "MEETPOINT_STUN", value_name = "IP:PORT", value_delimiter = ',', value_parser = socket)]
+    pub stun: Vec<SocketAddr>,
+    /// Second UDP port on each STUN address. Default: 3479.
+    #[arg(long, env = "MEETPOINT_STUN_ALT_PORT", value_name = "PORT", value_parser = port)]
+    pub stun_alt_port: Option<u16>,
+    /// Address of TURN over TLS, or `off`. Default: port 5349 on the addresses of --stun.
+    #[arg(long, env = "MEETPOINT_STUN_TLS", value_name = "IP:PORT|off", value_delimiter = ',')]
+    pub stun_tls: Vec<StreamAddr>,
+    /// Public address of STUN and the relay. Default: the machine's own, or else the one that the home server reaches.
+    #[arg(long, env = "MEETPOINT_EXTERNAL_IP", value_name = "IP|NAME", value_parser = external)]
+    pub external_ip: Option<Host>,
+    /// Address of this machine on which relayed addresses are opened, at most one per address family.
+    #[arg(
+        long = "relay-ip",
+        env = "MEETPOINT_RELAY_IP",
+        value_name = "IP|auto|off",
+        value_delimiter = ',',
+        default_value = "auto"
+    )]
+    pub relay_ips: Vec<RelayAddr>,
+    /// UDP ports for relayed addresses. Default: 49152-65535.
+    #[arg(long, env = "MEETPOINT_RELAY_PORTS", value_name = "MIN-MAX", value_parser = ports)]
+    pub relay_ports: Option<PortRange>,
+    /// TCP proxies in front of the seed that name their clients by the PROXY protocol.
+    #[arg(
+        long = "trusted-proxy",
+        env = "MEETPOINT_TRUSTED_PROXY",
+        value_name = "CIDR",
+        value_delimiter = ','
+    )]
+    pub trusted_proxies: Vec<Cidr>,
+    /// Quotas of STUN and the relay.
+    #[command(flatten)]
+    pub quotas: QuotaArgs,
+}
+
+impl SeedArgs {
+    /// The configuration of a server with these flags and no others. `port` is that of the invitation.
+    pub(crate) fn validate(self, port: Option<u16>) -> Result<ServeConfig, ConfigError> {
+        let command = ServeArgs::augment_args(Command::new("serve")).mut_args(|arg| arg.env(None));
+        let defaults =
+            command.try_get_matches_from(["serve"]).and_then(|none| ServeArgs::from_arg_matches(&none));
+        let mut args = defaults.expect("`serve` requires no flag");
+        args.data = self.data;
+        args.listen.http = self.http;
+        args.listen.stun = self.stun;
+        args.listen.stun_alt_port = self.stun_alt_port.unwrap_or(args.listen.stun_alt_port);
+        args.listen.stun_tls = self.stun_tls;
+        args.listen.external_ip = self.external_ip;
+        args.relay.relay_ips = self.relay_ips;
+        args.relay.relay_ports = self.relay_ports.unwrap_or(args.relay.relay_ports);
+        args.quotas = self.quotas;
+        let mut config = args.validate()?;
+        config.access_limits.trusted_proxies = self.trusted_proxies;
+        if let Some(port) = port.filter(|_| self.http.is_none()) {
+            config.http.set_port(port);
+        }
+        Ok(config)
+    }
+}

@@ -1,0 +1,126 @@
+//! REST: invites a public machine to be a seed.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use meetpoint_proto::number;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::App;
+use super::extract::{Admin, Body, Path};
+use super::invitations::address;
+use super::problem::Problem;
+use super::seeds::{invalid, seed_addr};
+use crate::clock::UnixMs;
+use crate::config::DEFAULT_HTTP;
+use crate::invitation::Lines;
+use crate::random;
+use crate::seed_link::invitation::SeedInvitation;
+use crate::service::ServiceError;
+use crate::store::seeds::SeedRow;
+
+/// A seed to invite.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NewSeedInvitation {
+    /// The seed's name. A seed that has it already is replaced when the invitation is used.
+    #[schema(example = "cloud")]
+    name: String,
+    /// The machine's public IP address or DNS name, which this server dials. If absent, the seed dials this server. If this server
+    /// is not public either, register the seed's address once it is known.
+    #[schema(example = "seed.example.org")]
+    host: Option<String>,
+    /// The TCP port at that host; 8080 if absent.
+    #[serde(default = "default_port", deserialize_with = "number::required")]
+    #[schema(minimum = 1, maximum = 65535, example = 8080)]
+    port: u16,
+}
+
+const fn default_port() -> u16 {
+    DEFAULT_HTTP.port()
+}
+
+/// A seed's invitation. It is shown here only.
+#[derive(Serialize, ToSchema)]
+pub(super) struct CreatedSeedInvitation {
+    /// The invitation's id as a join token. Revoking that token, or deleting the seed, withdraws the invitation.
+    id: String,
+    /// The argument of `meetpoint seed`. It enrols one machine.
+    invitation: String,
+    /// When the invitation expires.
+    expires_unix_ms: Option<i64>,
+    /// The line for a machine that has the Docker image.
+    docker: String,
+    /// The line that installs the program from this server and starts the seed as a service; `null` if this server is not public.
+    install: Option<String>,
+    /// Neither side knows an address of the other, so the seed has to be registered with its address too.
+    needs_address: bool,
+}
+
+/// Invites a public machine to be a seed.
+///
+/// The seed gives the cluster STUN, a relay and a way in, and holds none of this server's secrets. It counts from its first link on.
+#[utoipa::path(
+    post, path = "/v1/clusters/{cluster}/seeds/invitations", tag = "seeds", operation_id = "invite_seed", security(("admin" = [])),
+    request_body = NewSeedInvitation,
+    responses(
+        (status = CREATED, body = CreatedSeedInvitation, description = "The new invitation")
+    )
+)]
+pub(super) async fn create(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path(cluster): Path<String>,
+    headers: HeaderMap,
+    Body(body): Body<NewSeedInvitation>,
+) -> Result<(StatusCode, Json<CreatedSeedInvitation>), Problem> {
+    let cluster = app.service.cluster(&cluster)?;
+    let sites = &app.links.linker.sites;
+    let is_home =
+        |seed: &&SeedRow| seed.approved && seed.is_public && (sites.is_own(seed) || sites.is_here(seed));
+    let known = cluster.seed(&body.name).filter(|seed| seed.is_public);
+    if known.as_ref().is_some_and(is_home) {
+        return Err(invalid("name", &"that seed is this server; choose another name"));
+    }
+    let given = body.host.map(|host| seed_addr(&body.name, &host, body.port)).transpose()?;
+    let addr = given.or(known.map(|seed| seed.addr.clone()));
+    let invitation = SeedInvitation {
+        secret: random::bytes().map_err(ServiceError::from)?,
+        cluster: cluster.name.clone(),
+        cluster_key: cluster.public_key(),
+        name: body.name.parse().map_err(|error| invalid("name", &error))?,
+        port: addr.as_ref().map(|addr| addr.port),
+        home: cluster.seeds.iter().find(is_home).map(|seed| seed.addr.clone()),
+    };
+    let text = invitation.reveal();
+    let mut install = None;
+    if let Some(home) = &invitation.home {
+        let url = format!("https://{}:{}", home.host, home.port);
+        let server =
+            address::find(&app, &cluster, Some(&url), &headers, app.keys.identity.fingerprint()).await?;
+        install = Some(Lines::install_seed(server, &text).text());
+    }
+    let token = app.service.invite_seed(UnixMs::now(), &actor, &invitation, addr).await?;
+    let created = CreatedSeedInvitation {
+        id: token.id.to_string(),
+        expires_unix_ms: token.expires_ms,
+        docker: docker_line(&text, invitation.port),
+        install,
+        needs_address: invitation.port.is_none() && invitation.home.is_none(),
+        invitation: text,
+    };
+    Ok((StatusCode::CREATED, Json(created)))
+}
+
+/// The image's health check has to know another port, and its user can't bind a low one on the host's network.
+fn docker_line(invitation: &str, port: Option<u16>) -> String {
+    let other = port.filter(|port| *port != default_port());
+    let health =
+        other.map(|port| format!(" --env MEETPOINT_SERVER=http://127.0.0.1:{port}")).unwrap_or_default();
+    let user = if other.is_some_and(|port| port < 1024) { " --user 0" } else { "" };
+    format!(
+        "docker run --detach --name meetpoint-seed --restart unless-stopped --network host --volume meetpoint-seed:/data{health}{user} \
+         meetpoint seed {invitation}"
+    )
+}

@@ -1,0 +1,191 @@
+//! The seed's TCP port.
+//!
+//! TLS is passed on to the home server unread, unless its ClientHello offers the link's protocol. Plain HTTP is never passed on, because
+//! the seed could read it: it gets only the seed's health.
+
+use std::convert::Infallible;
+use std::io::{self, Cursor};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::response::{IntoResponse as _, Response};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use meetpoint_relay::{ConnectionLimiter, TLS_HANDSHAKE};
+use parking_lot::Mutex;
+use rustls::server::Acceptor;
+use serde_json::json;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+use tracing::{trace, warn};
+
+use super::home::Home;
+use crate::config::AccessLimits;
+use crate::http::serve::{ACCEPT_PAUSE, PROTOCOLS};
+use crate::http::write_timeout::TimeoutWriter;
+use crate::identity::IdentityError;
+use crate::seed_link::MAX_CLIENTS;
+use crate::seed_link::messages::send;
+use crate::seed_link::transport::{PROTOCOL, switching_protocols, upgraded};
+use crate::trusted_proxies::TrustedProxies;
+
+/// Timeout for each step before a connection is passed on or upgraded.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Connections from one address: a large office behind one NAT.
+const MAX_CLIENTS_PER_SOURCE: usize = MAX_CLIENTS / 4;
+
+pub(super) struct Listener {
+    socket: TcpListener,
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    home: Arc<Home>,
+    tls: TlsAcceptor,
+    proxies: TrustedProxies,
+}
+
+impl Listener {
+    pub(super) fn new(
+        socket: TcpListener,
+        home: &Arc<Home>,
+        limits: &AccessLimits,
+    ) -> Result<Self, IdentityError> {
+        let tls = home.homes.identity.server_config(&PROTOCOLS)?.into();
+        let proxies = TrustedProxies::new(limits.trusted_proxies.clone());
+        Ok(Self { socket, shared: Arc::new(Shared { home: Arc::clone(home), tls, proxies }) })
+    }
+
+    /// Accepts connections. Never returns; dropping the future ends them all.
+    pub(super) async fn run(self) {
+        let limiter = ConnectionLimiter::new(MAX_CLIENTS, MAX_CLIENTS_PER_SOURCE);
+        let mut connections = JoinSet::new();
+        loop {
+            let (stream, peer) = match self.socket.accept().await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    warn!(%error, "accepting a connection failed");
+                    sleep(ACCEPT_PAUSE).await;
+                    continue;
+                }
+            };
+            while connections.try_join_next().is_some() {}
+            let source = Some(peer.ip()).filter(|ip| !self.shared.proxies.has(*ip));
+            let Ok(permit) = limiter.acquire(source) else { continue };
+            let shared = Arc::clone(&self.shared);
+            connections.spawn(async move {
+                if let Err(error) = shared.serve(stream, peer).await {
+                    trace!(%peer, %error, "a connection ended");
+                }
+                drop(permit);
+            });
+        }
+    }
+}
+
+impl Shared {
+    async fn serve(&self, mut stream: TcpStream, peer: SocketAddr) -> io::Result<()> {
+        stream.set_nodelay(true)?;
+        let source = timeout(OPEN_TIMEOUT, self.proxies.read_client_addr(&mut stream, peer)).await??;
+        let Some(record) = timeout(OPEN_TIMEOUT, first_tls_record(&mut stream)).await?? else {
+            let health = service_fn(|request| std::future::ready(Ok::<_, Infallible>(self.health(&request))));
+            let served =
+                http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), health);
+            return timeout(OPEN_TIMEOUT, served).await?.map_err(io::Error::other);
+        };
+        let is_link = offers_link(&record);
+        let (reader, writer) = stream.into_split();
+        let reader = Cursor::new(record).chain(reader);
+        if is_link {
+            Box::pin(self.link(tokio::io::join(reader, writer))).await
+        } else {
+            self.pass_on(source, reader, writer).await
+        }
+    }
+
+    fn health(&self, request: &Request<Incoming>) -> Response {
+        let (status, detail) = match request.uri().path() {
+            "/healthz" => (StatusCode::OK, "the seed runs"),
+            "/readyz" if self.home.opener().is_some() => {
+                (StatusCode::OK, "the seed has a link to its home server")
+            }
+            "/readyz" => (StatusCode::SERVICE_UNAVAILABLE, "the seed has no link to its home server"),
+            _ => (
+                StatusCode::BAD_REQUEST,
+                "this is a seed, which passes only TLS on: use https://, and let a proxy in front of it pass TCP on unchanged",
+            ),
+        };
+        (status, Json(json!({ "detail": detail }))).into_response()
+    }
+
+    /// Upgrades the home server's request, and serves the link. Its handshake checks the cluster.
+    async fn link(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> io::Result<()> {
+        let stream = timeout(OPEN_TIMEOUT, self.tls.accept(stream)).await??;
+        let upgrade = Mutex::new(None);
+        let accept = service_fn(|request: Request<Incoming>| {
+            *upgrade.lock() = Some(hyper::upgrade::on(request));
+            std::future::ready(Ok::<_, Infallible>(switching_protocols()))
+        });
+        let served = http1::Builder::new().serve_connection(TokioIo::new(stream), accept).with_upgrades();
+        timeout(OPEN_TIMEOUT, served).await?.map_err(io::Error::other)?;
+        let upgrade = upgrade.into_inner().ok_or(io::ErrorKind::UnexpectedEof)?;
+        self.home.serve(upgraded(upgrade).await?).await;
+        Ok(())
+    }
+
+    /// Copies between a client and the home server. The home server has the timeouts, so its end is the connection's.
+    async fn pass_on(
+        &self,
+        source: SocketAddr,
+        mut reader: impl AsyncRead + Unpin,
+        writer: impl AsyncWrite + Unpin,
+    ) -> io::Result<()> {
+        let opener = self.home.opener().ok_or(io::ErrorKind::NotConnected)?;
+        let (mut from_home, mut to_home) = tokio::io::split(timeout(OPEN_TIMEOUT, opener.open()).await??);
+        let upstream = async {
+            send(&mut to_home, &source).await?;
+            tokio::io::copy(&mut reader, &mut to_home).await?;
+            to_home.shutdown().await?;
+            std::future::pending().await
+        };
+        let downstream = async {
+            // The home server's first byte only accepts the stream.
+            from_home.read_u8().await?;
+            tokio::io::copy(&mut from_home, &mut TimeoutWriter::new(writer)).await.map(drop)
+        };
+        tokio::select! {
+            ended = upstream => ended,
+            ended = downstream => ended,
+        }
+    }
+}
+
+/// Reads the first record of TLS (RFC 8446, section 5.1). `None`, with nothing read, if the connection begins otherwise.
+async fn first_tls_record(stream: &mut TcpStream) -> io::Result<Option<Vec<u8>>> {
+    let mut header = [0; 5];
+    stream.peek(&mut header).await?;
+    if header[0] != TLS_HANDSHAKE {
+        return Ok(None);
+    }
+    stream.read_exact(&mut header).await?;
+    let mut record = header.to_vec();
+    stream.take(u16::from_be_bytes([header[3], header[4]]).into()).read_to_end(&mut record).await?;
+    Ok(Some(record))
+}
+
+/// Whether a record is a ClientHello that offers the link's protocol.
+fn offers_link(mut record: &[u8]) -> bool {
+    let mut acceptor = Acceptor::default();
+    let accepted = acceptor.read_tls(&mut record).ok().and_then(|_| acceptor.accept().ok()?);
+    accepted.is_some_and(|accepted| {
+        accepted.client_hello().alpn().into_iter().flatten().any(|name| name == PROTOCOL.as_bytes())
+    })
+}

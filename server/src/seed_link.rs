@@ -1,0 +1,42 @@
+//! The link between a cluster's home server and a seed on another machine.
+//!
+//! ```text
+//! node --- STUN, TURN --------------------> seed <=== link ===> home server
+//! node --- control channel, TLS to home --> seed ==== passed on unread ====>
+//! ```
+//!
+//! Either side opens a connection by an HTTP upgrade ([`transport`]), which passes reverse proxies. Inside it the two run TLS of their
+//! own, and prove their keys ([`handshake`]). Then the connection is multiplexed: the first stream has the [`messages`] between
+//! the broker and the seed's STUN server, and each further one is the connection of a client.
+//!
+//! [`homes`] is the seed's end, in `meetpoint seed` and in a foreign server. The home server's end is in `seeds`.
+
+pub(crate) mod handshake;
+pub(crate) mod homes;
+pub(crate) mod invitation;
+pub(crate) mod messages;
+pub(crate) mod transport;
+
+use std::io;
+
+use meetpoint_proto::wire::Refusal;
+
+/// The clients that one seed passes on at once.
+pub(crate) const MAX_CLIENTS: usize = 4_000;
+
+/// Why there is no link.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LinkError {
+    /// One side does not accept the other.
+    #[error("{}", .0.detail.as_ref().unwrap_or(&.0.hint).replace(char::is_control, " "))]
+    Refused(Refusal),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// The multiplexer's settings: a stream for each client, and some that are closing. All buffers together stay below 1 GiB.
+pub(crate) fn mux_config() -> yamux::Config {
+    let mut config = yamux::Config::default();
+    config.set_max_num_streams(MAX_CLIENTS + 64);
+    config
+}

@@ -1,0 +1,129 @@
+//! The task that dials the public seeds which are other machines, again and again while one has no link.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use meetpoint_proto::{ClusterName, ClusterNetwork, Code, SeedName};
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tracing::{debug, warn};
+
+use super::sites::Sites;
+use crate::broker_channel::BrokerHandle;
+use crate::clock::UnixMs;
+use crate::mux::Stream;
+use crate::seed_facts::Checked;
+use crate::seed_link::{LinkError, transport};
+use crate::service::Service;
+use crate::store::seeds::SeedRow;
+use crate::trusted_proxies::TrustedProxies;
+
+/// The delay before a seed is dialled again. It doubles with each failure.
+const MIN_REDIAL_DELAY: Duration = Duration::from_millis(500);
+/// The upper bound of that delay: nodes outside wait for the link.
+const MAX_REDIAL_DELAY: Duration = Duration::from_secs(4);
+
+/// Gives the HTTP listener a connection that a seed has passed on, with the client's address.
+pub(crate) type AcceptClient = Box<dyn Fn(Stream, SocketAddr) -> BoxFuture<'static, ()> + Send + Sync>;
+
+/// Opens and serves the links of a home server.
+pub(crate) struct Linker {
+    pub(crate) service: Arc<Service>,
+    pub(crate) broker: BrokerHandle,
+    pub(crate) sites: Arc<Sites>,
+    pub(crate) proxies: Arc<TrustedProxies>,
+    pub(crate) accept_client: AcceptClient,
+    /// The seeds whose last handshake has ended with a refusal.
+    pub(crate) refused: Mutex<BTreeSet<(ClusterName, SeedName)>>,
+}
+
+impl Linker {
+    /// Whether a link or its handshake shows a seed's status, so that the seed needs no other verification.
+    pub(super) fn knows(&self, key: &(ClusterName, SeedName)) -> bool {
+        self.sites.links.has(&key.0, &key.1) || self.refused.lock().contains(key)
+    }
+
+    /// Dials each seed, `settle` after it has appeared. Returns only if the task of a seed panics.
+    pub(crate) async fn run(self: Arc<Self>, settle: Duration) {
+        let mut changes = self.service.cache().watch_clusters();
+        let mut dialled = BTreeSet::new();
+        let mut tasks = JoinSet::new();
+        loop {
+            for cluster in self.service.cache().clusters().values() {
+                for seed in &cluster.seeds {
+                    let key = (cluster.name.clone(), seed.addr.name.clone());
+                    if self.wanted(&key.0, &key.1).is_some() && dialled.insert(key.clone()) {
+                        let linker = Arc::clone(&self);
+                        tasks.spawn(async move {
+                            sleep(settle).await;
+                            linker.keep_linked(&key.0, &key.1).await;
+                            key
+                        });
+                    }
+                }
+            }
+            tokio::select! {
+                _ = changes.changed() => {}
+                Some(ended) = tasks.join_next() => {
+                    let Ok(key) = ended else { return };
+                    self.refused.lock().remove(&key);
+                    dialled.remove(&key);
+                }
+            }
+        }
+    }
+
+    /// A seed, if it should have a link. A server without a leader can't store one, and leaves the seeds to the others.
+    fn wanted(&self, cluster: &ClusterName, name: &SeedName) -> Option<SeedRow> {
+        let cluster = self.service.cluster(cluster.as_str()).ok()?;
+        let seed = cluster.seed(name.as_str())?;
+        let may_dial = cluster.kind != ClusterNetwork::Private && !self.service.is_leaderless();
+        let is_listed = seed.is_public && (seed.approved || seed.is_invited());
+        (may_dial && is_listed && !self.sites.is_own(seed) && !self.sites.is_here(seed)).then(|| seed.clone())
+    }
+
+    async fn keep_linked(&self, cluster: &ClusterName, name: &SeedName) {
+        let mut delay = MIN_REDIAL_DELAY;
+        while let Some(seed) = self.wanted(cluster, name) {
+            // The seed may have dialled.
+            let outcome =
+                if self.sites.links.has(cluster, name) { Ok(()) } else { self.dial(cluster, &seed).await };
+            delay = if outcome.is_ok() { MIN_REDIAL_DELAY } else { MAX_REDIAL_DELAY.min(delay * 2) };
+            self.report(cluster, seed, outcome).await;
+            sleep(delay).await;
+        }
+    }
+
+    async fn dial(&self, cluster: &ClusterName, seed: &SeedRow) -> Result<(), LinkError> {
+        let (transport, ip) = transport::dial(&seed.addr, &transport::path_at_seed(cluster.as_str())).await?;
+        self.serve(cluster, transport, ip, Some(seed.addr.clone())).await
+    }
+
+    /// Logs and stores a refusal. Other failures are left to the verifier, which tells nothing about the ports of other machines.
+    async fn report(&self, cluster: &ClusterName, seed: SeedRow, outcome: Result<(), LinkError>) {
+        let key = (cluster.clone(), seed.addr.name.clone());
+        let Err(error @ LinkError::Refused(refusal)) = &outcome else {
+            self.refused.lock().remove(&key);
+            return outcome
+                .unwrap_or_else(|error| debug!(%cluster, seed = %seed.addr, %error, "no link to a seed"));
+        };
+        if self.refused.lock().insert(key) {
+            warn!(%cluster, seed = %seed.addr, %error, "no link to a seed");
+        }
+        let is_about_seed = matches!(refusal.code, Code::SeedWrongKey | Code::SeedOtherCluster);
+        if is_about_seed && !seed.is_invited() && seed.reason != Some(refusal.code) {
+            self.note(cluster, seed, Checked::Refused(refusal.code)).await;
+        }
+    }
+
+    pub(super) async fn note(&self, cluster: &ClusterName, seed: SeedRow, checked: Checked) {
+        if let Err(error) = self.service.note_seed_check(UnixMs::now(), cluster.as_str(), seed, checked).await
+        {
+            warn!(%error, "what was found out about a seed could not be stored");
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Makes the parts of a server that deal with links to seeds and to home servers.
+
+use std::sync::Arc;
+
+use meetpoint_relay::StunChannels;
+use parking_lot::Mutex;
+
+use crate::broker_channel::BrokerHandle;
+use crate::broker_task::StunEnds;
+use crate::http::raft_group::RaftGroup;
+use crate::http::seed_links::{Links, accept_client};
+use crate::http::state::{Access, Keys};
+use crate::relay::ListenAddrs;
+use crate::seed_link::homes::Homes;
+use crate::seeds::linker::Linker;
+use crate::seeds::sites::Sites;
+use crate::service::Service;
+
+pub(super) fn linker(
+    service: &Arc<Service>,
+    broker: &BrokerHandle,
+    keys: &Keys,
+    listen_addrs: &ListenAddrs,
+    access: &Access,
+    raft_group: &RaftGroup,
+) -> Linker {
+    Linker {
+        service: Arc::clone(service),
+        broker: broker.clone(),
+        sites: Arc::new(Sites::new(Arc::clone(&keys.seed_identity), listen_addrs.clone())),
+        proxies: Arc::clone(&access.proxies),
+        accept_client: accept_client(raft_group.handoff.clone()),
+        refused: Mutex::default(),
+    }
+}
+
+/// Connects the links with this server's STUN server. Returns the ends for HTTP and for the broker.
+pub(super) fn connect(
+    linker: Linker,
+    keys: &Keys,
+    listen_addrs: &ListenAddrs,
+    channels: StunChannels,
+) -> (Links, StunEnds) {
+    let homes = Homes {
+        key: keys.seed_identity.key.clone(),
+        identity: Arc::clone(&keys.identity),
+        listen_addrs: listen_addrs.clone(),
+        addresses: keys.seed_identity.addresses.clone(),
+        requests: channels.requests.clone(),
+        table: Arc::default(),
+    };
+    let stun = StunEnds { channels, sites: Arc::clone(&linker.sites), homes: Arc::clone(&homes.table) };
+    (Links { linker: Arc::new(linker), homes }, stun)
+}
