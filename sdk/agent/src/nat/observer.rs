@@ -44,6 +44,16 @@ enum State {
     Asking { id: TransactionId, sent: u32, again_at: Instant, is_plain: bool },
 }
 
+/// Whether a server answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Contact {
+    /// The first request is under way.
+    Unknown,
+    Answers,
+    /// A request got no answer after all its transmissions, and nothing has answered since.
+    Silent,
+}
+
 /// The result of giving a datagram to an observer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handled {
@@ -66,8 +76,7 @@ pub(crate) struct Observer {
     /// The server was seen to give the node another mapping than the one that the challenge came to.
     is_outdated: bool,
     state: State,
-    /// A request got no answer after all its transmissions, and nothing has answered since.
-    is_silent: bool,
+    contact: Contact,
     /// The delay after the last request that got no answer.
     retry_delay: Duration,
     /// The mapping, and when the server last named it.
@@ -87,7 +96,7 @@ impl Observer {
             challenges: 0,
             is_outdated: false,
             state,
-            is_silent: false,
+            contact: Contact::Unknown,
             retry_delay: RETRY_DELAY,
             mapped: None,
             before_check: None,
@@ -98,14 +107,14 @@ impl Observer {
         self.server
     }
 
-    /// Whether the server has challenged the node, and has not fallen silent since.
+    /// Whether the server has answered, and has not fallen silent since.
     pub(crate) fn answers(&self) -> bool {
-        self.credential.is_some() && !self.is_silent
+        self.contact == Contact::Answers
     }
 
     /// The mapping, unless the server has fallen silent.
     pub(crate) fn live_mapping(&self) -> Option<SocketAddr> {
-        self.mapped().filter(|_| !self.is_silent)
+        self.mapped().filter(|_| !self.is_silent())
     }
 
     /// The credential that answers the server's challenge; other requests from the same socket can use it too.
@@ -115,7 +124,7 @@ impl Observer {
 
     /// No UDP of this family gets to the server, or none back.
     pub(crate) fn is_silent(&self) -> bool {
-        self.is_silent
+        self.contact == Contact::Silent
     }
 
     /// The mapping that the server named last.
@@ -167,10 +176,10 @@ impl Observer {
                 self.ask(env, now, is_plain);
             }
             State::Asking { sent, again_at, .. } if again_at <= now && sent >= MAX_SENDS => {
-                let is_spare = self.is_silent && has_answer;
+                let is_spare = self.is_silent() && has_answer;
                 self.retry_delay =
                     if is_spare { MAX_RETRY_DELAY.min(self.retry_delay * 2) } else { RETRY_DELAY };
-                self.is_silent = true;
+                self.contact = Contact::Silent;
                 self.rest(env, now, self.retry_delay);
             }
             // The server does not answer plain Bindings if too many come from one address. It does answer authenticated ones.
@@ -186,7 +195,7 @@ impl Observer {
         if datagram.id() != id {
             return Handled::Foreign;
         }
-        self.is_silent = false;
+        self.contact = Contact::Answers;
         match (datagram.class(), datagram.error_code()) {
             (Class::Success, _) if is_plain => {
                 if self.mapped().is_some_and(|known| datagram.mapped() != Some(known)) {

@@ -135,8 +135,11 @@ impl Relays {
     /// The relay that may be used from now on; `None`: none may, since the cluster is private or its server has none. `all` are
     /// the addresses of all relays of the cluster.
     pub(crate) fn set_server(&mut self, server: Option<Server>, all: Vec<IpAddr>) {
-        if self.server().map(|known| &known.access.relay) != server.as_ref().map(|new| &new.access.relay) {
-            // The failures of another relay are no reason to wait.
+        let is_same = self.server().zip(server.as_ref()).is_some_and(|(known, new)| {
+            known.access.relay == new.access.relay && known.access.username == new.access.username
+        });
+        if !is_same {
+            // Failures with another relay or another credential are no reason to wait.
             self.retry = None;
         }
         self.allocations.servers = all;
@@ -290,6 +293,10 @@ impl Relays {
             if client.access().socket == Socket::Main && !client.is_granted() {
                 client.end(cx.env, now);
             }
+        }
+        if !self.has_allocation() && !self.may_try(now) {
+            // The streams have failed already.
+            self.news.push_back(News::Unreachable);
         }
         self.want(now, cx);
     }
