@@ -278,17 +278,26 @@ impl Service {
             max_nodes: max_nodes.unwrap_or(before.limits.max_nodes),
         };
         if before.limits != limits {
-            let (id, actor, target) = (before.id, *actor, before.name.to_string());
-            let stored = self.store.write::<_, ServiceError, _>(move |tx| {
-                Box::pin(async move {
-                    clusters::set_limits(tx, id, limits).await?;
-                    let detail =
-                        json!({ "admit_relayed": limits.admit_relayed, "max_nodes": limits.max_nodes });
-                    record(tx, now, &actor, Action::ClusterChange, &target, detail).await
+            let actor = *actor;
+            self.store
+                .write(move |tx| {
+                    Box::pin(async move { store_limits(tx, now, &actor, &before, limits).await })
                 })
-            });
-            stored.await?;
+                .await?;
         }
         self.cluster(cluster)
     }
+}
+
+/// Stores a cluster's limits, with an audit record.
+pub(super) async fn store_limits(
+    tx: &mut Tx,
+    now: UnixMs,
+    actor: &Actor,
+    cluster: &Cluster,
+    limits: ClusterLimits,
+) -> Result<(), ServiceError> {
+    clusters::set_limits(tx, cluster.id, limits).await?;
+    let detail = json!({ "admit_relayed": limits.admit_relayed, "max_nodes": limits.max_nodes });
+    record(tx, now, actor, Action::ClusterChange, cluster.name.as_str(), detail).await
 }

@@ -22,10 +22,11 @@ use crate::seed_link::handshake::Enrolment;
 use crate::seed_link::invitation::SeedInvitation;
 use crate::service::admission_state::check_state;
 use crate::service::audit::{Action, Actor};
+use crate::service::clusters::store_limits;
 use crate::service::tokens::{MAX_TOKENS, add};
 use crate::service::{NewToken, Service, ServiceError};
 use crate::store::Tx;
-use crate::store::clusters::ClusterId;
+use crate::store::clusters::{ClusterId, ClusterLimits};
 use crate::store::seeds::SeedRow;
 use crate::store::tokens::{self, TokenRow};
 
@@ -102,8 +103,14 @@ impl Service {
                 let edited = apply(tx, cluster.id, cluster.kind, now, edit).await?;
                 let row = edited.value.clone();
                 let has_moved = cluster.seeds.iter().all(|known| known.addr != row.addr);
+                let actor = Actor::seed(request.key, request.ip);
+                if invited.is_some() && !cluster.limits.admit_relayed && is_first_public(&cluster.seeds, &row)
+                {
+                    // The seed brings a relay, so it does what `--public` does.
+                    let limits = ClusterLimits { admit_relayed: true, ..cluster.limits };
+                    store_limits(tx, now, &actor, &cluster, limits).await?;
+                }
                 if invited.is_some() || has_moved {
-                    let actor = Actor::seed(request.key, request.ip);
                     let act =
                         AuditedEdit { actor, action: Action::SeedRegister, seed: row.addr.name.clone() };
                     let detail = act.detail(&edited);
@@ -114,6 +121,12 @@ impl Service {
         });
         stored.await
     }
+}
+
+/// Whether the cluster has had no public seed before this one enrolled.
+fn is_first_public(before: &[SeedRow], enrolled: &SeedRow) -> bool {
+    let mut public = before.iter().filter(|seed| seed.approved && seed.is_public);
+    public.all(|seed| seed.addr.name == enrolled.addr.name && seed.public_key.is_none())
 }
 
 /// The seed that a token invites, if it is an invitation and still open.

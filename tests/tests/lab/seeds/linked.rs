@@ -5,7 +5,7 @@ use meetpoint_tests::binary::meetpoint;
 use meetpoint_tests::command::{shell, succeeds};
 use meetpoint_tests::lab::lab_or_skip;
 
-use super::{CLUSTER, Home, connects, event, forward_ports, is_seen_at};
+use super::{CLUSTER, Home, connects, event, forward_ports, is_disconnected, is_seen_at};
 
 #[test]
 fn an_invited_seed_upgrades_the_office_and_lets_outsiders_in() {
@@ -31,7 +31,7 @@ fn an_invited_seed_upgrades_the_office_and_lets_outsiders_in() {
 
     home.run("seeds delete cloud");
     event(&mut desk, "cluster_changed", "effective", "PRIVATE");
-    laptop.event("disconnected");
+    is_disconnected(&laptop);
     assert!(desk.take_passed("joined").is_none(), "the office has stayed connected");
 }
 
@@ -52,13 +52,14 @@ fn a_seed_relays_by_tls_and_again_after_its_restart() {
     let home = Home::start(&server, &[]);
     let _desk = home.node(&desk, server.addr(), "desk", &["--echo"]);
     let mut seed = home.add_seed("cloud", &rented);
+    assert_eq!(home.get(CLUSTER)["admit_relayed"], true);
     let mut first = home.node(&laptop, cloud.addr(), "first", &["--connect", "desk"]);
     connects(&mut first, "relayed");
 
     seed.kill().expect("SIGKILL");
     home.wait_for_seed("cloud", "status", "down");
     assert_eq!(home.get(CLUSTER)["effective"], "PUBLIC");
-    first.event("disconnected");
+    is_disconnected(&first);
     while first.take_passed("path").is_some() {}
     let _seed = home.start_seed(&rented, "cloud", &[]);
     connects(&mut first, "relayed");

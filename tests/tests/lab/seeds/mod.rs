@@ -118,6 +118,13 @@ fn is_seen_at(node: &mut Node, ip: Ipv4Addr) {
     event(node, "classified", "observed", &format!("{ip}:"));
 }
 
+fn is_disconnected(node: &Node) {
+    poll(STEP_TIMEOUT, POLL_INTERVAL, || {
+        let output = node.process.output().to_string();
+        output.contains("disconnected from the server").then_some(()).ok_or(output)
+    });
+}
+
 /// Waits for a path of this kind, and for data that has gone there and back.
 fn connects(node: &mut Node, kind: &str) {
     event(node, "path", "kind", kind);
