@@ -5773,6 +5773,87 @@ paths:
           $ref: '#/components/responses/disk_full'
         default:
           $ref: '#/components/responses/refused'
+  /v1/clusters/{cluster}/seeds/invitations:
+    post:
+      tags:
+      - seeds
+      summary: Invites a public machine to be a seed.
+      description: The seed gives the cluster STUN, a relay and a way in, and holds none of this server's secrets. It counts from its first link on.
+      operationId: invite_seed
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/NewSeedInvitation'
+            example:
+              host: seed.example.org
+              name: cloud
+        required: true
+      responses:
+        '201':
+          description: The new invitation
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/CreatedSeedInvitation'
+              example:
+                docker: docker run --detach --name meetpoint-seed --restart unless-stopped --network host --volume meetpoint-seed:/data meetpoint seed mpi1r4hprq2iswmqliiptqtychuyrilajarwpdxxrskodh4fld2jv2yq
+                expires_unix_ms: 1795407968536
+                id: r4hprq2iswmqk
+                install: null
+                invitation: mpi1r4hprq2iswmqliiptqtychuyrilajarwpdxxrskodh4fld2jv2yq
+                needs_address: false
+        '400':
+          $ref: '#/components/responses/bad_json'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          $ref: '#/components/responses/cluster_full-or-foreign_cluster-or-seed_address_taken'
+        '413':
+          $ref: '#/components/responses/body_too_large'
+        '415':
+          $ref: '#/components/responses/unsupported_media_type'
+        '422':
+          description: Unprocessable Entity
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                declared_public_but_private:
+                  $ref: '#/components/examples/declared_public_but_private'
+                invalid:
+                  $ref: '#/components/examples/invalid'
+                public_seed_in_private_cluster:
+                  $ref: '#/components/examples/public_seed_in_private_cluster'
+                seed_address_refused:
+                  $ref: '#/components/examples/seed_address_refused'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
   /v1/clusters/{cluster}/seeds/{name}:
     get:
       tags:
@@ -5947,18 +6028,7 @@ paths:
         '408':
           $ref: '#/components/responses/timeout'
         '409':
-          description: Conflict
-          content:
-            application/problem+json:
-              schema:
-                $ref: '#/components/schemas/Problem'
-              examples:
-                cluster_full:
-                  $ref: '#/components/examples/cluster_full'
-                foreign_cluster:
-                  $ref: '#/components/examples/foreign_cluster'
-                seed_address_taken:
-                  $ref: '#/components/examples/seed_address_taken'
+          $ref: '#/components/responses/cluster_full-or-foreign_cluster-or-seed_address_taken'
         '413':
           $ref: '#/components/responses/body_too_large'
         '415':
@@ -7424,6 +7494,8 @@ paths:
               schema:
                 $ref: '#/components/schemas/SeedProof'
               example:
+                cluster_keys:
+                - keodbihzlxm6haz2nramsw3u2rfffjmvdhwq7efpffxdpkabfj4a
                 public_key: co5j3tuefxliz5khy367sjlavdgggoajzar2blo5w7kpkej4sbwq
                 signature: f57u2euca7p6x55hwwr33gto6vxlkk7tqmj7n3swmmqf7bdwvhmf57u2euca7p6x55hwwr33gto6vxlkk7tqmj7n3swmmqf7bdwvhma
         '400':
@@ -8157,6 +8229,38 @@ components:
           description: |-
             The secret's value, for programs that make credentials themselves. It is also in the file `credential-secret` of the server's
             data directory.
+    CreatedSeedInvitation:
+      type: object
+      description: A seed's invitation. It is shown here only.
+      required:
+      - id
+      - invitation
+      - docker
+      - needs_address
+      properties:
+        docker:
+          type: string
+          description: The line for a machine that has the Docker image.
+        expires_unix_ms:
+          type:
+          - integer
+          - 'null'
+          format: int64
+          description: When the invitation expires.
+        id:
+          type: string
+          description: The invitation's id as a join token. Revoking that token, or deleting the seed, withdraws the invitation.
+        install:
+          type:
+          - string
+          - 'null'
+          description: The line that installs the program from this server and starts the seed as a service; `null` if this server is not public.
+        invitation:
+          type: string
+          description: The argument of `meetpoint seed`. It enrols one machine.
+        needs_address:
+          type: boolean
+          description: Neither side knows an address of the other, so the seed has to be registered with its address too.
     CreatedToken:
       type: object
       description: A join token that was just made.
@@ -9237,6 +9341,32 @@ components:
           maxLength: 128
           minLength: 16
           pattern: ^[!-~]*$
+      additionalProperties: false
+    NewSeedInvitation:
+      type: object
+      description: A seed to invite.
+      required:
+      - name
+      properties:
+        host:
+          type:
+          - string
+          - 'null'
+          description: |-
+            The machine's public IP address or DNS name, which this server dials. If absent, the seed dials this server. If this server
+            is not public either, register the seed's address once it is known.
+          example: seed.example.org
+        name:
+          type: string
+          description: The seed's name. A seed that has it already is replaced when the invitation is used.
+          example: cloud
+        port:
+          type: integer
+          format: int32
+          description: The TCP port at that host; 8080 if absent.
+          example: 8080
+          maximum: 65535
+          minimum: 1
       additionalProperties: false
     NewTokenBody:
       type: object
@@ -10664,7 +10794,13 @@ components:
       required:
       - public_key
       - signature
+      - cluster_keys
       properties:
+        cluster_keys:
+          type: array
+          items:
+            type: string
+          description: The keys of the clusters that this server serves, as their home or as a foreign server.
         public_key:
           type: string
           description: This server's seed key.
@@ -11474,6 +11610,19 @@ components:
               $ref: '#/components/examples/foreign_cluster'
             name_taken:
               $ref: '#/components/examples/name_taken'
+    cluster_full-or-foreign_cluster-or-seed_address_taken:
+      description: Conflict
+      content:
+        application/problem+json:
+          schema:
+            $ref: '#/components/schemas/Problem'
+          examples:
+            cluster_full:
+              $ref: '#/components/examples/cluster_full'
+            foreign_cluster:
+              $ref: '#/components/examples/foreign_cluster'
+            seed_address_taken:
+              $ref: '#/components/examples/seed_address_taken'
     disk_full:
       description: Insufficient Storage
       content:

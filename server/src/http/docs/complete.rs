@@ -163,6 +163,19 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
         ],
         "remove_cluster" => &[P::OwnCluster, P::ClusterInUse],
         "change_cluster" => &[P::ForeignCluster],
+        "replace_api_token" => &[P::GivenToken],
+        "drop_replaced_api_token" => &[P::NoTokenBefore],
+        "watch_events" => {
+            &[P::BadQuery, P::BadEventId, P::NotAcceptable, P::UnknownCluster, P::UpgradeRequired]
+        }
+        _ => of_seeds(id),
+    }
+}
+
+/// The problems of the operations on seeds.
+fn of_seeds(id: &str) -> &'static [ProblemCode] {
+    use ProblemCode as P;
+    match id {
         "get_seed" => &[P::UnknownSeed, P::ForeignCluster],
         "put_seed" => &[
             P::SeedAddressTaken,
@@ -171,6 +184,14 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
             P::BadSeedInPublicCluster,
             P::DeclaredPublicButPrivate,
             P::DeclaredPrivateButPublic,
+            P::ClusterFull,
+            P::ForeignCluster,
+        ],
+        "invite_seed" => &[
+            P::SeedAddressTaken,
+            P::SeedAddressRefused,
+            P::PublicSeedInPrivateCluster,
+            P::DeclaredPublicButPrivate,
             P::ClusterFull,
             P::ForeignCluster,
         ],
@@ -194,11 +215,6 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
         "open_channel" => &[P::SecretDiffers],
         "send_on_channel" | "receive_on_channel" => &[P::BadRequest, P::UnknownChannel],
         "prove_seed" => &[P::BadQuery, P::NotHere],
-        "replace_api_token" => &[P::GivenToken],
-        "drop_replaced_api_token" => &[P::NoTokenBefore],
-        "watch_events" => {
-            &[P::BadQuery, P::BadEventId, P::NotAcceptable, P::UnknownCluster, P::UpgradeRequired]
-        }
         _ => of_publishing(id),
     }
 }
