@@ -56,6 +56,12 @@ async fn seed_key(server: &Running) -> String {
     status["seed_key"].as_str().unwrap().to_owned()
 }
 
+/// The flag with which another server serves the cluster of `home`.
+async fn foreign_flag(home: &Running) -> String {
+    let cluster = get("/v1/clusters/default").admin(home).await.json();
+    format!("--foreign-cluster=default={}", cluster["public_key"].as_str().unwrap())
+}
+
 /// The server's refusal of a node's hello, if it refuses.
 async fn hello(server: &Running, node: &Node) -> Option<Code> {
     let mut control = Control::open(server.info.http).await;
@@ -238,7 +244,8 @@ async fn servers_verify_each_others_seed_keys() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let home = Running::start(asking(dirs[0].path(), &[])).await.unwrap();
     let admin = home.admin_token();
-    let other = Running::start(config(dirs[1].path(), &[])).await.unwrap();
+    let foreign = foreign_flag(&home).await;
+    let other = Running::start(config(dirs[1].path(), &[&foreign])).await.unwrap();
     let (at, key) = (other.info.http, seed_key(&other).await);
     // The home server is a seed itself, which it need not ask.
     let own = until(&home, &admin, "default", "up").await;
@@ -249,7 +256,7 @@ async fn servers_verify_each_others_seed_keys() {
     assert_eq!((&seed["public_key"], &seed["reason"]), (&json!(key), &Value::Null));
     assert!(seed["verified_unix_ms"].is_number());
 
-    let flags = ["--http", &at.to_string()];
+    let flags = ["--http", &at.to_string(), &foreign];
     other.stop().await.unwrap();
     let seed = until(&home, &admin, "other", "down").await;
     assert_eq!(seed["reason"], "seed_unreachable");
@@ -336,7 +343,18 @@ async fn a_server_registers_itself_as_its_flags_say() {
     let at = std::net::TcpListener::bind("127.0.0.4:0").unwrap().local_addr().unwrap();
     let (seed, with) = (format!("second@{at}"), home.info.http.to_string());
     let http = at.to_string();
-    let flags = ["--http", &http, "--seed", &seed, "--register-with", &with, "--seed-token", token.reveal()];
+    let foreign = foreign_flag(&home).await;
+    let flags = [
+        "--http",
+        &http,
+        &foreign,
+        "--seed",
+        &seed,
+        "--register-with",
+        &with,
+        "--seed-token",
+        token.reveal(),
+    ];
     let second = Running::start(config(dirs[1].path(), &flags)).await.unwrap();
     let deadline = tokio::time::Instant::now() + STEP_TIMEOUT;
     while get(&format!("{SEEDS}/second")).admin(&home).await.status.as_u16() == 404 {

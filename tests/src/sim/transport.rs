@@ -116,6 +116,8 @@ impl World {
         let primaries =
             [IpAddr::V4(SERVER[0]), IpAddr::V6(SERVER_V6)].map(|ip| SocketAddr::new(ip, STUN_PORTS[0]));
         let is_server = to.ip() == SERVER_V6 || SERVER.iter().any(|ip| to.ip() == IpAddr::V4(*ip));
+        // The address by which the node has joined is its last resort for STUN.
+        let nearby = SocketAddr::new(self.control_ip(index), STUN_PORTS[0]);
         let is_own = self.external(self.nodes[index].site) == Some(to.ip());
         let node = &self.nodes[index];
         let is_inside = match self.server_location {
@@ -128,6 +130,7 @@ impl World {
             Socket::Probe => (is_server || is_own) && node.probe.is_some() && !is_inside,
             Socket::Stream(_) | Socket::Carrier(_) => !is_inside,
             Socket::Main if is_relayed(to) => node.may_send.contains(&to) && !is_inside,
+            Socket::Main if to == nearby => !is_inside,
             Socket::Main if is_server => primaries.contains(&to) && !is_inside,
             Socket::Extra(number) if is_server || !node.extras.contains_key(&number) => false,
             Socket::Main | Socket::Extra(_) => {

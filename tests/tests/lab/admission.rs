@@ -290,7 +290,7 @@ impl Topology {
         } else {
             format!("https://{addr}")
         };
-        let named = format!("--node-addr={}:40000", host.public_addr());
+        let named = format!("--node-addr={}:{}", host.public_addr(), 20000 + number);
         let args: Vec<&str> =
             args.iter().map(|arg| if *arg == DECLARED_ADDR_FLAG { &named } else { *arg }).collect();
         let name = format!("node-{number}");

@@ -52,6 +52,10 @@ fn nodes_behind_random_nats_meet_by_mapped_ports() {
         assert_eq!(path["kind"], "direct");
         assert!(remote.starts_with(&format!("{}:", bob_host.public_addr())), "{kinds:?}: {remote}");
         alice.event("echo");
+        if kinds[1] != NatKind::SymmetricRandom {
+            // A mapping that is still being requested is left to its lease.
+            until_reachable(&mut alice);
+        }
         for (node, router) in [(&mut alice, &alice_router), (&mut bob, &bob_router)] {
             assert_eq!(node.process.terminate().expect("a clean end").code(), Some(0));
             node.event("left");

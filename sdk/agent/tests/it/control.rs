@@ -80,6 +80,8 @@ const RETRIED: &[Code] = &[
     Code::SeedWrongKey,
     Code::SeedNotHere,
     Code::SeedNotApproved,
+    Code::SeedOtherCluster,
+    Code::SeedInvited,
     Code::UnknownPeer,
     Code::SelfConnect,
     Code::PeerOffline,

@@ -14,16 +14,16 @@ fn check(control: &str, observations: &[(&str, &str)], expect: &str) -> Option<S
     let seeds = Seeds { own: vec![[20, 0, 0, 1].into()], lans: vec![lan], ..Seeds::default() };
     rig.feed(Input::Seeds { cluster: name.clone(), seeds: Box::new(seeds) });
     let conn = rig.join(1, control, "10.0.1.2");
-    let presence = rig.broker.find(&name, "node-1").unwrap().id;
+    let presence = rig.broker.find(&name, "node-1").expect("a presence").id;
     for &(by, source) in observations {
         let by_seed = |cluster| Input::ObservedBySeed { cluster, presence, source: addr(source) };
         match by {
             "server" => rig.observe(conn, source),
             "seed" => rig.feed(by_seed(name.clone())),
-            other => rig.feed(by_seed(other.parse().unwrap())),
+            other => rig.feed(by_seed(other.parse().expect("a name"))),
         }
     }
-    assert_eq!(rig.broker.find(&name, "node-1").unwrap().observed, [addr(expect)]);
+    assert_eq!(rig.broker.find(&name, "node-1").expect("a presence").observed, [addr(expect)]);
     rig.broker.udp_proxy().map(|ip| ip.to_string())
 }
 

@@ -273,16 +273,15 @@ impl World {
                     count += 1;
                     self.judge_allocate(&Answer { listener, to, bytes: payload.to_vec() });
                 }
-                Output::DialBackImpossible { to, .. } => assert!(to.is_ipv6(), "{to}"),
                 other => panic!("{other:?}"),
             }
         }
         assert!(count <= 1, "one answer");
     }
 
-    /// A probe leaves the alternate address, for a target that was named, three times at most.
+    /// A probe leaves the alternate address, or the only one of its family, for a target that was named, three times at most.
     fn judge_probe(&mut self, from: ListenerId, to: SocketAddr) {
-        assert_eq!(from, ListenerId(3));
+        assert_eq!(from, ListenerId(if to.is_ipv4() { 3 } else { 4 }));
         let left = self.dialled.get_mut(&to).expect("a target that was named");
         *left = left.checked_sub(1).expect("a probe too many");
     }
