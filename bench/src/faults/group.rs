@@ -65,6 +65,21 @@ impl Server {
         kill(Pid::from_raw(self.pid()?.cast_signed()), signal).map_err(BenchError::os("signalling a server"))
     }
 
+    /// Stops the process. SIGSTOP goes to one thread, which may be waiting for the disk: all others run until it has taken the signal.
+    fn pause(&self) -> Result<(), BenchError> {
+        self.signal(Signal::SIGSTOP)?;
+        let path = format!("/proc/{}/status", self.pid()?);
+        let is_running = |status: String| !status.contains("(stopped)") && !status.contains("(zombie)");
+        let deadline = Instant::now() + STEP_TIMEOUT;
+        while fs::read_to_string(&path).is_ok_and(is_running) {
+            if Instant::now() > deadline {
+                return Err(BenchError::Unexpected(format!("a server runs {STEP_TIMEOUT:?} after SIGSTOP")));
+            }
+            thread::yield_now();
+        }
+        Ok(())
+    }
+
     /// Whether the process has ended by itself.
     pub(super) fn has_ended(&mut self) -> Result<bool, BenchError> {
         match self.process.as_mut().map(|process| process.wait(Duration::ZERO)) {
@@ -257,12 +272,12 @@ impl Group {
         match kind {
             Kind::Kill => server.kill(),
             Kind::Restart => server.end(),
-            Kind::Pause => server.signal(Signal::SIGSTOP),
+            Kind::Pause => server.pause(),
             Kind::Partition => server.cut_off(&others, true),
             Kind::OneWay => server.cut_off(&others, false),
             Kind::FullDisk => server.disk.fill(server.pid()?),
             Kind::PowerCut => {
-                server.signal(Signal::SIGSTOP)?;
+                server.pause()?;
                 server.disk.power_off(server.pid()?)?;
                 server.kill()
             }
