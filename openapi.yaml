@@ -1187,7 +1187,7 @@ paths:
       - backup
       summary: Makes a backup.
       description: |-
-        It is a SQLite database with snapshots of the registry and the logs, and the keys and tokens of the data directory. With it anybody
+        A backup is a SQLite file with snapshots of the registry and the logs, and the keys and tokens of the data directory. With it anybody
         can impersonate this server and its clusters. `Repr-Digest` is its SHA-256. The server goes on meanwhile; one backup is made at a
         time.
       operationId: make_backup
@@ -1277,7 +1277,7 @@ paths:
       - clusters
       summary: Adds a cluster.
       description: |-
-        It is served at once and after each restart. This server is its home, unless `public_key` names a cluster of another server. Adding a
+        A cluster is served now and after each restart. This server is its home, unless `public_key` names a cluster of another server. Adding a
         cluster that is served already changes nothing.
       operationId: add_cluster
       requestBody:
@@ -3474,7 +3474,7 @@ paths:
       - logs
       summary: Opens a WebSocket to a log.
       description: |-
-        It appends to the log, and reads it alone or in a group. A log that is new gets the default settings. `/asyncapi.yaml` describes the
+        The client appends to the log, and reads it alone or in a group. A new log gets the default settings. `/asyncapi.yaml` describes the
         messages.
       operationId: open_log_socket
       parameters:
@@ -4067,7 +4067,7 @@ paths:
       tags:
       - nodes
       summary: Removes a node, disconnects it and tells all members.
-      description: It can't join again until the revocation is lifted.
+      description: The node can't join again until the revocation is lifted.
       operationId: remove_node
       parameters:
       - name: cluster
@@ -4238,7 +4238,7 @@ paths:
       tags:
       - nodes
       summary: Disconnects a node and revokes its resume token.
-      description: It stays registered, and can come back with a join token or a cluster secret.
+      description: The node stays registered, and can come back with a join token or a cluster secret.
       operationId: end_node_session
       parameters:
       - name: cluster
@@ -6618,7 +6618,7 @@ paths:
       - status
       summary: Ends the server gracefully.
       description: |-
-        It reports that it is not ready, refuses joins and new allocations, and tells its nodes to move to another server. It ends when they
+        The server reports not ready, refuses joins and new allocations, and tells its nodes to move to another server. It ends when they
         have left, or at the deadline.
       operationId: drain
       requestBody:

@@ -87,7 +87,7 @@ pub(crate) enum Command {
     Serve(Box<ServeCommand>),
     /// Run a public seed for a server elsewhere.
     ///
-    /// It gives the cluster STUN, a relay and a way in. `meetpoint seeds invite` prints this command.
+    /// A seed gives the cluster STUN, a relay and a way in. `meetpoint seeds invite` prints this command.
     Seed(Box<SeedCommand>),
     /// Invite another machine.
     ///

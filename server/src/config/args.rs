@@ -20,7 +20,7 @@ use super::{LimitArgs, MAX_STUN_THREADS, NotifyArgs, PublicAddr, PublicArgs, Quo
 pub struct ServeArgs {
     /// Public address of this server: a name, an IP address, or `auto` for the machine's own, with an optional :PORT.
     ///
-    /// It stands for --seed main@ADDRESS:PORT, --external-ip ADDRESS, --relay-ip auto and --admit-relayed, each of which overrides its
+    /// The flag implies --seed main@ADDRESS:PORT, --external-ip ADDRESS, --relay-ip auto and --admit-relayed, each of which overrides its
     /// part. The server listens at PORT, unless --http or --trusted-proxy is given.
     #[arg(long = "public", env = "MEETPOINT_PUBLIC", value_name = "ADDRESS")]
     pub public_addr: Option<PublicAddr>,

@@ -17,7 +17,7 @@ const REPR_DIGEST: HeaderName = HeaderName::from_static("repr-digest");
 
 /// Makes a backup.
 ///
-/// It is a SQLite database with snapshots of the registry and the logs, and the keys and tokens of the data directory. With it anybody
+/// A backup is a SQLite file with snapshots of the registry and the logs, and the keys and tokens of the data directory. With it anybody
 /// can impersonate this server and its clusters. `Repr-Digest` is its SHA-256. The server goes on meanwhile; one backup is made at a
 /// time.
 #[utoipa::path(

@@ -124,7 +124,7 @@ pub(super) async fn get(
 
 /// Adds a cluster.
 ///
-/// It is served at once and after each restart. This server is its home, unless `public_key` names a cluster of another server. Adding a
+/// A cluster is served now and after each restart. This server is its home, unless `public_key` names a cluster of another server. Adding a
 /// cluster that is served already changes nothing.
 #[utoipa::path(
     post, path = "/v1/clusters", tag = "clusters", operation_id = "add_cluster", security(("admin" = [])),

@@ -337,7 +337,7 @@ pub(super) async fn rename(
 
 /// Removes a node, disconnects it and tells all members.
 ///
-/// It can't join again until the revocation is lifted.
+/// The node can't join again until the revocation is lifted.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes/{id}", tag = "nodes", operation_id = "remove_node", security(("admin" = [])),
     responses(
@@ -355,7 +355,7 @@ pub(super) async fn remove(
 
 /// Disconnects a node and revokes its resume token.
 ///
-/// It stays registered, and can come back with a join token or a cluster secret.
+/// The node stays registered, and can come back with a join token or a cluster secret.
 #[utoipa::path(
     delete, path = "/v1/clusters/{cluster}/nodes/{id}/session", tag = "nodes", operation_id = "end_node_session", security(("admin" = [])),
     responses(

@@ -90,7 +90,7 @@ pub(super) async fn reload(Admin(actor): Admin, State(app): State<App>) -> Resul
 
 /// Ends the server gracefully.
 ///
-/// It reports that it is not ready, refuses joins and new allocations, and tells its nodes to move to another server. It ends when they
+/// The server reports not ready, refuses joins and new allocations, and tells its nodes to move to another server. It ends when they
 /// have left, or at the deadline.
 #[utoipa::path(
     post, path = "/v1/drain", tag = "status", operation_id = "drain", security(("admin" = [])),

@@ -29,7 +29,7 @@ const ROLE_CHANGED: End = End::Close(close_code::RESTART, "the leading server ch
 
 /// Opens a WebSocket to a log.
 ///
-/// It appends to the log, and reads it alone or in a group. A log that is new gets the default settings. `/asyncapi.yaml` describes the
+/// The client appends to the log, and reads it alone or in a group. A new log gets the default settings. `/asyncapi.yaml` describes the
 /// messages.
 #[utoipa::path(
     get, path = "/v1/clusters/{cluster}/logs/{log}/socket", tag = "logs", operation_id = "open_log_socket", security(("admin" = [])),
