@@ -200,8 +200,13 @@ pub async fn restore(
         new.write(&enclosed.name, &enclosed.content)?;
     }
     let (copy, logs) = (registry.clone(), new.file(LOGS_FOLDER));
-    let moved = tokio::task::spawn_blocking(move || meetpoint_logs::move_from_backup(&copy, &logs)).await;
-    moved
+    let draft = new.draft();
+    let moving = tokio::task::spawn_blocking(move || {
+        let _draft = draft;
+        meetpoint_logs::move_from_backup(&copy, &logs)
+    });
+    moving
+        .await
         .map_err(io::Error::other)
         .flatten()
         .map_err(|source| BackupError::Io { path: data.into(), source })?;

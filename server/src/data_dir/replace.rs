@@ -8,6 +8,7 @@
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use meetpoint_io::file::{Mode, create_private_folder, sync_file, sync_folder};
 
@@ -23,11 +24,29 @@ const MOVING: &str = "restore.moving";
 const KEPT: &str = "replaced";
 /// The number of replacements whose old files are kept.
 const MAX_KEPT: u32 = 1000;
+/// The attempts to remove a draft in which files still appear.
+const MAX_REMOVAL_ATTEMPTS: u32 = 8;
 
 /// New content of a data directory. Dropping it without a [commit](Self::commit) discards the content.
 pub(crate) struct Replacement<'d> {
     dir: &'d DataDir,
-    is_committed: bool,
+    draft: Arc<Draft>,
+}
+
+/// The folder of the new files, which is removed with its last owner. A commit has renamed it by then.
+pub(crate) struct Draft(PathBuf);
+
+impl Draft {
+    fn remove(&self) {
+        // SQLite's threads may still create journals in it. The next replacement removes what is left.
+        let _ = (0..MAX_REMOVAL_ATTEMPTS).any(|_| remove_all(&self.0).is_ok());
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        self.remove();
+    }
 }
 
 impl<'d> Replacement<'d> {
@@ -36,7 +55,12 @@ impl<'d> Replacement<'d> {
         let path = dir.file(DRAFT);
         remove_all(&path).map_err(at(&path))?;
         dir.make_dir(DRAFT)?;
-        Ok(Self { dir, is_committed: false })
+        Ok(Self { dir, draft: Arc::new(Draft(path)) })
+    }
+
+    /// The guard for a thread that writes new files, and that goes on if the replacement is cancelled.
+    pub(crate) fn draft(&self) -> Arc<Draft> {
+        Arc::clone(&self.draft)
     }
 
     /// The path at which a new file has to be written.
@@ -58,7 +82,7 @@ impl<'d> Replacement<'d> {
 
     /// Replaces those files in the directory that `ours` names. Returns the folder that keeps the old ones, if there
     /// were any.
-    pub(crate) fn commit(mut self, ours: &[&str]) -> Result<Option<PathBuf>, DataError> {
+    pub(crate) fn commit(self, ours: &[&str]) -> Result<Option<PathBuf>, DataError> {
         let (draft, ready) = (self.dir.file(DRAFT), self.dir.file(READY));
         let begin = || {
             sync_all(&draft)?;
@@ -67,7 +91,6 @@ impl<'d> Replacement<'d> {
             sync_folder(&self.dir.path)
         };
         begin().map_err(at(&ready))?;
-        self.is_committed = true;
         finish(&self.dir.path, ours)?;
         let kept = self.dir.file(KEPT);
         Ok(kept.exists().then_some(kept))
@@ -76,10 +99,8 @@ impl<'d> Replacement<'d> {
 
 impl Drop for Replacement<'_> {
     fn drop(&mut self) {
-        if !self.is_committed {
-            // The next replacement removes what is left.
-            let _ = remove_all(&self.dir.file(DRAFT));
-        }
+        // The process may end before a thread that holds the draft does.
+        self.draft.remove();
     }
 }
 

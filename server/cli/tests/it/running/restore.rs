@@ -14,6 +14,8 @@ use crate::scratch::Scratch;
 const KILLS: u32 = 24;
 /// Number of interrupted restorations.
 const INTERRUPTS: u32 = 16;
+/// Limit on the restorations until one is interrupted at work.
+const MAX_RUNS: usize = 200;
 
 fn text(path: &Path) -> &str {
     path.to_str().expect("UTF-8")
@@ -104,7 +106,12 @@ fn an_interrupted_restoration_changes_nothing() {
     let (_, file) = prepared(dir.path(), "w1-1");
     let copy = dir.path().join("copy");
     let (mut span, mut interrupted) = (Duration::ZERO, 0);
-    for at in 0..=INTERRUPTS {
+    for (run, at) in (0..=INTERRUPTS).cycle().enumerate() {
+        // The duration varies with the machine's load, so all signals of a series may miss the work.
+        if at == 0 && interrupted > 0 {
+            break;
+        }
+        assert!(run < MAX_RUNS, "no signal came in time");
         std::fs::remove_dir_all(&copy).unwrap_or_default();
         let copied = Command::new("cp").arg("-a").arg(&old).arg(&copy).status().expect("cp runs");
         assert!(copied.success());
@@ -113,17 +120,17 @@ fn an_interrupted_restoration_changes_nothing() {
         let mut command = meetpoint();
         command.args(["restore", "--force", "--data", text(&copy), text(&file)]);
         let mut process = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it starts");
-        // The first run measures the duration.
+        // The first run of a series measures the duration.
         if at > 0 {
             std::thread::sleep(span * at / (INTERRUPTS + 1));
             interrupt(&process);
         }
         let status = process.wait().expect("an end");
+        span = if at == 0 { begun.elapsed() } else { span };
         let mut said = String::new();
         process.stderr.take().expect("a pipe").read_to_string(&mut said).expect("text");
         if status.success() {
             assert_eq!(labels(&copy), ["w1-1"]);
-            span = if at == 0 { begun.elapsed() } else { span };
             continue;
         }
         // The signal's default action, before the command handles signals.
@@ -133,7 +140,6 @@ fn an_interrupted_restoration_changes_nothing() {
         assert_eq!((labels(&copy), join_token(&copy)), (vec!["w0-1".to_owned()], join_token(&old)));
         interrupted += usize::from(status.code().is_some());
     }
-    assert!(interrupted > 0, "no signal came in time");
 }
 
 #[test]
