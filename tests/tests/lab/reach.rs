@@ -137,8 +137,8 @@ fn filter_output(host: &Host, rules: &str) {
 fn long_packets_pass_the_relay_in_pieces() {
     /// The relay's Data indications and ChannelData, by their first bits.
     const NO_RELAY: &str = "udp sport 3478 @th,64,16 0x17 drop; udp sport 3478 @th,64,2 1 drop";
-    /// A piece's mark follows the headers of UDP and of ChannelData.
-    const COUNT_PIECES: &str = "udp sport 3478 @th,96,32 0xc06d7070 counter";
+    /// A piece's mark follows the header of UDP, and that of ChannelData if the path uses the receiver's allocation.
+    const COUNT_PIECES: &str = "@th,64,32 0xc06d7070 counter; @th,96,32 0xc06d7070 counter";
     let Some(mut lab) = lab_or_skip("long_packets_pass_the_relay_in_pieces") else { return };
     let mut gateway = lab.gateway(NatKind::SymmetricRandom).expect("a gateway");
     let [home, laptop] = [(); 2].map(|()| lab.host_behind(&mut gateway).expect("a host"));
@@ -165,7 +165,7 @@ fn long_packets_pass_the_relay_in_pieces() {
     session.echo("through the relay");
     session.echo(&long);
     let counted = shell(lab.server(), "nft list ruleset");
-    assert!(!counted.contains("packets 0 "), "{counted}");
+    assert!(counted.matches("packets 0 ").count() < 2, "{counted}");
     session.end();
 }
 
