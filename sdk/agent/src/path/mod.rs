@@ -199,6 +199,7 @@ enum Timer {
     Ticket(TicketId),
     Consent,
     Validation,
+    Reuse,
     Upgrade,
     Detours,
 }
@@ -211,8 +212,8 @@ pub(crate) struct PathAgent {
     pairs: Pairs,
     tickets: BTreeMap<TicketId, Punch>,
     validation: Option<PathValidation>,
-    /// The application has made a new connection during a validation: the next one follows at once.
-    is_reused: bool,
+    /// When a new connection may next cause a validation.
+    next_reuse_validation: Option<Instant>,
     detours: Detours,
     /// The path is only relayed, and tries to become direct.
     upgrades: Option<Backoff>,
@@ -235,7 +236,7 @@ impl PathAgent {
             pairs: Pairs::new(own < peer),
             tickets: BTreeMap::new(),
             validation: None,
-            is_reused: false,
+            next_reuse_validation: None,
             detours: Detours::default(),
             upgrades: None,
             is_held: false,
@@ -289,7 +290,7 @@ impl PathAgent {
             Input::Hold => self.is_held = true,
             Input::Reused => {
                 self.pairs.busy(now);
-                self.start_validation(now, cx, Cause::Reused);
+                self.validate_reused(now, cx);
             }
             Input::Release => self.release(),
             Input::NotIntroduced => self.schedule_upgrade(now, cx),
@@ -310,6 +311,7 @@ impl PathAgent {
                 Timer::Ticket(ticket) => self.run_ticket(now, cx, ticket),
                 Timer::Consent => self.check_consent(now, cx),
                 Timer::Validation => self.run_validation(now, cx),
+                Timer::Reuse => self.validate_reused(now, cx),
                 Timer::Upgrade => self.upgrade(),
                 Timer::Detours => self.measure_detours(now, cx),
             }
@@ -396,7 +398,7 @@ impl PathAgent {
         self.timers.set(Timer::Consent, self.pairs.deadline());
         if self.is_over() {
             self.timers = Timers::new();
-            (self.validation, self.is_reused) = (None, false);
+            self.validation = None;
             (self.upgrades, self.detours) = (None, Detours::default());
             if self.pairs.forget_heard() {
                 self.push(Output::Path(None));

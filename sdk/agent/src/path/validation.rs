@@ -40,6 +40,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long after the verdict a new pair still replaces those that were silent: consent has decided by then.
 const REPLACEMENT_WINDOW: Duration = Duration::from_secs(10);
+/// Least time between two validations for new connections. More would use up the checks that [pacing](super::pace) allows.
+const MIN_REUSE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A running validation, or one whose silent pairs may still be replaced.
 #[derive(Debug)]
@@ -124,10 +126,20 @@ impl PathAgent {
         self.start_validation(now, cx, Cause::Heard(pair));
     }
 
+    /// Validates the pairs for a new connection. If that is too early it is postponed and not dropped, because the peer may have been killed
+    /// just after its last answer.
+    pub(super) fn validate_reused(&mut self, now: Instant, cx: &mut Context<'_>) {
+        let after_running = self.is_validating().then_some(now + CHECK_INTERVAL);
+        let postponed = self.next_reuse_validation.filter(|at| *at > now).or(after_running);
+        self.timers.set(Timer::Reuse, postponed);
+        if postponed.is_none() {
+            self.next_reuse_validation = Some(now + MIN_REUSE_INTERVAL);
+            self.start_validation(now, cx, Cause::Reused);
+        }
+    }
+
     pub(super) fn start_validation(&mut self, now: Instant, cx: &mut Context<'_>, cause: Cause) {
         if self.is_validating() {
-            // Some pairs may have answered just before the peer was killed, so they are asked again afterwards.
-            self.is_reused |= cause == Cause::Reused;
             return;
         }
         let Some(ticket) = self.keys.proven() else { return };
@@ -163,16 +175,8 @@ impl PathAgent {
         self.validation.as_ref().is_some_and(|validation| !validation.is_over)
     }
 
-    /// Goes on with a validation, and then begins the one that waits for its end.
-    pub(super) fn run_validation(&mut self, now: Instant, cx: &mut Context<'_>) {
-        self.continue_validation(now, cx);
-        if !self.is_validating() && std::mem::take(&mut self.is_reused) {
-            self.start_validation(now, cx, Cause::Reused);
-        }
-    }
-
     /// Checks the silent pairs, or ends the validation.
-    fn continue_validation(&mut self, now: Instant, cx: &mut Context<'_>) {
+    pub(super) fn run_validation(&mut self, now: Instant, cx: &mut Context<'_>) {
         let Some(validation) = &mut self.validation else { return };
         if validation.is_over {
             self.validation = None;
@@ -230,9 +234,7 @@ impl PathAgent {
         validation.silent.remove(&pair);
         if validation.silent.is_empty() {
             self.validation = None;
-            if !self.is_reused {
-                self.timers.set(Timer::Validation, None);
-            }
+            self.timers.set(Timer::Validation, None);
         } else if validation.is_over {
             self.judge(cx);
         }
