@@ -9,6 +9,7 @@ use meetpoint_turn::Secret;
 
 use super::BenchError;
 use super::blocks::BlocksArgs;
+use super::connections::ConnectionsArgs;
 use super::detours::DetoursArgs;
 use super::door::DoorArgs;
 use super::engine::Span;
@@ -69,6 +70,8 @@ pub enum Command {
     Matrix(MatrixArgs),
     /// Register a public seed in a private cluster, and time the upgrade of its nodes behind NATs. Needs root.
     Upgrade(UpgradeArgs),
+    /// Count the round trips of new connections over an existing path, and of leaving. Needs root.
+    Connections(ConnectionsArgs),
     /// Let two members with a slow route between them speak, with a third one near to both. Needs root.
     Detours(DetoursArgs),
     /// Let a cluster of many processes behind NATs form, and kill some of them. Needs root.

@@ -17,6 +17,7 @@
 //! `messages` ([`messages`]) measures what members of a cluster send each other, `forgetful` ([`forgetful`]) leaves connected
 //! nodes idle behind NATs that forget mappings, `door` ([`door`]) measures public addresses beside tunnels and nginx,
 //! `upgrade` ([`upgrade`]) times the upgrade of a private cluster by a public seed,
+//! `connections` ([`connections`]) counts the round trips of new connections and of leaving,
 //! and `sdk` ([`sdk`]) measures what a program adds that embeds the SDK.
 //!
 //! `run` and `compare` use IPv4 and UDP only. A server's processor time is that of its process. Work that the kernel
@@ -29,6 +30,7 @@
 pub mod args;
 pub mod blocks;
 pub mod compare;
+pub mod connections;
 pub mod delay;
 pub mod detours;
 pub mod door;

@@ -50,14 +50,15 @@ async fn send(node: &Node, peer: &str, path: &str) -> Result<()> {
         total += len;
     }
     stream.finish()?;
-    // Nothing, once the peer has read all of it.
-    stream.stopped().await?;
+    node.leave().await;
+    if let Some(undelivered) = node.undelivered().pop() {
+        return Err(undelivered.into());
+    }
     let way = match connection.path().borrow().kind {
         PathKind::Relayed => "by the relay",
         _ => "directly",
     };
     println!("{total} bytes sent, at the end {way}");
-    node.leave().await;
     Ok(())
 }
 
@@ -84,7 +85,5 @@ async fn take(connection: &Connection) -> Result<()> {
     }
     file.sync_all()?;
     println!("{total} bytes in {path}");
-    // The sender closes the connection.
-    connection.closed().await;
     Ok(())
 }

@@ -6,8 +6,10 @@ pub(crate) mod connect_history;
 pub(crate) mod connection;
 pub(crate) mod event;
 pub(crate) mod lease;
+pub(crate) mod lifetime;
 pub(crate) mod path_info;
 pub(crate) mod protocol;
 pub(crate) mod shared;
+pub(crate) mod undelivered;
 #[cfg(feature = "webrtc")]
 pub mod webrtc;

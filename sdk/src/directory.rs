@@ -43,7 +43,7 @@ pub use serve::Content;
 pub use sync::Synced;
 pub use watch::{MissingBlocks, Rarity};
 
-use crate::api::protocol::Connector;
+use crate::api::protocol::Dialer;
 use crate::tasks::Tasks;
 use client::Client;
 use journal::Journal;
@@ -129,13 +129,15 @@ impl Settings {
 }
 
 /// The directory, as a node sees it. Cheap to clone; it does not keep the node running.
+///
+/// A cancelled query has no effect. A cancelled update may still be sent, and a cancelled `fetch` leaves a whole file or none.
 #[derive(Debug, Clone)]
 pub struct Directory(Arc<Inner>);
 
 struct Inner {
     said: mpsc::Sender<WorkerCommand>,
     client: Arc<Client>,
-    connector: Connector,
+    dialer: Dialer,
     serving: Arc<Serving>,
     links: Arc<Links>,
     work: Arc<Work>,
@@ -148,7 +150,7 @@ struct Inner {
 
 impl std::fmt::Debug for Inner {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Inner(of {})", self.connector.id)
+        write!(f, "Inner(of {})", self.dialer.id)
     }
 }
 
@@ -157,7 +159,7 @@ impl Directory {
     pub(crate) fn start(
         (settings, key, cluster): (&Settings, SigningKey, ClusterName),
         datacenter: Option<String>,
-        connector: Connector,
+        dialer: Dialer,
         cancel: &CancellationToken,
     ) -> Result<Self, DirectoryError> {
         let region = settings.region.clone().or(datacenter);
@@ -172,15 +174,14 @@ impl Directory {
             notes.into_iter().for_each(|note| queue.restore(std::time::Instant::now(), note));
             journal = Some(file);
         }
-        let client = Client::new(connector.shared.server(), key, cluster);
+        let client = Client::new(dialer.shared.server(), key, cluster);
         let (said, command_queue) = mpsc::channel(COMMAND_QUEUE);
         let worker = Worker::new(queue, journal, Arc::clone(&client), command_queue);
-        let tasks = connector.tasks.new_group();
-        let ended = connector.commands.clone();
+        let tasks = dialer.tasks.new_group();
+        let ended = dialer.commands.clone();
         tasks.spawn_essential("directory queue", worker.run(async move { ended.closed().await }));
         let (work, links, cancel) = (Arc::<Work>::default(), Arc::default(), cancel.clone());
-        let telling =
-            work::tell(Arc::clone(&work), Arc::clone(&client), Arc::clone(&connector.shared), about);
+        let telling = work::tell(Arc::clone(&work), Arc::clone(&client), Arc::clone(&dialer.shared), about);
         let ended = cancel.clone();
         tasks.spawn_isolated("directory report", async move {
             ended.run_until_cancelled(telling).await;
@@ -190,7 +191,7 @@ impl Directory {
         Ok(Self(Arc::new(Inner {
             said,
             client,
-            connector,
+            dialer,
             serving,
             links,
             work,
@@ -283,7 +284,7 @@ impl Directory {
     /// [`DirectoryError`]
     pub async fn lookup(&self, id: &str) -> Result<Option<Block>, DirectoryError> {
         let id = id.parse()?;
-        if self.0.connector.commands.is_closed() {
+        if self.0.dialer.commands.is_closed() {
             return Err(DirectoryError::NodeEnded);
         }
         self.0.work.used();
@@ -310,10 +311,10 @@ impl Directory {
         id: &str,
         open: impl Fn() -> std::io::Result<Content> + Send + Sync + 'static,
     ) -> Result<(), DirectoryError> {
-        let Inner { serving, connector, tasks, cancel, .. } = &*self.0;
+        let Inner { serving, dialer, tasks, cancel, .. } = &*self.0;
         let id = id.parse()?;
         self.0.work.used();
-        serving.start(connector, tasks, cancel)?;
+        serving.start(dialer, tasks, cancel)?;
         serving.add(id, Arc::new(open));
         Ok(())
     }

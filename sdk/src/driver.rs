@@ -1,7 +1,6 @@
 //! The agent's shell: one task that owns the agent, gives it the inputs of sockets and application, and carries out its
 //! outputs. The agent decides everything (`meetpoint-agent`); the driver only acts.
 
-use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,6 +13,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
+mod connects;
 mod idle;
 mod leases;
 mod meet;
@@ -25,6 +25,7 @@ mod usage;
 
 use crate::api::command::{Command, ConnectReply};
 use crate::api::event::Event;
+use crate::api::lifetime::Connections;
 use crate::api::shared::{Shared, Unused};
 use crate::clock::Clocks;
 use crate::network::egress::Egress;
@@ -39,6 +40,7 @@ use crate::socket::mux::Mux;
 use crate::sources::pool::{ConnectFailure, ConnectFailures, Pool, PoolChange};
 use crate::sources::{SourceEvent, Sources};
 use crate::tasks::{TaskFailure, Tasks};
+use connects::{Connects, Target};
 use idle::{Idle, IdlePaths};
 use leases::Leases;
 use meet::Meet;
@@ -90,6 +92,7 @@ pub(crate) struct Parts {
     pub(crate) id: NodeId,
     pub(crate) cluster: String,
     pub(crate) quic: Quic,
+    pub(crate) connections: Arc<Connections>,
     /// How long the router is asked to keep a mapping.
     pub(crate) port_lease: Duration,
     /// Whether the router is asked at all.
@@ -126,7 +129,7 @@ pub(crate) struct Driver {
     probe_datagrams: mpsc::Sender<ProbeDatagram>,
     probed: mpsc::Receiver<ProbeDatagram>,
     routes: Routes,
-    connects: HashMap<u32, ConnectReply>,
+    connects: Connects,
     idle: IdlePaths,
     leases: Leases,
     /// `None` once the router's mapping is being removed.
@@ -166,7 +169,7 @@ impl Driver {
             probe_datagrams,
             probed,
             routes: Routes::new(),
-            connects: HashMap::new(),
+            connects: Connects::new(),
             idle: IdlePaths::new(),
             leases: Leases::new(),
             portmap: Some(portmap),
@@ -199,8 +202,7 @@ impl Driver {
         self.parts.agent.handle_timeout(Instant::now());
         self.perform();
         while !self.ended {
-            let due = [self.parts.agent.poll_timeout(), self.meet.poll_timeout(), self.idle.poll_timeout()];
-            let due = due.into_iter().flatten().min();
+            let due = self.poll_timeout();
             let alarm = async {
                 match due {
                     Some(at) => sleep_until(at.into()).await,
@@ -245,14 +247,7 @@ impl Driver {
                     self.report_path_activity(&mut usage);
                 }
                 _ = readings.tick(), if usage.is_watching() => self.report_path_activity(&mut usage),
-                () = alarm => {
-                    let now = Instant::now();
-                    self.parts.agent.handle_timeout(now);
-                    self.meet.handle_timeout(now);
-                    while let Some(idle) = self.idle.pop_due(now) {
-                        self.release(idle);
-                    }
-                }
+                () = alarm => self.handle_timeout(Instant::now()),
             }
             if clocks.have_parted(Clocks::now()) {
                 self.clock_set();
@@ -261,13 +256,40 @@ impl Driver {
         }
     }
 
+    fn poll_timeout(&self) -> Option<Instant> {
+        let due = [
+            self.parts.agent.poll_timeout(),
+            self.meet.poll_timeout(),
+            self.idle.poll_timeout(),
+            self.connects.poll_timeout(),
+        ];
+        due.into_iter().flatten().min()
+    }
+
+    fn handle_timeout(&mut self, now: Instant) {
+        self.parts.agent.handle_timeout(now);
+        self.meet.handle_timeout(now);
+        self.collect_idle_paths(now);
+        while let Some(idle) = self.idle.pop_due(now) {
+            self.release(idle);
+        }
+        while let Some(request) = self.connects.pop_abandoned(now) {
+            self.feed(Input::CancelConnect { request });
+        }
+    }
+
     /// Ends the node because a task has failed. The agent is not asked: the panic may have been its own.
     fn fail(&mut self, failure: TaskFailure) {
         tracing::error!(%failure, "the node ends");
         self.parts.shared.publish(Event::TaskFailed(failure));
         self.parts.cancel.cancel();
-        self.parts.quic.abort("the node has failed");
-        self.connects.clear();
+        self.abort_connections("the node has failed");
+    }
+
+    /// Closes all connections without lingering, and tells the peers why.
+    fn abort_connections(&self, reason: &str) {
+        self.parts.connections.end(reason);
+        self.parts.quic.abort(reason);
     }
 
     async fn shut_down(mut self) {
@@ -281,11 +303,12 @@ impl Driver {
         // Messages that are queued on the control channel are still sent. Whatever arrives is dropped.
         self.control.close();
         self.probed.close();
-        self.streamed.close();
-        self.parts.mux.streams().close_all();
         self.tried.close();
-        self.parts.mux.punch_sockets().stop_reading();
+        self.parts.quic.drained().await;
+        self.streamed.close();
+        self.parts.mux.close();
         self.tasks.wait().await;
+        self.parts.cancel.cancel();
     }
 
     /// Gives up a path, unless it is in use again or the peer is about to use it.
@@ -296,16 +319,30 @@ impl Driver {
         }
     }
 
-    fn connect(&mut self, request: u32, peer: String, wait: bool) {
+    fn connect(&mut self, word: String, wait: bool, callers: Vec<ConnectReply>) {
         let now = Instant::now();
+        self.collect_idle_paths(now);
+        let shared = Arc::clone(&self.parts.shared);
+        if let Some(idle) = self.idle.pop_outdated(now, |id| shared.is_path_to(id, &word)) {
+            self.release(idle);
+        }
+        let target = Target { id: shared.find_peer(&word).map(|peer| peer.id), word, wait };
+        if let Some(request) = self.connects.add(now, &target, callers) {
+            self.feed(Input::Connect { request, peer: target.word, wait });
+        }
+    }
+
+    fn collect_idle_paths(&mut self, now: Instant) {
         while let Ok(unused) = self.parts.unused.try_recv() {
             self.idle.add(now, &unused);
         }
-        let shared = Arc::clone(&self.parts.shared);
-        if let Some(idle) = self.idle.pop_outdated(now, |id| shared.is_path_to(id, &peer)) {
-            self.release(idle);
-        }
-        self.feed(Input::Connect { request, peer, wait });
+    }
+
+    /// Makes the next connect to a peer that has left or restarted ask for a new introduction.
+    fn outdate(&mut self, peer: &NodeId) {
+        self.collect_idle_paths(Instant::now());
+        self.idle.outdate(peer);
+        self.connects.outdate(peer);
     }
 
     fn feed(&mut self, input: Input<'_>) {
@@ -403,15 +440,7 @@ impl Driver {
 
     fn command(&mut self, command: Command) {
         match command {
-            Command::Connect { request, peer, wait, reply } => {
-                self.connects.insert(request, reply);
-                self.connect(request, peer, wait);
-            }
-            Command::Cancel { request } => {
-                if self.connects.remove(&request).is_some() {
-                    self.feed(Input::CancelConnect { request });
-                }
-            }
+            Command::Connect { peer, wait, reply } => self.connect(peer, wait, vec![reply]),
             Command::Secrets(secrets) => {
                 self.parts.servers.set_secrets(&secrets);
                 self.feed(Input::Secrets(secrets));

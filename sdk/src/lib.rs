@@ -19,17 +19,18 @@
 //!
 //! A [`Node`] is a member of one cluster. It keeps a control channel to the rendezvous server, reconnects by itself, and finds
 //! direct paths to peers by UDP hole punching. A [`Connection`] is QUIC over such a path, with the peer's key proven. Other
-//! protocols can run beside it ([`Node::protocol`]).
+//! protocols can run beside it ([`Node::protocol`]). For code that is written for TCP there are [`Node::dial`] and [`Node::listen`].
 //!
 //! The modules, from the public ones down to the sockets. Each uses only those below it; a test holds that order (`structure.rs` of the
 //! package `meetpoint-tests`).
 //!
+//! * `stream`: byte streams like those of TCP, and their adapters for tower and axum.
 //! * `node`: the node, how it starts, and why a peer is reached as it is.
 //! * `directory`: which node has which block, and getting blocks from each other. `logs`: entries in one order, at the servers.
 //! * `driver`: the task that owns the agent (`meetpoint-agent`, which decides) and carries out what it decides. Introductions by peers
 //!   while no server can be reached.
 //! * `api`: the types that the application holds and reads: connections, protocols, leases, events. The state and the commands that it
-//!   shares with the driver.
+//!   shares with the driver. `api::lifetime` says which handle keeps what alive.
 //! * `sources`: where a node learns of servers, those that it knows, and announcing one.
 //! * `quic`: connections between nodes, by key, and their datagrams.
 //! * `portmap`: port mapping at the router.
@@ -60,6 +61,7 @@ mod quic;
 mod server;
 mod socket;
 pub mod sources;
+mod stream;
 #[doc(hidden)]
 pub mod tasks;
 #[doc(hidden)]
@@ -70,6 +72,7 @@ pub use api::event::{Classification, Event, Events, Peer};
 pub use api::lease::{Lease, LeaseError};
 pub use api::path_info::{Detour, PathInfo, PathKind};
 pub use api::protocol::{ConnectError, PeerRef, Protocol};
+pub use api::undelivered::Undelivered;
 #[cfg(feature = "webrtc")]
 pub use api::webrtc;
 pub use bytes::Bytes;
@@ -87,12 +90,13 @@ pub use network::netcheck::nat_behavior;
 pub use node::Node;
 pub use node::builder::Builder;
 pub use node::start_error::StartError;
+pub use node::text::Text;
 #[cfg(feature = "portmap")]
 pub use portmap::{PortMapping, port_mapping};
 pub use quic::{ConnectError as HandshakeError, ProtocolError};
 pub use quinn::{
     ClosedStream, ConnectionError, ReadError, ReadExactError, ReadToEndError, RecvStream, ResetError,
-    SendDatagramError, SendStream, StoppedError, VarInt, WriteError,
+    SendDatagramError, SendStream, StoppedError, StreamId, VarInt, WriteError,
 };
 #[doc(hidden)]
 pub use server::signed_request::SignedRequest;
@@ -101,9 +105,7 @@ pub use server::tls::Pins;
 pub use server::url::{ServerUrl, UrlError};
 pub use socket::mux::SocketStats;
 pub use sources::ServerError;
+#[cfg(feature = "tower")]
+pub use stream::Connector;
+pub use stream::{Listener, PeerIdentity, Stream};
 pub use tasks::TaskFailure;
-
-/// The guide's examples compile.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/sdk.md")]
-struct Guide;

@@ -43,25 +43,27 @@ pub use group::{Group, Job};
 pub use meetpoint_proto::logs::{Aside, GroupInfo, Limit, LogInfo, MAX_PAYLOAD_LEN, Refusal, Start};
 pub use reader::{Entry, Reader};
 pub use settings::{GroupSettings, NewEntry, Settings};
-use socket::Dialer;
+use socket::Opener;
 
-use crate::api::protocol::Connector;
+use crate::api::protocol::Dialer;
 use crate::key::NodeKey;
 
 /// The logs of a node's cluster. Cheap to clone; it does not keep the node running.
+///
+/// A cancelled `open` may still create its log.
 #[derive(Debug, Clone)]
 pub struct Logs(Client);
 
 impl Logs {
     /// Starts the client of a node. It ends with `cancel`.
     pub(crate) fn start(
-        connector: &Connector,
+        dialer: &Dialer,
         key: NodeKey,
         cluster: &str,
         cancel: &CancellationToken,
     ) -> Result<Self, getrandom::Error> {
-        let dialer = Dialer::new(Arc::clone(&connector.shared), key, cluster);
-        Ok(Self(Client::start(dialer, getrandom::u64()?, &connector.tasks, cancel.clone())))
+        let opener = Opener::new(Arc::clone(&dialer.shared), key, cluster);
+        Ok(Self(Client::start(opener, getrandom::u64()?, &dialer.tasks, cancel.clone())))
     }
 
     /// Leaves all groups, and waits until the server has all changes and settlements.
@@ -130,6 +132,8 @@ pub struct Appended {
 }
 
 /// One log. Cheap to clone.
+///
+/// A cancelled query has no effect. A cancelled change may still be made.
 #[derive(Debug, Clone)]
 pub struct Log {
     client: Client,

@@ -7,19 +7,19 @@ use std::time::Duration;
 use meetpoint_proto::wire::{MemberReport, Offer};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, NodeId, Reachability};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::timeout;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
 
 use crate::api::command::Command;
 use crate::api::connection::Connection;
 use crate::api::event::{Classification, Events, Peer};
 use crate::api::lease::{self, Lease, LeaseError};
-use crate::api::protocol::{ConnectError, PeerRef, Protocol};
+use crate::api::protocol::{ConnectError, Dialer, PeerRef, Protocol};
 use crate::api::shared::Shared;
 use crate::directory::Directory;
 use crate::driver::Stage;
 use crate::key::NodeKey;
 use crate::logs::Logs;
+use crate::node::shutdown::Shutdown;
 use crate::node::start_error::{StartError, parse_secrets};
 use crate::quic::ProtocolError;
 use crate::server::signed_request::SignedRequest;
@@ -30,15 +30,17 @@ use crate::tasks::{TaskFailure, Tasks};
 pub(crate) mod builder;
 mod explain;
 mod first_join;
+mod shutdown;
 pub(crate) mod start_error;
 #[cfg(test)]
 mod tests;
+pub(crate) mod text;
 
-/// How long leaving waits for the server's goodbye.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A member of a cluster. Clones are cheap, and are the same node. When the last one is dropped the node's tasks end without saying
-/// goodbye; [`Node::leave`] says it.
+/// A member of a cluster. Clones are cheap, and are the same node.
+///
+/// The node ends by [`Node::leave`], or without a goodbye to the server when the last clone is dropped. Its connections
+/// [linger](crate::Builder::linger) in both cases. A drop does that in the background, except outside the tasks of a multi-threaded runtime, as
+/// at the end of `main`: there it blocks until the connections are closed.
 #[derive(Debug, Clone)]
 pub struct Node {
     name: Arc<str>,
@@ -50,8 +52,7 @@ pub struct Node {
     logs: Logs,
     mux: Arc<Mux>,
     stage: watch::Receiver<Stage>,
-    cancel: CancellationToken,
-    _ends_with_node: Arc<DropGuard>,
+    shutdown: Arc<Shutdown>,
 }
 
 /// Protocols of nodes themselves begin with this.
@@ -73,15 +74,15 @@ pub(crate) struct Started {
 impl Node {
     pub(crate) fn new(started: Started) -> Self {
         let Started { name, cluster, key, protocol, directory, logs, mux, stage, cancel } = started;
-        let _ends_with_node = Arc::new(cancel.clone().drop_guard());
+        let shutdown = Arc::new(Shutdown::new(protocol.dialer().clone(), cancel));
         let (name, cluster, key) = (name.into(), cluster.into(), key.into());
-        Self { name, cluster, key, protocol, directory, logs, mux, stage, cancel, _ends_with_node }
+        Self { name, cluster, key, protocol, directory, logs, mux, stage, shutdown }
     }
 
     /// This node's key.
     #[must_use]
     pub fn id(&self) -> NodeId {
-        self.protocol.connector().id
+        self.dialer().id
     }
 
     /// The name with which this node was built.
@@ -125,6 +126,7 @@ impl Node {
 
     /// The public addresses at which a server has last observed this node by STUN, one for each IP family at most. They outlast the loss of
     /// the server. There are none in an effectively PRIVATE cluster, in a network without UDP, or if the node has ended.
+    /// Cancelling has no effect.
     pub async fn observed_addrs(&self) -> Vec<SocketAddr> {
         let (reply, answer) = oneshot::channel();
         // If the node has ended, the reply is dropped.
@@ -140,7 +142,7 @@ impl Node {
         self.shared().membership().map(|membership| membership.to_string())
     }
 
-    /// Replaces the cluster secrets with which the node joins, the newest first. The node stays connected.
+    /// Replaces the cluster secrets with which the node joins, the newest first. The node stays connected. A cancelled call changes nothing.
     ///
     /// # Errors
     /// [`StartError`] if one is not a secret, if there are more than eight, or if the node has ended. Then nothing has changed.
@@ -173,12 +175,14 @@ impl Node {
     /// Lets this node join the next cluster of its cluster's name. Without this it refuses a server that shows another cluster key than
     /// before ([`Event::Disconnected`](crate::Event::Disconnected) with [`Code::BadSignature`](crate::Code::BadSignature)), as one does
     /// that has lost its registry. Nothing happens while the node is at a server.
+    /// A cancelled call changes nothing.
     pub async fn forget_cluster(&self) {
         let _ = self.commands().send(Command::ForgetCluster).await;
     }
 
     /// Tells the node of one more server of its cluster, by URL. It goes there when it has lost its server, and is then the only
     /// judge of whether to trust it. Nothing happens if the node has ended or the text is no URL.
+    /// A cancelled call changes nothing.
     pub async fn add_server(&self, url: impl Into<String>) {
         let _ = self.commands().send(Command::Server(url.into())).await;
     }
@@ -196,6 +200,7 @@ impl Node {
     ///
     /// Each report replaces the previous one, and is repeated after each reconnect. Each list is cut off after 250 nodes. Servers of the
     /// first release are not told. Nothing happens if the node has ended.
+    /// A cancelled call changes nothing.
     pub async fn report_members(&self, report: MemberReport) {
         let _ = self.commands().send(Command::Members(report)).await;
     }
@@ -206,6 +211,7 @@ impl Node {
     /// Each call replaces the previous offers, which are repeated after each reconnect. Changes are sent once a second at most, so this can
     /// be called at each change. Names have the form of node names (others are left out); 64 offers and 128 users in all are shown. Servers
     /// of the first release are not told. Nothing happens if the node has ended.
+    /// A cancelled call changes nothing.
     pub async fn set_offers(&self, offers: Vec<Offer>) {
         let _ = self.commands().send(Command::Offers(offers)).await;
     }
@@ -238,22 +244,28 @@ impl Node {
         self.mux.stats()
     }
 
+    pub(crate) fn dialer(&self) -> &Dialer {
+        self.protocol.dialer()
+    }
+
     pub(crate) fn shared(&self) -> &Shared {
-        &self.protocol.connector().shared
+        &self.dialer().shared
     }
 
     fn tasks(&self) -> &Tasks {
-        &self.protocol.connector().tasks
+        &self.dialer().tasks
     }
 
     fn commands(&self) -> &mpsc::Sender<Command> {
-        &self.protocol.connector().commands
+        &self.dialer().commands
     }
 
     /// Connects to a peer that is present. The case of its name makes no difference.
     ///
     /// While the node has no server this waits for one, unless there is a path to the peer already. To wait for a limited time, use
     /// [`tokio::time::timeout`].
+    ///
+    /// Cancelling leaves no connection. The search for a path goes on for some seconds, and other calls for this peer share it.
     ///
     /// # Errors
     /// [`ConnectError`]; nothing is left behind. `PeerOffline` among them if the peer is not here, or no node has this name.
@@ -262,6 +274,7 @@ impl Node {
     }
 
     /// Connects to a peer, and waits for it to join if it is not present. If it leaves during the attempt, this waits for its return.
+    /// Cancelling is as for [`Node::connect`].
     ///
     /// # Errors
     /// [`ConnectError`]; nothing is left behind.
@@ -275,25 +288,26 @@ impl Node {
     }
 
     /// Takes a lease: a name that no other node of the cluster holds at the same time. Waits until it is free; whoever has waited longest
-    /// gets it first. `ttl` (1 s to 1 h) is the time after which others can have it once this node is gone.
+    /// gets it first. `ttl` (1 s to 1 h) is the time after which others can have it once this node is gone. Cancelling gives up the
+    /// place in the queue, or the lease if it was just granted.
     ///
     /// # Errors
     /// [`LeaseError`]; then this node does not hold it.
     pub async fn lease(&self, name: &str, ttl: Duration) -> Result<Lease, LeaseError> {
-        lease::take(self.protocol.connector(), name, ttl, true).await
+        lease::take(self.dialer(), name, ttl, true).await
     }
 
-    /// Takes a lease like [`Node::lease`], but does not wait for another holder.
+    /// Takes a lease like [`Node::lease`], but does not wait for another holder. A cancelled call holds no lease.
     ///
     /// # Errors
     /// [`LeaseError`]; [`LeaseError::Held`] says who holds it.
     pub async fn try_lease(&self, name: &str, ttl: Duration) -> Result<Lease, LeaseError> {
-        lease::take(self.protocol.connector(), name, ttl, false).await
+        lease::take(self.dialer(), name, ttl, false).await
     }
 
     /// Decides something for all nodes of the cluster: the first value of up to 255 bytes that any of them writes under a name stays, and
     /// all get that one. It is remembered for a week, or until a node names it in `forget` (64 names at most). While there is no server,
-    /// this waits.
+    /// this waits. The value of a cancelled call may be decided.
     ///
     /// # Errors
     /// [`LeaseError`]. After [`LeaseError::Refused`] and [`LeaseError::NodeEnded`] the value may be decided.
@@ -303,7 +317,7 @@ impl Node {
         value: &[u8],
         forget: &[&str],
     ) -> impl Future<Output = Result<Vec<u8>, LeaseError>> + Send + use<> {
-        lease::decide(self.protocol.connector().clone(), name, value, forget)
+        lease::decide(self.dialer().clone(), name, value, forget)
     }
 
     /// Another protocol, with connections of its own beside those of [`Node::connect`] and [`Node::accept`]. The node
@@ -318,7 +332,7 @@ impl Node {
         if name.starts_with(RESERVED) {
             return Err(ProtocolError::InUse);
         }
-        Protocol::new(name, self.protocol.connector().clone())
+        Protocol::new(name, self.dialer().clone())
     }
 
     /// The cluster's directory: which node has which block, and getting a block from whoever has it.
@@ -331,32 +345,5 @@ impl Node {
     #[must_use]
     pub fn logs(&self) -> Logs {
         self.logs.clone()
-    }
-
-    /// Leaves the cluster: closes all connections, says goodbye to the server and ends. Events and [`Node::accept`]
-    /// then come to their end.
-    pub async fn leave(&self) {
-        self.tasks().begin_shutdown();
-        if timeout(LEAVE_TIMEOUT, self.logs.flush()).await.is_err() {
-            tracing::warn!(
-                "the server has not confirmed the last changes of logs: some entries or messages may come again"
-            );
-        }
-        self.protocol.connector().quic.close("the node leaves the cluster").await;
-        let mut stage = self.stage.clone();
-        let goodbye = async {
-            if self.commands().send(Command::Leave).await.is_ok() {
-                // An error means that the driver is gone, which is what this waits for.
-                let _ = stage.wait_for(|stage| matches!(stage, Stage::Ended(_) | Stage::GivenUp(_))).await;
-            }
-        };
-        if timeout(LEAVE_TIMEOUT, goodbye).await.is_err() {
-            tracing::debug!("the server did not answer the goodbye");
-        }
-        self.cancel.cancel();
-        // The driver is gone when it has taken back what the router has mapped; if that fails it ends with its lease.
-        let _ = timeout(LEAVE_TIMEOUT, self.commands().closed()).await;
-        // The directory's updates are in its file by then, if there is one.
-        let _ = timeout(LEAVE_TIMEOUT, self.directory.ended()).await;
     }
 }

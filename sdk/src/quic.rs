@@ -14,7 +14,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_proto::{Code, NodeId};
+use meetpoint_proto::NodeId;
 use quinn::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
 use quinn::{
     ClientConfig, Connection, Endpoint, MtuDiscoveryConfig, ServerConfig, TransportConfig,
@@ -36,20 +36,24 @@ pub(crate) mod allowlist;
 mod congestion;
 pub(crate) mod datagrams;
 mod error;
+pub(crate) mod linger;
 mod protocols;
 mod raw_key;
 mod reset;
+pub(crate) mod streams;
 mod watch;
 
 pub(crate) use acceptor::Acceptor;
+pub(crate) use congestion::close;
+use error::CLOSE_DONE;
 pub use error::ConnectError;
-use error::{CLOSE_DONE, CLOSE_LOST};
+pub(crate) use error::{CLOSE_LOST, is_turned_away};
 pub use protocols::ProtocolError;
 use protocols::Protocols;
-pub(crate) use protocols::{Accepted, Accepting};
+pub(crate) use protocols::{ACCEPT_QUEUE, Accepted, Accepting};
+pub(crate) use watch::PATH_LOSS_TIMEOUT;
 #[cfg(doc)]
 use watch::UNHEARD_TIMEOUT;
-pub(crate) use watch::{PATH_LOSS_TIMEOUT, Watch};
 
 /// The protocol of `Node::connect` and `Node::accept`.
 pub(crate) const DEFAULT_PROTOCOL: &str = "meetpoint/1";
@@ -71,7 +75,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(100);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Liveness {
     keep_alive: Duration,
-    /// `None`: the connection is [watched](Quic::watch), and lasts as long as that allows.
+    /// `None`: the connection is [watched](Quic::lost), and lasts as long as that allows.
     idle_timeout: Option<Duration>,
 }
 
@@ -97,6 +101,9 @@ const MIN_INITIAL_RTT: Duration = Duration::from_millis(10);
 const MAX_INITIAL_RTT: Duration = Duration::from_millis(333);
 /// The accepting side's assumption for any path.
 const ACCEPT_INITIAL_RTT: Duration = Duration::from_millis(100);
+
+/// The longest wait for the closing period of connections, which lasts three probe timeouts (RFC 9000, section 10.2).
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Handshakes of accepted connections in progress; each is a few kilobytes.
 const MAX_HANDSHAKES: usize = 64;
@@ -174,7 +181,17 @@ impl Quic {
 
     /// Accepts peers' connections of a protocol, for as long as the result is held.
     pub(crate) fn accept(&self, protocol: &[u8]) -> Result<Accepting, ProtocolError> {
-        self.protocols.accept(protocol)
+        self.accept_with(protocol, ACCEPT_QUEUE, Some)
+    }
+
+    /// Accepts like [`Quic::accept`], with a queue of `backlog` connections. `adopt` gets each one right after its handshake.
+    pub(crate) fn accept_with<T: Send + 'static>(
+        &self,
+        protocol: &[u8],
+        backlog: usize,
+        adopt: impl Fn(Accepted) -> Option<T> + Send + Sync + 'static,
+    ) -> Result<Accepting<T>, ProtocolError> {
+        self.protocols.accept(protocol, backlog, adopt)
     }
 
     /// Connects to `peer`, over the path that it has at each moment.
@@ -221,15 +238,27 @@ impl Quic {
         timeout(HANDSHAKE_TIMEOUT, handshakes).await.map_err(|_elapsed| ConnectError::TimedOut)?
     }
 
-    /// Ends a connection when its peer is lost, for as long as the result is held.
-    pub(crate) fn watch(&self, peer: NodeId, connection: &Connection) -> Watch {
-        Watch::new(Arc::clone(&self.paths), peer, connection.clone(), self.path_loss_timeout)
+    /// Waits until the peer of a connection is lost, and returns the reason.
+    pub(crate) fn lost(
+        &self,
+        peer: NodeId,
+        connection: Arc<Connection>,
+    ) -> impl Future<Output = &'static str> + Send + use<> {
+        watch::lost(Arc::clone(&self.paths), peer, connection, self.path_loss_timeout)
     }
 
-    /// Ends all connections of a node that its cluster does not admit any more, and tells the peers why.
-    pub(crate) fn end(&self, why: Code) {
-        let (reason, _remedy) = why.reason_and_remedy();
-        self.abort(&format!("the node had to leave its cluster: {reason}"));
+    pub(crate) fn paths(&self) -> &Arc<PathTable> {
+        &self.paths
+    }
+
+    /// Whether any connection is open, or still tells its peer that it is closed.
+    pub(crate) fn has_connections(&self) -> bool {
+        self.endpoint.open_connections() > 0
+    }
+
+    /// Refuses the handshakes of all peers from now on.
+    pub(crate) fn stop_accepting(&self) {
+        self.protocols.stop();
     }
 
     /// Closes all connections as lost, without waiting.
@@ -240,7 +269,12 @@ impl Quic {
     /// Ends all connections, and waits until their peers have been told.
     pub(crate) async fn close(&self, reason: &str) {
         self.endpoint.close(CLOSE_DONE, reason.as_bytes());
-        self.endpoint.wait_idle().await;
+        self.drained().await;
+    }
+
+    /// Waits until the peers of closed connections have been told.
+    pub(crate) async fn drained(&self) {
+        let _ = timeout(DRAIN_TIMEOUT, self.endpoint.wait_idle()).await;
     }
 
     /// The settings of one connection: the peer's key and the path's round trip are part of them.

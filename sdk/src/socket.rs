@@ -4,6 +4,7 @@ pub(crate) mod batch;
 pub(crate) mod demux;
 pub(crate) mod forward;
 pub(crate) mod jumbo;
+mod last_packet;
 pub(crate) mod mux;
 pub(crate) mod paths;
 pub(crate) mod pieces;

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use thiserror::Error;
-use tokio::runtime::Handle;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -161,6 +161,11 @@ impl Tasks {
     pub async fn wait(&self) {
         self.running.close();
         self.running.wait().await;
+    }
+
+    /// Whether the calling thread may block without stopping any task: the runtime has threads of its own, and the caller is no task.
+    pub(crate) fn run_while_this_thread_blocks(&self) -> bool {
+        self.owner.runtime.runtime_flavor() == RuntimeFlavor::MultiThread && tokio::task::try_id().is_none()
     }
 
     /// The number of running tasks in this group.

@@ -92,3 +92,9 @@ impl Drop for EtcFiles {
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
+
+/// A runtime whose tasks run on a host of the lab. A future in its `block_on` does not, so it has to be spawned.
+pub fn runtime_on(host: &Host) -> tokio::runtime::Runtime {
+    let build = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    host.run_in(build).expect("the host's namespace").expect("a runtime")
+}

@@ -99,7 +99,7 @@ const CRATES: [(&str, &[&str]); 9] = [
             "api",
             "directory driver logs",
             "node",
-            "fuzzing",
+            "fuzzing stream",
         ],
     ),
     (

@@ -43,7 +43,7 @@ impl Meetpoint {
         for (number, key) in keys.iter().enumerate() {
             let file = data.join(format!("key-{number}"));
             write_key(&file, key).map_err(BenchError::io("a key file"))?;
-            let builder = Node::builder(&server.url()).name(format!("holder-{number}"));
+            let builder = Node::builder(server.url()).name(format!("holder-{number}"));
             let node = builder.join_token(server.join_token()).key_file(&file).start().await;
             nodes.push(node.map_err(|error| BenchError::Unexpected(error.to_string()))?);
         }

@@ -51,7 +51,7 @@ impl Servers {
 
     pub(super) async fn connect(&self, server: usize, log: &str) -> Result<Connection, BenchError> {
         let name = format!("node{}", self.last_node.fetch_add(1, Ordering::Relaxed));
-        let node = Node::builder(&self.servers[server].url()).name(name).port_mapping(false);
+        let node = Node::builder(self.servers[server].url()).name(name).port_mapping(false);
         let node = node.join_token(self.servers[0].join_token()).start().await?;
         Ok(Connection { log: node.logs().open(log).await?, _node: node })
     }

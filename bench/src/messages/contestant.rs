@@ -68,7 +68,7 @@ impl Contestant {
         }
         let data = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
         let server = Server::on_loopback_by(&program(None)?, &data.path().join("data"), &[]);
-        let join = |name| Node::builder(&server.url()).name(name).join_token(server.join_token()).start();
+        let join = |name| Node::builder(server.url()).name(name).join_token(server.join_token()).start();
         let nodes = [join("ada").await.map_err(failed)?, join("bea").await.map_err(failed)?];
         let server = Running { id: server.process.id(), _server: Box::new(parking_lot::Mutex::new(server)) };
         if name == "Meetpoint" {

@@ -50,7 +50,7 @@ pub fn run(args: &SpreadArgs) -> Result<(), BenchError> {
         let server = Server::on_loopback_by(&program(None)?, &data.path().join("data"), &[]);
         let mut members = Vec::new();
         for number in 0..=args.subscribers {
-            let builder = Node::builder(&server.url()).name(format!("member{number}"));
+            let builder = Node::builder(server.url()).name(format!("member{number}"));
             let node = builder.join_token(server.join_token()).start().await.map_err(failed)?;
             members.push(Cluster::start(node).map_err(failed)?);
         }

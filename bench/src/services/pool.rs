@@ -56,7 +56,7 @@ impl WorkerPool {
     pub(super) async fn launch(profiles: &[WorkerProfile]) -> Result<Arc<Self>, BenchError> {
         let folder = tempfile::tempdir().map_err(BenchError::io("a directory"))?;
         let server = Server::on_loopback_by(&program(None)?, &folder.path().join("data"), &[]);
-        let builder = Node::builder(&server.url()).name("caller").join_token(server.join_token());
+        let builder = Node::builder(server.url()).name("caller").join_token(server.join_token());
         let caller = Cluster::start(builder.start().await.map_err(failed)?).map_err(failed)?;
         let pool = Arc::new(Self { caller, workers: Mutex::default(), server: Mutex::new(server), folder });
         for (number, profile) in profiles.iter().enumerate() {

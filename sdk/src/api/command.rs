@@ -14,10 +14,8 @@ use super::shared::PeerUse;
 /// A command of the application to the driver.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// A path to a peer.
-    Connect { request: u32, peer: String, wait: bool, reply: ConnectReply },
-    /// The application has lost interest.
-    Cancel { request: u32 },
+    /// A path to a peer. Dropping the reply's receiver cancels it.
+    Connect { peer: String, wait: bool, reply: ConnectReply },
     /// The cluster secrets to join by from now on.
     Secrets(Vec<ClusterSecret>),
     /// The application takes the next cluster of this name for its own.

@@ -7,42 +7,28 @@ use bytes::Bytes;
 use meetpoint_proto::NodeId;
 use quinn::{ConnectionError, RecvStream, SendDatagramError, SendStream, VarInt};
 use tokio::sync::watch;
+use tokio_util::sync::DropGuard;
 
+use super::lifetime::State;
 use super::path_info::PathInfo;
-use super::shared::{Identity, PeerUse};
-use crate::quic::datagrams::{Datagrams, mark};
-use crate::quic::{DATAGRAM_BUFFER_LEN, MAX_DATAGRAM_LEN, Watch, max_datagram_len};
+use crate::quic::datagrams::mark;
+use crate::quic::max_datagram_len;
+use crate::socket::paths::PathTable;
 
-/// An encrypted connection to one peer, whose key it has proven. Cheap to clone; closed when the last
-/// clone is dropped.
+/// An encrypted connection to one peer, whose key it has proven. Cheap to clone.
+///
+/// The connection lasts while a clone or one of its streams is held. Then it [lingers](crate::Builder::linger) until the peer has
+/// acknowledged all that was written, and closes. It also ends with its node. What has arrived can be accepted and read after the end.
 ///
 /// When the path below it changes, streams go on, and [`Connection::path`] tells. After some time without any path
 /// ([`Builder::path_loss_timeout`](crate::Builder::path_loss_timeout)) it ends as if this side had closed it.
 #[derive(Debug, Clone)]
 pub struct Connection {
     local: NodeId,
-    peer: NodeId,
-    identity: Identity,
-    quic: quinn::Connection,
-    datagrams: Arc<Datagrams>,
+    state: Arc<State>,
     path: watch::Receiver<PathInfo>,
-    held: Arc<Held>,
-}
-
-/// The state that a connection and its clones share.
-#[derive(Debug)]
-struct Held {
-    in_use: Arc<PeerUse>,
-    quic: quinn::Connection,
-    watch: Watch,
-}
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        let end = self.quic.close_reason();
-        let closed_here = matches!(end, None | Some(ConnectionError::LocallyClosed));
-        self.in_use.connection_ended(closed_here);
-    }
+    paths: Arc<PathTable>,
+    _release: Arc<DropGuard>,
 }
 
 /// Counts of a connection's packets and bytes since it was opened.
@@ -59,31 +45,28 @@ pub struct ConnectionStats {
     pub sent_bytes: u64,
     /// Bytes received.
     pub received_bytes: u64,
+    /// Datagrams that were not sent, because they had waited for [too long](crate::Builder::datagram_max_age) or 1 MiB of newer ones waited.
+    pub dropped_datagrams: u64,
 }
 
 impl Connection {
-    pub(crate) fn new(
+    pub(super) fn new(
         local: NodeId,
-        (peer, identity): (NodeId, Identity),
-        quic: quinn::Connection,
+        state: Arc<State>,
         path: watch::Receiver<PathInfo>,
-        (in_use, watch): (Arc<PeerUse>, Watch),
+        paths: Arc<PathTable>,
     ) -> Self {
-        let held = Held { in_use, quic: quic.clone(), watch };
-        let datagrams = Arc::new(Datagrams::new(quic.clone()));
-        Self { local, peer, identity, quic, datagrams, path, held: Arc::new(held) }
+        let _release = Arc::new(state.released.clone().drop_guard());
+        Self { local, state, path, paths, _release }
     }
 
-    /// Waits for its end, and does not hold the peer's path meanwhile.
+    /// Waits for its end, and does not keep it alive meanwhile.
     pub(crate) fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
-        let quic = self.quic.clone();
-        async move { drop(quic.closed().await) }
+        self.state.ended.clone().cancelled_owned()
     }
 
-    /// The QUIC connection and its datagrams, for `webrtc`.
-    #[cfg(feature = "webrtc")]
-    pub(crate) fn parts(&self) -> (&quinn::Connection, &Datagrams) {
-        (&self.quic, &self.datagrams)
+    pub(crate) fn state(&self) -> &State {
+        &self.state
     }
 
     /// The id of this node.
@@ -95,20 +78,20 @@ impl Connection {
     /// The id of the peer: the key that it has proven.
     #[must_use]
     pub fn peer(&self) -> NodeId {
-        self.peer
+        self.state.peer
     }
 
     /// The peer's name, from its membership certificate. Another node may have it later, so decide by [`Connection::peer`]
     /// whom you trust with what.
     #[must_use]
     pub fn peer_name(&self) -> &str {
-        &self.identity.name
+        &self.state.identity.name
     }
 
     /// The capabilities that the peer declares, from the same certificate.
     #[must_use]
     pub fn peer_capabilities(&self) -> &[String] {
-        &self.identity.capabilities
+        &self.state.identity.capabilities
     }
 
     /// The connection's path, now and whenever it changes.
@@ -120,64 +103,64 @@ impl Connection {
     /// True if there is a path at present. Without one, what is sent waits for it.
     #[must_use]
     pub fn has_path(&self) -> bool {
-        self.held.watch.has_path()
+        self.paths.route_to(&self.state.peer).is_some()
     }
 
     /// Counts of the connection's packets and bytes since it was opened.
     #[must_use]
     pub fn stats(&self) -> ConnectionStats {
-        let stats = self.quic.stats();
+        let stats = self.state.quic.stats();
         ConnectionStats {
             rtt: stats.path.rtt,
             sent_packets: stats.path.sent_packets,
             lost_packets: stats.path.lost_packets,
             sent_bytes: stats.udp_tx.bytes,
             received_bytes: stats.udp_rx.bytes,
+            dropped_datagrams: self.state.outgoing.dropped(),
         }
     }
 
-    /// Opens a stream in both directions. The peer hears of it with the first byte sent.
+    /// Opens a stream in both directions. The peer hears of it with the first byte sent. While 256 are open, this waits.
+    /// Cancelling opens none.
     ///
     /// # Errors
     /// If the connection has ended.
     pub async fn open_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
-        self.quic.open_bi().await
+        self.state.quic.open_bi().await.inspect(|(send, _)| self.state.streams.track(send))
     }
 
-    /// Opens a stream to the peer. The peer hears of it with the first byte sent.
+    /// Opens a stream to the peer. The peer hears of it with the first byte sent. While 256 are open, this waits.
+    /// Cancelling opens none.
     ///
     /// # Errors
     /// If the connection has ended.
     pub async fn open_uni(&self) -> Result<SendStream, ConnectionError> {
-        self.quic.open_uni().await
+        self.state.quic.open_uni().await.inspect(|send| self.state.streams.track(send))
     }
 
-    /// The peer's next stream in both directions.
+    /// The peer's next stream in both directions. Cancelling loses nothing.
     ///
     /// # Errors
     /// If the connection has ended.
     pub async fn accept_bi(&self) -> Result<(SendStream, RecvStream), ConnectionError> {
-        self.quic.accept_bi().await
+        self.state.quic.accept_bi().await.inspect(|(send, _)| self.state.streams.track(send))
     }
 
-    /// The peer's next stream to this node.
+    /// The peer's next stream to this node. Cancelling loses nothing.
     ///
     /// # Errors
     /// If the connection has ended.
     pub async fn accept_uni(&self) -> Result<RecvStream, ConnectionError> {
-        self.quic.accept_uni().await
+        self.state.quic.accept_uni().await
     }
 
-    /// Sends an unreliable message, of at most [`Connection::max_datagram_size`] bytes.
+    /// Sends an unreliable message, of at most [`Connection::max_datagram_size`] bytes. It is dropped if it can not leave
+    /// [in time](crate::Builder::datagram_max_age).
     ///
     /// # Errors
     /// If it is too large, or the connection has ended.
     pub fn send_datagram(&self, message: Bytes) -> Result<(), SendDatagramError> {
-        let datagram = mark::plain(message);
-        if datagram.len() > MAX_DATAGRAM_LEN {
-            return Err(SendDatagramError::TooLarge);
-        }
-        self.quic.send_datagram(datagram)
+        self.state.outgoing.send(mark::plain(message))
     }
 
     /// The peer's next unreliable message. Cancelling loses nothing.
@@ -185,35 +168,47 @@ impl Connection {
     /// # Errors
     /// If the connection has ended.
     pub async fn read_datagram(&self) -> Result<Bytes, ConnectionError> {
-        self.datagrams.read().await
+        self.state.incoming.read().await
     }
 
     /// The largest unreliable message, in bytes; `None` if the peer takes none.
     #[must_use]
     pub fn max_datagram_size(&self) -> Option<usize> {
-        max_datagram_len(&self.quic)?.checked_sub(mark::MARK_LEN)
+        max_datagram_len(&self.state.quic)?.checked_sub(mark::MARK_LEN)
     }
 
-    /// How many bytes of unreliable messages wait to be sent, because the path is slower than they come. Of more than 1 MiB the oldest
-    /// are dropped. To have none come late, send nothing while too many wait.
+    /// How many bytes of unreliable messages wait to be sent, because the path is slower than they come. A sender can lower its rate by it.
     #[must_use]
     pub fn waiting_datagram_bytes(&self) -> usize {
-        DATAGRAM_BUFFER_LEN.saturating_sub(self.quic.datagram_send_buffer_space())
+        self.state.outgoing.len()
     }
 
-    /// Closes the connection. The peer gets the code and the reason; data that is still in flight may be lost.
+    /// Closes the connection at once. The peer gets the code and the reason; data that is still in flight may be lost.
     pub fn close(&self, code: u32, reason: &str) {
-        self.quic.close(VarInt::from_u32(code), reason.as_bytes());
+        self.state.close(VarInt::from_u32(code), reason);
+    }
+
+    /// Takes no more data, [lingers](crate::Builder::linger) and closes, even if other handles are held.
+    /// [`Node::undelivered`](crate::Node::undelivered) then tells what may not have arrived. Cancelling ends only the wait.
+    pub async fn close_gracefully(&self) {
+        self.state.closing.cancel();
+        self.state.ended.cancelled().await;
+    }
+
+    /// The reason behind [`ConnectionError::LocallyClosed`], such as "no path is left" or "the node was dropped".
+    #[must_use]
+    pub fn local_close_reason(&self) -> Option<&str> {
+        self.state.local_close_reason()
     }
 
     /// Why the connection has ended; `None` while it lasts.
     #[must_use]
     pub fn close_reason(&self) -> Option<ConnectionError> {
-        self.quic.close_reason()
+        self.state.quic.close_reason()
     }
 
-    /// Waits until the connection ends, and returns the reason.
+    /// Waits until the connection ends, and returns the reason. Cancelling has no effect.
     pub async fn closed(&self) -> ConnectionError {
-        self.quic.closed().await
+        self.state.quic.closed().await
     }
 }

@@ -12,7 +12,7 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::command::{Command, Granted, Hold};
-use super::protocol::Connector;
+use super::protocol::Dialer;
 use crate::clock::millis;
 
 /// A name that this node holds, and no other node of the cluster. Made by [`Node::lease`](crate::Node::lease).
@@ -103,7 +103,7 @@ impl Drop for Waiting<'_> {
 
 /// Takes a lease, and waits until it is free if that is wanted.
 pub(crate) async fn take(
-    connector: &Connector,
+    dialer: &Dialer,
     name: &str,
     ttl: Duration,
     wait: bool,
@@ -112,7 +112,7 @@ pub(crate) async fn take(
     if !LEASE_TTL_MS.contains(&millis(ttl)) {
         return Err(LeaseError::Ttl);
     }
-    let (lease, commands) = (connector.number(), &connector.commands);
+    let (lease, commands) = (dialer.number(), &dialer.commands);
     let (reply, answer) = oneshot::channel();
     let wish = LeaseWish::Take { name: name.clone(), ttl, wait };
     commands.send(Command::TakeLease { lease, wish, reply }).await.map_err(|_| LeaseError::NodeEnded)?;
@@ -125,7 +125,7 @@ pub(crate) async fn take(
 
 /// Writes a value under a name, and gives the first one that was written there.
 pub(crate) fn decide(
-    connector: Connector,
+    dialer: Dialer,
     name: &str,
     value: &[u8],
     forget: &[&str],
@@ -133,8 +133,8 @@ pub(crate) fn decide(
     let wish = decision(name, value, forget);
     async move {
         let (reply, answer) = oneshot::channel();
-        let command = Command::Decide { lease: connector.number(), wish: wish?, reply };
-        connector.commands.send(command).await.map_err(|_| LeaseError::NodeEnded)?;
+        let command = Command::Decide { lease: dialer.number(), wish: wish?, reply };
+        dialer.commands.send(command).await.map_err(|_| LeaseError::NodeEnded)?;
         answer.await.map_err(|_| LeaseError::NodeEnded)?
     }
 }
@@ -175,7 +175,7 @@ impl Lease {
     }
 
     /// Stores something with the lease, for the next holder: at most 4 KiB, which replace the earlier state. The server takes it only from
-    /// the present holder. While there is no server, this waits.
+    /// the present holder. While there is no server, this waits. The state of a cancelled call may be stored.
     ///
     /// # Errors
     /// [`LeaseError::Lost`] if the lease has ended: nothing was stored. After [`LeaseError::Refused`] it may have been.
@@ -192,7 +192,7 @@ impl Lease {
         Ok(())
     }
 
-    /// Releases the lease, and waits until the server has done so, or the lease has ended by itself.
+    /// Releases the lease, and waits until the server has done so, or the lease has ended by itself. Cancelling ends only the wait.
     pub async fn release(self) {
         let Self { mut lost, hold, .. } = self;
         drop(hold);

@@ -25,14 +25,14 @@ use meetpoint_proto::{Code, NodeId};
 use thiserror::Error;
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 
 use super::command::Command;
 use super::connection::Connection;
 use super::event::{Event, Events, Peer};
+use super::lifetime::{Connections, State, Supervisor};
 use super::path_info::{PathInfo, PathKind};
 use super::shared::{PeerUse, Shared};
-use crate::quic::{Accepting, ConnectError as QuicError, Liveness, ProtocolError, Quic};
+use crate::quic::{ACCEPT_QUEUE, Accepting, ConnectError as QuicError, Liveness, ProtocolError, Quic};
 use crate::tasks::Tasks;
 use crate::trace::Span;
 
@@ -52,18 +52,28 @@ pub struct Protocol(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     name: String,
-    connector: Connector,
-    accepting: Mutex<Accepting>,
+    dialer: Dialer,
+    accepting: Mutex<Accepting<Connection>>,
 }
 
 impl Protocol {
-    pub(crate) fn new(name: &str, connector: Connector) -> Result<Self, ProtocolError> {
-        let accepting = Mutex::new(connector.quic.accept(name.as_bytes())?);
-        Ok(Self(Arc::new(Inner { name: name.to_owned(), connector, accepting })))
+    pub(crate) fn new(name: &str, dialer: Dialer) -> Result<Self, ProtocolError> {
+        Self::with_backlog(name, ACCEPT_QUEUE, dialer)
     }
 
-    pub(crate) fn connector(&self) -> &Connector {
-        &self.0.connector
+    /// A protocol for which up to `backlog` connections wait.
+    pub(crate) fn with_backlog(name: &str, backlog: usize, dialer: Dialer) -> Result<Self, ProtocolError> {
+        let owner = dialer.clone();
+        let protocol = name.to_owned();
+        // A connection holds its path while it waits, and can be accepted after the peer has gone.
+        let adopt =
+            move |(peer, quic)| owner.connection(&protocol, peer, quic, owner.shared.use_peer(peer)).ok();
+        let accepting = Mutex::new(dialer.quic.accept_with(name.as_bytes(), backlog, adopt)?);
+        Ok(Self(Arc::new(Inner { name: name.to_owned(), dialer, accepting })))
+    }
+
+    pub(crate) fn dialer(&self) -> &Dialer {
+        &self.0.dialer
     }
 
     /// The protocol's name (ALPN, RFC 7301).
@@ -73,21 +83,22 @@ impl Protocol {
     }
 
     /// Connects to a peer that is present, over the path that there is or one that is found now. While the node has no server, this
-    /// waits for one.
+    /// waits for one. Cancelling is as for [`Node::connect`](crate::Node::connect).
     ///
     /// # Errors
     /// [`ConnectError`]; nothing is left behind. If the peer does not accept this protocol it is
     /// [`HandshakeError::ProtocolNotAccepted`](crate::HandshakeError::ProtocolNotAccepted).
     pub async fn connect(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
-        self.0.connector.connect(&self.0.name, peer.into(), false).await
+        self.0.dialer.connect(&self.0.name, peer.into(), false).await
     }
 
     /// Connects to a peer, and waits for it to join if it is not present. If it leaves during the attempt, this waits for its return.
+    /// Cancelling is as for [`Node::connect`](crate::Node::connect).
     ///
     /// # Errors
     /// As [`Protocol::connect`].
     pub async fn connect_when_present(&self, peer: impl Into<PeerRef>) -> Result<Connection, ConnectError> {
-        self.0.connector.connect(&self.0.name, peer.into(), true).await
+        self.0.dialer.connect(&self.0.name, peer.into(), true).await
     }
 
     /// The next connection of a peer; `None` once the node has ended. Cancelling loses nothing.
@@ -95,22 +106,13 @@ impl Protocol {
     /// [`Connection::peer`] and [`Connection::peer_name`] tell whose it is. 64 connections wait at most; a peer whose
     /// connection finds no place is told so.
     pub async fn accept(&self) -> Option<Connection> {
-        let Inner { name, connector, accepting } = &*self.0;
-        let mut accepting = accepting.lock().await;
-        loop {
-            let (peer, quic) = tokio::select! {
-                accepted = accepting.next() => accepted?,
-                () = connector.cancel.cancelled() => return None,
-            };
-            let in_use = connector.shared.use_peer(peer);
-            // A path that went away in this moment takes its connection with it.
-            if let Ok(connection) = connector.connection(peer, quic, in_use) {
-                if let Some(span) = connector.shared.traced_introductions.accepted(&peer) {
-                    describe(&span, name, &connection);
-                }
-                return Some(connection);
-            }
+        let Inner { name, dialer, accepting } = &*self.0;
+        let next = async { accepting.lock().await.next().await };
+        let connection = dialer.connections.ending.run_until_cancelled(next).await??;
+        if let Some(span) = dialer.shared.traced_introductions.accepted(&connection.peer()) {
+            describe(&span, name, &connection);
         }
+        Some(connection)
     }
 }
 
@@ -139,6 +141,12 @@ impl From<&str> for PeerRef {
     }
 }
 
+impl From<String> for PeerRef {
+    fn from(text: String) -> Self {
+        Self(text)
+    }
+}
+
 impl From<&String> for PeerRef {
     fn from(text: &String) -> Self {
         Self(text.clone())
@@ -157,44 +165,28 @@ impl From<&Peer> for PeerRef {
     }
 }
 
-/// Cancels a request when its future is dropped.
-struct Pending<'a> {
-    commands: &'a mpsc::Sender<Command>,
-    request: u32,
-    answered: bool,
-}
-
-impl Drop for Pending<'_> {
-    fn drop(&mut self) {
-        if !self.answered {
-            // If the queue is full the request ends by itself, and its answer is dropped.
-            let _ = self.commands.try_send(Command::Cancel { request: self.request });
-        }
-    }
-}
-
 /// Finds paths to peers and connects over them, for all protocols of a node.
 #[derive(Debug, Clone)]
-pub(crate) struct Connector {
+pub(crate) struct Dialer {
     pub(crate) id: NodeId,
     pub(crate) shared: Arc<Shared>,
     pub(crate) commands: mpsc::Sender<Command>,
     requests: Arc<AtomicU32>,
     pub(crate) quic: Quic,
     pub(crate) tasks: Tasks,
-    cancel: CancellationToken,
+    pub(crate) connections: Arc<Connections>,
 }
 
-impl Connector {
+impl Dialer {
     pub(crate) fn new(
         id: NodeId,
         shared: Arc<Shared>,
         commands: mpsc::Sender<Command>,
         quic: Quic,
         tasks: Tasks,
-        cancel: CancellationToken,
+        connections: Arc<Connections>,
     ) -> Self {
-        Self { id, shared, commands, requests: Arc::new(AtomicU32::new(1)), quic, tasks, cancel }
+        Self { id, shared, commands, requests: Arc::new(AtomicU32::new(1)), quic, tasks, connections }
     }
 
     /// A number for a request to the driver.
@@ -210,10 +202,14 @@ impl Connector {
         wait: bool,
     ) -> Result<Connection, ConnectError> {
         let span = Span::client("connect");
-        let outcome = match wait {
-            true => self.connect_when_present(protocol, &peer, &span).await,
-            false => self.try_connect(protocol, &peer, false, &span).await,
+        let connecting = async {
+            match wait {
+                true => self.connect_when_present(protocol, &peer, &span).await,
+                false => self.try_connect(protocol, &peer, false, &span).await,
+            }
         };
+        let outcome = self.connections.ending.run_until_cancelled(connecting).await;
+        let outcome = outcome.unwrap_or(Err(ConnectError::NodeEnded));
         match &outcome {
             Ok(connection) => describe(&span, protocol, connection),
             Err(error) => {
@@ -265,19 +261,13 @@ impl Connector {
         wait: bool,
         span: &Span,
     ) -> Result<Connection, ConnectError> {
-        if self.cancel.is_cancelled() {
-            return Err(ConnectError::NodeEnded);
-        }
-        let request = self.number();
         let (reply, answer) = oneshot::channel();
         // Servers of earlier releases find a node only by the spelling that its owner has chosen.
         let word = self.shared.spelling(trim(&peer.0));
         let _traced = self.shared.traced_connects.note(&word, span);
-        let command = Command::Connect { request, peer: word.clone(), wait, reply };
+        let command = Command::Connect { peer: word.clone(), wait, reply };
         self.commands.send(command).await.map_err(|_| ConnectError::NodeEnded)?;
-        let mut pending = Pending { commands: &self.commands, request, answered: false };
         let answer = answer.await.map_err(|_| ConnectError::NodeEnded)?;
-        pending.answered = true;
         let (peer, in_use) = answer.map_err(|refusal| self.not_met(&word, refusal))?;
         let PathInfo { kind, rtt, elapsed, .. } = *self.shared.path(&peer).ok_or(QuicError::NoPath)?.borrow();
         let elapsed_ms = u32::try_from(elapsed.as_millis()).unwrap_or(u32::MAX);
@@ -286,8 +276,9 @@ impl Connector {
             PathKind::Relayed => Outcome::Relayed,
         };
         self.note_meeting(peer, outcome);
-        let quic = self.quic.connect(&peer, rtt, protocol.as_bytes(), Liveness::WATCHED).await?;
-        self.connection(peer, quic, in_use)
+        let quic = self.quic.connect(&peer, rtt, protocol.as_bytes(), Liveness::WATCHED).await;
+        in_use.set_reusable(matches!(quic, Ok(_) | Err(QuicError::ProtocolNotAccepted)));
+        self.connection(protocol, peer, quic?, in_use)
     }
 
     /// Notes that no path was found, for [`Node::explain`](crate::Node::explain).
@@ -302,16 +293,20 @@ impl Connector {
         self.shared.with_connect_history(|history| history.note(Instant::now(), peer, outcome));
     }
 
+    /// Starts the supervisor of a connection whose handshake is done.
     fn connection(
         &self,
+        protocol: &str,
         peer: NodeId,
         quic: quinn::Connection,
         in_use: Arc<PeerUse>,
     ) -> Result<Connection, ConnectError> {
-        let path = self.shared.path(&peer).ok_or(QuicError::NoPath)?;
+        let path = self.shared.last_path(&peer).ok_or(QuicError::NoPath)?;
         let identity = self.shared.identity(&peer).unwrap_or_default();
-        let watch = self.quic.watch(peer, &quic);
-        Ok(Connection::new(self.id, (peer, identity), quic, path, (in_use, watch)))
+        let state = Arc::new(State::new(Arc::clone(&self.connections), peer, identity, protocol, quic));
+        let lost = Box::pin(self.quic.lost(peer, Arc::clone(&state.quic)));
+        self.tasks.spawn("connection", Supervisor { state: Arc::clone(&state), path: in_use }.run(lost));
+        Ok(Connection::new(self.id, state, path, Arc::clone(self.quic.paths())))
     }
 }
 

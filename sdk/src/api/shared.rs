@@ -87,30 +87,30 @@ struct PeerPath {
 #[derive(Debug)]
 pub(crate) struct Unused {
     pub(crate) peer: NodeId,
-    /// This side has closed it.
-    pub(crate) closed_here: bool,
+    /// Nothing suggests that the peer has gone.
+    pub(crate) is_reusable: bool,
 }
 
 /// Held by each connection to a peer; when the last one is gone the peer's path may go too.
 #[derive(Debug)]
 pub(crate) struct PeerUse {
     peer: NodeId,
-    closed_here: AtomicBool,
+    is_reusable: AtomicBool,
     /// Unbounded, because a drop can't wait; at most one message for each use that was counted.
     unused: mpsc::UnboundedSender<Unused>,
 }
 
 impl PeerUse {
-    /// A connection ends, and this side closes it or the peer has.
-    pub(crate) fn connection_ended(&self, closed_here: bool) {
-        self.closed_here.store(closed_here, Relaxed);
+    /// Notes whether the end of a connection or a handshake leaves the path fit for the next one.
+    pub(crate) fn set_reusable(&self, is_reusable: bool) {
+        self.is_reusable.store(is_reusable, Relaxed);
     }
 }
 
 impl Drop for PeerUse {
     fn drop(&mut self) {
         // If the driver is gone there is nothing to release.
-        let _ = self.unused.send(Unused { peer: self.peer, closed_here: self.closed_here.load(Relaxed) });
+        let _ = self.unused.send(Unused { peer: self.peer, is_reusable: self.is_reusable.load(Relaxed) });
     }
 }
 
@@ -358,6 +358,11 @@ impl Shared {
         state.paths.get(peer).filter(|known| known.is_open).map(|known| known.path.subscribe())
     }
 
+    /// The path to a peer, or its lost one for as long as that is remembered.
+    pub(crate) fn last_path(&self, peer: &NodeId) -> Option<watch::Receiver<PathInfo>> {
+        self.state.lock().paths.get(peer).map(|known| known.path.subscribe())
+    }
+
     /// True if there is a path to this peer, and the text is the peer's name or id.
     pub(crate) fn is_path_to(&self, peer: &NodeId, text: &str) -> bool {
         let name = self.peer_name(peer);
@@ -381,7 +386,7 @@ impl Shared {
             return held;
         }
         let held =
-            Arc::new(PeerUse { peer, closed_here: AtomicBool::new(false), unused: self.unused.clone() });
+            Arc::new(PeerUse { peer, is_reusable: AtomicBool::new(true), unused: self.unused.clone() });
         state.uses.insert(peer, Arc::downgrade(&held));
         held
     }

@@ -80,8 +80,7 @@ impl Connection {
     /// # Errors
     /// [`OpenError`]; nothing is left behind.
     pub fn webrtc(&self, flow: FlowId) -> Result<WebRtcConn, OpenError> {
-        let (_, datagrams) = self.parts();
-        let queue = datagrams.open(flow.0.get())?;
+        let queue = self.state().incoming.open(flow.0.get())?;
         Ok(WebRtcConn { flow, connection: self.clone(), queue, sent: AtomicU32::new(0) })
     }
 }
@@ -119,13 +118,13 @@ impl WebRtcConn {
     fn end(&self) {
         // After `close` the number may belong to another flow.
         if !self.queue.is_closed() {
-            self.connection.parts().1.close(self.flow.0.get());
+            self.connection.state().incoming.close(self.flow.0.get());
         }
     }
 
     /// The error after the last packet.
     fn ended(&self) -> Error {
-        match self.connection.parts().0.close_reason() {
+        match self.connection.close_reason() {
             Some(reason) => io::Error::new(io::ErrorKind::ConnectionAborted, reason).into(),
             None => Error::ErrUseClosedNetworkConn,
         }
@@ -161,12 +160,13 @@ impl Conn for WebRtcConn {
         if self.queue.is_closed() {
             return Err(self.ended());
         }
-        let (quic, _) = self.connection.parts();
-        let room = crate::quic::max_datagram_len(quic).ok_or(Error::ErrPacketTooBig)?;
+        let state = self.connection.state();
+        state.outgoing.drain_to(crate::quic::DATAGRAM_BUFFER_LEN / 2).await;
+        let room = crate::quic::max_datagram_len(&state.quic).ok_or(Error::ErrPacketTooBig)?;
         let number = self.sent.fetch_add(1, Ordering::Relaxed);
         let parts = packets::parts(self.flow.0.get(), number, buf, room).ok_or(Error::ErrPacketTooBig)?;
         for part in parts {
-            quic.send_datagram_wait(part).await.map_err(|error| match error {
+            state.outgoing.send(part).map_err(|error| match error {
                 SendDatagramError::TooLarge => Error::ErrPacketTooBig,
                 error => io::Error::new(io::ErrorKind::ConnectionAborted, error).into(),
             })?;

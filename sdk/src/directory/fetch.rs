@@ -17,7 +17,7 @@ use super::serve::PROTOCOL;
 use super::work::Work;
 use crate::api::connection::Connection;
 use crate::api::path_info::PathKind;
-use crate::api::protocol::{ConnectError, Connector};
+use crate::api::protocol::{ConnectError, Dialer};
 
 /// Holders that are asked, the nearest first. The others are hardly better.
 const MAX_HOLDERS: usize = 16;
@@ -56,12 +56,12 @@ struct Wanted<'a> {
 
 /// Gets the block as a new file.
 pub(super) async fn fetch(node: &Inner, block: Block, target: &Path) -> Result<Holder, FetchError> {
-    let Inner { connector, links, tasks, cancel, patience, work, .. } = node;
+    let Inner { dialer, links, tasks, cancel, patience, work, .. } = node;
     let Metadata { size, checksum, .. } = block.metadata.unwrap_or_default();
     let digest =
         checksum.map(|checksum| digest(&checksum).ok_or(FetchError::Checksum(checksum))).transpose()?;
     let wanted = Wanted { id: &block.block_id, size, digest, target, patience: *patience, work };
-    let is_usable = |holder: &Holder| holder.connected && holder.node_id != connector.id;
+    let is_usable = |holder: &Holder| holder.connected && holder.node_id != dialer.id;
     let others = block.holders.into_iter().filter(is_usable);
     let (mut misses, mut relayed) = (Vec::new(), Vec::new());
     for holder in others.take(MAX_HOLDERS) {
@@ -78,7 +78,7 @@ pub(super) async fn fetch(node: &Inner, block: Block, target: &Path) -> Result<H
             }
             links.forget(&holder.node_id);
         }
-        match connect(connector, &holder).await {
+        match connect(dialer, &holder).await {
             Ok(connection) if is_direct(&connection).await => {
                 if wanted.judge(wanted.take(&connection).await, &holder, &mut misses)? {
                     links.keep(connection, tasks, cancel);
@@ -97,8 +97,8 @@ pub(super) async fn fetch(node: &Inner, block: Block, target: &Path) -> Result<H
     Err(if misses.is_empty() { FetchError::NoHolder } else { FetchError::Failed(misses) })
 }
 
-async fn connect(connector: &Connector, holder: &Holder) -> Result<Connection, Miss> {
-    let connecting = connector.connect(PROTOCOL, holder.node_id.into(), false);
+async fn connect(dialer: &Dialer, holder: &Holder) -> Result<Connection, Miss> {
+    let connecting = dialer.connect(PROTOCOL, holder.node_id.into(), false);
     Ok(timeout(CONNECT_TIMEOUT, connecting).await??)
 }
 

@@ -42,7 +42,6 @@ impl Links {
         let (links, cancel, ended) = (Arc::clone(self), cancel.clone(), connection.ended());
         let watch = tasks.spawn_isolated("idle block connection", async move {
             tokio::select! {
-                // A peer that comes back may have another port, so nothing may hold the former path.
                 () = ended => {}
                 () = sleep(IDLE_TIMEOUT) => {}
                 () = cancel.cancelled() => {}

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::part::{CHUNK_LEN, blocking};
 use super::work::Work;
 use crate::api::connection::Connection;
-use crate::api::protocol::{Connector, Protocol};
+use crate::api::protocol::{Dialer, Protocol};
 use crate::quic::ProtocolError;
 use crate::tasks::Tasks;
 
@@ -89,13 +89,13 @@ impl Serving {
     /// Accepts the protocol from now on.
     pub(super) fn start(
         self: &Arc<Self>,
-        connector: &Connector,
+        dialer: &Dialer,
         tasks: &Tasks,
         cancel: &CancellationToken,
     ) -> Result<(), ProtocolError> {
         let mut is_started = self.is_started.lock();
         if !*is_started {
-            let protocol = Protocol::new(PROTOCOL, connector.clone())?;
+            let protocol = Protocol::new(PROTOCOL, dialer.clone())?;
             let accepting = accept(Arc::clone(self), protocol, tasks.clone(), cancel.clone());
             tasks.spawn_essential("block acceptor", accepting);
             *is_started = true;

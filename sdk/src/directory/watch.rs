@@ -62,7 +62,7 @@ impl MissingBlocks {
                 return Ok(change);
             }
             tokio::select! {
-                () = self.directory.0.connector.commands.closed() => return Err(DirectoryError::NodeEnded),
+                () = self.directory.0.dialer.commands.closed() => return Err(DirectoryError::NodeEnded),
                 () = sleep_until(self.next_look) => {}
             }
             let listed = self.list().await;

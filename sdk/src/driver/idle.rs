@@ -12,9 +12,9 @@ use crate::api::shared::Unused;
 
 /// How long a path stays after its last connection was closed.
 const IDLE_PATH_LIFETIME: Duration = Duration::from_secs(3);
-/// How long this side connects again over an idle path. The peer learns later that the connection is closed, so it
-/// has the path for longer.
-const REUSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long this side connects again over an idle path. The rest of the lifetime is for the handshake to reach the peer
+/// before that gives the path up.
+const REUSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A path that may be given up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,10 +38,16 @@ impl IdlePaths {
     }
 
     pub(super) fn add(&mut self, now: Instant, unused: &Unused) {
-        // A peer that has closed the connection may be leaving, or give the path up first.
-        let reuse = if unused.closed_here { REUSE_TIMEOUT } else { Duration::ZERO };
+        let reuse = if unused.is_reusable { REUSE_TIMEOUT } else { Duration::ZERO };
         self.peers.insert(unused.peer, (now, reuse));
         self.ends.set(unused.peer, Some(now + IDLE_PATH_LIFETIME));
+    }
+
+    /// Keeps the idle path to a peer from being used again.
+    pub(super) fn outdate(&mut self, peer: &NodeId) {
+        if let Some((_, reuse)) = self.peers.get_mut(peer) {
+            *reuse = Duration::ZERO;
+        }
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
@@ -73,9 +79,9 @@ mod tests {
 
     const PEER: NodeId = NodeId::from_bytes([1; 32]);
 
-    fn idle(now: Instant, closed_here: bool) -> IdlePaths {
+    fn idle(now: Instant, is_reusable: bool) -> IdlePaths {
         let mut idle = IdlePaths::new();
-        idle.add(now, &Unused { peer: PEER, closed_here });
+        idle.add(now, &Unused { peer: PEER, is_reusable });
         idle
     }
 
@@ -93,7 +99,7 @@ mod tests {
     fn idle_time_starts_at_the_last_closed_connection() {
         let now = Instant::now();
         let mut idle = idle(now, true);
-        idle.add(now + REUSE_TIMEOUT, &Unused { peer: PEER, closed_here: true });
+        idle.add(now + REUSE_TIMEOUT, &Unused { peer: PEER, is_reusable: true });
         assert_eq!(idle.pop_due(now + IDLE_PATH_LIFETIME), None);
         assert_eq!(
             idle.pop_due(now + IDLE_PATH_LIFETIME + REUSE_TIMEOUT),

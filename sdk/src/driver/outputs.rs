@@ -130,7 +130,8 @@ impl Driver {
             mux: Arc::clone(&self.parts.mux),
             events: self.stream_events.clone(),
         });
-        self.spawn("relay stream", task);
+        // Not cancelled with the node: it still carries the packets that close the connections.
+        self.tasks.spawn("relay stream", task);
     }
 
     fn transmit(&self, socket: Socket, to: SocketAddr, payload: &[u8], ttl: Option<u8>) {
@@ -193,10 +194,16 @@ impl Driver {
     }
 
     fn connect_ended(&mut self, request: u32, result: Result<NodeId, Refusal>) {
-        let Some(reply) = self.connects.remove(&request) else { return };
+        let Some(mut request) = self.connects.take(request) else { return };
+        let unanswered = result.as_ref().err().map(|refusal| request.take_unanswered(refusal));
+        if let Some(callers) = unanswered.filter(|callers| !callers.is_empty()) {
+            self.connect(request.target.word.clone(), request.target.wait, callers);
+        }
         let result = result.map(|peer| (peer, self.parts.shared.use_peer(peer)));
-        // If the application lost interest meanwhile the use is dropped, and so released.
-        let _ = reply.send(result);
+        for caller in request.into_callers() {
+            // If all callers have cancelled the use is dropped, and so released.
+            let _ = caller.send(result.clone());
+        }
     }
 
     fn publish(&mut self, event: meetpoint_agent::Event) {
@@ -220,10 +227,14 @@ impl Driver {
             AgentEvent::Peer(peer) => {
                 self.parts.mux.paths().set_departure(&peer.id, None);
                 if let Some(process) = peer.process {
+                    if self.parts.mux.paths().process(&peer.id).is_some_and(|known| known != process) {
+                        self.outdate(&peer.id);
+                    }
                     self.parts.mux.paths().set_process(&peer.id, process);
                 }
             }
             AgentEvent::PeerLeft { id, silent } => {
+                self.outdate(id);
                 self.parts.mux.paths().set_departure(id, (!silent).then_some(Departure::Left));
             }
             AgentEvent::PeerRemoved(id) => self.parts.mux.paths().set_departure(id, Some(Departure::Removed)),
@@ -264,8 +275,13 @@ impl Driver {
 
     fn end(&mut self, ended: Ended) {
         self.ended = true;
-        if let Ended::Rejected(refusal) = &ended {
-            self.parts.quic.end(refusal.code);
+        match &ended {
+            Ended::Left => {}
+            Ended::Rejected(refusal) => {
+                let (reason, _remedy) = refusal.code.reason_and_remedy();
+                self.abort_connections(&format!("the node had to leave its cluster: {reason}"));
+            }
+            Ended::NoServer => self.abort_connections("the node has given up reaching a server"),
         }
         let failures = &self.parts.failures;
         let (event, stage) = match &ended {

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::ended::Ended;
 use super::error::{LogError, unexpected};
 use super::requests::{Answer, Now, Requests};
-use super::socket::{Dialer, Receiver, Sender};
+use super::socket::{Opener, Receiver, Sender};
 use crate::api::shared::Shared;
 use crate::clock::unix_ms;
 use crate::tasks::Tasks;
@@ -63,13 +63,13 @@ fn now() -> Now {
 
 impl Client {
     /// Starts the task, which does nothing before the first request. `writer` is a random number.
-    pub(super) fn start(dialer: Dialer, writer: u64, tasks: &Tasks, cancel: CancellationToken) -> Self {
+    pub(super) fn start(opener: Opener, writer: u64, tasks: &Tasks, cancel: CancellationToken) -> Self {
         let (wake, hurry, room) = (Notify::new(), Notify::new(), Arc::new(Semaphore::new(MAX_OPEN_BYTES)));
-        let shared = dialer.shared.clone();
+        let shared = opener.shared.clone();
         let client =
             Self(Arc::new(Inner { requests: Mutex::new(Requests::new(writer)), wake, hurry, room, shared }));
         let worker = Worker(client.clone());
-        tasks.spawn("logs", cancel.run_until_cancelled_owned(worker.run(dialer)).map(drop));
+        tasks.spawn("logs", cancel.run_until_cancelled_owned(worker.run(opener)).map(drop));
         client
     }
 
@@ -183,7 +183,7 @@ impl Worker {
         self.0.0.requests.lock()
     }
 
-    async fn run(self, mut dialer: Dialer) {
+    async fn run(self, mut opener: Opener) {
         let (mut delay, silent) = (FIRST_RETRY_DELAY, AtomicU32::new(0));
         loop {
             while !self.requests().needs_session() {
@@ -191,23 +191,23 @@ impl Worker {
             }
             let began = Instant::now();
             // Boxed, because most nodes never get here.
-            let ended = Box::pin(self.session(&mut dialer, &silent)).await;
+            let ended = Box::pin(self.session(&mut opener, &silent)).await;
             tracing::debug!(%ended, "the session for logs has ended");
             self.requests().session_ended(ended.to_string());
             let longest = self.requests().ping_interval();
             delay = if began.elapsed() > longest { FIRST_RETRY_DELAY } else { longest.min(2 * delay) };
             if matches!(ended, Ended::Unsupported) {
                 self.requests().unsupported();
-                self.pause(&mut dialer, UNSUPPORTED_RETRY_DELAY).await;
+                self.pause(&mut opener, UNSUPPORTED_RETRY_DELAY).await;
             } else {
                 // The jitter spreads the members of a cluster, whose sessions end together.
-                self.pause(&mut dialer, delay / 2 + delay * (unix_ms() % 64) as u32 / 128).await;
+                self.pause(&mut opener, delay / 2 + delay * (unix_ms() % 64) as u32 / 128).await;
             }
         }
     }
 
     /// Waits for a time, or for another server, or until a caller has a request that can't wait so long.
-    async fn pause(&self, dialer: &mut Dialer, pause: Duration) {
+    async fn pause(&self, opener: &mut Opener, pause: Duration) {
         let urgent = async {
             while self.requests().ping_interval() > PING_INTERVAL || pause <= PING_INTERVAL {
                 self.0.0.wake.notified().await;
@@ -215,14 +215,14 @@ impl Worker {
         };
         tokio::select! {
             () = sleep(pause) => {}
-            () = dialer.server_changed() => {}
+            () = opener.server_changed() => {}
             () = urgent => {}
         }
     }
 
-    async fn session(&self, dialer: &mut Dialer, silent: &AtomicU32) -> Ended {
+    async fn session(&self, opener: &mut Opener, silent: &AtomicU32) -> Ended {
         let opened = tokio::select! {
-            opened = dialer.open() => opened,
+            opened = opener.open() => opened,
             never = self.give_up_late() => match never {},
         };
         let (sender, receiver) = match opened {
@@ -236,7 +236,7 @@ impl Worker {
             biased;
             ended = self.receive(receiver, silent) => ended,
             ended = self.send(sender, &ping) => ended,
-            ended = self.keep_alive(dialer, &ping, silent) => ended,
+            ended = self.keep_alive(opener, &ping, silent) => ended,
         };
         ended
     }
@@ -284,7 +284,7 @@ impl Worker {
     /// has no answer yet.
     async fn keep_alive(
         &self,
-        dialer: &mut Dialer,
+        opener: &mut Opener,
         ping: &Notify,
         silent: &AtomicU32,
     ) -> Result<Infallible, Ended> {
@@ -299,7 +299,7 @@ impl Worker {
                     }
                 };
                 let _ = timeout(interval, async {
-                    tokio::select! { () = urgent => {}, () = dialer.server_changed() => {} }
+                    tokio::select! { () = urgent => {}, () = opener.server_changed() => {} }
                 })
                 .await;
             }

@@ -27,7 +27,7 @@ use crate::server::stream::{OPEN_TIMEOUT, OpenOptions, ServerStream};
 type Socket = WebSocketStream<ServerStream>;
 
 /// Opens sessions.
-pub(super) struct Dialer {
+pub(super) struct Opener {
     pub(super) shared: Arc<Shared>,
     key: NodeKey,
     path: String,
@@ -37,7 +37,7 @@ pub(super) struct Dialer {
     closes_connections: ClosesConnections,
 }
 
-impl Dialer {
+impl Opener {
     pub(super) fn new(shared: Arc<Shared>, key: NodeKey, cluster: &str) -> Self {
         Self {
             server: shared.server(),

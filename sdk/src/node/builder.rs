@@ -17,8 +17,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::first_join::first_outcome;
 use super::start_error::{StartError, parse_secrets};
+use super::text::Text;
 use super::{Node, Started};
-use crate::api::protocol::{Connector, Protocol};
+use crate::api::lifetime::{self, Connections};
+use crate::api::protocol::{Dialer, Protocol};
 use crate::api::shared::Shared;
 use crate::directory::{self, Directory};
 use crate::driver::{Driver, Parts, Stage};
@@ -55,8 +57,8 @@ const PORT_LEASE: Duration = Duration::from_secs(20 * 60);
 /// Bounds on that. A mapping is renewed at half of its time.
 #[cfg(feature = "portmap")]
 const PORT_LEASES: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(24 * 60 * 60));
-/// The longest time that a connection waits for a path.
-const MAX_PATH_LOSS_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+/// The longest time that a connection waits for a path or lingers, and that a datagram waits.
+const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The settings of a node. [`Builder::start`] checks them.
 #[derive(Clone)]
@@ -84,6 +86,7 @@ pub struct Builder {
     port_lease: Duration,
     maps_port: bool,
     path_loss_timeout: Duration,
+    connections: lifetime::Settings,
     detours: Option<Duration>,
     renamable: bool,
     directory: directory::Settings,
@@ -125,6 +128,7 @@ impl Default for Builder {
             port_lease: PORT_LEASE,
             maps_port: true,
             path_loss_timeout: PATH_LOSS_TIMEOUT,
+            connections: lifetime::Settings::default(),
             detours: None,
             renamable: false,
             directory: directory::Settings::default(),
@@ -330,7 +334,21 @@ impl Builder {
     /// hours, say, they outlive a laptop's sleep, as idle TCP connections do. If the server knows that the peer's node has ended, they
     /// wait no longer than 40 s in any case. The shorter time of both nodes counts.
     pub fn path_loss_timeout(mut self, timeout: Duration) -> Self {
-        self.path_loss_timeout = timeout.min(MAX_PATH_LOSS_TIMEOUT);
+        self.path_loss_timeout = timeout.min(MAX_WAIT);
+        self
+    }
+
+    /// How long a connection goes on sending what was written, after its last handle was dropped or when the node leaves or is dropped: 60 s
+    /// if not set. A node that ends gives up earlier on a peer that is silent for 10 s. [`Node::undelivered`] tells what was given up.
+    pub fn linger(mut self, limit: Duration) -> Self {
+        self.connections.linger = limit.min(MAX_WAIT);
+        self
+    }
+
+    /// How long a datagram may wait for a slow path before it is dropped: 250 ms if not set.
+    /// [`ConnectionStats::dropped_datagrams`](crate::ConnectionStats::dropped_datagrams) counts the drops.
+    pub fn datagram_max_age(mut self, age: Duration) -> Self {
+        self.connections.datagram_max_age = age.min(MAX_WAIT);
         self
     }
 
@@ -350,6 +368,7 @@ impl Builder {
     }
 
     /// Starts the node and joins the cluster. Without any server or source, it warns and tries `default@127.0.0.1:8080`.
+    /// Cancelling ends the node.
     ///
     /// # Errors
     /// [`StartError`]; nothing is left behind.
@@ -502,16 +521,18 @@ impl Builder {
             id: key.id(),
             cluster: own_cluster.clone(),
             quic: quic.clone(),
+            connections: Arc::new(Connections::new(self.connections)),
             port_lease: self.port_lease,
             maps_port: self.maps_port,
             detours: self.detours,
         };
-        let connector = Connector::new(key.id(), shared, commands, quic, tasks.clone(), cancel.clone());
-        let protocol = Protocol::new(DEFAULT_PROTOCOL, connector.clone()).map_err(|e| io(&e))?;
+        let dialer =
+            Dialer::new(key.id(), shared, commands, quic, tasks.clone(), Arc::clone(&parts.connections));
+        let protocol = Protocol::new(DEFAULT_PROTOCOL, dialer.clone()).map_err(|e| io(&e))?;
         let directory = (&self.directory, key.signing_key().clone(), cluster);
-        let directory = Directory::start(directory, datacenter, connector, &cancel).map_err(|e| io(&e))?;
+        let directory = Directory::start(directory, datacenter, dialer, &cancel).map_err(|e| io(&e))?;
         let (name, cluster) = (own_name, own_cluster);
-        let logs = Logs::start(protocol.connector(), key.clone(), &cluster, &cancel).map_err(|e| io(&e))?;
+        let logs = Logs::start(protocol.dialer(), key.clone(), &cluster, &cancel).map_err(|e| io(&e))?;
         let started = Started { name, cluster, key, protocol, directory, logs, mux, stage: stages, cancel };
         Ok((started, Driver::new(parts, acceptor, tasks.new_group())))
     }
@@ -519,8 +540,9 @@ impl Builder {
 
 impl Node {
     /// The settings of a node that joins at the server `url`: `http://HOST:PORT` or `https://HOST:PORT`.
-    pub fn builder(url: &str) -> Builder {
-        Builder::default().server(url)
+    #[allow(clippy::needless_pass_by_value, reason = "owned and borrowed text alike")]
+    pub fn builder(url: impl Text) -> Builder {
+        Builder::default().server(url.to_text())
     }
 }
 

@@ -17,8 +17,7 @@ async fn last(mut events: Events) -> Option<Event> {
 async fn failed_task_ends_the_node_and_all_that_wait() {
     let data = tempfile::tempdir().unwrap();
     let server = Server::on_loopback(&data.path().join("data"), &[]);
-    let node =
-        Node::builder(&server.url()).name("ada").join_token(server.join_token()).start().await.unwrap();
+    let node = Node::builder(server.url()).name("ada").join_token(server.join_token()).start().await.unwrap();
     let events = node.events();
     let fail = async { node.tasks().spawn_essential("broken", async { panic!("a bug") }) };
     let all = async {

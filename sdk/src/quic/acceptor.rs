@@ -77,7 +77,7 @@ impl Acceptor {
     /// A peer that is not admitted costs one packet; the handshake checks the key itself.
     fn begin(&mut self, incoming: Incoming) {
         match self.paths.peer_at(incoming.remote_address()) {
-            Some(peer) if self.allowlist.contains(&peer) => {
+            Some(peer) if self.allowlist.contains(&peer) && !self.protocols.is_stopped() => {
                 let config = self.paths.is_jumbo(&peer).then(|| self.protocols.jumbo_config()).flatten();
                 self.handshakes.spawn(handshake(incoming, peer, config));
             }

@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Instant;
 
-use quinn::Connection;
 use quinn::congestion::{Controller, ControllerFactory, ControllerMetrics, CubicConfig};
+use quinn::{Connection, VarInt};
 use quinn_proto::RttEstimator;
+use tokio::sync::{Notify, watch};
 
 use crate::socket::jumbo::BASE_PACKET_LEN;
 
@@ -28,15 +29,45 @@ pub(super) struct Factory;
 impl ControllerFactory for Factory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
         let cubic = Arc::new(CubicConfig::default()).build(now, current_mtu);
-        Box::new(Reopening { cubic, min_window: 0, in_flight: 0, is_reopened: Arc::default() })
+        Box::new(Reopening { cubic, min_window: 0, in_flight: 0, signals: Arc::default() })
     }
 }
 
-/// Lets a few packets out over a path that has just changed.
-pub(super) fn reopen(connection: &Connection) {
-    if let Ok(controller) = connection.congestion_state().into_any().downcast::<Reopening>() {
-        controller.is_reopened.store(true, Relaxed);
+/// The state that a connection's controller shares with the node. quinn has no other report of single packets.
+#[derive(Debug, Default)]
+pub(super) struct Signals {
+    is_reopened: AtomicBool,
+    is_closing: AtomicBool,
+    sent: Notify,
+    acknowledged: watch::Sender<Option<Instant>>,
+}
+
+impl Signals {
+    pub(super) fn of(connection: &Connection) -> Arc<Self> {
+        let controller = connection.congestion_state().into_any().downcast::<Reopening>();
+        controller.expect("all connections have this controller").signals
     }
+
+    /// Lets a few packets out over a path that has just changed.
+    pub(super) fn reopen(&self) {
+        self.is_reopened.store(true, Relaxed);
+    }
+
+    /// Waits until a packet has been sent since this last returned. For one task only.
+    pub(super) async fn sent(&self) {
+        self.sent.notified().await;
+    }
+
+    /// The time at which the newest acknowledged packet was sent. It is updated from now on.
+    pub(super) fn acknowledged(&self) -> watch::Receiver<Option<Instant>> {
+        self.acknowledged.subscribe()
+    }
+}
+
+/// Closes a connection. While stream data waits, quinn would hold back the closing packet until a full window opens, which it never does.
+pub(crate) fn close(connection: &Connection, code: VarInt, reason: &str) {
+    Signals::of(connection).is_closing.store(true, Relaxed);
+    connection.close(code, reason.as_bytes());
 }
 
 struct Reopening {
@@ -45,16 +76,20 @@ struct Reopening {
     /// The bytes in flight at the last acknowledgement. They exceed the window if a loss has just reduced it.
     in_flight: u64,
     /// Shared with the copies that [`Connection::congestion_state`] gives.
-    is_reopened: Arc<AtomicBool>,
+    signals: Arc<Signals>,
 }
 
 impl Controller for Reopening {
     fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
+        self.signals.sent.notify_one();
         self.cubic.on_sent(now, bytes, last_packet_number);
     }
 
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
-        self.is_reopened.store(false, Relaxed);
+        self.signals.is_reopened.store(false, Relaxed);
+        if !self.signals.acknowledged.is_closed() {
+            self.signals.acknowledged.send_modify(|newest| *newest = Some(sent).max(*newest));
+        }
         self.cubic.on_ack(now, sent, bytes, app_limited, rtt);
     }
 
@@ -75,7 +110,11 @@ impl Controller for Reopening {
 
     fn window(&self) -> u64 {
         let window = self.cubic.window().max(self.min_window);
-        if self.is_reopened.load(Relaxed) { window.max(self.in_flight) + REOPENED_BYTES } else { window }
+        if self.signals.is_reopened.load(Relaxed) || self.signals.is_closing.load(Relaxed) {
+            window.max(self.in_flight) + REOPENED_BYTES
+        } else {
+            window
+        }
     }
 
     fn metrics(&self) -> ControllerMetrics {
@@ -83,7 +122,7 @@ impl Controller for Reopening {
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(Self { cubic: self.cubic.clone_box(), is_reopened: Arc::clone(&self.is_reopened), ..*self })
+        Box::new(Self { cubic: self.cubic.clone_box(), signals: Arc::clone(&self.signals), ..*self })
     }
 
     fn initial_window(&self) -> u64 {
@@ -108,7 +147,7 @@ mod tests {
         controller.on_end_acks(now, IN_FLIGHT, false, Some(1));
         controller.on_congestion_event(now, now, false, 1);
         assert!(controller.window() < IN_FLIGHT);
-        controller.clone_box().into_any().downcast::<Reopening>().unwrap().is_reopened.store(true, Relaxed);
+        controller.clone_box().into_any().downcast::<Reopening>().unwrap().signals.reopen();
         assert_eq!(controller.window(), IN_FLIGHT + REOPENED_BYTES);
     }
 

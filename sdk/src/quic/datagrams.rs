@@ -7,6 +7,8 @@
 //! With the feature `webrtc` one task reads a connection's datagrams as soon as something reads any, and puts them into the
 //! queues of their readers. A full queue drops its oldest packet, because a late packet is worth less than a new one.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use quinn::ConnectionError;
 
@@ -21,19 +23,25 @@ pub(crate) use flows::{Flows, Queue};
 #[cfg(feature = "webrtc")]
 mod flows;
 pub(crate) mod mark;
+pub(crate) mod outgoing;
 #[cfg(feature = "webrtc")]
 pub(crate) mod packets;
+
+/// Sends a datagram that the peer only acknowledges. False if the peer takes none, or the connection has ended.
+pub(super) fn nudge(connection: &quinn::Connection) -> bool {
+    connection.send_datagram(Bytes::from_static(&mark::NUDGE)).is_ok()
+}
 
 /// Reads a connection's datagrams for their owners.
 #[derive(Debug)]
 pub(crate) struct Datagrams {
-    quic: quinn::Connection,
+    quic: Arc<quinn::Connection>,
     #[cfg(feature = "webrtc")]
     flows: Flows,
 }
 
 impl Datagrams {
-    pub(crate) fn new(quic: quinn::Connection) -> Self {
+    pub(crate) fn new(quic: Arc<quinn::Connection>) -> Self {
         Self {
             #[cfg(feature = "webrtc")]
             flows: Flows::default(),
@@ -73,7 +81,7 @@ impl Datagrams {
     /// # Errors
     /// [`OpenError`]
     #[cfg(feature = "webrtc")]
-    pub(crate) fn open(&self, number: u8) -> Result<std::sync::Arc<Queue>, OpenError> {
+    pub(crate) fn open(&self, number: u8) -> Result<Arc<Queue>, OpenError> {
         self.flows.open(&self.quic, number)
     }
 

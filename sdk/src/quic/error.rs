@@ -15,10 +15,19 @@ pub(super) const CLOSE_WRONG_PATH: VarInt = VarInt::from_u32(1);
 pub(super) const CLOSE_BUSY: VarInt = VarInt::from_u32(2);
 
 /// Close code: no path is left. The peer gets it only if there is a path again at this moment.
-pub(super) const CLOSE_LOST: VarInt = VarInt::from_u32(3);
+pub(crate) const CLOSE_LOST: VarInt = VarInt::from_u32(3);
 
 /// Close code: the protocol was dropped while the connection was made.
 pub(super) const CLOSE_NOT_ACCEPTED: VarInt = VarInt::from_u32(4);
+
+/// The reasons for [`CLOSE_BUSY`] and [`CLOSE_NOT_ACCEPTED`]. Applications may use the same codes.
+pub(super) const BUSY: &[u8] = b"this node does not take connections so fast";
+pub(super) const NOT_ACCEPTED: &[u8] = b"this node does not accept the protocol any more";
+
+/// Whether the peer closed a connection before its application got it. The peer's QUIC may have acknowledged data all the same.
+pub(crate) fn is_turned_away(error: &ConnectionError) -> bool {
+    matches!(error, ConnectionError::ApplicationClosed(close) if [BUSY, NOT_ACCEPTED].contains(&&*close.reason))
+}
 
 /// Why a peer was not connected. No connection is left behind.
 #[derive(Debug, Error)]

@@ -4,7 +4,9 @@
 //! release, and no connection comes of it.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use meetpoint_proto::NodeId;
 use parking_lot::Mutex;
@@ -14,13 +16,13 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 
 use super::ServerSettings;
-use super::error::{CLOSE_BUSY, CLOSE_NOT_ACCEPTED};
+use super::error::{BUSY, CLOSE_BUSY, CLOSE_NOT_ACCEPTED, NOT_ACCEPTED};
 
 /// Protocols that one node accepts at a time, those of its own included. A name has to be found in each handshake.
 const MAX_PROTOCOLS: usize = 32;
 
 /// Connections of one protocol that wait until they are accepted. Each is some 100 kilobytes at most.
-const ACCEPT_QUEUE: usize = 64;
+pub(crate) const ACCEPT_QUEUE: usize = 64;
 
 /// Longest name (RFC 7301, section 3.1).
 const MAX_NAME_LEN: usize = 255;
@@ -43,7 +45,17 @@ pub enum ProtocolError {
 /// A peer's connection.
 pub(crate) type Accepted = (NodeId, Connection);
 
-type Queues = BTreeMap<Vec<u8>, mpsc::Sender<Accepted>>;
+type Queues = BTreeMap<Vec<u8>, Enqueue>;
+
+/// Puts a connection into the queue of one protocol.
+#[derive(Clone)]
+struct Enqueue(Arc<dyn Fn(Accepted) + Send + Sync>);
+
+impl fmt::Debug for Enqueue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Enqueue")
+    }
+}
 
 /// The accepted protocols, each with the queue of its connections.
 #[derive(Debug)]
@@ -51,15 +63,21 @@ pub(super) struct Protocols {
     queues: Mutex<Queues>,
     endpoint: Endpoint,
     settings: ServerSettings,
+    is_stopped: AtomicBool,
 }
 
 impl Protocols {
     pub(super) fn new(endpoint: Endpoint, settings: ServerSettings) -> Self {
-        Self { queues: Mutex::default(), endpoint, settings }
+        Self { queues: Mutex::default(), endpoint, settings, is_stopped: AtomicBool::new(false) }
     }
 
     /// Accepts a protocol for as long as the result is held.
-    pub(super) fn accept(self: &Arc<Self>, name: &[u8]) -> Result<Accepting, ProtocolError> {
+    pub(super) fn accept<T: Send + 'static>(
+        self: &Arc<Self>,
+        name: &[u8],
+        backlog: usize,
+        adopt: impl Fn(Accepted) -> Option<T> + Send + Sync + 'static,
+    ) -> Result<Accepting<T>, ProtocolError> {
         if name.is_empty() || name.len() > MAX_NAME_LEN {
             return Err(ProtocolError::Name);
         }
@@ -70,8 +88,14 @@ impl Protocols {
         if queues.len() >= MAX_PROTOCOLS {
             return Err(ProtocolError::TooMany);
         }
-        let (sender, connections) = mpsc::channel(ACCEPT_QUEUE);
-        queues.insert(name.to_owned(), sender);
+        let (sender, connections) = mpsc::channel(backlog);
+        let enqueue = move |(peer, connection): Accepted| {
+            let Ok(place) = sender.try_reserve() else { return connection.close(CLOSE_BUSY, BUSY) };
+            if let Some(adopted) = adopt((peer, connection)) {
+                place.send(adopted);
+            }
+        };
+        queues.insert(name.to_owned(), Enqueue(Arc::new(enqueue)));
         self.offer(&queues);
         Ok(Accepting { connections, name: name.to_owned(), protocols: Arc::clone(self) })
     }
@@ -99,33 +123,39 @@ impl Protocols {
     pub(super) fn sort(&self, peer: NodeId, connection: Connection) {
         let data = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok());
         let queue = data.and_then(|data| self.queues.lock().get(&data.protocol?).cloned());
-        let Some(queue) = queue else {
+        match queue {
+            Some(Enqueue(enqueue)) => enqueue((peer, connection)),
             // The protocol was dropped during the handshake.
-            return connection.close(CLOSE_NOT_ACCEPTED, b"this node does not accept the protocol any more");
-        };
-        if let Err(error) = queue.try_send((peer, connection)) {
-            let (_, connection) = error.into_inner();
-            connection.close(CLOSE_BUSY, b"this node does not take connections so fast");
+            None => connection.close(CLOSE_NOT_ACCEPTED, NOT_ACCEPTED),
         }
+    }
+
+    /// Accepts no more connections of any protocol.
+    pub(super) fn stop(&self) {
+        self.is_stopped.store(true, Relaxed);
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Relaxed)
     }
 }
 
 /// The connections of one protocol. Dropping it ends the protocol at this node; connections that were taken stay.
 #[derive(Debug)]
-pub(crate) struct Accepting {
-    connections: mpsc::Receiver<Accepted>,
+pub(crate) struct Accepting<T = Accepted> {
+    connections: mpsc::Receiver<T>,
     name: Vec<u8>,
     protocols: Arc<Protocols>,
 }
 
-impl Accepting {
+impl<T> Accepting<T> {
     /// The next one; `None` never comes. Cancelling loses nothing.
-    pub(crate) async fn next(&mut self) -> Option<Accepted> {
+    pub(crate) async fn next(&mut self) -> Option<T> {
         self.connections.recv().await
     }
 }
 
-impl Drop for Accepting {
+impl<T> Drop for Accepting<T> {
     fn drop(&mut self) {
         let mut queues = self.protocols.queues.lock();
         queues.remove(&self.name);

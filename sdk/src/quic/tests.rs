@@ -7,6 +7,7 @@ use quinn::{ConnectionError, RecvStream, SendStream};
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
 use crate::socket::demux::StunDatagram;
@@ -16,6 +17,7 @@ mod admission;
 mod datagrams;
 #[cfg(target_os = "linux")]
 mod jumbo;
+mod linger;
 mod paths;
 mod protocols;
 
@@ -23,6 +25,15 @@ mod protocols;
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Quic {
+    /// Closes a connection when its peer is lost, for as long as the result is held.
+    fn watch(&self, peer: NodeId, connection: &Connection) -> AbortOnDropHandle<()> {
+        let connection = Arc::new(connection.clone());
+        let lost = self.lost(peer, Arc::clone(&connection));
+        AbortOnDropHandle::new(tokio::spawn(
+            async move { connection.close(CLOSE_LOST, lost.await.as_bytes()) },
+        ))
+    }
+
     async fn connect_by_default(&self, peer: &NodeId, rtt: Duration) -> Result<Connection, ConnectError> {
         self.connect(peer, rtt, DEFAULT_PROTOCOL.as_bytes(), Liveness::WATCHED).await
     }

@@ -1,26 +1,23 @@
-//! Closes a connection when its peer is lost.
+//! Detects that the peer of a connection is lost.
 //!
 //! A connection outlives what TCP's outlive: a laptop that sleeps, a router that starts again, a change of address. QUIC's idle timeout
-//! can't decide that, because it knows nothing of the path. So it is longer than any of these times, and a task for each connection ends it
+//! can't decide that, because it knows nothing of the path. So it is longer than any of these times, and a connection is lost
 //!
 //! * when there has been no path for the node's path loss timeout;
 //! * soon after the peer's node has ended, as the server says, and at once when it has been started anew;
 //! * when there is a path, and nothing of the connection comes by it: the peer has it no more.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use meetpoint_proto::NodeId;
 use quinn::Connection;
-use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use super::congestion;
-use super::datagrams::mark::NUDGE;
-use super::error::CLOSE_LOST;
+use super::congestion::Signals;
+use super::datagrams::nudge;
 use crate::socket::paths::{PathTable, Route};
-use crate::tasks::catch_panic;
 
 /// How long a connection waits for a new path, unless the node is set to something else. That is enough to punch one a few times.
 pub(crate) const PATH_LOSS_TIMEOUT: Duration = Duration::from_secs(40);
@@ -39,65 +36,41 @@ pub(super) fn idle_timeout(path_loss_timeout: Duration) -> Duration {
     path_loss_timeout.max(PATH_LOSS_TIMEOUT) + UNHEARD_TIMEOUT
 }
 
-/// Ends a connection whose peer is lost, for as long as this is held.
-#[derive(Debug)]
-pub(crate) struct Watch {
-    task: AbortHandle,
+/// Waits until the peer of a connection is lost, and returns the reason. Changes count from this call on.
+pub(super) fn lost(
     paths: Arc<PathTable>,
     peer: NodeId,
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
-impl Watch {
-    pub(super) fn new(
-        paths: Arc<PathTable>,
-        peer: NodeId,
-        connection: Connection,
-        path_loss_timeout: Duration,
-    ) -> Self {
-        let (table, route, process) = (Arc::clone(&paths), paths.route_to(&peer), paths.process(&peer));
-        let unwatched = connection.clone();
-        let watching = async move {
-            let reason: &[u8] = tokio::select! {
-                () = follow(&paths, &peer, &connection, route) => return,
-                _ = connection.closed() => return,
-                () = paths.unrouted_for(&peer, path_loss_timeout) => b"no path is left",
-                () = paths.left_for(&peer, DEPARTURE_TIMEOUT.min(path_loss_timeout)) => b"the peer has left",
-                () = unanswered_goodbye(&paths, &peer, &connection) => b"the peer has left",
-                () = paths.restarted(&peer, process) => b"the peer was started anew",
-                () = paths.removed(&peer) => b"the peer was removed from the cluster",
-                () = unheard(&paths, &peer, &connection) => b"the peer has this connection no more",
-            };
-            connection.close(CLOSE_LOST, reason);
-        };
-        let task = tokio::spawn(async move {
-            if catch_panic("connection watch", Box::pin(watching)).await.is_err() {
-                unwatched.close(CLOSE_LOST, b"a task of the connection has failed");
-            }
-        });
-        Self { task: task.abort_handle(), paths: table, peer }
-    }
-
-    /// There is a path to the peer at present.
-    pub(crate) fn has_path(&self) -> bool {
-        self.paths.route_to(&self.peer).is_some()
+    connection: Arc<Connection>,
+    path_loss_timeout: Duration,
+) -> impl Future<Output = &'static str> + Send {
+    let route = paths.route_to(&peer);
+    let process = paths.process(&peer);
+    async move {
+        tokio::select! {
+            never = follow(&paths, &peer, &connection, route) => match never {},
+            () = paths.unrouted_for(&peer, path_loss_timeout) => "no path is left",
+            () = paths.left_for(&peer, DEPARTURE_TIMEOUT.min(path_loss_timeout)) => "the peer has left",
+            () = unanswered_goodbye(&paths, &peer, &connection) => "the peer has left",
+            () = paths.restarted(&peer, process) => "the peer was started anew",
+            () = paths.removed(&peer) => "the peer was removed from the cluster",
+            () = unheard(&paths, &peer, &connection) => "the peer has this connection no more",
+        }
     }
 }
 
 /// Sends something after each change of the path, so that what got lost on the former one is noticed at once: QUIC by itself repeats it
 /// ever more rarely.
-async fn follow(paths: &PathTable, peer: &NodeId, connection: &Connection, mut route: Option<Route>) {
+async fn follow(
+    paths: &PathTable,
+    peer: &NodeId,
+    connection: &Connection,
+    mut route: Option<Route>,
+) -> Infallible {
     loop {
         route = paths.moved(peer, route).await;
         if route.is_some() {
-            congestion::reopen(connection);
-            // Fails only if the peer takes none.
-            let _ = connection.send_datagram(Bytes::from_static(&NUDGE));
+            Signals::of(connection).reopen();
+            nudge(connection);
         }
     }
 }
@@ -123,7 +96,7 @@ async fn unanswered_goodbye(paths: &PathTable, peer: &NodeId, connection: &Conne
 async fn is_probe_unanswered(connection: &Connection) -> bool {
     let heard = connection.stats().udp_rx.datagrams;
     // A peer that takes no datagrams has nothing to answer.
-    let is_asked = connection.send_datagram(Bytes::from_static(&NUDGE)).is_ok();
+    let is_asked = nudge(connection);
     sleep(GOODBYE_ANSWER_TIMEOUT).await;
     is_asked && connection.stats().udp_rx.datagrams == heard
 }

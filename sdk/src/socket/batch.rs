@@ -19,6 +19,8 @@ use std::time::{Duration, Instant};
 use quinn::udp::{EcnCodepoint, Transmit};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 
+use super::last_packet;
+
 /// The datagrams in one of quinn's transmits, if it has more to send.
 const FULL_TRANSMIT_SEGMENTS: usize = 10;
 /// The bytes of a batch, which is one UDP datagram until it is split.
@@ -156,8 +158,10 @@ impl<S: BatchSocket> Runtime for BatchingRuntime<S> {
 
     fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
         let socket = Arc::clone(&self.0);
-        let mut task = Task { future, writable: Arc::clone(&socket).create_io_poller(), socket };
-        TokioRuntime.spawn(Box::pin(BATCH.scope(RefCell::default(), poll_fn(move |cx| task.poll(cx)))));
+        let writable = Arc::clone(&socket).create_io_poller();
+        let mut task = Task { future, writable, socket: Arc::clone(&socket) };
+        let batching = BATCH.scope(RefCell::default(), poll_fn(move |cx| task.poll(cx)));
+        TokioRuntime.spawn(Box::pin(async move { last_packet::repeat_after(batching, &*socket).await }));
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {

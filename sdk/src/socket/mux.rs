@@ -35,6 +35,7 @@ use super::batch::{self, BatchSocket};
 use super::demux::{self, StunDatagram, Tally};
 use super::forward::Forwarding;
 use super::jumbo::{BASE_PACKET_LEN, JUMBO_PACKET_LEN};
+use super::last_packet;
 use super::paths::{PathTable, Route, Sources, SyntheticAddr};
 use super::pieces::Pieces;
 use super::punch_sockets::{PunchSockets, ReceivedDatagram};
@@ -137,6 +138,13 @@ impl Mux {
         self.families().map(|family| family.local)
     }
 
+    /// Closes all sockets and streams, so that the ports are free even if the application still holds handles of the node.
+    pub(crate) fn close(&self) {
+        self.families().for_each(Family::close);
+        self.punch_sockets.close_others(&[]);
+        self.streams.close_all();
+    }
+
     /// The paths QUIC's datagrams take.
     pub(crate) fn paths(&self) -> &Arc<PathTable> {
         &self.paths
@@ -155,7 +163,7 @@ impl Mux {
     pub(crate) fn send_to(&self, remote: SocketAddr, bytes: &[u8], ttl: Option<u8>) -> io::Result<()> {
         let remote = addr::unmap(remote);
         let family = self.family_of(remote).ok_or(io::ErrorKind::Unsupported)?;
-        self.egress.send_with_ttl(&SockRef::from(&family.io), remote, bytes, ttl)
+        self.egress.send_with_ttl(&SockRef::from(&*family.socket()?), remote, bytes, ttl)
     }
 
     /// The streams that relayed data goes by.
@@ -212,7 +220,9 @@ impl Mux {
     /// ready QUIC would try again and again.
     async fn writable(self: Arc<Self>) -> io::Result<()> {
         for family in self.families() {
-            family.io.writable().await?;
+            if let Ok(socket) = family.socket() {
+                socket.writable().await?;
+            }
         }
         Ok(())
     }
@@ -302,8 +312,9 @@ impl Mux {
         buffers: &mut [IoSliceMut<'_>],
         metas: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
+        let Ok(socket) = family.socket() else { return Poll::Pending };
         for _ in 0..MAX_FAILED_READS {
-            ready!(family.io.poll_recv_ready(cx))?;
+            ready!(socket.poll_recv_ready(cx))?;
             match family.try_receive(buffers, metas) {
                 Ok(messages) => {
                     self.sort_batch(&mut buffers[..messages], &mut metas[..messages]);
@@ -421,6 +432,7 @@ impl AsyncUdpSocket for Mux {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        last_packet::note(transmit);
         let Some((route, is_jumbo)) = self.paths.route(transmit.destination) else {
             count(&self.counters.no_path, 1);
             return Ok(());

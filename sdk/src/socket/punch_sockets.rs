@@ -42,8 +42,6 @@ pub(crate) struct PunchSockets {
     egress: Arc<Egress>,
     stun: mpsc::Sender<StunDatagram>,
     quic: mpsc::Sender<ReceivedDatagram>,
-    /// Cancels the reading tasks of all sockets.
-    readers: CancellationToken,
 }
 
 #[derive(Debug, Default)]
@@ -68,7 +66,7 @@ impl PunchSockets {
     ) -> (Self, mpsc::Receiver<ReceivedDatagram>) {
         let (quic, arrived) = mpsc::channel(QUIC_QUEUE);
         let (table, carries) = (RwLock::default(), AtomicBool::new(false));
-        (Self { table, carries, egress, stun, quic, readers: CancellationToken::new() }, arrived)
+        (Self { table, carries, egress, stun, quic }, arrived)
     }
 
     /// Opens `count` sockets, each on a fresh port. Returns how many there are: fewer if the system has no more.
@@ -83,18 +81,13 @@ impl PunchSockets {
                     return opened;
                 }
             };
-            let cancel = self.readers.child_token();
+            let cancel = CancellationToken::new();
             let reader = read(Arc::clone(&socket), number, self.stun.clone(), self.quic.clone());
             let reader = cancel.clone().run_until_cancelled_owned(reader);
             tasks.spawn("punch socket", async { reader.await.unwrap_or_default() });
             table.sockets.insert(number, Extra { socket, _reader: cancel.drop_guard() });
         }
         count
-    }
-
-    /// Ends the tasks that read the sockets. The sockets stay open, so that QUIC can still tell its peers that it closes.
-    pub(crate) fn stop_reading(&self) {
-        self.readers.cancel();
     }
 
     /// Closes all but these.
@@ -197,17 +190,6 @@ mod tests {
         };
         tokio::time::timeout(TEST_TIMEOUT, ended).await.expect("the readers end");
         assert_eq!(sockets.iter().filter_map(Weak::upgrade).count(), kept);
-    }
-
-    #[tokio::test]
-    async fn readers_can_be_stopped_while_sockets_are_open() {
-        let (stun, _stun) = mpsc::channel(1);
-        let (punch_sockets, _quic) = PunchSockets::new(Arc::new(Egress::new(false)), stun);
-        let tasks = Tasks::in_current_runtime();
-        assert_eq!(punch_sockets.open(0, 2, false, &tasks), 2);
-        punch_sockets.stop_reading();
-        tokio::time::timeout(TEST_TIMEOUT, tasks.wait()).await.expect("the readers end");
-        assert_eq!(sockets(&punch_sockets).len(), 2);
     }
 
     #[tokio::test]

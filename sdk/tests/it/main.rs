@@ -89,7 +89,7 @@ async fn requests_go_by_the_same_checks_as_the_control_channel() {
     let server = Server::on_loopback(&folder.path().join("data"), &[]);
     let (status, made) = server.operate_here("POST", "/v1/clusters/default/secrets", "{}");
     let secret = made["value"].as_str().unwrap_or_else(|| panic!("{status}: {made}"));
-    let builder = Node::builder(&server.url());
+    let builder = Node::builder(server.url());
     let by_token = builder.clone().name("alice").join_token(server.join_token());
     for builder in [by_token, builder.name("bob").cluster_secret(secret)] {
         let node = builder.start().await.expect("a member");

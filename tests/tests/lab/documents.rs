@@ -7,6 +7,7 @@
 //! ```text
 //! <!-- runs until: TEXT -->    its commands run side by side and go on, once one of them has printed this
 //! <!-- not run: REASON -->     it can't be run here; there are at most MAX_BLOCKS_NOT_RUN of these
+//! <!-- repeated: COUNT -->     it is run so many times
 //! <!-- file: NAME -->          it is no command, but a file in the directory of the commands
 //! ```
 //!
@@ -93,6 +94,7 @@ struct Block {
 #[derive(Debug, PartialEq, Eq)]
 enum Mark {
     Ends,
+    Repeated(usize),
     RunsUntil(String),
     NotRun(String),
     File(String),
@@ -105,6 +107,7 @@ impl Mark {
         let marks = [
             said("runs until: ").map(Self::RunsUntil),
             said("not run: ").map(Self::NotRun),
+            said("repeated: ").map(|count| Self::Repeated(count.parse().expect("a number"))),
             said("file: ").map(Self::File),
         ];
         marks.into_iter().flatten().next().unwrap_or(Self::Ends)
@@ -141,9 +144,11 @@ fn script(blocks: &[Block]) -> String {
     }
     for block in blocks {
         let commands: Vec<String> = block.commands.iter().map(|command| in_place(command)).collect();
+        let runs = commands.iter().map(|command| format!("run {}\n", quoted(command)));
         match &block.mark {
             Mark::NotRun(_) => {}
-            Mark::Ends => script.extend(commands.iter().map(|command| format!("run {}\n", quoted(command)))),
+            Mark::Ends => script.extend(runs),
+            Mark::Repeated(count) => script.extend(std::iter::repeat_n(runs, *count).flatten()),
             Mark::RunsUntil(text) => script.push_str(&side_by_side(block.line, &commands, text)),
             Mark::File(name) => {
                 writeln!(script, "printf '%s\\n' {} >{name}", quoted(&commands.join("\n")))

@@ -22,7 +22,7 @@ async fn echo(connection: &Connection) -> Result<Vec<u8>, Failure> {
 /// Alice joins, reaches Carol, sees the server die, and asks for Bob; gives how long that took.
 async fn live_without_the_server(server: &mut Server) -> Result<Duration, Failure> {
     let alice =
-        meetpoint::Node::builder(&server.url()).name("alice").join_token(server.join_token()).start().await?;
+        meetpoint::Node::builder(server.url()).name("alice").join_token(server.join_token()).start().await?;
     let carol = alice.connect_when_present("carol").await?;
     assert_eq!(echo(&carol).await?.len(), ECHO_BYTES);
     server.process.kill()?;

@@ -19,7 +19,7 @@ const KEY: &str = "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEIAcHBwcHBwcH
 
 async fn start(server: &Server, name: &str) -> Node {
     let settings = Settings::default().watch_interval(Duration::from_millis(200));
-    let builder = Node::builder(&server.url()).name(name).join_token(server.join_token()).directory(settings);
+    let builder = Node::builder(server.url()).name(name).join_token(server.join_token()).directory(settings);
     timeout(STEP_TIMEOUT, builder.start())
         .await
         .expect("in time")
@@ -137,7 +137,7 @@ async fn start_with_key(server: &Server, folder: &std::path::Path) -> (Node, ed2
     let file = folder.join("key");
     std::fs::write(&file, KEY).expect("a file");
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).expect("a mode");
-    let builder = Node::builder(&server.url()).name("alice").join_token(server.join_token());
+    let builder = Node::builder(server.url()).name("alice").join_token(server.join_token());
     let node =
         timeout(STEP_TIMEOUT, builder.key_file(&file).start()).await.expect("in time").expect("it joins");
     (node, ed25519_dalek::SigningKey::from_bytes(&[7; 32]))

@@ -37,8 +37,7 @@ impl TcpProxy {
 
     async fn node(&self, server: &Server, name: &str) -> Node {
         let (first, longest) = (Duration::from_millis(50), Duration::from_millis(500));
-        let node =
-            Node::builder(&format!("https://{}", self.near)).name(name).join_token(server.join_token());
+        let node = Node::builder(format!("https://{}", self.near)).name(name).join_token(server.join_token());
         node.backoff(first, longest).start().await.unwrap_or_else(|error| panic!("{name}: {error}"))
     }
 }

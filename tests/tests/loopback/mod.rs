@@ -10,6 +10,7 @@ mod identity;
 mod install;
 mod invite;
 mod leases;
+mod lifetimes;
 mod notifications;
 pub(crate) mod polling;
 mod protocols;

@@ -110,7 +110,7 @@ async fn nodes_meet_through_proxies_that_break_websockets_and_lose_answers() {
     let mut server = Server::on_loopback(&folder.path().join("data"), &["--join-token", TOKEN]);
     let start = |name: &str, at: SocketAddr| {
         let delay = Duration::from_millis(20);
-        Node::builder(&format!("http://{at}")).name(name).join_token(TOKEN).backoff(delay, delay).start()
+        Node::builder(format!("http://{at}")).name(name).join_token(TOKEN).backoff(delay, delay).start()
     };
     let direct = start("direct", server.http).await.expect("it joins");
     let mut nodes = Vec::new();

@@ -7,7 +7,7 @@ use meetpoint_tests::binary::{STEP_TIMEOUT, Server};
 use tokio::time::timeout;
 
 async fn start(server: &Server, name: &str) -> Node {
-    let builder = Node::builder(&server.url()).name(name).join_token(server.join_token());
+    let builder = Node::builder(server.url()).name(name).join_token(server.join_token());
     builder.start().await.unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 

@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 const JOINS: usize = 40;
 
 fn node(server: &Server, name: &str, keys: &Path) -> meetpoint::Builder {
-    Node::builder(&server.url())
+    Node::builder(server.url())
         .name(name)
         .join_token(server.join_token())
         .key_file(keys.join(name))

@@ -22,7 +22,7 @@ const RESEND_INTERVAL: Duration = Duration::from_millis(200);
 const SIZES: [usize; 4] = [1, 1_000, 1_200, 60_000];
 
 async fn start(server: &Server, name: &str) -> Node {
-    let builder = Node::builder(&server.url()).name(name).join_token(server.join_token());
+    let builder = Node::builder(server.url()).name(name).join_token(server.join_token());
     builder.start().await.unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 

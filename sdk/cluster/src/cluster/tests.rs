@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use crate::{Cluster, Event, Message, NotSent, RequestError, SendError, State, Watch};
 
 async fn start(server: &Server, name: &str) -> Cluster {
-    let node = Node::builder(&server.url()).name(name).join_token(server.join_token()).start().await.unwrap();
+    let node = Node::builder(server.url()).name(name).join_token(server.join_token()).start().await.unwrap();
     Cluster::start(node).unwrap()
 }
 

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use crate::common::start;
 
 async fn start_with(server: &Server, name: &str, config: Config) -> Cluster {
-    let builder = Node::builder(&server.url()).name(name).join_token(server.join_token());
+    let builder = Node::builder(server.url()).name(name).join_token(server.join_token());
     let node = builder.start().await.unwrap_or_else(|error| panic!("{name}: {error}"));
     Cluster::with_config(node, config).expect("a member")
 }

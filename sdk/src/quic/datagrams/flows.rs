@@ -55,12 +55,12 @@ struct Flow {
 
 impl Flows {
     /// The application's messages.
-    pub(super) fn plain(&self, quic: &quinn::Connection) -> Result<Arc<Queue>, OpenError> {
+    pub(super) fn plain(&self, quic: &Arc<quinn::Connection>) -> Result<Arc<Queue>, OpenError> {
         self.read(quic)?;
         Ok(Arc::clone(&self.queues.plain))
     }
 
-    pub(super) fn open(&self, quic: &quinn::Connection, number: u8) -> Result<Arc<Queue>, OpenError> {
+    pub(super) fn open(&self, quic: &Arc<quinn::Connection>, number: u8) -> Result<Arc<Queue>, OpenError> {
         if quic.max_datagram_size().is_none() {
             return Err(OpenError::NoDatagrams);
         }
@@ -86,12 +86,10 @@ impl Flows {
     }
 
     /// Starts the task that reads the datagrams.
-    fn read(&self, quic: &quinn::Connection) -> Result<(), OpenError> {
+    fn read(&self, quic: &Arc<quinn::Connection>) -> Result<(), OpenError> {
         let runtime = Handle::try_current().map_err(|_| OpenError::NoRuntime)?;
-        self.task.get_or_init(|| {
-            let (quic, queues) = (quic.clone(), Arc::clone(&self.queues));
-            runtime.spawn(run(quic, queues)).abort_handle()
-        });
+        self.task
+            .get_or_init(|| runtime.spawn(run(Arc::clone(quic), Arc::clone(&self.queues))).abort_handle());
         Ok(())
     }
 }
@@ -120,7 +118,7 @@ async fn dispatch(quic: &quinn::Connection, queues: &Queues) {
 }
 
 /// Sorts datagrams into the queues, and closes these when the connection ends.
-async fn run(quic: quinn::Connection, queues: Arc<Queues>) {
+async fn run(quic: Arc<quinn::Connection>, queues: Arc<Queues>) {
     // Readers must see the end after a panic too.
     let _ = catch_panic("datagram reader", dispatch(&quic, &queues)).await;
     queues.plain.close();

@@ -6,7 +6,9 @@
 use std::fmt;
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use quinn::udp::{RecvMeta, Transmit, UdpSocketState};
 use socket2::{Domain, Protocol, Socket, Type};
 use thiserror::Error;
@@ -26,7 +28,8 @@ pub(crate) struct BindError {
 
 /// One address family's socket.
 pub(super) struct Family {
-    pub(super) io: UdpSocket,
+    /// `None` once it is closed.
+    socket: RwLock<Option<Arc<UdpSocket>>>,
     /// `None` for a plain socket.
     state: Option<UdpSocketState>,
     pub(super) local: SocketAddr,
@@ -53,16 +56,26 @@ impl Family {
             .ok();
         let io = UdpSocket::from_std(socket.into())?;
         let local = io.local_addr()?;
-        Ok(Self { io, state, local })
+        Ok(Self { socket: RwLock::new(Some(Arc::new(io))), state, local })
+    }
+
+    /// The socket, for the time of one call.
+    pub(super) fn socket(&self) -> io::Result<Arc<UdpSocket>> {
+        self.socket.read().clone().ok_or_else(|| io::ErrorKind::NotConnected.into())
+    }
+
+    pub(super) fn close(&self) {
+        *self.socket.write() = None;
     }
 
     /// Sends without waiting. The caller has asked the gate.
     pub(super) fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        let socket = self.socket()?;
         let Some(state) = &self.state else {
             // QUIC makes no batches, because `max_transmit_segments` is 1.
-            return self.io.try_send_to(transmit.contents, transmit.destination).map(drop);
+            return socket.try_send_to(transmit.contents, transmit.destination).map(drop);
         };
-        self.io.try_io(Interest::WRITABLE, || state.try_send((&self.io).into(), transmit))
+        socket.try_io(Interest::WRITABLE, || state.try_send((&*socket).into(), transmit))
     }
 
     /// Receives without waiting, and returns the number of buffers that were filled.
@@ -71,11 +84,12 @@ impl Family {
         buffers: &mut [IoSliceMut<'_>],
         metas: &mut [RecvMeta],
     ) -> io::Result<usize> {
+        let socket = self.socket()?;
         if let Some(state) = &self.state {
-            return self.io.try_io(Interest::READABLE, || state.recv((&self.io).into(), buffers, metas));
+            return socket.try_io(Interest::READABLE, || state.recv((&*socket).into(), buffers, metas));
         }
         let (Some(buffer), Some(meta)) = (buffers.first_mut(), metas.first_mut()) else { return Ok(0) };
-        let (len, addr) = self.io.try_recv_from(buffer)?;
+        let (len, addr) = socket.try_recv_from(buffer)?;
         *meta = RecvMeta { addr, len, stride: len, ..RecvMeta::default() };
         Ok(1)
     }

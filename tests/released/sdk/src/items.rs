@@ -238,6 +238,8 @@ pub fn network_type_is() where NetworkType: Clone + Copy + Debug + Display + Eq 
 // Node
 pub fn node_explain(this: &Node, peer: impl Into<PeerRef>) -> String { this.explain(peer) }
 pub fn node_builder(url: &str) -> Builder { Node::builder(url) }
+pub fn node_builder_coerced(url: &std::sync::Arc<String>) -> Builder { Node::builder(url) }
+pub fn streams_are_quinns(send: SendStream, recv: RecvStream) -> (quinn::SendStream, quinn::RecvStream) { (send, recv) }
 pub fn node_id(this: &Node) -> NodeId { this.id() }
 pub fn node_name(this: &Node) -> &str { this.name() }
 pub fn node_cluster(this: &Node) -> &str { this.cluster() }

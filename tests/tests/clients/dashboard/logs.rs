@@ -14,7 +14,7 @@ fn an_admin_decides_on_failed_entries() {
     }
     let (server, _dir) = server();
     tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
-        let node = Node::builder(&server.url()).name("shop").join_token(server.join_token()).start().await;
+        let node = Node::builder(server.url()).name("shop").join_token(server.join_token()).start().await;
         let node = node.expect("it joins");
         let orders = node.logs().open("orders").await.expect("a log");
         let billing = orders.group_with("billing", GroupSettings::default().max_failures(1)).await;

@@ -105,7 +105,7 @@ async fn a_node_that_speaks_only_http_is_a_holder_until_it_leaves() {
 async fn an_sdk_node_announces_its_location_and_metrics() {
     let data = tempfile::tempdir().expect("a directory");
     let server = Server::on_loopback(&data.path().join("data"), &[]);
-    let builder = Node::builder(&server.url()).name("alice").join_token(server.join_token());
+    let builder = Node::builder(server.url()).name("alice").join_token(server.join_token());
     let builder = builder.directory(Settings::default().region("eu-west"));
     let alice = timeout(STEP_TIMEOUT, builder.start()).await.expect("in time").expect("it joins");
     alice.directory().count(3, 1);

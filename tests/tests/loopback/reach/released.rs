@@ -14,7 +14,7 @@ use super::{Cluster, backwards, serve};
 const FILM: &str = "a film";
 
 async fn join(cluster: &Cluster) -> Node {
-    let builder = Node::builder(&cluster.server.url()).name("former").join_token(cluster.server.join_token());
+    let builder = Node::builder(cluster.server.url()).name("former").join_token(cluster.server.join_token());
     builder.start().await.expect("it joins")
 }
 

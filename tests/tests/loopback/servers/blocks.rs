@@ -64,7 +64,7 @@ async fn only_a_server_with_the_block_directory_leads() {
 /// A node that knows all running servers.
 async fn holder(servers: &Servers) -> Node {
     let (first, others) = servers.running.split_first().expect("a server");
-    let node = Node::builder(&first.url()).name("alice").join_token(first.join_token());
+    let node = Node::builder(first.url()).name("alice").join_token(first.join_token());
     let node = others.iter().fold(node, |node, other| node.server(other.url()));
     let node = node.backoff(Duration::from_millis(50), Duration::from_millis(500)).start().await;
     node.unwrap_or_else(|error| panic!("{error}"))

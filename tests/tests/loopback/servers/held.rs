@@ -27,8 +27,8 @@ async fn two_nodes(servers: &Servers) -> [(Node, Events); 2] {
     let [leader, first, second] = &servers.running[..] else { panic!("three servers") };
     let secret = servers.operate(leader, &["secrets", "create"]).expect("a secret");
     let (alice, bob) = tokio::join!(
-        Node::builder(&first.url()).name("alice").join_token(leader.join_token()).start(),
-        Node::builder(&second.url())
+        Node::builder(first.url()).name("alice").join_token(leader.join_token()).start(),
+        Node::builder(second.url())
             .name("bob")
             .cluster_secret(secret["value"].as_str().expect("a text"))
             .start(),
@@ -97,7 +97,7 @@ async fn a_connect_waits_for_a_peer_of_the_lost_leader() {
     let seeds = servers.folder.path().join("seeds");
     std::fs::write(&seeds, "").expect("a file");
     let carol =
-        Node::builder(&servers.running[0].url()).name("carol").join_token(servers.running[0].join_token());
+        Node::builder(servers.running[0].url()).name("carol").join_token(servers.running[0].join_token());
     let carol = carol.source(SeedFile::new(&seeds)).start().await.expect("it joins");
     drop(servers.running.remove(0));
     resumed(&mut events).await;

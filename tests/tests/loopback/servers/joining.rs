@@ -42,8 +42,8 @@ async fn nodes_poll_through_a_follower_and_outlive_the_server_that_they_were_giv
     let secret = servers.operate(first, &["secrets", "create"]).expect("a secret");
     let follower = servers.running[1].http;
     let (pinned, proven) = tokio::join!(
-        Node::builder(&stalling_proxy(follower)).name("pinned").join_token(&token).start(),
-        Node::builder(&stalling_proxy(follower))
+        Node::builder(stalling_proxy(follower)).name("pinned").join_token(&token).start(),
+        Node::builder(stalling_proxy(follower))
             .name("proven")
             .cluster_secret(secret["value"].as_str().expect("a text"))
             .start(),
@@ -61,7 +61,7 @@ async fn nodes_poll_through_a_follower_and_outlive_the_server_that_they_were_giv
         command
     };
     succeeds(&mut command(&["login", &first.url(), "--join-token", &token, "--name", "laptop"]));
-    let node = Node::builder(&first.url()).name("lone").join_token(&token).start().await.expect("it joins");
+    let node = Node::builder(first.url()).name("lone").join_token(&token).start().await.expect("it joins");
     let mut events = node.events();
     servers.running.remove(0).process.kill().expect("SIGKILL");
     let back = async { while !matches!(events.next().await, Some(Event::Joined { again: true, .. })) {} };

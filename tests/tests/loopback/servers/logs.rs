@@ -12,7 +12,7 @@ const ORDERS: &str = "/v1/clusters/default/logs/orders";
 
 async fn orders(servers: &Servers, name: &str) -> (Log, Node) {
     let builder =
-        Node::builder(&servers.running[0].url()).name(name).join_token(servers.running[0].join_token());
+        Node::builder(servers.running[0].url()).name(name).join_token(servers.running[0].join_token());
     let node = servers.running[1..]
         .iter()
         .fold(builder, |builder, server| builder.server(server.url()))

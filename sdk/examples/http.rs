@@ -1,0 +1,53 @@
+//! An axum router and a hyper client between two nodes. The lines that differ from TCP are marked.
+//!
+//! With `MEETPOINT_URL` and `MEETPOINT_JOIN_TOKEN` set, on two machines:
+//!
+//! ```text
+//! cargo run -p meetpoint --features axum,tower --example http -- bob
+//! cargo run -p meetpoint --features axum,tower --example http -- alice http://bob/
+//! ```
+
+use std::env;
+use std::error::Error;
+
+use axum::Router;
+use axum::extract::ConnectInfo;
+use axum::routing::get;
+use http_body_util::BodyExt as _;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
+use meetpoint::{Node, PeerIdentity};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let mut args = env::args().skip(1);
+    let name = args.next().ok_or("usage: http NAME [URI]")?;
+    let builder = Node::builder(env::var("MEETPOINT_URL")?).name(name);
+    let node = builder.join_token(env::var("MEETPOINT_JOIN_TOKEN")?).start().await?;
+    match args.next() {
+        Some(uri) => fetch(&node, &uri).await?,
+        None => serve(&node).await?,
+    }
+    node.leave().await;
+    Ok(())
+}
+
+async fn serve(node: &Node) -> std::io::Result<()> {
+    let router = Router::new().route("/", get(greet));
+    let listener = node.listen("web")?; // Instead of TcpListener::bind.
+    println!("serving http://{}/", node.name());
+    let service = router.into_make_service_with_connect_info::<PeerIdentity>(); // Instead of SocketAddr.
+    axum::serve(listener, service).with_graceful_shutdown(node.ended()).await
+}
+
+async fn greet(ConnectInfo(peer): ConnectInfo<PeerIdentity>) -> String {
+    format!("hello, {}", peer.name)
+}
+
+async fn fetch(node: &Node, uri: &str) -> Result<(), Box<dyn Error>> {
+    let connector = node.connector("web"); // Instead of HttpConnector::new.
+    let client: Client<_, String> = Client::builder(TokioExecutor::new()).build(connector);
+    let body = client.get(uri.parse()?).await?.collect().await?.to_bytes();
+    println!("{}", String::from_utf8_lossy(&body));
+    Ok(())
+}

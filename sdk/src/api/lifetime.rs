@@ -1,0 +1,282 @@
+//! Who keeps whom alive, and how a connection ends.
+//!
+//! | handle | keeps alive | if the node ends first |
+//! |---|---|---|
+//! | `Node` | driver, sockets, the default protocol | |
+//! | `Stream`, `Listener`, `Connector` | a `Node`; a `Stream` also its connection | fails with the reason |
+//! | `Protocol` | its name, and the connections that wait for `accept` | `accept` ends, `connect` fails |
+//! | `Connection`, `SendStream`, `RecvStream`, `WebRtcConn` | the connection | fails, after all that was received has been read |
+//! | `Lease`, `Events`, `Directory`, `Logs` | nothing | ends or fails |
+//!
+//! Each connection has one task from its handshake to its end ([`Supervisor`]), which holds the path to the peer. It closes the connection
+//!
+//! * at once when the peer is lost;
+//! * after [lingering](crate::quic::linger) when the application has dropped the last handle or closes gracefully, or when the node
+//!   leaves or is dropped.
+//!
+//! `Connection::close`, and a node that is rejected or has failed, do not linger. The node's sockets close when its driver ends, whatever
+//! handles are left.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use meetpoint_proto::NodeId;
+use parking_lot::Mutex;
+use quinn::{ConnectionError, VarInt};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::shared::{Identity, PeerUse};
+use super::undelivered::Undelivered;
+use crate::quic::datagrams::Datagrams;
+use crate::quic::datagrams::outgoing::Outgoing;
+use crate::quic::streams::Streams;
+use crate::quic::{self, CLOSE_LOST, is_turned_away, linger};
+
+/// The reasons with which a node closes its connections after all their data was acknowledged.
+pub(crate) const NODE_LEAVES: &str = "the node leaves the cluster";
+pub(crate) const NODE_DROPPED: &str = "the node was dropped";
+
+/// How long a node that ends waits for a silent peer: longer than the repair of a path takes.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The reports of undelivered data that a node keeps.
+const MAX_REPORTS: usize = 1024;
+
+/// The settings of a node's connections.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Settings {
+    pub(crate) linger: Duration,
+    pub(crate) datagram_max_age: Duration,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self { linger: Duration::from_secs(60), datagram_max_age: Duration::from_millis(250) }
+    }
+}
+
+/// All connections of a node.
+#[derive(Debug, Default)]
+pub(crate) struct Connections {
+    pub(crate) settings: Settings,
+    supervisors: TaskTracker,
+    /// Cancelled when the node begins to end.
+    pub(crate) ending: CancellationToken,
+    end_reason: OnceLock<String>,
+    undelivered: Mutex<VecDeque<Undelivered>>,
+}
+
+impl Connections {
+    pub(crate) fn new(settings: Settings) -> Self {
+        Self { settings, ..Self::default() }
+    }
+
+    /// Makes all connections linger and close. The first reason counts.
+    pub(crate) fn end(&self, reason: &str) {
+        self.end_reason.get_or_init(|| reason.to_owned());
+        self.ending.cancel();
+        self.supervisors.close();
+    }
+
+    /// Why the node ends; `None` while it runs.
+    pub(crate) fn end_reason(&self) -> Option<&str> {
+        self.end_reason.get().map(String::as_str)
+    }
+
+    /// Waits until all connections are closed, after [`Connections::end`].
+    pub(crate) async fn closed(&self) {
+        self.supervisors.wait().await;
+    }
+
+    pub(crate) fn undelivered(&self) -> Vec<Undelivered> {
+        self.undelivered.lock().iter().cloned().collect()
+    }
+
+    fn report(&self, report: Undelivered) {
+        tracing::debug!("{report}");
+        let mut reports = self.undelivered.lock();
+        if reports.len() == MAX_REPORTS {
+            reports.pop_front();
+        }
+        reports.push_back(report);
+    }
+}
+
+/// The state that the handles of a connection share with its supervisor.
+#[derive(Debug)]
+pub(crate) struct State {
+    pub(crate) peer: NodeId,
+    pub(crate) identity: Identity,
+    protocol: String,
+    /// Shared and never cloned, because [`Streams`] counts quinn's handles.
+    pub(crate) quic: Arc<quinn::Connection>,
+    pub(crate) streams: Streams,
+    pub(crate) incoming: Datagrams,
+    pub(crate) outgoing: Outgoing,
+    /// Cancelled when the last `Connection` is dropped.
+    pub(super) released: CancellationToken,
+    /// Cancelled by `Connection::close_gracefully`.
+    pub(super) closing: CancellationToken,
+    /// Cancelled when the supervisor has ended, and made its report.
+    pub(super) ended: CancellationToken,
+    /// The code of a close after lingering.
+    pub(crate) close_code: AtomicU64,
+    close_reason: OnceLock<String>,
+    node: Arc<Connections>,
+}
+
+impl State {
+    pub(super) fn new(
+        node: Arc<Connections>,
+        peer: NodeId,
+        identity: Identity,
+        protocol: &str,
+        quic: quinn::Connection,
+    ) -> Self {
+        let quic = Arc::new(quic);
+        Self {
+            peer,
+            identity,
+            protocol: protocol.to_owned(),
+            streams: Streams::new(&quic),
+            incoming: Datagrams::new(Arc::clone(&quic)),
+            outgoing: Outgoing::new(Arc::clone(&quic), node.settings.datagram_max_age),
+            quic,
+            released: CancellationToken::new(),
+            closing: CancellationToken::new(),
+            ended: CancellationToken::new(),
+            close_code: AtomicU64::new(0),
+            close_reason: OnceLock::new(),
+            node,
+        }
+    }
+
+    /// Closes the connection at once. One that has ended keeps its reason.
+    pub(super) fn close(&self, code: VarInt, reason: &str) {
+        if self.quic.close_reason().is_none() {
+            self.close_reason.get_or_init(|| reason.to_owned());
+            quic::close(&self.quic, code, reason);
+        }
+    }
+
+    pub(crate) fn regular_close_code(&self) -> VarInt {
+        VarInt::from_u64(self.close_code.load(Relaxed)).unwrap_or(VarInt::MAX)
+    }
+
+    pub(super) fn local_close_reason(&self) -> Option<&str> {
+        self.quic.close_reason().filter(|end| *end == ConnectionError::LocallyClosed)?;
+        self.close_reason.get().map(String::as_str).or(self.node.end_reason())
+    }
+
+    /// The end of the connection in words. quinn's word for each local reason is "closed".
+    pub(crate) fn describe(&self, end: &ConnectionError) -> String {
+        let reason = self.local_close_reason().filter(|reason| !reason.is_empty());
+        reason.map_or_else(|| end.to_string(), str::to_owned)
+    }
+}
+
+/// The task that ends a connection.
+pub(super) struct Supervisor {
+    pub(super) state: Arc<State>,
+    pub(super) path: Arc<PeerUse>,
+}
+
+/// The way in which a connection ends.
+enum End<'a> {
+    /// The peer, the application or the driver has closed it.
+    Closed,
+    /// The peer has acknowledged all that was written.
+    Flushed(&'a str),
+    Lost(&'a str),
+}
+
+impl Supervisor {
+    /// Runs until the connection has ended. `lost` completes when the peer is lost.
+    pub(super) fn run(self, lost: impl Future<Output = &'static str>) -> impl Future<Output = ()> {
+        let running = self.state.node.supervisors.token();
+        async move {
+            let end = tokio::select! {
+                biased;
+                _ = self.state.quic.closed() => End::Closed,
+                never = self.state.outgoing.run() => match never {},
+                reason = lost => End::Lost(reason),
+                end = self.linger_when_unused() => end,
+            };
+            self.finish(&end);
+            drop(running);
+        }
+    }
+
+    async fn linger_when_unused(&self) -> End<'_> {
+        let State { quic, streams, released, closing, node, .. } = &*self.state;
+        let dropped = async {
+            released.cancelled().await;
+            streams.dropped(quic).await;
+            // Nobody waits for this, so it may outlast an outage.
+            self.linger(node.settings.linger, "").await
+        };
+        let reason = tokio::select! {
+            biased;
+            () = node.ending.cancelled() => node.end_reason().unwrap_or_default(),
+            () = closing.cancelled() => "",
+            end = dropped => return end,
+        };
+        self.linger(STALL_TIMEOUT, reason).await
+    }
+
+    async fn linger<'a>(&self, stall_timeout: Duration, reason: &'a str) -> End<'a> {
+        let State { quic, streams, outgoing, node, .. } = &*self.state;
+        let flushed = async {
+            outgoing.drain_to(0).await;
+            linger::flush(quic, streams, stall_timeout).await
+        };
+        match timeout(node.settings.linger, flushed).await {
+            Ok(true) => End::Flushed(reason),
+            Ok(false) => End::Lost("the last data was not acknowledged: the peer does not answer"),
+            Err(_) => End::Lost("the last data was not acknowledged within the linger time"),
+        }
+    }
+
+    fn finish(&self, end: &End<'_>) {
+        let state = &*self.state;
+        match *end {
+            End::Closed => {}
+            End::Flushed(reason) => state.close(state.regular_close_code(), reason),
+            End::Lost(reason) => state.close(CLOSE_LOST, reason),
+        }
+        let error = state.quic.close_reason().unwrap_or(ConnectionError::LocallyClosed);
+        let is_regular =
+            matches!(error, ConnectionError::LocallyClosed | ConnectionError::ApplicationClosed(_));
+        self.path.set_reusable(is_regular && !is_node_end(&error) && !matches!(end, End::Lost(_)));
+        let cut_off = match end {
+            _ if is_turned_away(&error) => Some(Vec::new()),
+            End::Flushed(_) => None,
+            End::Closed | End::Lost(_) => state.streams.cut_off(),
+        };
+        if let Some(streams) = cut_off {
+            state.node.report(Undelivered {
+                peer: state.peer,
+                peer_name: state.identity.name.to_string(),
+                protocol: state.protocol.clone(),
+                streams,
+                reason: state.describe(&error),
+            });
+        }
+    }
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        // Calls from another runtime would wait for ever.
+        self.state.close(CLOSE_LOST, "the node's runtime has ended");
+        self.state.ended.cancel();
+    }
+}
+
+/// Whether the peer has closed a connection because its node has left or was dropped.
+pub(crate) fn is_node_end(error: &ConnectionError) -> bool {
+    matches!(error, ConnectionError::ApplicationClosed(close) if close.reason == NODE_LEAVES || close.reason == NODE_DROPPED)
+}

@@ -1,0 +1,77 @@
+//! Waits until the peer has acknowledged what was written, because QUIC's close discards the rest (RFC 9000, section 10.2).
+//!
+//! quinn reports the acknowledgement of finished streams. For open and reset ones, probes find out: a lost packet is detected within two
+//! acknowledged probes (RFC 9002, section 6.1) and repeated with the third. So all has arrived when three in a row had no stream data
+//! beside them.
+
+use std::time::Duration;
+
+use quinn::Connection;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::congestion::Signals;
+use super::datagrams::nudge;
+use super::streams::Streams;
+
+/// Probes in a row during which no stream data may be sent.
+const QUIET_PROBES: u32 = 3;
+/// The time until a probe's second packet. A peer acknowledges two packets at once, and a single one after [`MAX_ACK_DELAY`].
+const SECOND_PACKET_DELAY: Duration = Duration::from_millis(1);
+const MAX_ACK_DELAY: Duration = Duration::from_millis(25);
+/// The longest time between two packets of a probe.
+const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Takes no more data on any stream, and waits for the acknowledgement of the rest. False if the peer was silent for `stall_timeout`.
+pub(crate) async fn flush(connection: &Connection, streams: &Streams, stall_timeout: Duration) -> bool {
+    connection.set_send_window(0);
+    let signals = Signals::of(connection);
+    let stalled = async {
+        let mut acknowledged = signals.acknowledged();
+        while timeout(stall_timeout, acknowledged.changed()).await.is_ok() {}
+    };
+    tokio::select! {
+        biased;
+        () = streams.acknowledged() => true,
+        () = probe_until_quiet(connection, &signals) => true,
+        () = stalled => false,
+    }
+}
+
+async fn probe_until_quiet(connection: &Connection, signals: &Signals) {
+    let stream_frames = || {
+        let sent = connection.stats().frame_tx;
+        sent.stream + sent.reset_stream
+    };
+    let mut before = stream_frames();
+    let mut quiet_probes = 0;
+    while quiet_probes < QUIET_PROBES {
+        probe(connection, signals).await;
+        let after = stream_frames();
+        quiet_probes = if after == before { quiet_probes + 1 } else { 0 };
+        before = after;
+    }
+}
+
+/// Waits until the peer has acknowledged a packet that is sent from now on.
+async fn probe(connection: &Connection, signals: &Signals) {
+    let since = Some(Instant::now().into_std());
+    let mut acknowledged = signals.acknowledged();
+    let sending = async {
+        nudge(connection);
+        sleep(SECOND_PACKET_DELAY).await;
+        let mut interval = 2 * (connection.rtt() + MAX_ACK_DELAY);
+        loop {
+            nudge(connection);
+            sleep(interval).await;
+            if interval >= MAX_PROBE_INTERVAL {
+                // After an outage the window is full of lost packets, and QUIC's own probes have become rare.
+                signals.reopen();
+            }
+            interval = interval.max(MAX_PROBE_INTERVAL.min(interval * 2));
+        }
+    };
+    tokio::select! {
+        _ = acknowledged.wait_for(|sent| *sent > since) => {}
+        () = sending => {}
+    }
+}

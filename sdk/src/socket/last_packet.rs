@@ -1,0 +1,44 @@
+//! Repeats the packet that closes a connection.
+//!
+//! QUIC sends it again only in answer to the peer's packets, so after its loss a peer that only waits would do so for minutes. It is the
+//! last packet of the connection's task, and may be repeated unchanged (RFC 9000, section 10.2.1).
+
+use std::cell::RefCell;
+use std::net::SocketAddr;
+
+use quinn::AsyncUdpSocket;
+use quinn::udp::Transmit;
+
+/// The longest packet that is kept. The packets of a transfer are longer, and so are not copied.
+const MAX_LEN: usize = 512;
+/// The copies that are sent at the end of the closing period.
+const REPETITIONS: usize = 2;
+
+tokio::task_local! {
+    static LAST: RefCell<(Option<SocketAddr>, Vec<u8>)>;
+}
+
+/// Notes a transmit of the present task.
+pub(super) fn note(transmit: &Transmit<'_>) {
+    let _ = LAST.try_with(|last| {
+        let (destination, packet) = &mut *last.borrow_mut();
+        *destination = (transmit.contents.len() <= MAX_LEN).then_some(transmit.destination);
+        if destination.is_some() {
+            transmit.contents.clone_into(packet);
+        }
+    });
+}
+
+/// Runs one of QUIC's tasks, and then repeats its last packet.
+pub(super) async fn repeat_after(task: impl Future<Output = ()>, socket: &impl AsyncUdpSocket) {
+    let last = LAST.scope(RefCell::default(), async {
+        task.await;
+        LAST.with(RefCell::take)
+    });
+    let (Some(destination), packet) = last.await else { return };
+    let transmit = Transmit { destination, ecn: None, contents: &packet, segment_size: None, src_ip: None };
+    for _ in 0..REPETITIONS {
+        // A full socket is one more loss.
+        let _ = socket.try_send(&transmit);
+    }
+}

@@ -1,0 +1,180 @@
+//! Reads and writes of a [`Stream`].
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::{Context, Poll, ready};
+use std::{fmt, io};
+
+use futures_util::FutureExt as _;
+use quinn::{ConnectionError, ReadError, RecvStream, SendStream, StoppedError, VarInt, WriteError};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::coop;
+
+use crate::api::connection::Connection;
+use crate::api::lifetime::is_node_end;
+use crate::node::Node;
+
+type Waiting<T> = Pin<Box<dyn Future<Output = T> + Send + Sync>>;
+
+/// A reliable byte stream to a peer in both directions, like a `TcpStream`. From [`Node::dial`] or [`Listener::accept`](super::Listener::accept).
+///
+/// A stream keeps its node alive. `shutdown` ends the sending direction, and waits until the peer has acknowledged all of it. After a drop the
+/// rest is sent in the background. `tokio::io::split` gives halves for two tasks. A cancelled `read` or `write` has moved no byte.
+pub struct Stream {
+    /// An error if the connection had ended before it was accepted.
+    send: Result<SendStream, ConnectionError>,
+    written: u64,
+    shutdown: Option<Waiting<Result<Option<VarInt>, StoppedError>>>,
+    recv: Receiving,
+    connection: Connection,
+    /// Last, because its drop may wait for the end of the others.
+    _node: Node,
+}
+
+enum Receiving {
+    /// The peer has sent nothing yet.
+    Awaited(Waiting<Result<RecvStream, ConnectionError>>),
+    Open(RecvStream),
+    Failed(ReadError),
+}
+
+impl Stream {
+    pub(super) fn new(node: Node, connection: Connection) -> Self {
+        let send = connection.open_uni().now_or_never().unwrap_or_else(|| {
+            connection.close(0, "the peer allows no stream");
+            Err(ConnectionError::LocallyClosed)
+        });
+        let quic = Arc::clone(&connection.state().quic);
+        let recv = Receiving::Awaited(Box::pin(async move { quic.accept_uni().await }));
+        Self { send, written: 0, shutdown: None, recv, connection, _node: node }
+    }
+
+    /// The connection below the stream, which tells the peer, the path and the statistics. Its one-way streams are in use.
+    #[must_use]
+    pub fn connection(&self) -> &Connection {
+        &self.connection
+    }
+
+    fn poll_recv(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<Result<(), ReadError>> {
+        loop {
+            self.recv = match &mut self.recv {
+                Receiving::Awaited(accept) => match ready!(accept.poll_unpin(cx)) {
+                    Ok(recv) => Receiving::Open(recv),
+                    Err(end) => Receiving::Failed(end.into()),
+                },
+                Receiving::Open(recv) => match ready!(recv.poll_read_buf(cx, buf)) {
+                    Ok(()) => return Poll::Ready(Ok(())),
+                    Err(error) => Receiving::Failed(error),
+                },
+                Receiving::Failed(error) => return Poll::Ready(Err(error.clone())),
+            };
+        }
+    }
+
+    fn poll_acknowledged(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), WriteError>> {
+        let send = self.send.as_mut().map_err(|end| end.clone())?;
+        let stopped = self.shutdown.get_or_insert_with(|| {
+            // An error means that it is finished already.
+            let _ = send.finish();
+            Box::pin(send.stopped())
+        });
+        let stopped = ready!(stopped.poll_unpin(cx));
+        self.shutdown = None;
+        Poll::Ready(stopped?.map_or(Ok(()), |code| Err(WriteError::Stopped(code))))
+    }
+
+    /// Whether the peer has closed the connection regularly, after it had read all that was written.
+    fn is_regular(&self, end: &ConnectionError) -> bool {
+        let ConnectionError::ApplicationClosed(close) = end else { return false };
+        (close.reason.is_empty() || is_node_end(end)) && close.error_code.into_inner() == self.written
+    }
+
+    fn ended(&self, end: &ConnectionError) -> io::Error {
+        let (kind, reason) = match end {
+            ConnectionError::ApplicationClosed(close) if close.reason.is_empty() => return closed_by_peer(),
+            ConnectionError::ApplicationClosed(close) => (
+                io::ErrorKind::ConnectionReset,
+                format!("closed by peer: {}", String::from_utf8_lossy(&close.reason)),
+            ),
+            ConnectionError::LocallyClosed => {
+                (io::ErrorKind::ConnectionAborted, self.connection.state().describe(end))
+            }
+            _ => return end.clone().into(),
+        };
+        io::Error::new(kind, reason)
+    }
+
+    fn write_failed(&self, error: WriteError) -> io::Error {
+        match error {
+            WriteError::ConnectionLost(end) => self.ended(&end),
+            WriteError::Stopped(_) => closed_by_peer(),
+            error => io::Error::new(io::ErrorKind::BrokenPipe, error),
+        }
+    }
+}
+
+fn closed_by_peer() -> io::Error {
+    io::Error::new(io::ErrorKind::BrokenPipe, "the peer has closed the stream")
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let budget = ready!(coop::poll_proceed(cx));
+        let before = buf.filled().len();
+        let read = ready!(self.poll_recv(cx, buf));
+        budget.made_progress();
+        self.connection.state().close_code.fetch_add((buf.filled().len() - before) as u64, Relaxed);
+        Poll::Ready(match read {
+            // A node that leaves ends its streams as a process that exits ends its sockets.
+            Err(ReadError::ConnectionLost(end)) if is_node_end(&end) && self.is_regular(&end) => Ok(()),
+            Err(ReadError::ConnectionLost(end)) => Err(self.ended(&end)),
+            read => read.map_err(io::Error::from),
+        })
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let budget = ready!(coop::poll_proceed(cx));
+        let written = match &mut self.send {
+            Ok(send) => ready!(Pin::new(send).poll_write(cx, buf)),
+            Err(end) => Err(end.clone().into()),
+        };
+        budget.made_progress();
+        let len = written.map_err(|error| self.write_failed(error))?;
+        self.written += len as u64;
+        Poll::Ready(Ok(len))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(match ready!(self.poll_acknowledged(cx)) {
+            Err(WriteError::Stopped(read)) if read.into_inner() == self.written => Ok(()),
+            Err(WriteError::ConnectionLost(end)) if self.is_regular(&end) => Ok(()),
+            outcome => outcome.map_err(|error| self.write_failed(error)),
+        })
+    }
+}
+
+impl Drop for Stream {
+    fn drop(&mut self) {
+        if let Receiving::Open(recv) = &mut self.recv {
+            // An error means that the stream was read to its end.
+            let _ = recv.stop(self.connection.state().regular_close_code());
+        }
+    }
+}
+
+impl fmt::Debug for Stream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stream").field("peer", &self.connection.peer_name()).finish_non_exhaustive()
+    }
+}
