@@ -5,7 +5,7 @@
  * UTF-8, are such errors.
  *
  * Ownership. The caller owns each handle that it gets through a pointer, and passes it to the `_free` function of its type,
- * once, in any order: streams keep their connection, and connections their node's sockets, for as long as they need them. A null
+ * once, in any order: streams keep their connection; connections end with their node, after they have sent what was written. A null
  * pointer may be freed. The library copies what it is given, and never keeps a pointer. It may overwrite all of a buffer.
  * A text that it returns belongs to the handle, and is valid until that is freed.
  *
@@ -66,7 +66,8 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  * `name` and a right to join are enough: `join_token` or `cluster_secret`. The others: `server` (a URL), `seed`
  * (NAME@HOST:PORT), `cluster`, `membership`, `fingerprint`, `key_file`, `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE),
  * `node_addr` and `udp_addr` (IP:PORT), `network_type`, `expect_network`, `insecure_http` (true or false), and in seconds
- * `start_timeout`, `give_up_after` and `detours`. Those of which there can be several may be repeated. */
+ * `start_timeout`, `give_up_after`, `linger`, `datagram_max_age` and `detours`.
+ * Those of which there can be several may be repeated. */
 meetpoint_status meetpoint_node_start(const char *const settings[], meetpoint_node **node);
 
 /* Another protocol of the node, with connections of its own. End its name with a version, as in "chat/1". It is used like a node,
@@ -86,11 +87,15 @@ meetpoint_status meetpoint_node_connect_when_present(const meetpoint_node *node,
 /* The next connection of a peer. Waits; MEETPOINT_NODE_ENDED once the node has left. */
 meetpoint_status meetpoint_node_accept(const meetpoint_node *node, meetpoint_connection **connection);
 
-/* Leaves the cluster: closes all connections and says goodbye to the server. Waits, some seconds at most. Calls in other threads
- * that wait for the node end with an error. */
+/* Leaves the cluster: waits until the peers have acknowledged what was written (`linger`), closes all connections and says goodbye
+ * to the server. Calls in other threads that wait for the node end with an error. exit() does the same, except on Windows. */
 meetpoint_status meetpoint_node_leave(const meetpoint_node *node);
 
-/* Ends the node without a goodbye, if it has not left. */
+/* Fails with MEETPOINT_CONNECTION if connections have ended before the peer acknowledged all their streams. The error's text has a
+ * line for each. */
+meetpoint_status meetpoint_node_check_delivery(const meetpoint_node *node);
+
+/* Ends the node without a goodbye, if it has not left. Waits for its connections like meetpoint_node_leave. */
 void meetpoint_node_free(meetpoint_node *node);
 
 /* ---- Connections ---- */
@@ -137,7 +142,7 @@ size_t meetpoint_connection_max_datagram_size(const meetpoint_connection *connec
  * other threads that wait for the connection end with an error. */
 meetpoint_status meetpoint_connection_close(const meetpoint_connection *connection, uint32_t code, const char *reason);
 
-/* Frees the handle, and closes the connection unless a stream of it is left. */
+/* Frees the handle, and closes the connection when no stream of it is left and the peer has acknowledged what was written. */
 void meetpoint_connection_free(meetpoint_connection *connection);
 
 /* ---- The sending half of a stream ---- */

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use meetpoint::{Connection, Node, Protocol};
+use meetpoint::{Builder, Connection, Node, Protocol};
 
+use crate::exit;
 use crate::failure::Failure;
 
 /// A node with its own protocol, or with another one ([`Node::protocol`]). Cheap to clone.
@@ -19,6 +20,16 @@ impl Endpoint {
     #[must_use]
     pub fn new(node: Node) -> Self {
         Self { node: Arc::new(node), protocol: None }
+    }
+
+    /// Starts a node that [leaves](crate::leave_all) when the process exits.
+    ///
+    /// # Errors
+    /// As [`Builder::start`].
+    pub async fn start(builder: Builder) -> Result<Self, Failure> {
+        let endpoint = Self::new(builder.start().await?);
+        exit::register(&endpoint.node);
+        Ok(endpoint)
     }
 
     /// The endpoint of another protocol of the same node. The node accepts that protocol as long as a clone of the result is held.

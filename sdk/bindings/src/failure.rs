@@ -59,6 +59,15 @@ impl Failure {
         Self::new(Kind::Internal, format_args!("a mistake in this library: {text}"))
     }
 
+    /// Adds the reason for which this side has closed the connection, if that is the error.
+    pub(crate) fn on(mut self, connection: &meetpoint::Connection) -> Self {
+        let reason = connection.local_close_reason().filter(|reason| !reason.is_empty());
+        if let (Kind::Connection, Some(reason)) = (self.kind, reason) {
+            self.text = format!("{}: {reason}", self.text);
+        }
+        self
+    }
+
     fn refused(kind: Kind, refusal: &Refusal, text: impl Display) -> Self {
         Self { code: Some(refusal.code), ..Self::new(kind, text) }
     }

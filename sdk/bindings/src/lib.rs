@@ -5,17 +5,20 @@
 //! * [`builder`]: the settings of a node by their names.
 //! * [`Sender`] and [`Receiver`]: streams that several threads or tasks may use, and whose operations can be cancelled
 //!   without loss.
+//! * [`leave_all`]: the end of the nodes when the process exits.
 //! * [`runtime`]: the threads that run the nodes.
 //!
 //! Deliberately absent: anything of one language.
 
 mod endpoint;
+mod exit;
 mod failure;
 mod runtime;
 mod settings;
 mod streams;
 
 pub use endpoint::Endpoint;
+pub use exit::leave_all;
 pub use failure::{Failure, Kind};
 pub use runtime::runtime;
 pub use settings::builder;

@@ -1,5 +1,4 @@
-//! Streams whose two halves may be used by several threads or tasks, as objects of other languages are. Each half keeps its
-//! connection open.
+//! Streams whose two halves may be used by several threads or tasks, as objects of other languages are.
 
 use std::sync::Arc;
 
@@ -22,13 +21,18 @@ enum Operation {
     Call(Box<dyn FnOnce(&mut SendStream) + Send>),
 }
 
+/// The task holds the stream only for an operation. So dropping an idle [`Sender`] finishes it at once, before a `leave` that follows.
+type Order = (Arc<Mutex<SendStream>>, Operation);
+
 /// The sending half of a stream. It ends regularly once it is dropped and everything is sent.
 ///
 /// The operations run in the order of the calls, also if their futures are dropped or never polled. So a caller that is
 /// cancelled does not leave half a message.
 #[derive(Debug, Clone)]
 pub struct Sender {
-    orders: mpsc::UnboundedSender<Operation>,
+    stream: Arc<Mutex<SendStream>>,
+    connection: Connection,
+    orders: mpsc::UnboundedSender<Order>,
     given_up: CancellationToken,
 }
 
@@ -39,8 +43,8 @@ impl Sender {
         // The queue is bounded in effect, because callers wait until their data is written.
         let (orders, queue) = mpsc::unbounded_channel();
         let given_up = CancellationToken::new();
-        tokio::spawn(send(stream, queue, given_up.clone(), connection.clone()));
-        Self { orders, given_up }
+        tokio::spawn(send(queue, given_up.clone()));
+        Self { stream: Arc::new(Mutex::new(stream)), connection: connection.clone(), orders, given_up }
     }
 
     /// Sends `data`, and waits until the stream has taken all of it.
@@ -49,8 +53,9 @@ impl Sender {
     /// [`Kind::Stream`] or [`Kind::Connection`]; a part may have been sent.
     pub fn write(&self, data: Bytes) -> impl Future<Output = Result<(), Failure>> + Send + use<> {
         let (done, written) = oneshot::channel();
-        let _ = self.orders.send(Operation::Write(data, done));
-        async { Ok(written.await??) }
+        let _ = self.orders.send((Arc::clone(&self.stream), Operation::Write(data, done)));
+        let connection = self.connection.clone();
+        async move { written.await?.map_err(|error| Failure::from(error).on(&connection)) }
     }
 
     /// Ends the stream after what was written.
@@ -87,7 +92,7 @@ impl Sender {
     ) -> oneshot::Receiver<T> {
         let (done, result) = oneshot::channel();
         let call = Box::new(|stream: &mut SendStream| drop(done.send(call(stream))));
-        let _ = self.orders.send(Operation::Call(call));
+        let _ = self.orders.send((Arc::clone(&self.stream), Operation::Call(call)));
         result
     }
 }
@@ -99,19 +104,16 @@ impl From<RecvError> for Failure {
     }
 }
 
-async fn send(
-    mut stream: SendStream,
-    mut orders: mpsc::UnboundedReceiver<Operation>,
-    given_up: CancellationToken,
-    _connection: Connection,
-) {
-    while let Some(order) = orders.recv().await {
-        match order {
+async fn send(mut orders: mpsc::UnboundedReceiver<Order>, given_up: CancellationToken) {
+    while let Some((stream, operation)) = orders.recv().await {
+        let mut stream = stream.lock_owned().await;
+        match operation {
             Operation::Write(data, done) => {
                 let written = tokio::select! {
                     written = stream.write_chunk(data) => written,
                     () = given_up.cancelled() => Err(WriteError::ClosedStream),
                 };
+                drop(stream);
                 // Nobody may wait for it any more.
                 let _ = done.send(written);
             }
@@ -129,7 +131,7 @@ struct Receiving {
     stream: Mutex<RecvStream>,
     /// Ends the operation that has the stream, so that the stream can be stopped.
     given_up: CancellationToken,
-    _connection: Connection,
+    connection: Connection,
 }
 
 impl Receiver {
@@ -137,7 +139,7 @@ impl Receiver {
     #[must_use]
     pub fn new(stream: RecvStream, connection: &Connection) -> Self {
         let (stream, given_up) = (Mutex::new(stream), CancellationToken::new());
-        Self(Arc::new(Receiving { stream, given_up, _connection: connection.clone() }))
+        Self(Arc::new(Receiving { stream, given_up, connection: connection.clone() }))
     }
 
     /// Waits for data, and puts as much of it as there is and fits into `buffer`. The number of bytes; 0 at the stream's end.
@@ -164,12 +166,13 @@ impl Receiver {
     async fn turn<T>(
         &self,
         read: impl AsyncFnOnce(&mut RecvStream) -> Result<T, ReadError>,
-    ) -> Result<T, ReadError> {
+    ) -> Result<T, Failure> {
         let mut stream = self.0.stream.lock().await;
-        tokio::select! {
+        let read = tokio::select! {
             read = read(&mut stream) => read,
             () = self.0.given_up.cancelled() => Err(ReadError::ClosedStream),
-        }
+        };
+        read.map_err(|error| Failure::from(error).on(&self.0.connection))
     }
 
     /// Reads no more: the peer's writer gets the code as an error.

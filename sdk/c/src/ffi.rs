@@ -1,14 +1,30 @@
 //! The arguments and results of functions that C calls. All pointers that are read as memory are read here.
 
-use std::ffi::{CStr, c_char};
+use std::ffi::{CStr, c_char, c_int};
 use std::marker::PhantomData;
 use std::mem::MaybeUninit;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::slice;
+use std::sync::Once;
 
 use meetpoint_bindings::{Failure, Kind, runtime};
 
 use crate::error::{Status, keep};
+
+/// Lets the nodes that still run leave when the program exits. Windows ends their threads before it calls the handlers of a library.
+pub(crate) fn leave_at_exit() {
+    // SAFETY: this is the signature in the C standard, and any function may be registered.
+    unsafe extern "C" {
+        safe fn atexit(handler: extern "C" fn()) -> c_int;
+    }
+    extern "C" fn leave() {
+        meetpoint_bindings::leave_all();
+    }
+    static REGISTERED: Once = Once::new();
+    if cfg!(unix) {
+        REGISTERED.call_once(|| _ = atexit(leave));
+    }
+}
 
 /// Runs the body of an exported function, in the context of the runtime.
 pub(crate) fn enter(body: impl FnOnce() -> Result<(), Failure>) -> Status {

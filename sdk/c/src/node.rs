@@ -7,7 +7,7 @@ use meetpoint_bindings::{Endpoint, Failure, Kind, builder};
 
 use crate::connection::Connection;
 use crate::error::{Status, c_text};
-use crate::ffi::{Out, Pairs, Text, enter, free, given, handle};
+use crate::ffi::{Out, Pairs, Text, enter, free, given, handle, leave_at_exit};
 use crate::wait::wait;
 
 /// `meetpoint_node`
@@ -28,7 +28,8 @@ extern "C" fn meetpoint_node_start(settings: Pairs<'_>, node: Out<'_, *mut Node>
     enter(|| {
         let out = given(node, "node")?;
         let builder = builder(settings.read()?)?;
-        out.write(handle(Node::new(Endpoint::new(wait(builder.start())?))));
+        leave_at_exit();
+        out.write(handle(Node::new(wait(Endpoint::start(builder))?)));
         Ok(())
     })
 }
@@ -100,6 +101,15 @@ extern "C" fn meetpoint_node_leave(node: Option<&Node>) -> Status {
             node.endpoint.node.leave().await;
             Ok::<_, Failure>(())
         })
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn meetpoint_node_check_delivery(node: Option<&Node>) -> Status {
+    enter(|| {
+        let reports = given(node, "node")?.endpoint.node.undelivered();
+        let lines: Vec<String> = reports.iter().map(ToString::to_string).collect();
+        if lines.is_empty() { Ok(()) } else { Err(Failure::new(Kind::Connection, lines.join("\n"))) }
     })
 }
 

@@ -149,9 +149,40 @@ static void *wait_for_the_end(void *node) {
     return NULL;
 }
 
+static char last_bytes[300000];
+
+/* The program of another process, which exits without leaving. */
+static int write_and_exit(void) {
+    meetpoint_connection *to_bob;
+    meetpoint_send *send;
+    WORKS(meetpoint_node_connect(start("carol"), "bob", &to_bob));
+    WORKS(meetpoint_connection_open_uni(to_bob, &send));
+    WORKS(meetpoint_send_write(send, last_bytes, sizeof last_bytes));
+    meetpoint_send_free(send);
+    return 0;
+}
+
+static void the_last_bytes_of_a_process_arrive(const char *program, meetpoint_node *bob) {
+    char command[2048];
+    snprintf(command, sizeof command, "'%s' '%s' '%s' carol", program, url, token);
+    EXPECT(!system(command));
+    meetpoint_connection *to_carol;
+    meetpoint_recv *recv;
+    WORKS(meetpoint_node_accept(bob, &to_carol));
+    WORKS(meetpoint_connection_accept_uni(to_carol, &recv));
+    size_t length, total = 0;
+    do {
+        WORKS(meetpoint_recv_read(recv, last_bytes, sizeof last_bytes, &length));
+        total += length;
+    } while (length > 0);
+    EXPECT(total == sizeof last_bytes);
+    meetpoint_recv_free(recv), meetpoint_connection_free(to_carol);
+}
+
 int main(int count, char **arguments) {
-    EXPECT(count == 3);
+    EXPECT(count >= 3);
     url = arguments[1], token = arguments[2];
+    if (count > 3) return write_and_exit();
     null_pointers();
     wrong_settings();
     meetpoint_set_timeout(PATIENCE);
@@ -175,6 +206,10 @@ int main(int count, char **arguments) {
     WORKS(meetpoint_node_connect(alices_chat, "bob", &chat));
     meetpoint_connection_free(chat);
 
+    the_last_bytes_of_a_process_arrive(arguments[0], bob);
+    WORKS(meetpoint_node_check_delivery(bob));
+    meetpoint_send *cut_off;
+    WORKS(meetpoint_connection_open_uni(to_alice, &cut_off));
     WORKS(meetpoint_connection_close(to_bob, 5, "enough"));
     meetpoint_recv *recv;
     FAILS(MEETPOINT_CONNECTION, "enough", meetpoint_connection_accept_uni(to_alice, &recv));
@@ -182,6 +217,8 @@ int main(int count, char **arguments) {
     EXPECT(!pthread_create(&thread, NULL, wait_for_the_end, bob));
     WORKS(meetpoint_node_leave(bob));
     EXPECT(!pthread_join(thread, NULL));
+    FAILS(MEETPOINT_CONNECTION, "alice may not have received", meetpoint_node_check_delivery(bob));
+    meetpoint_send_free(cut_off);
     meetpoint_node_free(alice), meetpoint_node_free(bob), meetpoint_node_free(alices_chat), meetpoint_node_free(bobs_chat);
     meetpoint_connection_free(to_bob), meetpoint_connection_free(to_alice);
     puts("every function does what the header says");

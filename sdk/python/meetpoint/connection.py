@@ -27,8 +27,8 @@ class PathInfo:
 class Connection:
     """An encrypted connection to one peer, whose key it has proven.
 
-    It closes when it is closed, or when nothing refers to it and its streams any more. As a context manager it closes at the end
-    of the block.
+    When nothing refers to it and its streams any more, it sends what was written and closes. As a context manager it does so at
+    the end of the block, and closes at once if the block fails.
     """
 
     def __init__(self, native: _native.Connection) -> None:
@@ -100,4 +100,7 @@ class Connection:
         return self
 
     async def __aexit__(self, kind: object, error: object, trace: object) -> None:
-        self.close()
+        if kind is None:
+            await self._native.close_gracefully()
+        else:
+            self.close()

@@ -70,6 +70,8 @@ class Node(Protocol):
         start_timeout: float | None = None,
         give_up_after: float | None = None,
         detours: float | None = None,
+        linger: float | None = None,
+        datagram_max_age: float | None = None,
     ) -> None:
         given = {key: value for key, value in locals().items() if key not in ("self", "__class__")}
         self._settings = list(pairs(given))
@@ -82,7 +84,7 @@ class Node(Protocol):
         return self
 
     async def leave(self) -> None:
-        """Leaves the cluster: closes all connections and says goodbye to the server. Takes seconds at most."""
+        """Leaves the cluster: sends what was written (`linger`), closes all connections and says goodbye to the server."""
         await self._endpoint.leave()
 
     async def __aenter__(self) -> Node:
@@ -115,6 +117,11 @@ class Node(Protocol):
     def membership(self) -> str | None:
         """The certificate that lets this node join at a server that is not the cluster's home. It is no secret."""
         return self._endpoint.membership()
+
+    @property
+    def undelivered(self) -> list[str]:
+        """A text for each connection that has ended before the peer acknowledged all of its streams."""
+        return self._endpoint.undelivered()
 
     def protocol(self, name: str) -> Protocol:
         """Another protocol, with connections of its own. End its name with a version, as in `chat/1`."""

@@ -99,6 +99,14 @@ impl Connection {
         self.0.close(code, reason);
     }
 
+    fn close_gracefully<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let connection = self.0.clone();
+        future(py, async move {
+            connection.close_gracefully().await;
+            Ok(())
+        })
+    }
+
     /// Waits for its end, and tells why.
     fn closed<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let connection = self.0.clone();

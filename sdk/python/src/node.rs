@@ -34,7 +34,7 @@ pub(crate) fn exact_duration(seconds: f64) -> Result<Duration, Exception> {
 pub(crate) fn start(py: Python<'_>, settings: Vec<(String, String)>) -> PyResult<Bound<'_, PyAny>> {
     future(py, async move {
         let settings = settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        Ok(Endpoint(bindings::Endpoint::new(bindings::builder(settings)?.start().await?)))
+        Ok(Endpoint(bindings::Endpoint::start(bindings::builder(settings)?).await?))
     })
 }
 
@@ -57,6 +57,10 @@ impl Endpoint {
     /// The members that are present, as JSON.
     fn peers(&self) -> String {
         events::peers(&self.0.node.peers())
+    }
+
+    fn undelivered(&self) -> Vec<String> {
+        self.0.node.undelivered().iter().map(ToString::to_string).collect()
     }
 
     fn membership(&self) -> Option<String> {

@@ -10,7 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{Builder, JoinHandle};
 
-use meetpoint_bindings::runtime;
+use meetpoint_bindings::{leave_all, runtime};
 use parking_lot::{Mutex, MutexGuard};
 use pyo3::prelude::*;
 
@@ -60,13 +60,14 @@ fn run(queue: &Receiver<Callback>) {
     }
 }
 
-/// Ends the thread for good, when the interpreter is about to end.
+/// Lets the nodes leave and ends the thread for good, when the interpreter is about to end.
 #[pyfunction]
 pub(crate) fn stop(py: Python<'_>) {
     let (callbacks, _) = mpsc::channel();
     let last = thread().replace(PythonThread { callbacks, handle: None });
     // The thread may wait for the interpreter's lock.
     py.detach(|| {
+        leave_all();
         if let Some(PythonThread { callbacks, handle: Some(handle) }) = last {
             drop(callbacks);
             // A process that was forked has no such thread.

@@ -285,5 +285,41 @@ else:
 """)
 
 
+WRITE_AND_EXIT = """
+import asyncio, sys, meetpoint
+async def main():
+    global carol
+    carol = await meetpoint.Node(sys.argv[1], name="carol", join_token=sys.argv[2]).start()
+    send = await (await carol.connect("bob")).open_uni()
+    await send.write(bytes(1_000_000))
+    await send.finish()
+asyncio.run(main())
+"""
+
+
+class LastBytes(Pair):
+    async def assert_arrived(self, connection):
+        recv = await asyncio.wait_for(connection.accept_uni(), STEP_TIMEOUT_S)
+        self.assertEqual(len(await asyncio.wait_for(recv.read(), STEP_TIMEOUT_S)), 1_000_000)
+
+    async def test_they_arrive_after_the_block_of_a_connection(self):
+        async with self.to_bob, await self.to_bob.open_uni() as send:
+            await send.write(bytes(1_000_000))
+        await self.assert_arrived(self.to_alice)
+        self.assertEqual(self.alice.undelivered, [])
+
+    async def test_they_arrive_after_the_exit_of_the_process(self):
+        subprocess.run([sys.executable, "-c", WRITE_AND_EXIT, URL, TOKEN], check=True, timeout=STEP_TIMEOUT_S)
+        await self.assert_arrived(await self.bob.accept())
+
+    async def test_a_stream_that_is_cut_off_is_reported(self):
+        send = await self.to_bob.open_uni()
+        self.to_bob.close(1, "enough")
+        with self.assertRaisesRegex(meetpoint.Error, "enough"):
+            await send.write(b"more")
+        await self.alice.leave()
+        self.assertRegex(self.alice.undelivered[0], "bob may not have received .* enough")
+
+
 if __name__ == "__main__":
     unittest.main()

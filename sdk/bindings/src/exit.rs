@@ -1,0 +1,43 @@
+//! The exit of a process that still has nodes. The kernel sends the rest of a TCP socket's data then; a node has to do so itself.
+
+use std::sync::{Arc, Condvar, LazyLock, Mutex, PoisonError};
+
+use meetpoint::Node;
+use tokio_util::sync::CancellationToken;
+
+use crate::runtime::runtime;
+
+static EXITING: LazyLock<CancellationToken> = LazyLock::new(CancellationToken::new);
+/// The number of nodes that have not ended. These are the standard library's types, because they need no thread-local storage, which is
+/// gone when exit handlers run.
+static RUNNING: Mutex<usize> = Mutex::new(0);
+static ENDED: Condvar = Condvar::new();
+
+/// Lets a node leave in [`leave_all`], without keeping it alive.
+pub(crate) fn register(node: &Arc<Node>) {
+    *RUNNING.lock().unwrap_or_else(PoisonError::into_inner) += 1;
+    let mut events = node.events();
+    let ended = node.ended();
+    let node = Arc::downgrade(node);
+    tokio::spawn(async move {
+        if EXITING.run_until_cancelled(ended).await.is_none()
+            && let Some(node) = node.upgrade()
+        {
+            node.leave().await;
+        }
+        // The events of a dropped node end after it has lingered.
+        while events.next().await.is_some() {}
+        *RUNNING.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
+        ENDED.notify_all();
+    });
+}
+
+/// Lets all nodes of this process leave, and blocks until they have.
+pub fn leave_all() {
+    let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
+    // A forked process has none of the nodes' threads.
+    if *running > 0 && runtime().is_ok() {
+        EXITING.cancel();
+        drop(ENDED.wait_while(running, |running| *running > 0));
+    }
+}
