@@ -112,8 +112,6 @@ pub(crate) fn host_name(invitation: &JoinToken) -> String {
 pub(crate) struct Guest {
     pub(crate) machine: NodeName,
     pair: Pair,
-    /// Keeps the connection open.
-    _connection: Connection,
     send: SendStream,
     recv: RecvStream,
 }
@@ -139,7 +137,7 @@ async fn greet(connection: Connection, pair: Pair, invitation: &JoinToken) -> io
         return Err(io::Error::other("its proof is wrong"));
     }
     let machine = ask.machine.parse().map_err(io::Error::other)?;
-    Ok(Guest { machine, pair, _connection: connection, send, recv })
+    Ok(Guest { machine, pair, send, recv })
 }
 
 impl Guest {

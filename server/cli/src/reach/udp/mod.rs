@@ -29,9 +29,8 @@ pub(super) use offer::serve_guest;
 pub(super) const PROTOCOL: &str = "udp-offers/1";
 /// The largest payload of UDP, over IPv6. Over IPv4 it is 65,507 bytes.
 const MAX_LEN: usize = 65_527;
-/// Most bytes that may be queued for a slow path: as many as a UDP socket of Linux holds, so that a burst arrives as it would on one
-/// machine, but no datagram comes much too late.
-const MAX_QUEUED_BYTES: usize = 212_992;
+/// The size of a socket's buffers: Linux's default, so that a burst arrives as it would on one machine.
+const SOCKET_BUFFER_LEN: usize = 212_992;
 /// Time between two checks for idle flows.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -39,9 +38,9 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 pub(super) async fn bind(addr: SocketAddr) -> io::Result<UdpSocket> {
     let socket = UdpSocket::bind(addr).await?;
     let options = socket2::SockRef::from(&socket);
-    options.set_recv_buffer_size(MAX_QUEUED_BYTES)?;
+    options.set_recv_buffer_size(SOCKET_BUFFER_LEN)?;
     // macOS refuses datagrams that are longer than the buffer, which has 9 KiB there.
-    options.set_send_buffer_size(MAX_QUEUED_BYTES)?;
+    options.set_send_buffer_size(SOCKET_BUFFER_LEN)?;
     Ok(socket)
 }
 
@@ -60,9 +59,6 @@ impl FlowSender {
     /// Sends a datagram, or drops it if too many are queued.
     fn send(&self, flow: u32, payload: &[u8]) -> io::Result<()> {
         let mut next = self.next.lock();
-        if self.connection.waiting_datagram_bytes() > MAX_QUEUED_BYTES {
-            return Ok(());
-        }
         let max_len = self.connection.max_datagram_size().unwrap_or_default();
         for part in parts::split(flow, *next, payload, max_len) {
             self.connection.send_datagram(part.into()).map_err(io::Error::other)?;

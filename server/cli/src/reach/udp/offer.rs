@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 
-use meetpoint::{Connection, SendStream};
+use meetpoint::Connection;
 use parking_lot::Mutex;
 use tokio::net::{UdpSocket, lookup_host};
 use tokio::task::{AbortHandle, JoinSet};
@@ -29,7 +29,7 @@ pub(in crate::reach) async fn serve_guest(table: Arc<OfferTable>, connection: Co
 async fn serve(table: &Arc<OfferTable>, guest: &Connection) -> io::Result<()> {
     let (mut send, mut recv) = timeout(ANSWER_TIMEOUT, guest.accept_bi()).await??;
     let Ask::Open(offer) = timeout(ANSWER_TIMEOUT, wire::read(&mut recv)).await?? else {
-        return refused(send, "only an offer can be asked for here".to_owned()).await;
+        return refuse(&mut send, "only an offer can be asked for here".to_owned()).await;
     };
     let opened = match table.take(&guest.into(), &offer) {
         Ok((in_use, Address::Udp(address))) => match resolve(&address).await {
@@ -44,15 +44,8 @@ async fn serve(table: &Arc<OfferTable>, guest: &Connection) -> io::Result<()> {
             wire::write(&mut send, &Answer::Opened).await?;
             carry(guest, address).await
         }
-        Err(reason) => refused(send, reason).await,
+        Err(reason) => refuse(&mut send, reason).await,
     }
-}
-
-/// Sends a refusal and waits for its delivery, because the connection is closed afterwards.
-async fn refused(mut send: SendStream, reason: String) -> io::Result<()> {
-    refuse(&mut send, reason).await?;
-    let _ = timeout(ANSWER_TIMEOUT, send.stopped()).await;
-    Ok(())
 }
 
 /// Resolves HOST:PORT to one address, since nothing shows whether datagrams arrive. IPv4 is preferred: more services listen there.

@@ -85,7 +85,7 @@ async fn operator_settles_what_a_group_has_set_aside_and_deletes_kept_messages()
     let dir = Scratch::new();
     let server = Server::start(&dir.path().join("data"), 0);
     let token = std::fs::read_to_string(server.data.join("join-token")).expect("a join token");
-    let node = Node::builder(&format!("http://{}", server.http)).name("anna").port_mapping(false);
+    let node = Node::builder(format!("http://{}", server.http)).name("anna").port_mapping(false);
     let anna =
         Cluster::start(node.join_token(token.trim()).start().await.expect("it joins")).expect("a member");
     let orders = anna.log("orders").await.expect("a log");
