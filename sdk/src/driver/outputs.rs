@@ -275,7 +275,16 @@ impl Driver {
 
     fn end(&mut self, ended: Ended) {
         self.ended = true;
-        match &ended {
+        let failures = &self.parts.failures;
+        let (event, stage) = match &ended {
+            Ended::Left => (Event::Left, Stage::Ended(ended.clone())),
+            Ended::Rejected(refusal) => (Event::Rejected(refusal.clone()), Stage::Ended(ended.clone())),
+            Ended::NoServer => (Event::GivenUp(failures.to_string()), Stage::GivenUp(failures.clone())),
+        };
+        self.parts.shared.publish(event);
+        self.parts.stage.send_replace(stage);
+        // After the event, so that a program whose calls fail finds the reason there.
+        match ended {
             Ended::Left => {}
             Ended::Rejected(refusal) => {
                 let (reason, _remedy) = refusal.code.reason_and_remedy();
@@ -283,13 +292,5 @@ impl Driver {
             }
             Ended::NoServer => self.abort_connections("the node has given up reaching a server"),
         }
-        let failures = &self.parts.failures;
-        let (event, stage) = match &ended {
-            Ended::Left => (Event::Left, Stage::Ended(ended)),
-            Ended::Rejected(refusal) => (Event::Rejected(refusal.clone()), Stage::Ended(ended)),
-            Ended::NoServer => (Event::GivenUp(failures.to_string()), Stage::GivenUp(failures.clone())),
-        };
-        self.parts.shared.publish(event);
-        self.parts.stage.send_replace(stage);
     }
 }

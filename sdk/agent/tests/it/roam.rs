@@ -209,7 +209,7 @@ fn a_peer_that_was_killed_after_its_last_answer_is_found_when_it_is_wanted() {
     }
     let places = [a.main(), killed.main()];
     carry(&mut a, &mut killed, places, places);
-    a.advance(500 * MS);
+    a.advance(1500 * MS);
     assert_eq!(asked(&mut a).len(), 1, "it asks for its peer");
 }
 

@@ -70,20 +70,18 @@ async fn reset_streams_do_not_accumulate_and_later_ones_are_flushed() {
 #[tokio::test]
 async fn a_lost_close_is_repeated() {
     let (a, b, ab, ba) = pair().await;
-    // A peer with unacknowledged packets would ask again by itself.
-    for connection in [&ab, &ba] {
-        let streams = Streams::new(connection);
-        let open = connection.open_uni().await.unwrap();
-        streams.track(&open);
-        assert!(flush(connection, &streams, TEST_TIMEOUT).await);
-    }
-    b.mux.paths().remove(&a.id);
-    ab.close(CLOSE_DONE, b"");
-    wait_until("the close is lost", || ab.stats().frame_tx.connection_close > 0 && b.stats().unverified > 0)
-        .await;
-    // The peer hears again, but is not heard.
+    echo_between(&ab, &ba, b"the handshake is confirmed", |_| ()).await;
+    // The peer is not heard, so it can not cause the repetition.
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     b.path(a.id, silent.local_addr().unwrap());
+    a.mux.paths().remove(&b.id);
+    tokio::time::pause();
+    ab.close(CLOSE_DONE, b"");
+    while a.stats().no_path == 0 {
+        tokio::task::yield_now().await;
+    }
+    a.path(b.id, b.addr());
+    tokio::time::resume();
     assert!(matches!(timeout(TEST_TIMEOUT, ba.closed()).await, Ok(ConnectionError::ApplicationClosed(_))));
 }
 

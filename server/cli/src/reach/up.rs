@@ -259,6 +259,7 @@ async fn tell(node: &Node, table: &OfferTable) -> Infallible {
     }
 }
 
+/// Never returns: the events of a node that ends tell the reason.
 async fn serve<F>(protocol: &Protocol, serve_guest: impl Fn(Connection) -> F) -> Result<(), Failure>
 where
     F: Future<Output = ()> + Send + 'static,
@@ -269,7 +270,7 @@ where
         guests.spawn(serve_guest(connection));
         while guests.try_join_next().is_some() {}
     }
-    Err(Failure::failed("the node has ended"))
+    std::future::pending().await
 }
 
 #[cfg(test)]
