@@ -116,10 +116,7 @@ impl Inviter {
         let offers = self.args.offers.iter().map(ToString::to_string).collect();
         self.print(&Lines::new(server, invitation, &self.args.at.cluster, offers))?;
         tokio::select! {
-            guest = invitation::next_guest(&node, &protocol, invitation) => match guest {
-                Some(guest) => Ok((node, guest)),
-                None => Err(Failure::failed("the node has ended")),
-            },
+            Some(guest) = invitation::next_guest(&node, &protocol, invitation) => Ok((node, guest)),
             failure = join::ended(node.events(), |_| ()) => Err(failure),
         }
     }
