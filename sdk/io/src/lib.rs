@@ -1,5 +1,5 @@
 //! Input and output that Meetpoint's SDK, server and command line share: atomic and private files, a small HTTP/1 client, TLS with a
-//! custom check of the server's certificate, and connections between local processes.
+//! custom check of the server's certificate, tunnels through proxies, and connections between local processes.
 //!
 //! This crate opens no socket to another machine: callers pass in a stream, because all traffic of a node has to pass the SDK's egress
 //! filter. It is not part of the SDK's API.
@@ -8,4 +8,5 @@ pub mod file;
 pub mod http;
 #[cfg(feature = "local")]
 pub mod local;
+pub mod proxy;
 pub mod tls;

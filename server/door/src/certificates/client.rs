@@ -10,7 +10,7 @@ use hyper::body::Bytes;
 use hyper::header::CONTENT_TYPE;
 use hyper::{Method, Request, Response};
 use instant_acme::{BodyWrapper, BytesResponse, HttpClient};
-use meetpoint_io::http;
+use meetpoint_io::{http, proxy};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
@@ -78,7 +78,10 @@ async fn exchange(
         request = request.body(body.to_bytes());
     }
     let host = authority.host().trim_matches(['[', ']']);
-    let tcp = TcpStream::connect((host, authority.port_u16().unwrap_or(443))).await?;
+    let tcp = proxy::connect(host, authority.port_u16().unwrap_or(443), true, |host, port| {
+        TcpStream::connect((host, port))
+    })
+    .await?;
     let stream = tls.connect(ServerName::try_from(host.to_owned()).map_err(io::Error::other)?, tcp).await?;
     let answer = http::exchange(stream, &request, MAX_RESPONSE_BYTES).await.map_err(io::Error::other)?;
     let mut response = Response::new(Full::from(answer.body));

@@ -42,7 +42,8 @@ pub(super) async fn connect<'a>(
     roots: &[CertificateDer<'static>],
 ) -> Result<Connection<'a>, Failure> {
     let host = url.host_str().unwrap_or_default();
-    let tcp = stream::tcp(host, url.port_or_known_default().unwrap_or_default()).await?;
+    let tcp =
+        stream::web(host, url.port_or_known_default().unwrap_or_default(), url.scheme() != "http").await?;
     let stream = match url.scheme() {
         "http" => Either::Left(tcp),
         _ => Either::Right(Box::new(stream::tls(tcp, host, roots).await?)),

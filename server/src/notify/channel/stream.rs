@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meetpoint_io::proxy;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -21,8 +22,20 @@ const ADDRESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Connects to a host as a URL has it.
 pub(super) async fn tcp(host: &str, port: u16) -> Result<TcpStream, Failure> {
-    let addrs = lookup_host((without_brackets(host), port)).await;
-    let addrs = addrs.map_err(|error| Failure::new(format!("the host's name has no address: {error}")))?;
+    dial(without_brackets(host).to_owned(), port).await.map_err(|error| Failure::new(error.to_string()))
+}
+
+/// Connects to a web server, through the environment's proxy if there is one.
+pub(super) async fn web(host: &str, port: u16, is_tls: bool) -> Result<TcpStream, Failure> {
+    proxy::connect(without_brackets(host), port, is_tls, dial)
+        .await
+        .map_err(|error| Failure::new(error.to_string()))
+}
+
+async fn dial(host: String, port: u16) -> io::Result<TcpStream> {
+    let addrs = lookup_host((host, port)).await;
+    let addrs =
+        addrs.map_err(|error| io::Error::other(format!("the host's name has no address: {error}")))?;
     let (v6, v4): (Vec<_>, Vec<_>) = addrs.partition(std::net::SocketAddr::is_ipv6);
     // The families take turns (RFC 8305, section 4).
     let in_turn = (0..v6.len().max(v4.len())).flat_map(|index| [v6.get(index), v4.get(index)]).flatten();
@@ -34,7 +47,7 @@ pub(super) async fn tcp(host: &str, port: u16) -> Result<TcpStream, Failure> {
             Err(elapsed) => last = io::Error::from(elapsed),
         }
     }
-    Err(Failure::new(format!("no connection to port {port}: {last}")))
+    Err(io::Error::other(format!("no connection to port {port}: {last}")))
 }
 
 /// Begins TLS. `roots` are trusted besides the authorities of this machine.

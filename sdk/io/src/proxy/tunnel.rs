@@ -1,0 +1,153 @@
+//! The handshakes of HTTP CONNECT (RFC 9110, section 9.3.6) and SOCKS5 (RFC 1928, RFC 1929). The proxy resolves names.
+
+use std::io;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use data_encoding::BASE64;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::time::timeout;
+
+use super::{Proxy, authority};
+
+/// The limit on connecting to the proxy and its handshake together.
+const TUNNEL_TIMEOUT: Duration = Duration::from_secs(7);
+const MAX_HEAD_LEN: usize = 16 << 10;
+
+const SOCKS_VERSION: u8 = 5;
+const SOCKS_NO_LOGIN: u8 = 0;
+const SOCKS_PASSWORD: u8 = 2;
+const SOCKS_PASSWORD_VERSION: u8 = 1;
+const SOCKS_CONNECT: u8 = 1;
+const SOCKS_IPV4: u8 = 1;
+const SOCKS_NAME: u8 = 3;
+const SOCKS_IPV6: u8 = 4;
+
+impl Proxy {
+    /// Opens a tunnel to a host. `connecting` makes the connection to the proxy.
+    ///
+    /// # Errors
+    /// The text names the proxy, the cause and the remedy.
+    pub async fn tunnel<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        connecting: impl Future<Output = io::Result<S>>,
+        host: &str,
+        port: u16,
+    ) -> io::Result<S> {
+        let opening = async {
+            let unreached = |error| io::Error::other(format!("{error}; check the proxy's address"));
+            let mut stream = connecting.await.map_err(unreached)?;
+            match self.is_socks {
+                true => self.socks(&mut stream, host, port).await?,
+                false => self.http_connect(&mut stream, &authority(host, port)).await?,
+            }
+            Ok(stream)
+        };
+        let silent =
+            |_| Err(io::Error::other("no answer; check the proxy's address, and that it reaches the server"));
+        let opened = timeout(TUNNEL_TIMEOUT, opening).await.unwrap_or_else(silent);
+        opened.map_err(|error| io::Error::other(format!("proxy {self}: {error}")))
+    }
+
+    async fn http_connect(
+        &self,
+        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+        target: &str,
+    ) -> io::Result<()> {
+        if !target.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(io::Error::other("the host's name is not valid"));
+        }
+        let header = |login: &[Vec<u8>; 2]| {
+            format!("Proxy-Authorization: Basic {}\r\n", BASE64.encode(&login.join(&b':')))
+        };
+        let login = self.login.as_ref().map(header).unwrap_or_default();
+        let request =
+            format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\nUser-Agent: meetpoint\r\n{login}\r\n");
+        stream.write_all(request.as_bytes()).await?;
+        Err(io::Error::other(match read_status(stream).await? {
+            200..300 => return Ok(()),
+            401 | 407 => return Err(self.login_refused()),
+            status @ 400..500 => {
+                format!("HTTP {status}, no tunnel to {target} is allowed; many proxies allow port 443 only")
+            }
+            status => format!("HTTP {status}, {target} was not reached; check that the server runs there"),
+        }))
+    }
+
+    async fn socks(
+        &self,
+        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+        host: &str,
+        port: u16,
+    ) -> io::Result<()> {
+        self.socks_login(stream).await?;
+        let (kind, address) = match host.parse() {
+            Ok(IpAddr::V4(ip)) => (SOCKS_IPV4, ip.octets().to_vec()),
+            Ok(IpAddr::V6(ip)) => (SOCKS_IPV6, ip.octets().to_vec()),
+            Err(_) => (SOCKS_NAME, with_len(host.as_bytes())?),
+        };
+        stream
+            .write_all(
+                &[&[SOCKS_VERSION, SOCKS_CONNECT, 0, kind][..], &address, &port.to_be_bytes()].concat(),
+            )
+            .await?;
+        let bound_len = match stream.read_u32().await?.to_be_bytes() {
+            [_, 0, _, SOCKS_IPV4] => 4,
+            [_, 0, _, SOCKS_IPV6] => 16,
+            [_, 0, ..] => stream.read_u8().await?,
+            [_, reply, ..] => {
+                let target = authority(host, port);
+                return Err(io::Error::other(format!(
+                    "SOCKS reply {reply}, {target} is not allowed or was not reached"
+                )));
+            }
+        };
+        stream.read_exact(&mut vec![0; usize::from(bound_len) + size_of::<u16>()]).await.map(drop)
+    }
+
+    async fn socks_login(&self, stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {
+        let methods =
+            if self.login.is_some() { &[SOCKS_NO_LOGIN, SOCKS_PASSWORD][..] } else { &[SOCKS_NO_LOGIN] };
+        stream.write_all(&[vec![SOCKS_VERSION], with_len(methods)?].concat()).await?;
+        match (stream.read_u16().await?.to_be_bytes(), &self.login) {
+            ([SOCKS_VERSION, SOCKS_NO_LOGIN], _) => Ok(()),
+            ([SOCKS_VERSION, SOCKS_PASSWORD], Some([user, password])) => {
+                stream
+                    .write_all(&[vec![SOCKS_PASSWORD_VERSION], with_len(user)?, with_len(password)?].concat())
+                    .await?;
+                let [_, status] = stream.read_u16().await?.to_be_bytes();
+                if status == 0 { Ok(()) } else { Err(self.login_refused()) }
+            }
+            ([SOCKS_VERSION, _], _) => Err(self.login_refused()),
+            _ => Err(io::Error::other("the answer is not SOCKS5; check the scheme of the proxy's URL")),
+        }
+    }
+
+    fn login_refused(&self) -> io::Error {
+        io::Error::other(match self.login {
+            Some(_) => {
+                "user or password is wrong, or the proxy wants NTLM or Kerberos, which need a local proxy such as cntlm"
+            }
+            None => "a login is required; put USER:PASSWORD@ before the proxy's host",
+        })
+    }
+}
+
+/// Reads a response's head byte by byte, because what follows belongs to the tunnel.
+async fn read_status(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<u16> {
+    let not_http = || io::Error::other("the answer is not HTTP; check the scheme of the proxy's URL");
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") && !head.ends_with(b"\n\n") {
+        head.push(stream.read_u8().await.ok().filter(|_| head.len() < MAX_HEAD_LEN).ok_or_else(not_http)?);
+    }
+    let head = String::from_utf8_lossy(&head);
+    head.strip_prefix("HTTP/")
+        .and_then(|rest| rest.split_whitespace().nth(1)?.parse().ok())
+        .ok_or_else(not_http)
+}
+
+fn with_len(bytes: &[u8]) -> io::Result<Vec<u8>> {
+    let len = u8::try_from(bytes.len())
+        .map_err(|_| io::Error::other("SOCKS5 takes names and passwords of 255 bytes at most"))?;
+    Ok([&[len], bytes].concat())
+}
