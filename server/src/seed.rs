@@ -91,7 +91,8 @@ impl Seed {
         let StunChannels { observations, requests } = ends.channels;
         let homes = Homes { key, identity, listen_addrs, addresses, requests, table: Arc::default() };
         let home = Arc::new(Home::new(homes, invitation, http.port(), config.external_ip.is_some()));
-        let listener = Listener::new(TcpListener::from_std(socket)?, &home, &config.access_limits)?;
+        let listener =
+            Listener::new(TcpListener::from_std(socket)?, &home, ends.handle, &config.access_limits)?;
         let http = shown(http, config.listens_by_default.http);
         Ok(Self { http, home, listener, turn, observations, _keys: keys, _data: data })
     }

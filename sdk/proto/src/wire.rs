@@ -55,6 +55,8 @@ pub const TAKES_RESUMPTION: u16 = 2;
 pub const IGNORES_NEW_TYPES: u16 = 1;
 /// The path of the WebSocket.
 pub const CONTROL_PATH: &str = "/v1/control";
+/// The subprotocol of a WebSocket at [`CONTROL_PATH`] that carries TURN instead of the control channel.
+pub const RELAY_SUBPROTOCOL: &str = "turn";
 /// The header with which a server opens control channels while it serves alone, because none leads.
 pub const LEADERLESS_HEADER: &str = "meetpoint-leaderless";
 /// Largest frame either side sends or takes. An introduction is about 2 KiB.

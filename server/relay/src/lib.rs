@@ -13,6 +13,7 @@
 //! database.
 
 mod addresses;
+mod adopted;
 mod connection_limiter;
 mod keys;
 pub mod proxy_protocol;
@@ -29,6 +30,6 @@ pub use keys::RelayKeys;
 pub use server::{Config, RelayServer, RunError, TurnConfig};
 pub use sockets::{BindConfig, BindError, ListenerAddrs, ListenerKind, Sockets, StreamKind};
 pub use source::Source;
-pub use stream::TLS_HANDSHAKE;
+pub use stream::{STUN_REQUEST, TLS_HANDSHAKE, TURN_ALPN};
 pub use stun_channel::{STUN_QUEUE, StunChannels, StunObservation, StunRequest};
 pub use udp::{AllocationSnapshot, RelayHandle, ShardState, StunError};

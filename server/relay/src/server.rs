@@ -16,6 +16,7 @@ use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
 use crate::addresses::Addresses;
+use crate::adopted::Adopted;
 use crate::keys::RelayKeys;
 use crate::sockets::{Sockets, StunSocket};
 use crate::stream::{self, ListenerContext, Streams};
@@ -26,6 +27,8 @@ use crate::udp::{self, Inboxes, Message, RelayHandle, ShardConfig, Shards, StunE
 pub struct Config {
     /// `None`: the server answers STUN only.
     pub turn: Option<TurnConfig>,
+    /// The HTTP listener, whose connections may be [adopted](RelayHandle::adopt).
+    pub http: SocketAddr,
     /// The budgets of STUN responses and the quotas of the relay.
     pub limits: Limits,
     /// The certificate and the versions of TLS. The server sets the ALPN protocols itself.
@@ -70,6 +73,7 @@ pub enum RunError {
 pub struct RelayServer {
     shards: Shards,
     streams: Streams,
+    adopted: mpsc::Sender<Adopted>,
     listeners: Listeners,
     addresses: watch::Receiver<Addresses>,
 }
@@ -80,11 +84,12 @@ impl RelayServer {
     /// # Errors
     /// [`StunError`]; the sockets are closed.
     pub fn new(sockets: Sockets, config: Config) -> Result<(Self, StunChannels), StunError> {
-        let Config { turn, limits, tls, trusted_proxies, keys, mut addresses, seed } = config;
+        let Config { turn, http, limits, tls, trusted_proxies, keys, mut addresses, seed } = config;
         let now = addresses.borrow_and_update().clone();
         let udp = sockets.udp_addrs();
-        let streams = Streams::new(sockets.streams, ListenerId(udp.len() as u8), tls, trusted_proxies);
-        let listeners = Listeners { udp, streams: streams.listeners() };
+        let mut streams = Streams::new(sockets.streams, ListenerId(udp.len() as u8), tls, trusted_proxies);
+        let (adopted, http) = streams.adopt_from(http);
+        let listeners = Listeners { udp, streams: [streams.listeners(), vec![http]].concat() };
         let in_kernel = turn.as_ref().is_some_and(|turn| turn.in_kernel);
         let kernel = if in_kernel { kernel_relay(&sockets.udp, addresses.clone()) } else { Vec::new() };
         let max_offloads = kernel.first().map_or(0, KernelChannels::capacity);
@@ -100,13 +105,13 @@ impl RelayServer {
         let (observation_sender, observations) = mpsc::channel(STUN_QUEUE);
         let (requests, request_receiver) = mpsc::channel(STUN_QUEUE);
         let shards = Shards::new(sockets.udp, config, &observation_sender, request_receiver)?;
-        Ok((Self { shards, streams, listeners, addresses }, StunChannels { observations, requests }))
+        Ok((Self { shards, streams, adopted, listeners, addresses }, StunChannels { observations, requests }))
     }
 
     /// A handle for queries and commands, which are answered while the server runs.
     #[must_use]
     pub fn handle(&self) -> RelayHandle {
-        RelayHandle::new(self.shards.inboxes())
+        RelayHandle::new(self.shards.inboxes(), self.adopted.clone())
     }
 
     /// Serves until `stop` is cancelled. `stop_streams` ends TCP and TLS earlier: no connection is accepted any more, and each open one
@@ -120,7 +125,7 @@ impl RelayServer {
         stop_streams: CancellationToken,
         stop: CancellationToken,
     ) -> Result<(), RunError> {
-        let Self { shards, streams, listeners, addresses } = self;
+        let Self { shards, streams, listeners, addresses, .. } = self;
         let inboxes = shards.inboxes();
         let context = ListenerContext { inboxes: shards.inboxes(), tasks, stop: stop_streams };
         tokio::select! {

@@ -41,6 +41,7 @@ use super::App;
 use super::cork::Cork;
 use super::frames::{error_text, is_too_long};
 use super::problem::{Problem, ProblemCode};
+use super::turn_socket;
 use crate::broker_channel::{BrokerHandle, Connection, Gone, Outgoing, Via};
 use crate::clock::millis;
 
@@ -72,6 +73,9 @@ pub(super) async fn upgrade(
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Response> {
     let upgrade = upgrade.map_err(|error| NoUpgrade(error.body_text()).into_response())?;
+    if turn_socket::is_requested(&headers) {
+        return Ok(turn_socket::open(upgrade, app.stun.machines.clone(), source));
+    }
     let opening = opening_headers(&app, source, binding, &headers).await?;
     let (tasks, halt) = (app.lifecycle.tasks.clone(), app.lifecycle.halt.clone());
     let mut response = with_limits(upgrade).on_upgrade(move |socket| {

@@ -65,6 +65,7 @@ pub(crate) mod status;
 pub(crate) mod tls;
 mod tokens;
 mod tunnel;
+mod turn_socket;
 pub(crate) mod write_timeout;
 
 use std::time::Duration;

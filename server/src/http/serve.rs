@@ -1,4 +1,4 @@
-//! The listener: one port for TLS and plain HTTP.
+//! The listener: one port for HTTP and TURN, each with TLS and without.
 //!
 //! The first byte decides: 0x16 begins a TLS handshake record (RFC 8446, section 5.1), and no HTTP method. Everything that an
 //! unauthenticated client can keep open is limited in number and in time.
@@ -15,7 +15,8 @@ use axum::http::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use meetpoint_relay::TLS_HANDSHAKE;
+use meetpoint_relay::{RelayHandle, STUN_REQUEST, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
+use tokio::io::AsyncBufReadExt as _;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
@@ -44,8 +45,8 @@ pub(super) const MAX_HEAD_BYTES: usize = 48 * 1024;
 const MAX_HEADERS: usize = 100;
 /// The pause after `accept` has failed, usually for lack of file descriptors.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// WebSockets start with an HTTP/1.1 request.
-pub(crate) const PROTOCOLS: [&[u8]; 1] = [b"http/1.1"];
+/// The ALPN protocols, the preferred one first. WebSockets start with an HTTP/1.1 request.
+pub(crate) const PROTOCOLS: [&[u8]; 2] = [b"http/1.1", TURN_ALPN];
 
 /// The address that the client connected to, on this server or on the one that forwarded the connection.
 #[derive(Debug, Clone, Copy)]
@@ -60,6 +61,8 @@ pub(crate) struct Listener {
     tls: Arc<rustls::ServerConfig>,
     router: Router,
     handoff: Handoff<Arrival>,
+    /// Takes the connections of TURN clients, if this port serves them.
+    relay: Option<RelayHandle>,
     /// Timeout for a request's head, and so for an idle keep-alive connection.
     head_timeout: Duration,
 }
@@ -70,6 +73,7 @@ struct Shared {
     plain: Arc<PlainHttp>,
     proxies: Arc<TrustedProxies>,
     router: Router,
+    relay: Option<RelayHandle>,
     head_timeout: Duration,
     /// The listener's address.
     local: SocketAddr,
@@ -85,7 +89,15 @@ impl Listener {
         head_timeout: Duration,
     ) -> Self {
         let (router, handoff) = (super::router(app.clone()), app.raft_group.handoff.clone());
-        Self { app: app.clone(), socket, tls, router, handoff, head_timeout }
+        Self {
+            app: app.clone(),
+            socket,
+            tls,
+            router,
+            handoff,
+            relay: Some(app.stun.machines.clone()),
+            head_timeout,
+        }
     }
 
     /// The listener of `--metrics`.
@@ -96,7 +108,7 @@ impl Listener {
         head_timeout: Duration,
     ) -> Self {
         let (router, handoff) = (super::metrics_router(app.clone()), Handoff::default());
-        Self { app: app.clone(), socket, tls, router, handoff, head_timeout }
+        Self { app: app.clone(), socket, tls, router, handoff, relay: None, head_timeout }
     }
 
     /// Accepts connections until the shutdown begins.
@@ -109,6 +121,7 @@ impl Listener {
             plain: Arc::clone(&self.app.diagnostics.plain),
             proxies: Arc::clone(&access.proxies),
             router: self.router,
+            relay: self.relay,
             head_timeout: self.head_timeout,
             local,
             stop: lifecycle.shutdown.clone(),
@@ -161,10 +174,16 @@ impl Shared {
             };
             io::Result::Ok((self.open(wire, security).await?, source))
         };
-        let ((stream, security), source) = tokio::select! {
+        let ((mut stream, security), source) = tokio::select! {
             () = self.stop.cancelled() => return Ok(()),
             opened = timeout(HANDSHAKE_TIMEOUT, opening) => opened.map_err(io::Error::from)??,
         };
+        if let Some(relay) = &self.relay
+            && let Some(kind) = self.turn_transport(&mut stream).await?
+        {
+            relay.adopt(stream, source, kind).await;
+            return Ok(());
+        }
         if !is_proxy && matches!(security, Security::Plain) {
             self.plain.note(Instant::now(), source.ip());
         }
@@ -199,6 +218,22 @@ impl Shared {
             }
         };
         served.map_err(io::Error::other)
+    }
+
+    /// The transport of a client that speaks TURN. Not all of them say so by ALPN, so the first byte decides.
+    async fn turn_transport(&self, stream: &mut Stream) -> io::Result<Option<StreamKind>> {
+        match stream {
+            Either::Left(Either::Left(tcp)) => {
+                let mut first = [0];
+                Ok((tcp.peek(&mut first).await? == 1 && first == [STUN_REQUEST]).then_some(StreamKind::Tcp))
+            }
+            Either::Right(tls) if tls.get_ref().1.alpn_protocol().is_none_or(|name| name == TURN_ALPN) => {
+                let read = self.stop.run_until_cancelled(timeout(self.head_timeout, tls.fill_buf())).await;
+                let start = read.ok_or(io::ErrorKind::Interrupted)???;
+                Ok((start.first() == Some(&STUN_REQUEST)).then_some(StreamKind::Tls))
+            }
+            Either::Left(Either::Right(_)) | Either::Right(_) => Ok(None),
+        }
     }
 
     /// Peeks at the first byte, and does the TLS handshake if the client begins one.

@@ -97,6 +97,7 @@ impl TurnServer {
         });
         let config = Config {
             turn,
+            http,
             limits: config.stun_limits,
             tls: identity.server_config(&[])?,
             trusted_proxies: config.access_limits.trusted_proxies.clone(),

@@ -1,7 +1,8 @@
 //! The HTTP port while another server leads.
 //!
-//! This server ends the TLS of its clients, and holds their control connections ([`crate::http::control::link`]). All other connections
-//! are passed on to the leader, together with each client's address. A leader of an earlier release gets all of them, unchanged.
+//! This server ends the TLS of its clients, and holds their control connections ([`crate::http::control::link`]). TURN goes to its own
+//! relay. All other connections are passed on to the leader, together with each client's address. A leader of an earlier release
+//! gets all of them, unchanged.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,7 +15,7 @@ use meetpoint_proto::wire::StunServer;
 use meetpoint_raft::{
     Address, Channel, Consensus, MAX_CONNECTIONS, RETRY_INTERVAL, SiteAddresses, Tasks, accept_each,
 };
-use meetpoint_relay::{ConnectionLimiter, TLS_HANDSHAKE};
+use meetpoint_relay::{ConnectionLimiter, RelayHandle, STUN_REQUEST, StreamKind, TLS_HANDSHAKE};
 use tokio::io::{AsyncBufReadExt as _, BufReader, copy_bidirectional_with_sizes};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, watch};
@@ -59,12 +60,13 @@ impl Front {
         tls: Arc<rustls::ServerConfig>,
         held: HeldConnections,
         tasks: Tasks,
+        relay: RelayHandle,
     ) -> Self {
         let proxies = Arc::new(TrustedProxies::new(limits.trusted_proxies.clone()));
         Self {
             opening: ConnectionLimiter::new(MAX_CONNECTIONS, limits.connections_per_source),
             tls: TlsTerminator::new(tls),
-            control: ControlUpgrade::new(held, tasks, Arc::clone(&proxies), limits.head_timeout),
+            control: ControlUpgrade::new(held, tasks, relay, Arc::clone(&proxies), limits.head_timeout),
             proxies,
         }
     }
@@ -184,6 +186,12 @@ impl LeaderProxy {
         let mut stream = BufReader::with_capacity(START_BYTES, timeout(HEAD_TIMEOUT, open).await??);
         if is_control_request(timeout(HEAD_TIMEOUT, stream.fill_buf()).await??) {
             return control.serve(stream, header.addr, header.security).await;
+        }
+        if stream.buffer().first() == Some(&STUN_REQUEST) {
+            let kind =
+                if matches!(header.security, Security::Plain) { StreamKind::Tcp } else { StreamKind::Tls };
+            self.turn.handle.adopt(stream, header.addr, kind).await;
+            return Ok(());
         }
         // The leader counts the connection from here on.
         drop(permit);

@@ -124,7 +124,8 @@ impl RaftServer {
         let blocks = BlocksCopy::new(&config.data);
         let (tls, held) = (relay.identity().server_config(&PROTOCOLS)?, HeldConnections::default());
         let process = process_of(&config, &relay.running, consensus.clone(), TlsAcceptor::from(tls.clone()));
-        let front = Arc::new(Front::new(&config.access_limits, tls, held.clone(), tasks.clone()));
+        let turn = relay.running.handle.clone();
+        let front = Arc::new(Front::new(&config.access_limits, tls, held.clone(), tasks.clone(), turn));
         let logs = meetpoint_logs::Replica::replicated(&config.data.join(files::LOGS_FOLDER));
         let raft_group = RaftGroup {
             servers: Some(Arc::new(consensus.clone())),

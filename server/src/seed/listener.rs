@@ -1,7 +1,7 @@
 //! The seed's TCP port.
 //!
-//! TLS is passed on to the home server unread, unless its ClientHello offers the link's protocol. Plain HTTP is never passed on, because
-//! the seed could read it: it gets only the seed's health.
+//! TLS is passed on to the home server unread, unless its ClientHello offers the link's protocol or prefers TURN. Plain HTTP is never
+//! passed on, because the seed could read it: it gets only the seed's health.
 
 use std::convert::Infallible;
 use std::io::{self, Cursor};
@@ -16,7 +16,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use meetpoint_relay::{ConnectionLimiter, TLS_HANDSHAKE};
+use meetpoint_relay::{ConnectionLimiter, RelayHandle, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
 use parking_lot::Mutex;
 use rustls::server::Acceptor;
 use serde_json::json;
@@ -49,6 +49,7 @@ pub(super) struct Listener {
 
 struct Shared {
     home: Arc<Home>,
+    relay: RelayHandle,
     tls: TlsAcceptor,
     proxies: TrustedProxies,
 }
@@ -57,11 +58,12 @@ impl Listener {
     pub(super) fn new(
         socket: TcpListener,
         home: &Arc<Home>,
+        relay: RelayHandle,
         limits: &AccessLimits,
     ) -> Result<Self, IdentityError> {
         let tls = home.homes.identity.server_config(&PROTOCOLS)?.into();
         let proxies = TrustedProxies::new(limits.trusted_proxies.clone());
-        Ok(Self { socket, shared: Arc::new(Shared { home: Arc::clone(home), tls, proxies }) })
+        Ok(Self { socket, shared: Arc::new(Shared { home: Arc::clone(home), relay, tls, proxies }) })
     }
 
     /// Accepts connections. Never returns; dropping the future ends them all.
@@ -101,11 +103,16 @@ impl Shared {
                 http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), health);
             return timeout(OPEN_TIMEOUT, served).await?.map_err(io::Error::other);
         };
-        let is_link = offers_link(&record);
+        let offered = offered_protocols(&record).unwrap_or_default();
         let (reader, writer) = stream.into_split();
         let reader = Cursor::new(record).chain(reader);
-        if is_link {
+        if offered.iter().any(|name| name == PROTOCOL.as_bytes()) {
             Box::pin(self.link(tokio::io::join(reader, writer))).await
+        } else if offered.first().is_some_and(|name| name == TURN_ALPN) {
+            let stream =
+                timeout(OPEN_TIMEOUT, Box::pin(self.tls.accept(tokio::io::join(reader, writer)))).await??;
+            self.relay.adopt(stream, source, StreamKind::Tls).await;
+            Ok(())
         } else {
             self.pass_on(source, reader, writer).await
         }
@@ -181,11 +188,10 @@ async fn first_tls_record(stream: &mut TcpStream) -> io::Result<Option<Vec<u8>>>
     Ok(Some(record))
 }
 
-/// Whether a record is a ClientHello that offers the link's protocol.
-fn offers_link(mut record: &[u8]) -> bool {
+/// The ALPN protocols that a record offers, if it is a ClientHello.
+fn offered_protocols(mut record: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut acceptor = Acceptor::default();
-    let accepted = acceptor.read_tls(&mut record).ok().and_then(|_| acceptor.accept().ok()?);
-    accepted.is_some_and(|accepted| {
-        accepted.client_hello().alpn().into_iter().flatten().any(|name| name == PROTOCOL.as_bytes())
-    })
+    acceptor.read_tls(&mut record).ok()?;
+    let accepted = acceptor.accept().ok()??;
+    Some(accepted.client_hello().alpn()?.map(<[u8]>::to_vec).collect())
 }

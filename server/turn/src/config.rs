@@ -16,8 +16,8 @@ pub const MAX_REALM_LEN: usize = 127;
 /// Slots of the source table, see [`Limits::source_slots`].
 pub const MAX_SOURCE_SLOTS: u32 = 1 << 24;
 
-/// Two ports on two addresses of two families, each with and without TLS.
-pub const MAX_STREAM_LISTENERS: usize = 16;
+/// Two ports on two addresses of two families, each with and without TLS; and the HTTP port.
+pub const MAX_STREAM_LISTENERS: usize = 17;
 
 /// Identifies a listener: an index into [`Config::listeners`], and beyond them into [`Config::streams`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

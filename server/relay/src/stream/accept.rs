@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use rustls::{AlertDescription, ServerConfig};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -23,6 +23,7 @@ use tracing::{debug, trace, warn};
 use super::connection::{self, ConnectionInfo};
 use super::limiter::{StreamLimiter, StreamLimits, StreamPermit};
 use super::{ListenerContext, TLS_HANDSHAKE};
+use crate::adopted::Adopted;
 use crate::proxy_protocol;
 use crate::sockets::StreamKind;
 use crate::udp::Inboxes;
@@ -140,13 +141,7 @@ impl Shared {
     }
 
     fn admit(self: &Arc<Self>, stream: TcpStream, source: SocketAddr, port: Port) {
-        let permit = match self.limiter.acquire(port.listener, source) {
-            Ok(permit) => permit,
-            Err(refused) => {
-                debug!(%source, reason = %refused, "a connection was refused");
-                return;
-            }
-        };
+        let Some(permit) = self.permit(port.listener, source) else { return };
         let shared = Arc::clone(self);
         self.tasks.spawn(async move {
             if let Err(error) = shared.open(stream, source, port, &permit).await {
@@ -156,6 +151,30 @@ impl Shared {
             // The permit is held until here, because until here the shard can get messages about this connection.
             drop(permit);
         });
+    }
+
+    /// Serves the connections that the HTTP listener hands over, until told to stop.
+    pub(super) async fn adopt_all(self: Arc<Self>, listener: ListenerId, mut queue: mpsc::Receiver<Adopted>) {
+        // The machine tells the clients of a listener apart by address and port.
+        let mut substitute_ports = (1024..=u16::MAX).cycle();
+        while let Some(Adopted { stream, mut source, kind }) = queue.recv().await {
+            source.set_ip(source.ip().to_canonical());
+            if source.port() == 0 {
+                source.set_port(substitute_ports.next().unwrap_or_default());
+            }
+            let Some(permit) = self.permit(listener, source) else { continue };
+            let shared = Arc::clone(&self);
+            self.tasks.spawn(async move {
+                shared.serve(stream, ConnectionInfo { listener, source, kind }).await;
+                drop(permit);
+            });
+        }
+        self.stop.cancelled().await;
+    }
+
+    fn permit(&self, listener: ListenerId, source: SocketAddr) -> Option<StreamPermit> {
+        let permit = self.limiter.acquire(listener, source);
+        permit.inspect_err(|refused| debug!(%source, reason = %refused, "a connection was refused")).ok()
     }
 
     /// Serves a connection, after a TLS handshake if the client begins one.

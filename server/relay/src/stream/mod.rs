@@ -27,16 +27,18 @@ mod frames;
 mod limiter;
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use meetpoint_turn::{Cidr, ListenerId, StreamListener};
 use rustls::ServerConfig;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::addresses::as_seen;
+use crate::adopted::Adopted;
 use crate::sockets::{StreamKind, StreamSocket};
 use crate::udp::Inboxes;
 
@@ -45,8 +47,14 @@ use limiter::StreamLimits;
 
 /// The first byte of a connection that begins with a TLS handshake: the content type of its record (RFC 8446, section 5.1).
 pub const TLS_HANDSHAKE: u8 = 0x16;
+/// The first byte of a connection that begins with a request of STUN or TURN (RFC 7983, section 7).
+pub const STUN_REQUEST: u8 = 0;
+/// The ALPN protocol of TURN.
+pub const TURN_ALPN: &[u8] = b"stun.turn";
+/// Adopted connections that wait for their task.
+const ADOPTION_QUEUE: usize = 64;
 /// The ALPN protocols that a client may offer (RFC 7443, section 3).
-const ALPN_PROTOCOLS: [&[u8]; 2] = [b"stun.turn", b"stun.nat-discovery"];
+const ALPN_PROTOCOLS: [&[u8]; 2] = [TURN_ALPN, b"stun.nat-discovery"];
 
 /// The listeners for TCP and TLS, before they accept connections.
 pub(crate) struct Streams {
@@ -55,6 +63,7 @@ pub(crate) struct Streams {
     tls: Arc<ServerConfig>,
     trusted_proxies: Vec<Cidr>,
     limits: StreamLimits,
+    adopted: Option<(ListenerId, mpsc::Receiver<Adopted>)>,
 }
 
 /// The parts of the server that the listeners and their connections need.
@@ -93,7 +102,15 @@ impl Streams {
         trusted_proxies: Vec<Cidr>,
     ) -> Self {
         Arc::make_mut(&mut tls).alpn_protocols = ALPN_PROTOCOLS.map(<[u8]>::to_vec).into();
-        Self { sockets, first, tls, trusted_proxies, limits: StreamLimits::default() }
+        Self { sockets, first, tls, trusted_proxies, limits: StreamLimits::default(), adopted: None }
+    }
+
+    /// Also serves connections of the HTTP listener. Returns their queue, and their listener, which follows [`Self::listeners`].
+    pub(crate) fn adopt_from(&mut self, addr: SocketAddr) -> (mpsc::Sender<Adopted>, StreamListener) {
+        let id = ListenerId(self.first.0 + self.listeners().len() as u8);
+        let (sender, queue) = mpsc::channel(ADOPTION_QUEUE);
+        self.adopted = Some((id, queue));
+        (sender, StreamListener { id, transport: StreamKind::Tcp.into(), addr })
     }
 
     /// The listeners for the machine's configuration, with their bound addresses: first one for each socket's own transport, then one for
@@ -134,6 +151,9 @@ impl Streams {
             let socket = tokio::net::TcpListener::from_std(socket)?;
             let acceptor = Acceptor { socket, port, shared: Arc::clone(&shared) };
             accepting.spawn(acceptor.run());
+        }
+        if let Some((listener, queue)) = self.adopted {
+            accepting.spawn(shared.adopt_all(listener, queue));
         }
         tokio::select! {
             // Without any listener this is the only thing to wait for.

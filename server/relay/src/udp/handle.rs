@@ -1,25 +1,44 @@
 //! The handle by which the rest of the program lists and ends allocations, reads counters and changes quotas. Each query goes through the
 //! inboxes, and is answered by the shards' threads.
 
+use std::net::SocketAddr;
+
 use meetpoint_turn::{AllocationId, RelayPolicy};
-use tokio::sync::oneshot;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::{mpsc, oneshot};
 
 use super::inbox::{Inbox, Inboxes, Message};
 use super::query::{AllocationSnapshot, Query, ShardState};
+use crate::adopted::Adopted;
+use crate::sockets::StreamKind;
 
 /// Sends queries and commands to the shards of a running server. Clones refer to the same server.
 #[derive(Debug, Clone)]
-pub struct RelayHandle(Inboxes);
+pub struct RelayHandle {
+    inboxes: Inboxes,
+    adopted: mpsc::Sender<Adopted>,
+}
 
 impl RelayHandle {
-    pub(crate) fn new(inboxes: Inboxes) -> Self {
-        Self(inboxes)
+    pub(crate) fn new(inboxes: Inboxes, adopted: mpsc::Sender<Adopted>) -> Self {
+        Self { inboxes, adopted }
+    }
+
+    /// Takes over the connection of a STUN or TURN client that has come to the HTTP port. The limits of the other connections apply.
+    pub async fn adopt(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+        source: SocketAddr,
+        kind: StreamKind,
+    ) {
+        // If the server is ending the connection is dropped.
+        let _ = self.adopted.send(Adopted { stream: Box::new(stream), source, kind }).await;
     }
 
     /// At most `limit` allocations whose numbers are greater than `after`, in the order of their numbers. `None` if the server is ending.
     pub async fn allocations(&self, after: Option<u64>, limit: usize) -> Option<Vec<AllocationSnapshot>> {
         let mut all = Vec::new();
-        for inbox in self.0.iter() {
+        for inbox in self.inboxes.iter() {
             let query = |reply| Query::Allocations { after, limit, reply };
             all.extend(ask(inbox, query).await?);
         }
@@ -31,7 +50,7 @@ impl RelayHandle {
     /// The state of each shard. `None` if the server is ending.
     pub async fn states(&self) -> Option<Vec<ShardState>> {
         let mut all = Vec::new();
-        for inbox in self.0.iter() {
+        for inbox in self.inboxes.iter() {
             all.push(ask(inbox, |reply| Query::State { reply }).await?);
         }
         Some(all)
@@ -39,7 +58,7 @@ impl RelayHandle {
 
     /// Replaces the quotas and peer rules of all shards.
     pub async fn set_policy(&self, policy: &RelayPolicy) {
-        for inbox in self.0.iter() {
+        for inbox in self.inboxes.iter() {
             // Sending fails only if the shard's thread has ended, and then the server ends too.
             let _ = inbox.send(Message::Policy(Box::new(policy.clone()))).await;
         }
@@ -47,7 +66,7 @@ impl RelayHandle {
 
     /// Ends an allocation, and returns whether it existed. `None` if the server is ending.
     pub async fn end(&self, id: u64) -> Option<bool> {
-        match self.0.at(AllocationId::from_number(id).shard()) {
+        match self.inboxes.at(AllocationId::from_number(id).shard()) {
             Some(inbox) => ask(inbox, |reply| Query::End { id, reply }).await,
             None => Some(false),
         }

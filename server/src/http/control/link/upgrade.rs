@@ -23,6 +23,7 @@ use meetpoint_proto::addr;
 use meetpoint_proto::secret::channel::ChannelBinding;
 use meetpoint_proto::wire::CONTROL_PATH;
 use meetpoint_raft::Tasks;
+use meetpoint_relay::RelayHandle;
 use tokio::time::timeout;
 use tower::ServiceExt as _;
 
@@ -32,7 +33,7 @@ use crate::http::control::{NoUpgrade, Writer, converse, secret_proof, with_limit
 use crate::http::cork::{Cork, CorkedStream};
 use crate::http::problem::{self, Problem, ProblemCode};
 use crate::http::serve::MAX_HEAD_BYTES;
-use crate::http::{forwarded, limit};
+use crate::http::{forwarded, limit, turn_socket};
 use crate::trusted_proxies::TrustedProxies;
 
 /// How long a request waits for a leader and its verdict. An election takes less.
@@ -56,6 +57,7 @@ pub(crate) struct ControlUpgrade {
 struct Holder {
     held: HeldConnections,
     tasks: Tasks,
+    relay: RelayHandle,
 }
 
 /// The facts of the connection on which a request has come.
@@ -70,6 +72,7 @@ impl ControlUpgrade {
     pub(crate) fn new(
         held: HeldConnections,
         tasks: Tasks,
+        relay: RelayHandle,
         proxies: Arc<TrustedProxies>,
         head_timeout: Duration,
     ) -> Self {
@@ -79,7 +82,7 @@ impl ControlUpgrade {
             .layer(from_fn(limit::head))
             .layer(from_fn(problem::normalise))
             .layer(map_response(close_after_refusal))
-            .with_state(Holder { held, tasks });
+            .with_state(Holder { held, tasks, relay });
         Self { router, proxies, head_timeout }
     }
 
@@ -117,13 +120,16 @@ async fn close_after_refusal(mut response: Response) -> Response {
 }
 
 async fn upgrade(
-    State(Holder { held, tasks }): State<Holder>,
+    State(Holder { held, tasks, relay }): State<Holder>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     Extension(Transport { binding, is_exposed }): Extension<Transport>,
     headers: HeaderMap,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Response> {
     let upgrade = upgrade.map_err(|error| NoUpgrade(error.body_text()).into_response())?;
+    if turn_socket::is_requested(&headers) {
+        return Ok(turn_socket::open(upgrade, relay, source));
+    }
     let source = addr::unmap(source);
     let verdict = async {
         let link = held.link().await;
