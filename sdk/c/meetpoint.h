@@ -65,8 +65,8 @@ void meetpoint_set_timeout(uint32_t milliseconds);
  *
  * `name` and a right to join are enough: `join_token` or `cluster_secret`. The others: `server` (a URL), `seed`
  * (NAME@HOST:PORT), `cluster`, `membership`, `fingerprint`, `key_file`, `capability`, `datacenter`, `rack`, `metadata` (KEY=VALUE),
- * `node_addr` and `udp_addr` (IP:PORT), `network_type`, `expect_network`, `insecure_http` (true or false), and in seconds
- * `start_timeout`, `give_up_after`, `linger`, `datagram_max_age` and `detours`.
+ * `node_addr` and `udp_addr` (IP:PORT), `network_type`, `expect_network`, `proxy`, `insecure_http` and `relay_only` (true or false),
+ * and in seconds `start_timeout`, `give_up_after`, `linger`, `datagram_max_age` and `detours`.
  * Those of which there can be several may be repeated. */
 meetpoint_status meetpoint_node_start(const char *const settings[], meetpoint_node **node);
 

@@ -97,6 +97,8 @@ pub(crate) struct Parts {
     pub(crate) port_lease: Duration,
     /// Whether the router is asked at all.
     pub(crate) maps_port: bool,
+    /// The node sends no UDP, and offers no address.
+    pub(crate) is_relay_only: bool,
     /// Paths may lead through other nodes, once that has been quicker for so long.
     pub(crate) detours: Option<Duration>,
 }
@@ -198,6 +200,7 @@ impl Driver {
             self.parts.mux.set_forwarding(true);
             self.feed(Input::Detours(self.parts.detours));
         }
+        self.feed(Input::ControlPortRelay);
         // The agent opens the control channel as its first act.
         self.parts.agent.handle_timeout(Instant::now());
         self.perform();
@@ -350,7 +353,7 @@ impl Driver {
     }
 
     fn datagram(&mut self, socket: Socket, received: Instant, source: SocketAddr, payload: &[u8]) {
-        let source = addr::unmap(source);
+        let source = self.parts.egress.nat64.incoming(addr::unmap(source));
         self.parts.agent.handle(received, Input::Datagram { socket, source, payload });
     }
 
@@ -373,15 +376,20 @@ impl Driver {
         }
         match event {
             ControlEvent::Opened { local, remote, seeds, polls } => {
-                self.is_websocket_mute = !polls;
                 self.parts.shared.set_polls(polls);
                 // Before the server can say that this node has to join elsewhere.
                 seeds.into_iter().for_each(|seed| self.heard_of(&SourceEvent::of_seed(seed)));
                 self.report_interfaces();
+                self.perform();
+                if number != self.channel_number {
+                    // The agent has started anew because of a new network, such as NAT64.
+                    return;
+                }
+                self.is_websocket_mute = !polls;
                 let (local, remote) = (addr::unmap(local), addr::unmap(remote));
                 self.server_addr = Some(remote);
                 self.route = (Some(local.ip()), interfaces::default_gateway());
-                self.feed(Input::ControlOpened { local, remote });
+                self.feed(Input::ControlOpened { local, remote: self.parts.egress.nat64.incoming(remote) });
             }
             ControlEvent::Message(message) => {
                 self.is_websocket_mute = false;
@@ -463,11 +471,17 @@ impl Driver {
     }
 
     fn report_interfaces(&mut self) {
-        let list = match interfaces::list() {
+        let mut list = match interfaces::list() {
             Ok(list) => list,
             Err(error) => return tracing::warn!(%error, "cannot list this machine's addresses"),
         };
-        let ports: Vec<SocketAddr> = self.parts.mux.local_addrs().collect();
+        let nat64 = &self.parts.egress.nat64;
+        if nat64.is_active() {
+            nat64.review(Instant::now(), interfaces::ipv6_only_source());
+            list.extend(nat64.interface());
+        }
+        let ports: Vec<SocketAddr> =
+            self.parts.mux.local_addrs().filter(|_| !self.parts.is_relay_only).collect();
         let port = |v4: bool| ports.iter().find(|addr| addr.is_ipv4() == v4).map(SocketAddr::port);
         let (port_v4, port_v6) = (port(true), port(false));
         self.feed(Input::Interfaces { list, port_v4, port_v6 });
@@ -504,6 +518,9 @@ impl Driver {
                 PathActivity::Busy => self.feed(Input::Busy { peer }),
                 PathActivity::Unheard => self.feed(Input::Unheard { peer }),
                 PathActivity::Quiet => self.parts.mux.paths().unwatch(&peer),
+            }
+            if activity != PathActivity::Quiet {
+                self.feed(Input::ProbeSize { peer, is_doubted: activity == PathActivity::Unheard });
             }
         }
     }

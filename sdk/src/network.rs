@@ -5,5 +5,6 @@ pub(crate) mod dial;
 pub(crate) mod egress;
 pub(crate) mod http;
 pub(crate) mod interfaces;
+pub(crate) mod nat64;
 pub(crate) mod netcheck;
 pub(crate) mod route;

@@ -114,9 +114,14 @@ const MAX_STREAMS: u32 = 256;
 /// Bytes a peer may have in flight on one stream: 100 ms at 200 Mbit/s.
 const STREAM_WINDOW_LEN: u32 = 2 << 20;
 
-/// Bytes a peer may have in flight on all streams of a connection, and what a node holds in memory for it. So 31 streams that are not
-/// read, such as paused downloads, hold up no others.
-const RECEIVE_WINDOW_LEN: u32 = 32 * STREAM_WINDOW_LEN;
+/// Bytes a peer may have in flight on all streams of a connection, and what a node holds in memory for it. So streams that are not read,
+/// such as paused downloads, hold up no other of their kind. quinn grants more only in steps of an eighth, which is added.
+const RECEIVE_WINDOW_LEN: u32 = MAX_STREAMS * STREAM_WINDOW_LEN / 7 * 8;
+
+/// A packet counts as lost when a later one is acknowledged and it is this many round trips old, as in RACK (RFC 8985, section 3.3.2). QUIC's
+/// other rule, three later packets, takes the reordering of mobile and bonded lines for congestion.
+const LOSS_TIME_THRESHOLD: f32 = 1.25;
+const LOSS_PACKET_THRESHOLD: u32 = 256;
 
 /// Bytes that wait to be acknowledged, on all streams of a connection.
 const SEND_WINDOW_LEN: u32 = 8 << 20;
@@ -336,6 +341,8 @@ fn transport_config(idle_timeout: Duration, is_jumbo: bool) -> TransportConfig {
         .mtu_discovery_config(is_jumbo.then(jumbo_discovery))
         .max_idle_timeout(Some(VarInt::from_u32(idle_ms).into()))
         .congestion_controller_factory(Arc::new(congestion::Factory))
+        .time_threshold(LOSS_TIME_THRESHOLD)
+        .packet_threshold(LOSS_PACKET_THRESHOLD)
         .max_concurrent_bidi_streams(MAX_STREAMS.into())
         .max_concurrent_uni_streams(MAX_STREAMS.into())
         .stream_receive_window(STREAM_WINDOW_LEN.into())

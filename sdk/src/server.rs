@@ -2,6 +2,8 @@
 
 pub(crate) mod control;
 pub(crate) mod polling;
+mod portal;
+pub(crate) mod relay_socket;
 pub(crate) mod secret_trust;
 pub(crate) mod signed_request;
 pub(crate) mod stream;

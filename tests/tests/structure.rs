@@ -84,6 +84,7 @@ const CRATES: [(&str, &[&str]); 9] = [
         &[
             "addresses keys proxy_protocol source stun_channel",
             "connection_limiter sockets",
+            "adopted",
             "udp",
             "stream",
             "server",

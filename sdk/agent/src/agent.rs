@@ -181,6 +181,12 @@ impl Agent {
         self.relays.server()?.access.fingerprint
     }
 
+    /// Whether a direct path to the peer passes checks, but no packets of full size.
+    #[must_use]
+    pub fn has_black_hole(&self, peer: &NodeId) -> bool {
+        self.peers.get(peer).is_some_and(|peer| peer.path.has_black_hole())
+    }
+
     /// When the peer last asked for a path to this node, if there still is one or may soon be.
     #[must_use]
     pub fn last_connect_request(&self, peer: &NodeId) -> Option<Instant> {
@@ -241,6 +247,10 @@ impl Agent {
             Input::CancelConnect { request } => self.cancel_connect(request),
             Input::Busy { peer } => self.tell_path(now, peer, path::Input::Busy),
             Input::Unheard { peer } => self.tell_path(now, peer, path::Input::Unheard),
+            Input::ProbeSize { peer, is_doubted } => {
+                self.tell_path(now, peer, path::Input::ProbeSize { is_doubted });
+            }
+            Input::ControlPortRelay => self.relays.allow_control_port(),
             Input::Release { peer } => self.release(now, peer),
             Input::Introducer { peer, open } => self.introducer_opened(now, peer, open),
             Input::FromIntroducer { peer, message } => self.introducer_said(now, peer, message),

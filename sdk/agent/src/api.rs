@@ -16,6 +16,9 @@ use meetpoint_proto::{
 
 pub use lease::{LeaseNews, LeaseWish};
 
+/// Stands for the address of a server whose name only a proxy can resolve: the dummy address of RFC 7600.
+pub const UNKNOWN_SERVER_IP: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 0, 8));
+
 /// A socket of the node, or another transport for its datagrams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Socket {
@@ -195,7 +198,7 @@ pub enum Input<'a> {
     ControlOpened {
         /// This node's end: the source address it uses towards the server.
         local: SocketAddr,
-        /// The server's end.
+        /// The server's end; at [`UNKNOWN_SERVER_IP`] if only a proxy knows it.
         remote: SocketAddr,
     },
     /// The control connection could not be opened, or it ended. Never for a connection that [`Output::OpenControl`] or
@@ -275,6 +278,15 @@ pub enum Input<'a> {
         /// The peer.
         peer: NodeId,
     },
+    /// Packets of full size go to this peer: the agent finds out whether the direct path passes them.
+    ProbeSize {
+        /// The peer.
+        peer: NodeId,
+        /// The packets seem to be lost, so an earlier result no longer counts.
+        is_doubted: bool,
+    },
+    /// The shell can reach the relay at the server's control port.
+    ControlPortRelay,
     /// The last connection to this peer is closed: its path is given up (and [`Output::Path`] says so).
     Release {
         /// The peer.
@@ -395,6 +407,13 @@ pub enum Output {
         to: SocketAddr,
         /// TLS, with [`Agent::relay_fingerprint`](crate::Agent::relay_fingerprint) or else the control channel's trust in the server.
         tls: bool,
+    },
+    /// Like [`Output::OpenStream`], by the route of the control channel. Only after [`Input::ControlPortRelay`].
+    OpenControlPortStream {
+        /// The id of the new stream.
+        stream: StreamId,
+        /// The source to give for the stream's frames.
+        relay: SocketAddr,
     },
     /// Close a stream, or stop opening it. No [`Input::Stream`] follows.
     CloseStream {

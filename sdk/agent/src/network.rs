@@ -89,8 +89,11 @@ impl Network {
         !before.interfaces.is_empty() && self.has_more_than(before)
     }
 
-    fn is_on_link(&self, ip: IpAddr) -> bool {
-        self.interfaces.iter().any(|interface| in_prefix(ip, interface))
+    /// Whether an address is private and beyond a router, in a cluster whose nodes may be in other private networks.
+    pub(crate) fn is_routed_private(&self, ip: IpAddr) -> bool {
+        let is_private_cluster = self.reach.as_ref().is_some_and(|reach| reach.private_only);
+        let is_on_link = self.interfaces.iter().any(|interface| in_prefix(ip, interface));
+        addr::classify(ip) == AddressClass::Private && !is_private_cluster && !is_on_link
     }
 
     /// The addresses to offer: the one used towards the server, then those that other machines can most likely reach.
@@ -116,13 +119,7 @@ impl Network {
     pub(crate) fn may_probe(&self, to: SocketAddr) -> bool {
         let ip = to.ip();
         let is_own = self.has_ip(ip) && self.port(ip.is_ipv6()) == Some(to.port());
-        if !self.has_family(ip.is_ipv6()) || is_own || !self.may_answer(to) {
-            return false;
-        }
-        // In a PUBLIC cluster a private address is worth a check on the own link only: anywhere
-        // else it belongs to another machine.
-        let is_private_cluster = self.reach.as_ref().is_some_and(|reach| reach.private_only);
-        addr::classify(ip) != AddressClass::Private || is_private_cluster || self.is_on_link(ip)
+        self.has_family(ip.is_ipv6()) && !is_own && self.may_answer(to)
     }
 
     /// Whether an authenticated check from this source may be answered, and checked back.
@@ -252,18 +249,18 @@ mod tests {
     #[test]
     fn probe_table() {
         let cases = [
-            // In a PUBLIC cluster: public anywhere, private on-link only, loopback never.
+            // In a PUBLIC cluster: public and private anywhere, loopback never.
             (false, "10.0.1.2", "20.0.9.9:1", true),
             (false, "10.0.1.2", "10.0.1.77:1", true),
-            (false, "10.0.1.2", "10.0.2.77:1", false),
+            (false, "10.0.1.2", "10.0.2.77:1", true),
             (false, "10.0.1.2", "192.168.200.1:1", true),
-            (false, "10.0.1.2", "100.64.0.1:1", false),
+            (false, "10.0.1.2", "100.64.0.1:1", true),
             (false, "10.0.1.2", "127.0.0.1:1", false),
             (false, "10.0.1.2", "[::ffff:127.0.0.1]:1", false),
             (false, "10.0.1.2", "[2606:4700::9]:1", true),
             (false, "10.0.1.2", "[fe80::9]:1", false),
             (false, "10.0.1.2", "[fd00::9]:1", true),
-            (false, "10.0.1.2", "[fd01::9]:1", false),
+            (false, "10.0.1.2", "[fd01::9]:1", true),
             // In a PRIVATE one: private anywhere, public never.
             (true, "10.0.1.2", "20.0.9.9:1", false),
             (true, "10.0.1.2", "10.0.2.77:1", true),

@@ -288,7 +288,19 @@ pub(crate) enum CheckName<'a> {
 
 /// A punch or consent check.
 pub(crate) fn check(id: TransactionId, name: CheckName<'_>, key: &Key) -> Vec<u8> {
+    finish_check(start(Class::Request, id), name, key)
+}
+
+/// A check of `len` bytes, a multiple of four (RFC 5780, section 7.6).
+pub(crate) fn padded_check(id: TransactionId, name: CheckName<'_>, key: &Key, len: usize) -> Vec<u8> {
+    const ATTRIBUTE_HEADER_LEN: usize = 4;
+    let padding = len.saturating_sub(check(id, name, key).len() + ATTRIBUTE_HEADER_LEN);
     let mut writer = start(Class::Request, id);
+    writer.attribute(attr::PADDING, &vec![0; padding]);
+    finish_check(writer, name, key)
+}
+
+fn finish_check(mut writer: Writer, name: CheckName<'_>, key: &Key) -> Vec<u8> {
     match name {
         CheckName::Long(name) => {
             writer.attribute(attr::USERNAME, name.as_bytes());

@@ -45,6 +45,8 @@ fn with(builder: Builder, name: &str, value: &str) -> Result<Builder, Failure> {
         "insecure_http" => builder.insecure_http(read(name, value)?),
         "start_timeout" => builder.start_timeout(seconds(name, value)?),
         "give_up_after" => builder.give_up_after(seconds(name, value)?),
+        "proxy" => builder.proxy(value),
+        "relay_only" => builder.relay_only(read(name, value)?),
         "linger" => builder.linger(seconds(name, value)?),
         "datagram_max_age" => builder.datagram_max_age(seconds(name, value)?),
         "detours" => builder.detours(seconds(name, value)?),

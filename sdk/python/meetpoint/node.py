@@ -70,6 +70,8 @@ class Node(Protocol):
         start_timeout: float | None = None,
         give_up_after: float | None = None,
         detours: float | None = None,
+        proxy: str | None = None,
+        relay_only: bool = False,
         linger: float | None = None,
         datagram_max_age: float | None = None,
     ) -> None:

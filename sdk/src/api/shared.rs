@@ -81,6 +81,8 @@ struct PeerPath {
     path: watch::Sender<PathInfo>,
     /// `false`: it is lost, and connections wait for another one.
     is_open: bool,
+    /// A direct path drops packets of full size.
+    has_black_hole: bool,
 }
 
 /// A peer whose last connection is gone.
@@ -317,17 +319,19 @@ impl Shared {
         peers
     }
 
-    pub(crate) fn set_path(&self, peer: NodeId, identity: Identity, info: PathInfo) {
+    pub(crate) fn set_path(&self, peer: NodeId, identity: Identity, info: PathInfo, has_black_hole: bool) {
         let mut state = self.state.lock();
         match state.paths.get_mut(&peer) {
             Some(known) => {
                 (known.identity, known.is_open) = (identity, true);
+                known.has_black_hole = has_black_hole;
                 known.path.send_replace(info);
             }
             None => {
-                state
-                    .paths
-                    .insert(peer, PeerPath { identity, path: watch::Sender::new(info), is_open: true });
+                state.paths.insert(
+                    peer,
+                    PeerPath { identity, path: watch::Sender::new(info), is_open: true, has_black_hole },
+                );
             }
         }
     }
@@ -346,6 +350,10 @@ impl Shared {
             known.is_open = false;
         }
         state.paths.retain(|_, known| known.is_open || known.path.receiver_count() > 0);
+    }
+
+    pub(crate) fn has_black_hole(&self, peer: &NodeId) -> bool {
+        self.state.lock().paths.get(peer).is_some_and(|known| known.has_black_hole)
     }
 
     /// To how many peers there is a path.

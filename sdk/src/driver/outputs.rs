@@ -10,7 +10,7 @@ use meetpoint_proto::NodeId;
 use meetpoint_proto::wire::{ClientMessage, Refusal};
 
 use super::probe::Probe;
-use super::relay_stream;
+use super::relay_stream::{self, Transport};
 use super::{Driver, Stage};
 use crate::api::event::{Classification, Event, Peer};
 use crate::api::path_info::PathInfo;
@@ -65,7 +65,12 @@ impl Driver {
                     self.feed(Input::ProbeOpened { port });
                 }
                 Output::CloseProbe => self.probe = None,
-                Output::OpenStream { stream, to, tls } => self.open_stream(stream, to, tls),
+                Output::OpenStream { stream, to, tls } => {
+                    self.open_stream(stream, to, Transport::TurnPort { tls });
+                }
+                Output::OpenControlPortStream { stream, relay } => {
+                    self.open_control_port_stream(stream, relay);
+                }
                 Output::CloseStream { stream } => self.parts.mux.streams().close(stream),
                 Output::Channel { pair, channel } => self.parts.mux.paths().set_channel(pair, channel),
                 Output::Path { peer, path } => self.path(peer, path),
@@ -112,8 +117,13 @@ impl Driver {
         });
     }
 
+    fn open_control_port_stream(&mut self, stream: StreamId, relay: SocketAddr) {
+        let is_seed = self.parts.agent.relay_fingerprint().is_some();
+        self.open_stream(stream, relay, if is_seed { Transport::Alpn } else { Transport::WebSocket });
+    }
+
     /// Opens a stream to the relay of the server that the node is connected to.
-    fn open_stream(&mut self, stream: StreamId, to: SocketAddr, tls: bool) {
+    fn open_stream(&mut self, stream: StreamId, to: SocketAddr, transport: Transport) {
         let Some(mut options) = self.parts.servers.get(self.server).cloned() else {
             return self.feed(Input::Stream { stream, open: false });
         };
@@ -121,21 +131,21 @@ impl Driver {
             options.pins = [fingerprint].into_iter().collect();
         }
         let frames = self.parts.mux.streams().open(stream);
-        let task = relay_stream::run(relay_stream::StreamTask {
+        let task = relay_stream::StreamTask {
             stream,
             to,
-            tls,
+            transport,
             options,
-            frames,
             mux: Arc::clone(&self.parts.mux),
             events: self.stream_events.clone(),
-        });
+        };
         // Not cancelled with the node: it still carries the packets that close the connections.
-        self.tasks.spawn("relay stream", task);
+        self.tasks.spawn("relay stream", relay_stream::run(task, frames));
     }
 
     fn transmit(&self, socket: Socket, to: SocketAddr, payload: &[u8], ttl: Option<u8>) {
         let sent = match (socket, &self.probe) {
+            (Socket::Main | Socket::Extra(_) | Socket::Probe, _) if self.parts.is_relay_only => Ok(()),
             (Socket::Main, _) => self.parts.mux.send_to(to, payload, ttl),
             (Socket::Extra(number), _) => self.parts.mux.punch_sockets().send_to(number, to, payload, ttl),
             (Socket::Probe, Some(probe)) => probe.send_to(to, payload),
@@ -177,7 +187,7 @@ impl Driver {
         if let Some(carrier) = info.detour.and_then(|detour| self.parts.shared.path(&detour.through)) {
             info.remote = carrier.borrow().remote;
         }
-        self.parts.shared.set_path(peer, identity, info);
+        self.parts.shared.set_path(peer, identity, info, self.parts.agent.has_black_hole(&peer));
         if let Err(error) = self.parts.mux.paths().set(&peer, path.pair) {
             self.parts.shared.forget_path(&peer);
             tracing::warn!(%peer, remote = %path.pair.remote, %error, "path not taken");

@@ -45,7 +45,7 @@ impl Probe {
     ) -> Option<Self> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let socket = match fresh_socket(ipv6) {
+        let socket = match fresh_socket(ipv6 || egress.nat64.is_active()) {
             Ok(socket) => Arc::new(socket),
             Err(error) => {
                 tracing::debug!(%error, "no probe socket");

@@ -1,22 +1,30 @@
-//! A TCP or TLS connection to a relay, for nodes whose UDP does not reach the server. Each frame on it (RFC 8489, section
+//! A byte stream to a relay, for nodes whose UDP does not reach the server. Each frame on it (RFC 8489, section
 //! 6.2.2) is treated like a datagram.
 
+use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use meetpoint_agent::StreamId;
 use meetpoint_stun::frame::frame_len;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::server::stream::{ByteStream, OpenOptions, connect_beside};
+use crate::server::relay_socket;
+use crate::server::stream::{ByteStream, OpenError, OpenOptions, connect_beside};
+use crate::server::tls::TURN_ALPN;
+use crate::server::url::ServerUrl;
 use crate::socket::mux::Mux;
 
 /// The longest frame that a relay has a reason to send: a packet in an indication.
 const MAX_FRAME_LEN: usize = 4096;
+/// The frames in one write, and the bytes of one read: about a TLS record.
+const FRAMES_PER_WRITE: usize = 13;
+const READ_BUFFER_LEN: usize = 16 << 10;
 /// How long one write may take. Longer, and the server does not read.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -31,61 +39,90 @@ pub(crate) enum StreamEvent {
     Frame { stream: StreamId, server: SocketAddr, bytes: Box<[u8]>, received: Instant },
 }
 
+/// The way to the relay.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Transport {
+    TurnPort {
+        tls: bool,
+    },
+    /// A WebSocket at the control port.
+    WebSocket,
+    /// TLS with TURN's protocol name at the control port of a seed, which passes all HTTP on to its home server.
+    Alpn,
+}
+
 /// Everything a stream's task is made of.
 pub(crate) struct StreamTask {
     pub(crate) stream: StreamId,
     pub(crate) to: SocketAddr,
-    pub(crate) tls: bool,
+    pub(crate) transport: Transport,
     pub(crate) options: OpenOptions,
-    /// The frames to send. When they end the stream is closed.
-    pub(crate) frames: mpsc::Receiver<Box<[u8]>>,
     pub(crate) mux: Arc<Mux>,
     pub(crate) events: mpsc::Sender<StreamEvent>,
 }
 
 /// Opens a stream and carries frames until either side ends it.
-pub(crate) async fn run(mut task: StreamTask) {
-    let stream = task.stream;
-    let opened = tokio::select! {
-        opened = connect_beside(&task.options, task.to, task.tls) => opened,
-        // Given up before it was there.
+pub(crate) async fn run(task: StreamTask, frames: mpsc::Receiver<Box<[u8]>>) {
+    let outcome = tokio::select! {
+        biased;
+        outcome = open_and_carry(&task, frames) => outcome,
         () = task.events.closed() => return,
     };
-    match opened {
-        Ok(socket) => {
-            tracing::debug!(to = %task.to, tls = task.tls, "stream to the relay open");
-            // The driver may be gone before its streams.
-            let _ = task.events.send(StreamEvent::Opened(stream)).await;
-            if let Err(error) = carry(&mut task, socket).await {
-                tracing::debug!(to = %task.to, %error, "stream to the relay broke");
-            }
-        }
-        Err(error) => tracing::debug!(to = %task.to, tls = task.tls, %error, "no stream to the relay"),
+    if let Err(error) = outcome {
+        tracing::debug!(to = %task.to, transport = ?task.transport, %error, "no stream to the relay");
     }
-    let _ = task.events.send(StreamEvent::Closed(stream)).await;
+    // The driver may be gone before its streams.
+    let _ = task.events.send(StreamEvent::Closed(task.stream)).await;
 }
 
-async fn carry(task: &mut StreamTask, socket: Box<dyn ByteStream>) -> io::Result<()> {
-    let (mut reader, mut writer) = tokio::io::split(socket);
-    let mut buffer = Vec::with_capacity(MAX_FRAME_LEN);
-    loop {
-        tokio::select! {
-            frame = task.frames.recv() => {
-                let Some(frame) = frame else { return writer.shutdown().await };
-                let sent = timeout(WRITE_TIMEOUT, writer.write_all(&frame)).await;
-                sent.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-                if task.frames.is_empty() {
-                    timeout(WRITE_TIMEOUT, writer.flush()).await.map_err(|_| io::ErrorKind::TimedOut)??;
-                }
-            }
-            read = reader.read_buf(&mut buffer) => {
-                if read? == 0 {
-                    return Ok(());
-                }
-                take_frames(task, &mut buffer).await?;
-            }
-        }
+async fn open_and_carry(task: &StreamTask, mut frames: mpsc::Receiver<Box<[u8]>>) -> io::Result<()> {
+    let (socket, pump) = tokio::select! {
+        opened = open(task) => opened.map_err(io::Error::other)?,
+        // The agent has given the stream up.
+        None = frames.recv() => return Ok(()),
+    };
+    tracing::debug!(to = %task.to, transport = ?task.transport, "stream to the relay open");
+    let _ = task.events.send(StreamEvent::Opened(task.stream)).await;
+    let (reader, writer) = tokio::io::split(socket);
+    tokio::select! {
+        ended = read(task, reader) => ended,
+        ended = write(frames, writer) => ended,
+        _ = pump => Ok(()),
     }
+}
+
+/// Returns the stream, and a future that has to run beside it.
+async fn open(task: &StreamTask) -> Result<(Box<dyn ByteStream>, BoxFuture<'static, Option<()>>), OpenError> {
+    let options = &task.options;
+    let (to, protocols) = match task.transport {
+        Transport::TurnPort { tls } => {
+            (ServerUrl::of_host(tls, task.to.ip().to_string(), task.to.port()), &[][..])
+        }
+        Transport::Alpn => (ServerUrl { tls: true, ..options.server.clone() }, &[TURN_ALPN][..]),
+        Transport::WebSocket => {
+            let (stream, pump) = relay_socket::open(options).await?;
+            return Ok((Box::new(stream), Box::pin(pump)));
+        }
+    };
+    Ok((connect_beside(options, &to, protocols).await?, Box::pin(pending())))
+}
+
+async fn write(mut frames: mpsc::Receiver<Box<[u8]>>, mut writer: impl AsyncWrite + Unpin) -> io::Result<()> {
+    let mut batch = Vec::new();
+    while frames.recv_many(&mut batch, FRAMES_PER_WRITE).await > 0 {
+        timeout(WRITE_TIMEOUT, writer.write_all(&batch.concat())).await??;
+        timeout(WRITE_TIMEOUT, writer.flush()).await??;
+        batch.clear();
+    }
+    writer.shutdown().await
+}
+
+async fn read(task: &StreamTask, mut reader: impl AsyncRead + Unpin) -> io::Result<()> {
+    let mut buffer = Vec::with_capacity(READ_BUFFER_LEN);
+    while reader.read_buf(&mut buffer).await? > 0 {
+        take_frames(task, &mut buffer).await?;
+    }
+    Ok(())
 }
 
 /// Takes the whole frames off the front of what was read.

@@ -20,12 +20,20 @@ use std::fs;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
+use meetpoint_io::proxy::{Proxy, Variables};
 use meetpoint_proto::{AddressClass, addr};
 use socket2::Socket;
 use thiserror::Error;
 use tokio::net::{TcpStream, UdpSocket, lookup_host};
+use tokio::time::timeout;
 
+use super::interfaces;
+use super::nat64::{self, Nat64, Prefix};
+
+/// The limit on the look-up that shows a NAT64 prefix.
+const NAT64_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The names that this machine knows without a name server.
 const HOSTS_FILE: &str = if cfg!(windows) { r"C:\Windows\System32\drivers\etc\hosts" } else { "/etc/hosts" };
 /// The first file names the servers that the system's resolver asks. If that is systemd's stub, the second one names those
@@ -86,12 +94,44 @@ pub(crate) fn fresh_socket(ipv6: bool) -> io::Result<UdpSocket> {
 pub(crate) struct Egress {
     sealed: bool,
     blocked: AtomicU64,
+    pub(crate) proxy: ProxySetting,
+    pub(crate) nat64: Nat64,
+}
+
+/// The proxy for a node's TCP connections.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum ProxySetting {
+    #[default]
+    Environment,
+    Given(Proxy),
+    None,
 }
 
 impl Egress {
     /// A sealed gate lets through what stays private; any other lets all through.
     pub(crate) fn new(sealed: bool) -> Self {
-        Self { sealed, blocked: AtomicU64::new(0) }
+        Self { sealed, ..Self::default() }
+    }
+
+    /// The proxy for a host. A sealed node has none, because it could not tell where a proxy sends its packets.
+    pub(crate) fn proxy_for(&self, host: &str, is_tls: bool) -> io::Result<Option<Proxy>> {
+        match &self.proxy {
+            _ if self.sealed => Ok(None),
+            ProxySetting::Environment => Variables::of_process().proxy_for(host, is_tls),
+            ProxySetting::Given(proxy) => Ok(Some(proxy.clone())),
+            ProxySetting::None => Ok(None),
+        }
+    }
+
+    /// Learns the prefix of NAT64 by DNS if that is due. Returns the machine's address if it has only IPv6, and no prefix is known.
+    pub(crate) async fn discover_nat64(&self) -> Option<IpAddr> {
+        let source = interfaces::ipv6_only_source().filter(|_| !self.sealed);
+        if self.nat64.review(Instant::now(), source) {
+            let found = timeout(NAT64_DISCOVERY_TIMEOUT, self.resolve(nat64::DISCOVERY_NAME, 1)).await;
+            let prefix = found.into_iter().flatten().flatten().find_map(|addr| Prefix::discovered(addr.ip()));
+            self.nat64.learn(Instant::now(), source?, prefix);
+        }
+        source.filter(|_| !self.nat64.is_active())
     }
 
     /// Sends, connections and look-ups that were stopped so far.
@@ -135,7 +175,7 @@ impl Egress {
         self.check(to)?;
         // Not by the runtime's socket, which takes a new socket for busy until the runtime has polled it: the node's
         // very first datagram would be lost.
-        socket.send_to(bytes, &to.into()).map(|_| ())
+        socket.send_to(bytes, &self.nat64.outgoing(to).into()).map(|_| ())
     }
 
     /// Sends a datagram with a time to live of its own.
@@ -151,7 +191,7 @@ impl Egress {
     ) -> io::Result<()> {
         let Some(ttl) = ttl else { return self.send_to(socket, to, bytes) };
         self.check(to)?;
-        send_with_ttl(socket, to, bytes, ttl)
+        send_with_ttl(socket, self.nat64.outgoing(to), bytes, ttl)
     }
 
     /// Connects by TCP.
@@ -161,7 +201,7 @@ impl Egress {
     #[allow(clippy::disallowed_methods, reason = "this is the gate")]
     pub(crate) async fn connect(&self, to: SocketAddr) -> io::Result<TcpStream> {
         self.check(to)?;
-        TcpStream::connect(to).await
+        TcpStream::connect(self.nat64.outgoing(to)).await
     }
 
     /// The addresses of a host, without those that nothing may go to.

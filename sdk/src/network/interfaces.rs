@@ -79,6 +79,13 @@ pub(crate) fn source_towards(remote: SocketAddr) -> Option<IpAddr> {
     Some(socket.local_addr().ok()?.ip().to_canonical())
 }
 
+/// The machine's address towards the internet, if it has a default route for IPv6 and none for IPv4.
+pub(crate) fn ipv6_only_source() -> Option<IpAddr> {
+    let source = |ip| source_towards(SocketAddr::new(ip, 1));
+    let [v4, v6] = DEFAULT_ROUTE_ADDRS;
+    source(v4).is_none().then(|| source(v6))?
+}
+
 /// Whether it is an address of this machine: what is sent there does not leave it.
 pub(crate) fn is_own(ip: IpAddr) -> bool {
     let ip = ip.to_canonical();

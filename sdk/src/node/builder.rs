@@ -26,7 +26,7 @@ use crate::directory::{self, Directory};
 use crate::driver::{Driver, Parts, Stage};
 use crate::key::NodeKey;
 use crate::logs::Logs;
-use crate::network::egress::Egress;
+use crate::network::egress::{Egress, ProxySetting};
 use crate::quic::allowlist::PeerAllowlist;
 use crate::quic::{DEFAULT_PROTOCOL, PATH_LOSS_TIMEOUT, Quic};
 use crate::server::secret_trust::SecretTrust;
@@ -85,6 +85,9 @@ pub struct Builder {
     start_timeout: Duration,
     port_lease: Duration,
     maps_port: bool,
+    proxy: Option<String>,
+    waits_for_portal: bool,
+    is_relay_only: bool,
     path_loss_timeout: Duration,
     connections: lifetime::Settings,
     detours: Option<Duration>,
@@ -127,6 +130,9 @@ impl Default for Builder {
             start_timeout: START_TIMEOUT,
             port_lease: PORT_LEASE,
             maps_port: true,
+            proxy: None,
+            waits_for_portal: false,
+            is_relay_only: false,
             path_loss_timeout: PATH_LOSS_TIMEOUT,
             connections: lifetime::Settings::default(),
             detours: None,
@@ -286,6 +292,27 @@ impl Builder {
         self
     }
 
+    /// The proxy for all TCP connections to servers: `http://[USER:PASSWORD@]HOST:PORT` or `socks5://...`; an empty text for none. If not set,
+    /// `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY` decide, and the node connects directly when that proxy fails. UDP is tried in any case. A node
+    /// that [expects](Builder::expect_network) a PRIVATE cluster uses no proxy.
+    pub fn proxy(mut self, url: impl Into<String>) -> Self {
+        self.proxy = Some(url.into());
+        self
+    }
+
+    /// Whether [`Builder::start`] waits beyond its timeout for as long as the network shows a captive portal. The log names the portal's page.
+    pub fn wait_for_portal(mut self, wait: bool) -> Self {
+        self.waits_for_portal = wait;
+        self
+    }
+
+    /// Keeps this node's addresses from its peers: it sends no UDP, and all its paths lead through the relay by TCP. The server has to admit
+    /// relayed nodes.
+    pub fn relay_only(mut self, relay_only: bool) -> Self {
+        self.is_relay_only = relay_only;
+        self
+    }
+
     /// First and longest delay between attempts to reach a server: 1 s and 30 s if not set, and no less than 10 ms.
     pub fn backoff(mut self, base: Duration, max: Duration) -> Self {
         (self.backoff.base, self.backoff.max) = (base.max(MIN_RETRY), max.max(MIN_RETRY));
@@ -402,7 +429,8 @@ impl Builder {
     async fn join(self) -> Result<Node, StartError> {
         let deadline = Instant::now() + self.backoff.give_up_after.unwrap_or(self.start_timeout);
         let after_approval = self.backoff.give_up_after.is_none().then_some(self.start_timeout);
-        let egress = Arc::new(Egress::new(self.expect == Some(ClusterNetwork::Private)));
+        let egress = Arc::new(self.egress()?);
+        let waits_for_portal = self.waits_for_portal;
         let InitialServers { mut servers, mut failures, domains } =
             pool::all(&self.servers, self.insecure_http, &egress).await?;
         let all: Vec<_> = self.sources.iter().cloned().chain(domains).collect();
@@ -430,7 +458,7 @@ impl Builder {
         let node = Node::new(started);
         node.tasks().spawn("shutdown", driver.run());
         // From here on dropping the node ends the driver.
-        match first_outcome(&mut stage, deadline, after_approval).await {
+        match first_outcome(&mut stage, deadline, after_approval, waits_for_portal).await {
             Some(Stage::Joined) => Ok(node),
             Some(Stage::Ended(Ended::Rejected(refusal))) => Err(StartError::Rejected(refusal)),
             Some(Stage::Starting(failures)) => Err(hopeless_error(&failures)),
@@ -446,6 +474,16 @@ impl Builder {
                 Err(StartError::NoServer { last })
             }
         }
+    }
+
+    fn egress(&self) -> Result<Egress, StartError> {
+        let mut egress = Egress::new(self.expect == Some(ClusterNetwork::Private));
+        egress.proxy = match self.proxy.as_deref().map(trim) {
+            None => ProxySetting::Environment,
+            Some("") => ProxySetting::None,
+            Some(url) => ProxySetting::Given(url.parse().map_err(|_| StartError::Proxy)?),
+        };
+        Ok(egress)
     }
 
     /// The address of the UDP socket.
@@ -523,7 +561,8 @@ impl Builder {
             quic: quic.clone(),
             connections: Arc::new(Connections::new(self.connections)),
             port_lease: self.port_lease,
-            maps_port: self.maps_port,
+            maps_port: self.maps_port && !self.is_relay_only,
+            is_relay_only: self.is_relay_only,
             detours: self.detours,
         };
         let dialer =

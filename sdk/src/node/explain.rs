@@ -12,6 +12,8 @@ use crate::api::protocol::PeerRef;
 use crate::api::shared::Shared;
 use crate::clock::millis;
 
+const BLACK_HOLE: &str = "the direct path drops packets of 1,200 bytes, so it takes a relay: raise the MTU of the tunnel or filter between them";
+
 impl Node {
     /// Why this node has a direct path to a peer, or why not, in a sentence for people: what is known of both networks,
     /// how the last connects ended, and the path that is in use. What the peer found out about its own NAT is known once the two were
@@ -50,7 +52,8 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
         rtt_ms: millis(path.rtt),
         detour: carrier.as_deref().zip(detour.map(|detour| millis(detour.instead_of))),
     });
-    sentence(&Evidence { parties: [own, peer], attempts: &attempts, path })
+    let text = sentence(&Evidence { parties: [own, peer], attempts: &attempts, path });
+    if id.is_some_and(|id| shared.has_black_hole(&id)) { format!("{text}; {BLACK_HOLE}") } else { text }
 }
 
 #[cfg(test)]

@@ -9,6 +9,8 @@ use crate::driver::Stage;
 
 /// The longest retry delay of a node that waits for approval, for which its deadline is moved.
 const MAX_APPROVAL_RETRY_DELAY: Duration = Duration::from_secs(60);
+/// More than the time between two attempts behind a captive portal.
+const MAX_PORTAL_RETRY_DELAY: Duration = Duration::from_secs(120);
 
 /// The stage at which the start is decided; `None` if the deadline has passed or the driver is gone. While the server says that the node
 /// waits for approval, the deadline is moved to `after_approval` after the next attempt.
@@ -16,6 +18,7 @@ pub(super) async fn first_outcome(
     stages: &mut watch::Receiver<Stage>,
     mut deadline: Instant,
     after_approval: Option<Duration>,
+    waits_for_portal: bool,
 ) -> Option<Stage> {
     let (mut is_absence_told, mut is_approval_told) = (false, false);
     loop {
@@ -35,6 +38,9 @@ pub(super) async fn first_outcome(
             let moved =
                 after_approval.map(|timeout| timeout.saturating_add(retry.min(MAX_APPROVAL_RETRY_DELAY) * 2));
             deadline = moved.and_then(|moved| Instant::now().checked_add(moved)).unwrap_or(deadline);
+        }
+        if waits_for_portal && failures.has_portal() {
+            deadline = deadline.max(Instant::now() + MAX_PORTAL_RETRY_DELAY);
         }
         timeout_at(deadline, stages.changed()).await.ok()?.ok()?;
     }

@@ -22,6 +22,9 @@ use crate::sources::ServerError;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StartError {
+    /// The text of [`Builder::proxy`](crate::Builder::proxy) is no proxy's URL.
+    #[error("{}", meetpoint_io::proxy::InvalidProxy)]
+    Proxy,
     /// A server's address is invalid, or there is none.
     #[error(transparent)]
     Server(#[from] ServerError),

@@ -1,20 +1,21 @@
 //! Waits until the peer has acknowledged what was written, because QUIC's close discards the rest (RFC 9000, section 10.2).
 //!
-//! quinn reports the acknowledgement of finished streams. For open and reset ones, probes find out: a lost packet is detected within two
-//! acknowledged probes (RFC 9002, section 6.1) and repeated with the third. So all has arrived when three in a row had no stream data
-//! beside them.
+//! quinn reports the acknowledgement of finished streams. For open and reset ones, probes find out: once a later packet is acknowledged, a lost
+//! one is detected within the loss delay (RFC 9002, section 6.1.2), and repeated with the next packet. So all has arrived when no stream data
+//! was sent for that long, nor beside one more probe.
 
 use std::time::Duration;
 
 use quinn::Connection;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::LOSS_TIME_THRESHOLD;
 use super::congestion::Signals;
 use super::datagrams::nudge;
 use super::streams::Streams;
 
-/// Probes in a row during which no stream data may be sent.
-const QUIET_PROBES: u32 = 3;
+/// How much later than its delay a loss may be detected.
+const TIMER_MARGIN: Duration = Duration::from_millis(2);
 /// The time until a probe's second packet. A peer acknowledges two packets at once, and a single one after [`MAX_ACK_DELAY`].
 const SECOND_PACKET_DELAY: Duration = Duration::from_millis(1);
 const MAX_ACK_DELAY: Duration = Duration::from_millis(25);
@@ -43,12 +44,18 @@ async fn probe_until_quiet(connection: &Connection, signals: &Signals) {
         sent.stream + sent.reset_stream
     };
     let mut before = stream_frames();
-    let mut quiet_probes = 0;
-    while quiet_probes < QUIET_PROBES {
+    let mut quiet_since = Instant::now();
+    let mut is_last = false;
+    loop {
         probe(connection, signals).await;
         let after = stream_frames();
-        quiet_probes = if after == before { quiet_probes + 1 } else { 0 };
-        before = after;
+        if after != before {
+            before = after;
+            quiet_since = Instant::now();
+        } else if is_last {
+            return;
+        }
+        is_last = quiet_since.elapsed() > connection.rtt().mul_f32(LOSS_TIME_THRESHOLD) + TIMER_MARGIN;
     }
 }
 

@@ -213,3 +213,17 @@ async fn streams_that_are_not_read_hold_up_no_others() {
     let echoed = echo_between(&ab, &ba, b"a key", |_| ());
     timeout(TEST_TIMEOUT, echoed).await.expect("it does not wait for the films");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn streams_that_are_not_read_hold_up_no_other() {
+    let a = Node::new(1);
+    let mut b = Node::new(2);
+    introduce(&a, &b);
+    let (ab, ba) = connect(&a, &mut b).await;
+    let window = bytes::Bytes::from(vec![7; STREAM_WINDOW_LEN as usize]);
+    for _ in 0..40 {
+        let mut paused = ab.open_uni().await.unwrap();
+        timeout(TEST_TIMEOUT, paused.write_chunk(window.clone())).await.unwrap().unwrap();
+    }
+    timeout(TEST_TIMEOUT, echo_between(&ab, &ba, b"a key", |_| ())).await.unwrap();
+}

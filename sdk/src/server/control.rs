@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
+use super::portal;
 use super::stream::{OpenError, OpenOptions};
 use super::transport::{self, Transport};
 use super::websocket::Control;
@@ -63,7 +64,7 @@ impl Channel {
                     }
                     None
                 }
-                Err(error) => Some(error),
+                Err(error) => Some(Box::pin(portal::diagnose(&options, error)).await),
             };
             // The driver may be gone before its channels.
             let _ = events.send((number, ControlEvent::Closed(end))).await;

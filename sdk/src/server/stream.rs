@@ -22,20 +22,18 @@ use tokio_rustls::client::TlsStream;
 use super::secret_trust::{self, SecretTrust, Unproven};
 use super::tls::{self, Pins, Roots, Unverified};
 use super::url::ServerUrl;
-use crate::network::dial;
-use crate::network::egress::{Egress, ResolveError};
+use crate::network::egress::Egress;
 use crate::network::interfaces;
 
 mod error;
+mod tcp;
 
 pub(crate) use error::CONTROL_PATH;
 pub use error::{OpenError, OpenStage};
+use tcp::Connected;
 
 /// From the name's look-up to the upgraded channel. Two lost packets on a slow link fit in it.
 pub(crate) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Addresses of one name that are tried.
-const MAX_ADDRESSES: usize = 8;
 
 /// The server to connect to, and the requirements for trusting it.
 #[derive(Debug, Clone)]
@@ -171,18 +169,9 @@ pub(crate) async fn connect_by(options: &OpenOptions, deadline: Instant) -> Resu
     let late = |stage| move |_elapsed| OpenError::TimedOut { server: server.clone(), stage };
 
     let secure = server.tls || !options.pins.is_empty();
-    let addresses =
-        timeout_at(deadline, resolve(&options.egress, server)).await.map_err(late(OpenStage::Resolve))??;
-    if !secure && !options.insecure_http {
-        refuse_remote(&addresses)?;
-    }
-    let tcp = timeout_at(deadline, dial::first(&options.egress, &addresses))
-        .await
-        .map_err(late(OpenStage::Connect))?
-        .map_err(|source| OpenError::Connect { server: server.clone(), source })?;
-    let (local, remote) =
-        endpoints(&tcp).map_err(|source| OpenError::Connect { server: server.clone(), source })?;
-
+    let stays_local = !secure && !options.insecure_http;
+    let Connected { tcp, local, remote } =
+        tcp::connect(&options.egress, server, secure, stays_local, deadline).await?;
     let (stream, unproven): (Box<dyn ByteStream>, _) = if secure {
         let opened = timeout_at(deadline, secured(options, tcp)).await.map_err(late(OpenStage::Tls))??;
         (Box::new(opened.0), opened.1)
@@ -190,16 +179,6 @@ pub(crate) async fn connect_by(options: &OpenOptions, deadline: Instant) -> Resu
         (Box::new(tcp), None)
     };
     Ok(Link { stream, local, remote, secure, unproven })
-}
-
-async fn resolve(egress: &Egress, server: &ServerUrl) -> Result<Vec<SocketAddr>, OpenError> {
-    let found = egress.resolve(&server.host, server.port).await.map_err(|error| match error {
-        ResolveError::Blocked(source) => OpenError::Sealed { server: server.clone(), source },
-        ResolveError::Failed(source) => OpenError::Resolve { host: server.host.clone(), source },
-    })?;
-    let mut addresses = dial::interleave(found);
-    addresses.truncate(MAX_ADDRESSES);
-    Ok(addresses)
 }
 
 /// One address elsewhere is enough to refuse: which of them answers first is chance.
@@ -210,15 +189,6 @@ pub(crate) fn refuse_remote(addresses: &[SocketAddr]) -> Result<(), OpenError> {
     }
 }
 
-fn endpoints(tcp: &TcpStream) -> io::Result<(SocketAddr, SocketAddr)> {
-    // Messages are small and awaited, so they are not held back to be merged.
-    tcp.set_nodelay(true)?;
-    // Without this option, a message behind bulk data is only later.
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    let _ = socket2::SockRef::from(tcp).set_tcp_notsent_lowat(128 * 1024);
-    Ok((tcp.local_addr()?, tcp.peer_addr()?))
-}
-
 /// Connects to another port of a server: by TLS with the same verification, or without TLS for data that is encrypted
 /// already.
 ///
@@ -226,19 +196,17 @@ fn endpoints(tcp: &TcpStream) -> io::Result<(SocketAddr, SocketAddr)> {
 /// [`OpenError`]; nothing stays open.
 pub(crate) async fn connect_beside(
     options: &OpenOptions,
-    to: SocketAddr,
-    tls: bool,
+    to: &ServerUrl,
+    protocols: &[&[u8]],
 ) -> Result<Box<dyn ByteStream>, OpenError> {
-    let server = &options.server;
-    let failed = |source| OpenError::Connect { server: server.clone(), source };
-    let tcp = options.egress.connect(to).await.map_err(failed)?;
-    tcp.set_nodelay(true).map_err(failed)?;
-    if !tls {
+    let Connected { tcp, .. } =
+        tcp::connect(&options.egress, to, true, false, Instant::now() + OPEN_TIMEOUT).await?;
+    if !to.tls {
         return Ok(Box::new(tcp));
     }
     // The control channel's server has proven the secret, if that is what the node trusts it by.
     let pins = if options.pins.is_empty() { options.secrets.proven() } else { options.pins.clone() };
-    Ok(Box::new(secured_as(options, tcp, (&[], pins, None)).await?))
+    Ok(Box::new(secured_as(options, tcp, (protocols, pins, None)).await?))
 }
 
 /// TLS for the control channel, and whether the server still has to prove the cluster secret on it.

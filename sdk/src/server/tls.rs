@@ -28,7 +28,8 @@ use thiserror::Error;
 
 /// The control channel is a WebSocket, which starts as HTTP/1.1 (RFC 6455, section 1.7). The second name is that of STUN and
 /// TURN (RFC 7443), for servers whose TURN port is opened by the same function; HTTP servers ignore it.
-pub(crate) const CONTROL_ALPN: &[&[u8]] = &[b"http/1.1", b"stun.turn"];
+pub(crate) const CONTROL_ALPN: &[&[u8]] = &[b"http/1.1", TURN_ALPN];
+pub(crate) const TURN_ALPN: &[u8] = b"stun.turn";
 
 /// The root certificates against which public certificates are verified.
 #[derive(Debug, Clone, Default)]

@@ -17,6 +17,7 @@ use super::secret_trust::{self, Unproven};
 use super::stream::{
     ByteStream, CONTROL_PATH, Link, OPEN_TIMEOUT, OpenError, OpenOptions, OpenStage, connect_by,
 };
+use super::url::ServerUrl;
 
 /// Largest message either side may send; the largest of the protocol is a tenth of it.
 pub(crate) const MAX_MESSAGE_LEN: usize = 64 << 10;
@@ -69,25 +70,31 @@ pub(crate) async fn upgrade_by(
     timeout_at(deadline, upgrade(options, link)).await.map_err(late)?
 }
 
-async fn upgrade(options: &OpenOptions, link: Link) -> Result<Control, OpenError> {
-    let Link { stream, local, remote, secure, unproven } = link;
-    let config = WebSocketConfig::default()
+pub(super) fn config() -> WebSocketConfig {
+    WebSocketConfig::default()
         .max_message_size(Some(MAX_MESSAGE_LEN))
         .max_frame_size(Some(MAX_MESSAGE_LEN))
         .read_buffer_size(MAX_MESSAGE_LEN / 8)
         .write_buffer_size(0)
-        .max_write_buffer_size(MAX_UNSENT_LEN);
+        .max_write_buffer_size(MAX_UNSENT_LEN)
+}
+
+/// The request for a WebSocket. Its scheme is for the library's own dialling, which is not used.
+pub(super) fn request(server: &ServerUrl) -> tungstenite::Result<tungstenite::handshake::client::Request> {
+    format!("ws://{}{CONTROL_PATH}", server.authority()).into_client_request()
+}
+
+async fn upgrade(options: &OpenOptions, link: Link) -> Result<Control, OpenError> {
+    let Link { stream, local, remote, secure, unproven } = link;
     let server = &options.server;
     let failed = |source| OpenError::Upgrade { server: server.clone(), source: Box::new(source) };
-    // The scheme is for the library's own dialling, which is not used.
-    let request = format!("ws://{}{CONTROL_PATH}", server.authority());
-    let mut request = request.into_client_request().map_err(failed)?;
+    let mut request = request(server).map_err(failed)?;
     let keys = options.secrets.keys();
     if let Some(Unproven { binding, .. }) = &unproven {
         let proofs = HeaderValue::try_from(binding.request(&keys)).map_err(|error| failed(error.into()))?;
         request.headers_mut().insert(PROOF_HEADER, proofs);
     }
-    match client_async_with_config(request, stream, Some(config)).await {
+    match client_async_with_config(request, stream, Some(config())).await {
         Ok((socket, response)) => {
             let seeds = match unproven {
                 Some(unproven) => options.secrets.verify(server, &unproven, &keys, response.headers())?,

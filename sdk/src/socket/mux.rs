@@ -161,7 +161,7 @@ impl Mux {
     /// The operating system's error, `WouldBlock` included; `Unsupported` for IPv6 without IPv6; the gate's refusal. The datagram is then
     /// lost, as any may be.
     pub(crate) fn send_to(&self, remote: SocketAddr, bytes: &[u8], ttl: Option<u8>) -> io::Result<()> {
-        let remote = addr::unmap(remote);
+        let remote = self.egress.nat64.outgoing(addr::unmap(remote));
         let family = self.family_of(remote).ok_or(io::ErrorKind::Unsupported)?;
         self.egress.send_with_ttl(&SockRef::from(&*family.socket()?), remote, bytes, ttl)
     }
@@ -252,7 +252,10 @@ impl Mux {
         if self.egress.check(remote).is_err() || self.punch_sockets.try_send(remote, transmit) {
             return Ok(());
         }
-        batch::send(self, &Transmit { destination: remote, src_ip: None, ..transmit.clone() })
+        batch::send(
+            self,
+            &Transmit { destination: self.egress.nat64.outgoing(remote), src_ip: None, ..transmit.clone() },
+        )
     }
 
     /// A batch leaves as one, each of its packets behind a header of its own.
@@ -361,6 +364,7 @@ impl Mux {
         let received = Instant::now();
         let sources = self.paths.sources();
         for (buffer, meta) in buffers.iter_mut().zip(metas) {
+            meta.addr = self.egress.nat64.incoming(meta.addr);
             let source = meta.addr;
             if sources.is_relay(addr::unmap(source)) {
                 let tally = self.sort_relayed(&sources, buffer, meta, received);

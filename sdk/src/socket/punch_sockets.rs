@@ -74,7 +74,7 @@ impl PunchSockets {
         let mut table = self.table.write();
         for opened in 0..count {
             let number = first.wrapping_add(opened);
-            let socket = match fresh_socket(ipv6) {
+            let socket = match fresh_socket(ipv6 || self.egress.nat64.is_active()) {
                 Ok(socket) => Arc::new(socket),
                 Err(error) => {
                     tracing::debug!(%error, opened, count, "no more sockets");

@@ -366,6 +366,13 @@ impl ConnectFailures {
         })
     }
 
+    /// Whether a captive portal stands before some server.
+    pub(crate) fn has_portal(&self) -> bool {
+        self.servers.iter().any(|(_, failure)| {
+            matches!(failure, Some(ConnectFailure::Open(error)) if matches!(**error, OpenError::CaptivePortal { .. }))
+        })
+    }
+
     /// The error, if waiting does not help with any server and there will be no others: then the user has to change something.
     pub(crate) fn hopeless(&self) -> Option<Arc<OpenError>> {
         let hopeless = |(_, failure): &(String, Option<ConnectFailure>)| match failure {

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use meetpoint::{Fingerprint, ServerUrl, nat_behavior, open_stream, port_mapping};
+use meetpoint_io::proxy::Variables;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{JoinToken, NatBehavior};
 use serde_json::Value;
@@ -104,12 +105,20 @@ async fn ask_servers(login: &Login) -> Result<(Vec<ServerProbe>, Option<NatBehav
 
 async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<ServerProbe, Failure> {
     let pin = login.pins().first().copied();
+    let authority = server.authority();
+    let host = authority.rsplit_once(':').map_or(authority.as_str(), |(host, _)| host);
+    let is_tls = pin.is_some() || url.starts_with("https");
+    let proxy = Variables::of_process().proxy_for(host.trim_matches(['[', ']']), is_tls).ok().flatten();
     let addrs: Vec<SocketAddr> = match lookup_host(server.authority()).await {
         Ok(addrs) => addrs.collect(),
+        Err(_) if proxy.is_some() => Vec::new(),
         Err(error) => return Err(Failure::no_server(format!("{url}: {error}"))),
     };
     let (control, local) = match connect(&addrs).await {
         Ok((rtt, local)) => (Ok(rtt), Some(local)),
+        Err(error) if proxy.is_some() || error.kind() == io::ErrorKind::NetworkUnreachable => {
+            (connect_as_node(server, pin).await, None)
+        }
         Err(error) => (Err(error.to_string()), None),
     };
     let status = match &control {
@@ -126,14 +135,13 @@ async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<ServerProbe
         seen = seen.or(answer.as_ref().ok().map(|answer| (to, *answer)));
         udp[at] = Some(answer.map(|answer| answer.rtt).map_err(|error| error.to_string()));
     }
-    let authority = server.authority();
-    let host = authority.rsplit_once(':').map_or(authority.as_str(), |(host, _)| host);
     let stream = async |scheme: &str, port: Option<u16>| match port {
         Some(port) => Some(by_stream(&format!("{scheme}://{host}:{port}"), pin).await),
         None => None,
     };
     let findings = ServerFindings {
         url: url.to_owned(),
+        proxy: proxy.map(|proxy| proxy.to_string()),
         control,
         status,
         udp,
@@ -154,6 +162,12 @@ async fn connect(addrs: &[SocketAddr]) -> io::Result<(Duration, IpAddr)> {
         }
     }
     Err(last)
+}
+
+/// Connects as a node does where no direct route leads to the server: through a proxy or NAT64.
+async fn connect_as_node(server: &ServerUrl, pin: Option<Fingerprint>) -> Reached {
+    let started = Instant::now();
+    open_stream(server, pin, true).await.map(|_| started.elapsed()).map_err(|error| error.to_string())
 }
 
 /// The server's public status.

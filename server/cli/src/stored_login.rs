@@ -57,12 +57,13 @@ pub(crate) fn remembered() -> Result<Option<Login>, Failure> {
     }
 }
 
-pub(crate) fn keep(file: &Path, login: &Login) -> io::Result<()> {
+/// Writes a private file of the user, as JSON.
+pub(crate) fn keep(file: &Path, content: &impl Serialize) -> io::Result<()> {
     if let Some(folder) = file.parent() {
         home::create(folder)?;
     }
     let mut part = AtomicFile::create(file, "part", Mode::Private)?;
-    part.write_all(&serde_json::to_vec_pretty(login)?)?;
+    part.write_all(&serde_json::to_vec_pretty(content)?)?;
     home::give(part.path())?;
     part.commit()
 }

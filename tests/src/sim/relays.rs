@@ -221,6 +221,7 @@ impl World {
     /// Carries out a node's output that concerns relaying.
     pub(super) fn relay_command(&mut self, node: usize, output: Output) {
         match output {
+            Output::OpenControlPortStream { stream, .. } => self.open_stream(node, stream, true),
             Output::OpenStream { stream, tls, .. } => self.open_stream(node, stream, tls),
             Output::CloseStream { stream } => self.close_stream(node, stream),
             Output::Channel { pair, channel } => self.set_channel(node, pair, channel),

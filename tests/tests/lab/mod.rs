@@ -17,6 +17,7 @@ mod isolation;
 mod lifetimes;
 mod lift;
 mod netcheck;
+mod networks;
 mod node_flags;
 mod portmap;
 mod public_host;

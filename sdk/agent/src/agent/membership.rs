@@ -106,6 +106,15 @@ impl Agent {
             // Relays have to know that an answer is expected.
             self.hear_nat(now);
         }
+        if !self
+            .sites
+            .endpoints
+            .iter()
+            .any(|endpoint| self.network.has_uplink(endpoint.server.primary.is_ipv6()))
+        {
+            // No Binding can be sent, which counts as an unanswered one.
+            self.relays.await_udp(now);
+        }
     }
 
     /// Handles a change of the cluster's effective network, or of its STUN servers and relays.

@@ -77,7 +77,12 @@ impl Agent {
 
     pub(super) fn connect_failed(&mut self, now: Instant, number: u32, refusal: Refusal) {
         let Some(request) = self.requests.get_mut(number) else { return };
-        if let (Some(ms), true) = (refusal.retry_after_ms, request.deferrals < MAX_DEFERRALS) {
+        // On a slow line an allocation over a stream takes longer than the server waits for candidates.
+        let is_early =
+            refusal.code == Code::NoCandidates && request.deferrals == 0 && self.relays.has_stream();
+        if let (Some(ms), true) =
+            (refusal.retry_after_ms.or(is_early.then_some(0)), request.deferrals < MAX_DEFERRALS)
+        {
             request.deferrals += 1;
             let wait = Duration::from_millis(ms).min(MAX_DEFERRAL);
             self.timers.set(Timer::Request(number), Some(now + wait));

@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use meetpoint_proto::addr;
 use meetpoint_proto::wire::{MAX_OTHER_SITES, StunAccess, StunServer};
 
+use crate::api::UNKNOWN_SERVER_IP;
 use crate::control::Welcomed;
 use crate::network::Network;
 use crate::{nat, relay};
@@ -110,7 +111,8 @@ fn at_private_address(access: &StunAccess, control: IpAddr) -> Option<StunAccess
     let named = access.servers.iter().find(|server| server.primary.is_ipv6() == control.is_ipv6())?;
     let primary = SocketAddr::new(control, named.primary.port());
     let server = StunServer { primary, alternate: None, ..*named };
-    let is_beside = addr::is_public(named.primary.ip()) && !addr::is_public(control);
+    let is_beside =
+        addr::is_public(named.primary.ip()) && !addr::is_public(control) && control != UNKNOWN_SERVER_IP;
     is_beside.then(|| StunAccess { servers: vec![server], ..access.clone() })
 }
 
@@ -120,7 +122,7 @@ fn resolve(access: &StunAccess, control: IpAddr) -> Vec<StunServer> {
         let mut server = *server;
         server.primary = addr::unmap(server.primary);
         if server.primary.ip().is_unspecified() {
-            if server.primary.is_ipv6() != control.is_ipv6() {
+            if server.primary.is_ipv6() != control.is_ipv6() || control == UNKNOWN_SERVER_IP {
                 return None;
             }
             server.primary.set_ip(control);

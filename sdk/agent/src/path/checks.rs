@@ -7,6 +7,7 @@ use meetpoint_proto::TicketId;
 use meetpoint_proto::wire::TicketOutcome;
 use rand_chacha::rand_core::Rng;
 
+use super::black_hole::PROBE_LEN;
 use super::context::{Context, SentCheck};
 use super::guesses::Flow;
 use super::pairs::Answer;
@@ -52,12 +53,19 @@ impl PathAgent {
         to: CandidatePair,
         ttl: Option<u8>,
     ) {
-        let Some(keys) = self.keys.get(ticket) else { return };
+        self.transmit_check(cx, SentCheck { peer: self.peer, ticket, to, at: now, is_padded: false }, ttl);
+    }
+
+    pub(super) fn transmit_check(&mut self, cx: &mut Context<'_>, check: SentCheck, ttl: Option<u8>) {
+        let Some(keys) = self.keys.get(check.ticket) else { return };
         let id = TransactionId::random(cx.rng);
-        let payload = stun::check(id, self.keys.check_name(), &keys.send);
-        cx.budget.sent.insert(id, SentCheck { peer: self.peer, ticket, to, at: now });
+        let payload = match check.is_padded {
+            true => stun::padded_check(id, self.keys.check_name(), &keys.send, PROBE_LEN),
+            false => stun::check(id, self.keys.check_name(), &keys.send),
+        };
+        cx.budget.sent.insert(id, check);
         cx.counters.checks_sent += 1;
-        self.push(Output::Transmit { pair: to, payload, ttl });
+        self.push(Output::Transmit { pair: check.to, payload, ttl });
     }
 
     pub(super) fn send_guess(&mut self, now: Instant, cx: &mut Context<'_>, ticket: TicketId, flow: Flow) {
@@ -197,6 +205,7 @@ impl PathAgent {
             self.push(Output::Observe { since: Some(now) });
         }
         self.push(Output::Reached);
+        self.judge_size(now, cx, &sent);
     }
 
     /// Notes a ticket's success, and returns the start of the time that is reported to the application.

@@ -60,6 +60,8 @@ pub(crate) struct SentCheck {
     pub(super) ticket: TicketId,
     pub(super) to: CandidatePair,
     pub(super) at: Instant,
+    /// The check is a probe for a [black hole](super::black_hole).
+    pub(super) is_padded: bool,
 }
 
 /// The checks that may still be answered.

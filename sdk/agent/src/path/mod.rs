@@ -13,7 +13,7 @@
 //! 2. **A pair is valid** once a check of this node was answered on it. The best valid pair is **selected** ([`pairs`]) and told as
 //!    [`Output::Path`]: a direct one rather than a relayed one, and among pairs of one kind the quickest.
 //! 3. **Consent checks** keep it. When any pair may have broken (an address changed, the peer is heard from
-//!    elsewhere) they are all checked at once ([`validation`]).
+//!    elsewhere) they are all checked at once ([`validation`]). A pair that drops long packets is passed over ([`black_hole`]).
 //! 4. A path that is only **relayed** asks now and then for a new ticket, to become direct.
 //! 5. While data flows, routes through other peers are measured. One that stays quicker is taken as a **detour** ([`detours`]).
 //! 6. When no pair and no ticket is left, the path is over ([`PathAgent::is_over`]). Whether the node asks for the peer again
@@ -26,6 +26,7 @@
 //!   the check was sent on.
 //! * Ports are guessed only at an address and in a window that the ticket names, and under one ticket of the node at a time.
 
+mod black_hole;
 mod checks;
 mod context;
 mod detours;
@@ -52,6 +53,7 @@ use meetpoint_proto::{NatBehavior, NodeId, TicketId, Timers};
 use crate::api::{AllocationId, BackoffConfig, CandidatePair, Path, PathKind};
 use crate::backoff::Backoff;
 use crate::stun::Datagram;
+use black_hole::SizeTest;
 pub(crate) use context::{Allocation, Allocations, Budget, Context};
 use detours::Detours;
 use keys::Keys;
@@ -129,6 +131,8 @@ pub(crate) enum Input<'a> {
     Busy,
     /// Data goes out, and none comes back.
     Unheard,
+    /// Packets of full size are sent; `is_doubted` if they seem to be lost.
+    ProbeSize { is_doubted: bool },
     /// The application uses the path: a lost one is to be found again.
     Hold,
     /// The application makes a new connection over the path that there is. Meanwhile the path has to show that it works: a peer that
@@ -200,6 +204,7 @@ enum Timer {
     Consent,
     Validation,
     Reuse,
+    SizeTest,
     Upgrade,
     Detours,
 }
@@ -214,6 +219,7 @@ pub(crate) struct PathAgent {
     validation: Option<PathValidation>,
     /// When a new connection may next cause a validation.
     next_reuse_validation: Option<Instant>,
+    size_test: Option<SizeTest>,
     detours: Detours,
     /// The path is only relayed, and tries to become direct.
     upgrades: Option<Backoff>,
@@ -237,6 +243,7 @@ impl PathAgent {
             tickets: BTreeMap::new(),
             validation: None,
             next_reuse_validation: None,
+            size_test: None,
             detours: Detours::default(),
             upgrades: None,
             is_held: false,
@@ -287,6 +294,7 @@ impl PathAgent {
                 self.pairs.unheard(now);
                 self.check_consent(now, cx);
             }
+            Input::ProbeSize { is_doubted } => self.test_size(now, cx, is_doubted),
             Input::Hold => self.is_held = true,
             Input::Reused => {
                 self.pairs.busy(now);
@@ -312,6 +320,7 @@ impl PathAgent {
                 Timer::Consent => self.check_consent(now, cx),
                 Timer::Validation => self.run_validation(now, cx),
                 Timer::Reuse => self.validate_reused(now, cx),
+                Timer::SizeTest => self.follow_probe(now, cx),
                 Timer::Upgrade => self.upgrade(),
                 Timer::Detours => self.measure_detours(now, cx),
             }

@@ -63,12 +63,14 @@ struct Valid {
     quicker_since: Option<Instant>,
     /// Whether the pair can carry data: through an allocation it needs a channel first.
     is_ready: bool,
+    /// The pair drops packets of full size.
+    is_black_hole: bool,
 }
 
 impl Valid {
     /// The order of pairs, before round trips decide.
-    fn rank(&self) -> (bool, PathKind, bool) {
-        (self.unanswered >= DOUBTFUL_UNANSWERED, self.kind, self.is_double)
+    fn rank(&self) -> (bool, bool, PathKind, bool) {
+        (self.unanswered >= DOUBTFUL_UNANSWERED, self.is_black_hole, self.kind, self.is_double)
     }
 }
 
@@ -189,7 +191,23 @@ impl Pairs {
     }
 
     fn has_lasted(&self, now: Instant) -> bool {
+        let is_black_hole = |pair| self.valid.get(&pair).is_some_and(|valid| valid.is_black_hole);
         self.direct_since.is_some_and(|since| now >= since + RELAY_STANDBY_TIME)
+            && !self.selected.is_some_and(is_black_hole)
+    }
+
+    /// A valid pair that drops packets of full size.
+    pub(super) fn black_hole(&self) -> Option<CandidatePair> {
+        self.valid.iter().find(|(_, valid)| valid.is_black_hole).map(|(pair, _)| *pair)
+    }
+
+    pub(super) fn set_black_hole(&mut self, pair: CandidatePair, is_black_hole: bool) -> Change {
+        if let Some(valid) = self.valid.get_mut(&pair).filter(|valid| valid.is_black_hole != is_black_hole) {
+            valid.is_black_hole = is_black_hole;
+            // The shell explains the path anew, even if it stays.
+            self.told = None;
+        }
+        self.select()
     }
 
     /// When the next consent check is due.
@@ -236,6 +254,7 @@ impl Pairs {
             unanswered: 0,
             quicker_since: None,
             is_ready: false,
+            is_black_hole: false,
         });
         (pair.kind, pair.is_double) = (kind, is_double);
         pair.is_ready |= answer.is_ready;
@@ -444,7 +463,10 @@ impl Pairs {
     /// A valid pair goes through this allocation, and no other could take its place.
     pub(super) fn depend_on(&self, id: AllocationId) -> bool {
         let is_other = |(pair, valid): (&CandidatePair, &Valid)| {
-            pair.base != Base::Relay(id) && valid.is_ready && valid.unanswered < DOUBTFUL_UNANSWERED
+            pair.base != Base::Relay(id)
+                && valid.is_ready
+                && !valid.is_black_hole
+                && valid.unanswered < DOUBTFUL_UNANSWERED
         };
         self.use_allocation(id) && !self.valid.iter().any(is_other)
     }

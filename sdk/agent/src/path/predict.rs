@@ -23,14 +23,19 @@ const OPENER_DELAY: Duration = Duration::from_millis(10);
 const GUESSING_TIME: Duration = Duration::from_millis(1_800);
 /// How long a ticket that can't succeed lasts: behaviours are claims, and a few checks cost little.
 const HOPELESS_TICKET_LIFETIME: Duration = Duration::from_millis(800);
+/// The private addresses beyond a router that are checked. They may belong to other machines here, and a peer names its best ones first.
+const MAX_ROUTED_CANDIDATES: usize = 3;
 
 impl PathAgent {
     /// The candidates that may be checked from the main socket.
     pub(super) fn usable_candidates(cx: &mut Context<'_>, introduced: &Introduced) -> Vec<CandidatePair> {
         let mut usable = Vec::new();
+        let mut routed = 0;
         for candidate in introduced.candidates.iter().take(MAX_CANDIDATES) {
             let to = addr::unmap(candidate.addr);
-            if !cx.network.may_probe(to) {
+            let is_routed = cx.network.is_routed_private(to.ip());
+            routed += usize::from(is_routed);
+            if !cx.network.may_probe(to) || (is_routed && routed > MAX_ROUTED_CANDIDATES) {
                 cx.counters.candidates_refused += 1;
             } else if !usable.contains(&CandidatePair::main(to)) {
                 usable.push(CandidatePair::main(to));

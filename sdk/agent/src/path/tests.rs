@@ -134,12 +134,21 @@ struct World {
     tickets: u8,
     /// All packets get lost.
     is_cut: bool,
+    /// The longest packet that passes without the relay.
+    direct_mtu: usize,
 }
 
 impl World {
     fn new(nats: [Nat; 2], is_relayed: bool) -> Self {
         let nodes = [Node::new(1, nats[0], is_relayed), Node::new(2, nats[1], is_relayed)];
-        Self { now: start_of_time(), nodes, packets: Vec::new(), tickets: 0, is_cut: false }
+        Self {
+            now: start_of_time(),
+            nodes,
+            packets: Vec::new(),
+            tickets: 0,
+            is_cut: false,
+            direct_mtu: usize::MAX,
+        }
     }
 
     /// Gives both a ticket, as a server would.
@@ -217,7 +226,9 @@ impl World {
             let is_relayed = packet.to == node.relayed_addr();
             let is_let_in =
                 packet.to.ip() == node.observed().ip() && node.lets_in(packet.to.port(), packet.from);
-            if !is_relayed && !is_let_in {
+            let fits =
+                packet.payload.len() <= self.direct_mtu || packet.from.ip() == node.relayed_addr().ip();
+            if !(is_relayed || (is_let_in && fits)) {
                 continue;
             }
             let base = if is_relayed { Base::Relay(ALLOCATION) } else { Base::Main };
@@ -284,6 +295,51 @@ fn which_nats_meet_directly() {
             assert!(is_over.into_iter().all(|is_over| is_over == expect.is_none()), "{nats:?}");
         }
     }
+}
+
+#[test]
+fn a_black_hole_is_left_for_the_relay_until_it_passes_long_packets() {
+    let mut world = World::new([Nat::PortRestricted; 2], true);
+    world.introduce();
+    world.run_for(Duration::from_secs(5));
+    for (mtu, kind) in [
+        (1_200, PathKind::Direct),
+        (1_199, PathKind::Relayed),
+        (1_000, PathKind::Relayed),
+        (1_200, PathKind::Direct),
+    ] {
+        world.direct_mtu = mtu;
+        world.tell(0, Input::ProbeSize { is_doubted: true });
+        world.run_for(Duration::from_secs(12));
+        assert_eq!(world.kinds()[0], Some(kind), "{mtu}");
+    }
+}
+
+#[test]
+fn a_black_hole_without_a_relayed_pair_asks_for_one() {
+    let mut world = World::new([Nat::PortRestricted; 2], true);
+    world.introduce();
+    world.run_for(Duration::from_secs(200));
+    world.direct_mtu = 1_000;
+    world.tell(0, Input::ProbeSize { is_doubted: true });
+    world.run_for(Duration::from_secs(1));
+    assert_eq!((world.kinds()[0], world.nodes[0].introductions), (Some(PathKind::Direct), 1));
+    world.introduce();
+    world.run_for(Duration::from_secs(30));
+    assert_eq!(world.kinds()[0], Some(PathKind::Relayed));
+}
+
+#[test]
+fn an_outage_is_no_black_hole() {
+    let mut world = World::new([Nat::PortRestricted; 2], true);
+    world.introduce();
+    world.run_for(Duration::from_secs(5));
+    world.is_cut = true;
+    world.tell(0, Input::ProbeSize { is_doubted: true });
+    world.run_for(Duration::from_secs(3));
+    world.is_cut = false;
+    world.run_for(Duration::from_secs(30));
+    assert!(!world.nodes[0].path.has_black_hole());
 }
 
 /// Two cones open for each other in one trip, so the second check is answered after two more.

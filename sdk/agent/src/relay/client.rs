@@ -40,6 +40,8 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(8);
 const REQUESTED_LIFETIME: Duration = Duration::from_secs(600);
 /// Delay after a server had no room, or did not answer.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
+/// Delay after the stream of an allocation has ended. Proxies close connections at a reload, or after a fixed time.
+const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 /// Delay after an answer that the same request would get again. Also after an alternate server's failure: a client
 /// that is sent there again within that time ignores it (RFC 8489, section 10), so that two servers do not send it to
 /// and fro.
@@ -108,6 +110,8 @@ pub(crate) struct Client {
     /// By family: IPv4, IPv6.
     relayed: [Option<SocketAddr>; 2],
     has_cleared: bool,
+    /// The allocation has ended because the server was silent.
+    pub(crate) is_unanswered: bool,
     /// The mobility ticket (RFC 8016).
     ticket: Option<Vec<u8>>,
     /// Servers that have redirected the client.
@@ -139,6 +143,7 @@ impl Client {
             phase: Phase::Asking,
             relayed: [None; 2],
             has_cleared: false,
+            is_unanswered: false,
             ticket: None,
             left: Vec::new(),
             transactions: BTreeMap::new(),
@@ -234,7 +239,7 @@ impl Client {
 
     /// Handles the loss of the allocation's stream.
     pub(crate) fn broke(&mut self) {
-        self.over(RETRY_DELAY);
+        self.over(if self.is_granted() { RECONNECT_DELAY } else { RETRY_DELAY });
     }
 
     /// Has the server tell now whether it still has the allocation, and has that follow to where this node is.
@@ -324,6 +329,7 @@ impl Client {
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
         let most = if is_stream { 1 } else { MAX_SENDS };
         if transaction.sent >= most {
+            self.is_unanswered = !matches!(transaction.ask, Ask::Permit(_) | Ask::Bind { .. });
             return self.refused(env, now, id, 0);
         }
         let wait = match is_stream {

@@ -8,7 +8,7 @@
 //! punch and without waiting for it, and given back a while after the last: the server's ports are limited.
 //!
 //! Where UDP does not reach the server (no answer to the observation's Binding for one and a half round trips), the
-//! allocation is made over TCP, or over TLS where TCP's port is closed too. A node that connects before that is
+//! allocation is made over a [stream](streams). A node that connects before that is
 //! known, or hears that a peer wants it, does not wait for it: the stream is opened as well, and closed again if UDP
 //! answers.
 //!
@@ -36,7 +36,7 @@ use crate::path::{Allocation, Allocations};
 use crate::stun::{Credential, Datagram, Method};
 use client::{Access, Client};
 pub(crate) use replace::{Demand, Use};
-use streams::Opening;
+use streams::{Fallbacks, Opening};
 
 /// Allocations at once: one in use, and those that are ending.
 const MAX_ALLOCATIONS: usize = 4;
@@ -118,8 +118,7 @@ pub(crate) struct Relays {
     retry: Option<Instant>,
     udp: Udp,
     opening: Vec<Opening>,
-    /// When to try TLS as well.
-    tls_at: Option<Instant>,
+    fallbacks: Fallbacks,
     /// Allocations that were given up, and until when they still take packets.
     retiring: BTreeMap<AllocationId, Instant>,
     /// When to go on with replacing.
@@ -157,7 +156,7 @@ impl Relays {
             Udp::Unknown | Udp::Works | Udp::Blocked => None,
         };
         let opening = self.opening.iter().map(|opening| Some(opening.until));
-        let own = [self.review, self.retry, udp, self.tls_at, self.replace_at];
+        let own = [self.review, self.retry, udp, self.fallbacks.deadline(), self.replace_at];
         clients.chain(own).chain(opening).flatten().min()
     }
 
@@ -200,7 +199,7 @@ impl Relays {
         let Some(Server { access, stun, .. }) = &self.server else { return };
         let mut primaries = stun.iter().map(|server| server.primary);
         let server = primaries.find(|server| cx.network.has_uplink(server.is_ipv6()));
-        let Some(server) = server else { return };
+        let Some(server) = server else { return self.open_streams(now, cx.env) };
         let credential = (cx.challenged)(server).cloned();
         let (username, password) = (access.username.clone(), access.password.clone());
         let others = alternates(access, stun);
@@ -236,12 +235,7 @@ impl Relays {
         }
         if !self.is_socket_replaced() {
             self.close_opening(cx.env);
-            for client in self.clients.values_mut() {
-                if matches!(client.access().socket, Socket::Stream(_)) && !client.is_granted() {
-                    client.end(cx.env, now);
-                }
-            }
-            self.take_news(now, cx.env);
+            self.end_ungranted_streams(now, cx.env);
         }
         if is_needed || self.is_likely(cx.network) {
             self.want(now, cx);
@@ -440,6 +434,7 @@ impl Relays {
                     client::News::Granted => {
                         env.counters.allocations += 1;
                         self.asked_at = None;
+                        self.fallbacks.is_port_suspect = false;
                         self.news.push_back(News::Granted(id));
                     }
                     client::News::Followed => {
@@ -457,7 +452,7 @@ impl Relays {
                     }
                     client::News::Over { retry } => {
                         self.lost(id);
-                        self.retry = Some(now + retry);
+                        self.retry = Some(if self.fall_back_from_udp(id) { now } else { now + retry });
                         self.news.push_back(News::Candidates);
                     }
                 }

@@ -349,19 +349,22 @@ fn forbidden_candidates_are_not_probed() {
     let mut rig = Rig::new(1);
     rig.join_with(|welcome| welcome.stun = Some(Rig::stun_access()));
     rig.sent.clear();
-    let refused = [
-        "127.0.0.1:1",
-        "10.9.9.9:1",
-        "224.0.0.1:1",
-        "0.0.0.0:1",
-        "20.0.0.1:4000",
-        "20.0.1.2:9",
-        "[fe80::1]:1",
-    ];
+    let refused = ["127.0.0.1:1", "224.0.0.1:1", "0.0.0.0:1", "20.0.0.1:4000", "20.0.1.2:9", "[fe80::1]:1"];
     rig.introduce(rig.introduction(1, 2, &refused));
     rig.advance(100 * MS);
     assert!(rig.sent.iter().all(|(_, to, _)| *to == addr("20.0.1.1:3478")), "{:?}", rig.sent);
     assert_eq!(rig.agent.counters().candidates_refused, refused.len() as u64);
+}
+
+#[test]
+fn three_private_candidates_beyond_the_link_are_probed() {
+    let mut rig = Rig::new(1);
+    rig.join_with(|welcome| welcome.stun = Some(Rig::stun_access()));
+    let candidates = ["10.9.9.1:1", "10.9.9.2:1", "10.9.9.3:1", "10.9.9.4:1"];
+    rig.introduce(rig.introduction(1, 2, &candidates));
+    rig.advance(500 * MS);
+    let probed = candidates.map(|candidate| rig.sent.iter().any(|(_, to, _)| *to == addr(candidate)));
+    assert_eq!(probed, [true, true, true, false]);
 }
 
 /// A lost path is told, and asked for anew as long as the application holds the peer.

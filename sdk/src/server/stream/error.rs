@@ -33,7 +33,7 @@ impl std::fmt::Display for OpenStage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Resolve => "the name server did not answer; check the host name and this machine's DNS",
-            Self::Connect => "the server did not answer; check address, port and firewall",
+            Self::Connect => "the server did not answer; check address, port and firewall, and set HTTPS_PROXY if this network has a proxy",
             Self::Tls => "it accepted the connection but not TLS; check the port",
             Self::Upgrade => "it accepted the connection but no WebSocket; check the port, and any proxy",
         })
@@ -77,6 +77,32 @@ pub enum OpenError {
         server: ServerUrl,
         /// The last address's error.
         r#source: io::Error,
+    },
+    /// The proxy gave no tunnel to the server.
+    #[error("cannot connect to {server}: {source}")]
+    Proxy {
+        /// The server.
+        server: ServerUrl,
+        /// The proxy's name and its fault.
+        r#source: io::Error,
+    },
+    /// The server has only IPv4, this machine only IPv6, and nothing translates between them.
+    #[error(
+        "cannot connect to {server}: this machine has no IPv4, and no NAT64 led there; give the server an IPv6 address"
+    )]
+    NoIpv4 {
+        /// The server.
+        server: ServerUrl,
+    },
+    /// The network answers requests in the server's place until the user has signed in.
+    #[error(
+        "this network seems to have a captive portal, which answers in place of {server}: sign in with a browser at {page}"
+    )]
+    CaptivePortal {
+        /// The server.
+        server: ServerUrl,
+        /// The portal's page, as the network names it.
+        page: String,
     },
     /// Nothing happened for too long.
     #[error("{server} took longer than {} s: {stage}", OPEN_TIMEOUT.as_secs())]
@@ -177,6 +203,7 @@ impl OpenError {
             | Self::Untrusted { .. }
             | Self::SecretDiffers { .. }
             | Self::SecretUnproven { .. }
+            | Self::CaptivePortal { .. }
             | Self::Tls { .. }
             | Self::Upgrade { .. } => true,
             _ => false,
@@ -187,7 +214,13 @@ impl OpenError {
     pub(crate) fn is_refusal(&self) -> bool {
         match self {
             Self::Status { status, .. } => !matches!(status, 429 | 500..),
-            Self::Resolve { .. } | Self::Connect { .. } | Self::Tls { .. } | Self::Upgrade { .. } => true,
+            Self::Resolve { .. }
+            | Self::Proxy { .. }
+            | Self::NoIpv4 { .. }
+            | Self::CaptivePortal { .. }
+            | Self::Connect { .. }
+            | Self::Tls { .. }
+            | Self::Upgrade { .. } => true,
             Self::TimedOut { .. } => false,
             _ => self.is_hopeless(),
         }

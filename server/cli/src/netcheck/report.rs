@@ -18,6 +18,8 @@ pub(super) type Reached = Result<Duration, String>;
 #[derive(Debug)]
 pub(super) struct ServerFindings {
     pub(super) url: String,
+    /// The proxy that the environment names for it.
+    pub(super) proxy: Option<String>,
     /// The TCP connection to its control address.
     pub(super) control: Reached,
     /// The server's status, over TLS if the URL is https.
@@ -287,6 +289,7 @@ impl ServerFindings {
     fn json(&self) -> Value {
         let mut server = json!({
             "url": self.url,
+            "proxy": self.proxy,
             "version": self.status.as_ref().ok().map(|status| status["version"].clone()),
             "status_error": self.status.as_ref().err(),
         });
@@ -308,7 +311,13 @@ impl ServerFindings {
             })
         });
         let status = self.status.as_ref().err().map(|error| format!("status unknown ({error})"));
-        format!("{:<10} {}: {}", "server", self.url, parts.chain(status).collect::<Vec<_>>().join(", "))
+        let proxy = self.proxy.iter().map(|proxy| format!("proxy {proxy}"));
+        format!(
+            "{:<10} {}: {}",
+            "server",
+            self.url,
+            proxy.chain(parts).chain(status).collect::<Vec<_>>().join(", ")
+        )
     }
 }
 
@@ -334,6 +343,7 @@ mod tests {
         });
         let server = ServerFindings {
             url: "https://20.0.0.1:8080".to_owned(),
+            proxy: None,
             control: Ok(Duration::from_micros(12_345)),
             status: Ok(status),
             udp: [

@@ -55,6 +55,9 @@ pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
         return service::install(&args, &table.summary()).await;
     }
     allow_many_connections();
+    if args.keep_trying {
+        service::proxy::restore();
+    }
     let mut stop = Stop::with_terminal()?;
     let mut last_wait = None;
     loop {
@@ -98,7 +101,7 @@ async fn stay(
     let mut builder =
         join::builder(&args.join)?.name(args.name()).renamable(true).path_loss_timeout(SESSION_TIMEOUT);
     builder = args.tags.iter().fold(builder, Builder::capability).port_mapping(!args.no_port_mapping);
-    builder = args.port.into_iter().fold(builder, Builder::port);
+    builder = args.port.into_iter().fold(builder, Builder::port).wait_for_portal(true);
     let key = args.key.clone().or_else(|| own_key(args.name()));
     match &key {
         Some(file) => builder = builder.key_file(file),

@@ -7,6 +7,7 @@
 mod launchd;
 #[cfg(unix)]
 mod openrc;
+pub(super) mod proxy;
 pub(crate) mod seed;
 mod settings;
 #[cfg(unix)]
@@ -21,6 +22,7 @@ use std::path::{Path, absolute};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use meetpoint_io::proxy::Variables;
 use tokio::time::{sleep, timeout};
 
 use super::local::Client;
@@ -89,6 +91,7 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
     let program = program::path()?;
     #[cfg(unix)]
     unix::warn_of_owner(&program);
+    proxy::store(&Variables::of_process())?;
     manager.install(&program, words(args)?)?;
     let joined = async {
         while Client::id_of(&login, name).await.is_none() {
@@ -110,7 +113,8 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
 
 /// Stops and removes the service.
 pub(super) fn uninstall() -> Result<(), Failure> {
-    remove(&*manager()?)
+    remove(&*manager()?)?;
+    proxy::store(&Variables::default())
 }
 
 fn remove(manager: &dyn Manager) -> Result<(), Failure> {

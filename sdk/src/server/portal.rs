@@ -1,0 +1,50 @@
+//! Recognises a captive portal after a server was not reached: the network answers plain HTTP to the server's host with status 511
+//! (RFC 6585, section 6), or with a redirection to another host. No third party is asked.
+
+use std::time::Duration;
+
+use meetpoint_proto::addr;
+use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::http::Uri;
+use tokio_tungstenite::tungstenite::http::header::LOCATION;
+
+use super::stream::{OpenError, OpenOptions};
+use super::url::ServerUrl;
+use crate::network::dial;
+use crate::network::http::{self, Request};
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const PROBE_PATH: &str = "/healthz";
+const HTTP_PORT: u16 = 80;
+const NETWORK_AUTHENTICATION_REQUIRED: u16 = 511;
+
+/// Replaces an error by [`OpenError::CaptivePortal`] if that is its cause.
+pub(super) async fn diagnose(options: &OpenOptions, error: OpenError) -> OpenError {
+    if !error.is_foreign() && !matches!(error, OpenError::TimedOut { .. }) {
+        return error;
+    }
+    match timeout(PROBE_TIMEOUT, portal_page(options)).await {
+        Ok(Some(page)) => OpenError::CaptivePortal { server: options.server.clone(), page },
+        Ok(None) | Err(_) => error,
+    }
+}
+
+async fn portal_page(options: &OpenOptions) -> Option<String> {
+    let plain = ServerUrl::of_host(false, options.server.host.clone(), HTTP_PORT);
+    // A portal may forge the address of a name, but does not stand before an address in the own network.
+    if plain.host == "localhost" || plain.host.parse().is_ok_and(|ip| !addr::is_public(ip)) {
+        return None;
+    }
+    let addresses = options.egress.resolve(&plain.host, plain.port).await.ok()?;
+    let mut stream = dial::first(&options.egress, &addresses).await.ok()?;
+    let answer =
+        http::exchange(&mut stream, &Request::get(plain.authority(), PROBE_PATH).close()).await.ok()?;
+    if answer.status == NETWORK_AUTHENTICATION_REQUIRED {
+        return Some(plain.to_string());
+    }
+    let page: Uri = answer.headers.get(LOCATION)?.to_str().ok()?.parse().ok()?;
+    // The host's own web server may redirect to HTTPS or to its main name, but keeps the path.
+    let is_elsewhere =
+        !page.host()?.trim_matches(['[', ']']).eq_ignore_ascii_case(&plain.host) && page.path() != PROBE_PATH;
+    is_elsewhere.then(|| page.to_string())
+}
