@@ -22,6 +22,7 @@ use quinn::{
 };
 use rustls::sign::CertifiedKey;
 use thiserror::Error;
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::key::NodeKey;
@@ -152,6 +153,7 @@ pub(crate) struct Quic {
     identity: Arc<CertifiedKey>,
     protocols: Arc<Protocols>,
     path_loss_timeout: Duration,
+    hurry: Arc<Notify>,
 }
 
 impl Quic {
@@ -177,11 +179,12 @@ impl Quic {
         };
         // An error of the settings has to be known now, and not when the first protocol is accepted.
         settings.config(vec![DEFAULT_PROTOCOL.into()], false)?;
-        let runtime = Arc::new(BatchingRuntime(Arc::clone(&mux)));
+        let hurry = Arc::new(Notify::new());
+        let runtime = Arc::new(BatchingRuntime { socket: Arc::clone(&mux), hurry: Arc::clone(&hurry) });
         let endpoint = Endpoint::new_with_abstract_socket(config, None, mux, runtime)?;
         let protocols = Arc::new(Protocols::new(endpoint.clone(), settings));
         let acceptor = Acceptor::new(endpoint.clone(), Arc::clone(&paths), allowlist, Arc::clone(&protocols));
-        Ok((Self { endpoint, paths, identity, protocols, path_loss_timeout }, acceptor))
+        Ok((Self { endpoint, paths, identity, protocols, path_loss_timeout, hurry }, acceptor))
     }
 
     /// Accepts peers' connections of a protocol, for as long as the result is held.
@@ -279,7 +282,12 @@ impl Quic {
 
     /// Waits until the peers of closed connections have been told.
     pub(crate) async fn drained(&self) {
-        let _ = timeout(DRAIN_TIMEOUT, self.endpoint.wait_idle()).await;
+        let half = || timeout(DRAIN_TIMEOUT / 2, self.endpoint.wait_idle());
+        if half().await.is_err() {
+            // On a slow path the closing period outlasts the node.
+            self.hurry.notify_waiters();
+            let _ = half().await;
+        }
     }
 
     /// The settings of one connection: the peer's key and the path's round trip are part of them.

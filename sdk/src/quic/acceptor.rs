@@ -13,6 +13,7 @@ use super::error::CLOSE_WRONG_PATH;
 use super::protocols::Protocols;
 use super::raw_key;
 use super::{HANDSHAKE_TIMEOUT, MAX_HANDSHAKES};
+use crate::socket::batch::with_spawned_task;
 use crate::socket::paths::PathTable;
 
 /// Takes peers' connections.
@@ -95,12 +96,16 @@ async fn handshake(
     peer: NodeId,
     config: Option<ServerConfig>,
 ) -> Result<(NodeId, Connection), AcceptError> {
-    let connecting = match config {
-        Some(config) => incoming.accept_with(Arc::new(config))?,
-        None => incoming.accept()?,
-    };
-    let connection =
-        timeout(HANDSHAKE_TIMEOUT, connecting).await.map_err(|_elapsed| AcceptError::TimedOut)??;
+    let (connecting, task) = with_spawned_task(|| match config {
+        Some(config) => incoming.accept_with(Arc::new(config)),
+        None => incoming.accept(),
+    });
+    let outcome = timeout(HANDSHAKE_TIMEOUT, connecting?).await.map_err(|_elapsed| AcceptError::TimedOut)?;
+    // A peer that cancels early closes in its first packet. quinn then sets no close timer, and keeps the connection for its idle timeout.
+    if let (Err(ConnectionError::ConnectionClosed(_)), Some(task)) = (&outcome, task) {
+        task.abort();
+    }
+    let connection = outcome?;
     // An admitted peer must not use another one's path.
     if raw_key::peer_of(&connection) != Some(peer) {
         connection.close(CLOSE_WRONG_PATH, b"your key belongs to another path");

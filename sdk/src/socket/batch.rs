@@ -7,7 +7,7 @@
 //! A batch is a burst on the wire, which overflows the short queues of slow links. So only a task that sends a batch's worth in each
 //! millisecond joins any. Linux's TCP sizes its segments by the same rule.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -18,6 +18,8 @@ use std::time::{Duration, Instant};
 
 use quinn::udp::{EcnCodepoint, Transmit};
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
+use tokio::sync::Notify;
+use tokio::task::AbortHandle;
 
 use super::last_packet;
 
@@ -34,6 +36,7 @@ const FAST_WINDOW_LEN: usize = 20 * MAX_BATCH_LEN;
 
 tokio::task_local! {
     static BATCH: RefCell<Batch>;
+    static SPAWNED: Cell<Option<AbortHandle>>;
 }
 
 /// The sockets that send batches.
@@ -149,7 +152,11 @@ impl Batch {
 
 /// Runs QUIC's tasks on Tokio, each with a batch of its own.
 #[derive(Debug)]
-pub(crate) struct BatchingRuntime<S>(pub(crate) Arc<S>);
+pub(crate) struct BatchingRuntime<S> {
+    pub(crate) socket: Arc<S>,
+    /// Makes all tasks [repeat their last packet](last_packet) at once.
+    pub(crate) hurry: Arc<Notify>,
+}
 
 impl<S: BatchSocket> Runtime for BatchingRuntime<S> {
     fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
@@ -157,11 +164,14 @@ impl<S: BatchSocket> Runtime for BatchingRuntime<S> {
     }
 
     fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        let socket = Arc::clone(&self.0);
+        let socket = Arc::clone(&self.socket);
+        let hurry = Arc::clone(&self.hurry);
         let writable = Arc::clone(&socket).create_io_poller();
         let mut task = Task { future, writable, socket: Arc::clone(&socket) };
         let batching = BATCH.scope(RefCell::default(), poll_fn(move |cx| task.poll(cx)));
-        TokioRuntime.spawn(Box::pin(async move { last_packet::repeat_after(batching, &*socket).await }));
+        let spawned =
+            tokio::spawn(async move { last_packet::repeat_after(batching, &hurry, &*socket).await });
+        let _ = SPAWNED.try_with(|slot| slot.set(Some(spawned.abort_handle())));
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
@@ -171,6 +181,11 @@ impl<S: BatchSocket> Runtime for BatchingRuntime<S> {
     fn now(&self) -> Instant {
         TokioRuntime.now()
     }
+}
+
+/// Makes a call of quinn, and also returns the task that the call has spawned.
+pub(crate) fn with_spawned_task<T>(call: impl FnOnce() -> T) -> (T, Option<AbortHandle>) {
+    SPAWNED.sync_scope(Cell::default(), || (call(), SPAWNED.with(Cell::take)))
 }
 
 /// One of QUIC's tasks.

@@ -5,14 +5,16 @@
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
+use std::pin::pin;
 
 use quinn::AsyncUdpSocket;
 use quinn::udp::Transmit;
+use tokio::sync::Notify;
 
 /// The longest packet that is kept. The packets of a transfer are longer, and so are not copied.
 const MAX_LEN: usize = 512;
 /// The copies that are sent at the end of the closing period.
-const REPETITIONS: usize = 2;
+const REPETITIONS: usize = 3;
 
 tokio::task_local! {
     static LAST: RefCell<(Option<SocketAddr>, Vec<u8>)>;
@@ -29,13 +31,29 @@ pub(super) fn note(transmit: &Transmit<'_>) {
     });
 }
 
-/// Runs one of QUIC's tasks, and then repeats its last packet.
-pub(super) async fn repeat_after(task: impl Future<Output = ()>, socket: &impl AsyncUdpSocket) {
-    let last = LAST.scope(RefCell::default(), async {
-        task.await;
-        LAST.with(RefCell::take)
-    });
-    let (Some(destination), packet) = last.await else { return };
+/// Runs one of QUIC's tasks. Its last packet is repeated at its end, and when `hurry` is notified: a node may end before the task does.
+pub(super) async fn repeat_after(
+    task: impl Future<Output = ()>,
+    hurry: &Notify,
+    socket: &impl AsyncUdpSocket,
+) {
+    let repeating = async {
+        let mut task = pin!(task);
+        tokio::select! {
+            biased;
+            () = &mut task => {}
+            () = hurry.notified() => {
+                repeat(socket);
+                task.await;
+            }
+        }
+        repeat(socket);
+    };
+    LAST.scope(RefCell::default(), repeating).await;
+}
+
+fn repeat(socket: &impl AsyncUdpSocket) {
+    let (Some(destination), packet) = LAST.with(RefCell::take) else { return };
     let transmit = Transmit { destination, ecn: None, contents: &packet, segment_size: None, src_ip: None };
     for _ in 0..REPETITIONS {
         // A full socket is one more loss.

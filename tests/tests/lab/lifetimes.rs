@@ -25,7 +25,7 @@ const SEEDS: u64 = 32;
 const SEEDS_AT_ONCE: usize = 8;
 const LOSS_PERCENT: u32 = 5;
 /// Less than the default linger time, so that a call which runs into that fails the test.
-const PLAY_TIMEOUT: Duration = Duration::from_secs(55);
+const STEP_TIMEOUT: Duration = Duration::from_secs(55);
 
 /// What one side has done and seen.
 #[derive(Debug, Default)]
@@ -151,6 +151,12 @@ async fn read_all(connection: Connection, is_late: bool) -> BTreeMap<StreamId, u
     }
 }
 
+async fn in_time<T>(seed: u64, step: &str, call: impl Future<Output = T>) -> T {
+    timeout(STEP_TIMEOUT, call)
+        .await
+        .unwrap_or_else(|_| panic!("seed {}, side {}: {step} hangs", seed / 2, seed % 2))
+}
+
 async fn play(builder: Builder, peer: String, seed: u64, kind: PathKind, both: Arc<Barrier>) -> Record {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let node = builder.start().await.expect("a node");
@@ -159,9 +165,9 @@ async fn play(builder: Builder, peer: String, seed: u64, kind: PathKind, both: A
     for _ in 0..below(&mut rng, 8) {
         let _ = timeout(moment(&mut rng), node.connect(&peer)).await;
     }
-    let (outgoing, incoming) = tokio::join!(protocol.connect(peer), protocol.accept());
-    let outgoing = outgoing.expect("a connection");
-    outgoing.path().wait_for(|path| path.kind == kind).await.expect("the path");
+    let outgoing = in_time(seed, "connect", protocol.connect(peer)).await.expect("a connection");
+    let incoming = in_time(seed, "accept", protocol.accept()).await;
+    in_time(seed, "the path", outgoing.path().wait_for(|path| path.kind == kind)).await.expect("the path");
     let reading = tokio::spawn(read_all(incoming.expect("a connection"), below(&mut rng, 3) == 0))
         .map(Result::ok)
         .shared();
@@ -177,17 +183,18 @@ async fn play(builder: Builder, peer: String, seed: u64, kind: PathKind, both: A
     }
     if !writer.record.has_ended_early {
         writer.drop_handles();
-        writer.collect_receipts().await;
-        reading.clone().await;
+        in_time(seed, "a receipt", writer.collect_receipts()).await;
+        in_time(seed, "reading", reading.clone()).await;
     }
     if !is_dropped {
         let _ = timeout(moment(&mut writer.rng), node.leave()).await;
-        node.leave().await;
+        in_time(seed, "leave", node.leave()).await;
         writer.record.known_lost.extend(node.undelivered().into_iter().flat_map(|report| report.streams));
     }
     drop(node);
-    writer.collect_receipts().await;
-    writer.record.received = reading.await.expect("the reader does not panic");
+    in_time(seed, "a receipt after the end", writer.collect_receipts()).await;
+    writer.record.received =
+        in_time(seed, "reading after the end", reading).await.expect("the reader does not panic");
     // A drop would finish them while a dropped node still lingers.
     for (send, _) in &mut writer.streams {
         let _ = send.reset(1_u32.into());
@@ -236,7 +243,7 @@ fn check(test: &str, kind: PathKind) {
             runtimes[usize::from(side)].spawn(playing).map(|record| record.expect("no panic"))
         });
         let records =
-            timeout(PLAY_TIMEOUT, join_all(sides)).await.unwrap_or_else(|_| panic!("seed {seed} hangs"));
+            timeout(2 * STEP_TIMEOUT, join_all(sides)).await.unwrap_or_else(|_| panic!("seed {seed} hangs"));
         judge(*seed, &records[0], &records[1]) + judge(*seed, &records[1], &records[0])
     };
     let first = std::env::var("MEETPOINT_SEED").map_or(0, |seed| seed.parse().expect("a number"));
