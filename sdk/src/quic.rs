@@ -106,6 +106,9 @@ const ACCEPT_INITIAL_RTT: Duration = Duration::from_millis(100);
 /// The longest wait for the closing period of connections, which lasts three probe timeouts (RFC 9000, section 10.2).
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// When a node that ends repeats the packets that close its connections.
+const CLOSE_REPEAT_DELAY: Duration = Duration::from_millis(10);
+
 /// Handshakes of accepted connections in progress; each is a few kilobytes.
 const MAX_HANDSHAKES: usize = 64;
 
@@ -282,11 +285,10 @@ impl Quic {
 
     /// Waits until the peers of closed connections have been told.
     pub(crate) async fn drained(&self) {
-        let half = || timeout(DRAIN_TIMEOUT / 2, self.endpoint.wait_idle());
-        if half().await.is_err() {
-            // On a slow path the closing period outlasts the node.
+        if timeout(CLOSE_REPEAT_DELAY, self.endpoint.wait_idle()).await.is_err() {
+            // The sockets may be gone at the end of the closing period.
             self.hurry.notify_waiters();
-            let _ = half().await;
+            let _ = timeout(DRAIN_TIMEOUT, self.endpoint.wait_idle()).await;
         }
     }
 

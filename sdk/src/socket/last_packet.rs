@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 /// The longest packet that is kept. The packets of a transfer are longer, and so are not copied.
 const MAX_LEN: usize = 512;
-/// The copies that are sent at the end of the closing period.
+/// The copies of each repetition.
 const REPETITIONS: usize = 3;
 
 tokio::task_local! {
