@@ -543,3 +543,19 @@ fn check_has_the_expected_length() {
     assert_eq!(check.len(), 20 + 4 + 108 + 4 + 36 + 8);
     assert_eq!(TicketId::from_bytes([0; 16]).to_string().len(), 26);
 }
+
+#[test]
+fn a_request_is_repeated_once_while_a_stream_to_the_relay_opens() {
+    let mut rig = Rig::new(1);
+    let mut access = Rig::stun_access();
+    access.relay = vec![[20, 0, 1, 1].into()];
+    access.tcp = Some(3478);
+    rig.join_with(|welcome| welcome.stun = Some(access));
+    rig.input(Input::Connect { request: 5, peer: "node-2".to_owned(), wait: true });
+    for expected in [vec![], vec![(5, Err(Code::NoCandidates))]] {
+        rig.advance(500 * MS);
+        let request = connect_number(&mut rig);
+        rig.tell(ServerMessage::ConnectFailed { request, refusal: Refusal::new(Code::NoCandidates) });
+        assert_eq!(ended(&rig.log), expected);
+    }
+}
