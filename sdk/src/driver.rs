@@ -233,11 +233,8 @@ impl Driver {
                 Some((number, event)) = self.control.recv() => self.control_event(number, event),
                 Some((server, trial)) = self.tried.recv() => self.feed(Input::ServerTried { server, trial }),
                 Some(event) = self.parts.sources.next() => self.heard_of(&event),
-                command = self.parts.commands.recv() => match command {
-                    Some(command) => self.command(command),
-                    // Every handle of the node is gone.
-                    None => break,
-                },
+                // The driver outlives the node's last handle while connections linger.
+                Some(command) = self.parts.commands.recv() => self.command(command),
                 Some(unused) = self.parts.unused.recv() => self.idle.add(Instant::now(), &unused),
                 lease = self.leases.dropped() => self.end_lease(lease),
                 mapped = mapped(&mut self.portmap) => {

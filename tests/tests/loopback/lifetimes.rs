@@ -102,6 +102,26 @@ async fn the_port_is_free_after_leave_while_handles_are_held() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_a_task_drops_lingers_through_an_outage() {
+    /// Longer than the sockets outlive the driver.
+    const OUTAGE: Duration = Duration::from_secs(2);
+    with_server(async |server| {
+        let command = std::process::Command::new(meetpoint());
+        let bob = Process::start(command, &server.url(), "bob", Some(&server.join_token()), &[]);
+        let alice = start(server, "alice").await;
+        let mut send = alice.connect_when_present("bob").await.unwrap().open_uni().await.unwrap();
+        send_signal(bob.process.id(), Signal::SIGSTOP);
+        send.write_all(&vec![7; 300_000]).await.unwrap();
+        send.finish().unwrap();
+        tokio::spawn(async move { drop(alice) }).await.unwrap();
+        tokio::time::sleep(OUTAGE).await;
+        send_signal(bob.process.id(), Signal::SIGCONT);
+        assert_eq!(send.stopped().await, Ok(None));
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn leave_gives_up_at_its_limit_and_names_the_stream() {
     with_server(async |server| {
         let command = std::process::Command::new(meetpoint());
