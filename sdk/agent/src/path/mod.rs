@@ -388,9 +388,9 @@ impl PathAgent {
         self.settles_for_relay || self.kind() == Some(PathKind::Relayed)
     }
 
-    /// Some valid pair goes through this allocation.
+    /// Some pair through this allocation is valid, or may have become so for the peer by this side's answer.
     pub(crate) fn uses(&self, id: AllocationId) -> bool {
-        self.pairs.use_allocation(id)
+        self.pairs.use_allocation(id) || (!self.tickets.is_empty() && self.pairs.hear_through(id))
     }
 
     /// A valid pair goes through this allocation, and no other could take its place.

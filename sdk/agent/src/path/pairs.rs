@@ -460,6 +460,10 @@ impl Pairs {
         self.valid.keys().any(|pair| pair.base == Base::Relay(id))
     }
 
+    pub(super) fn hear_through(&self, id: AllocationId) -> bool {
+        self.heard.iter().any(|pair| pair.base == Base::Relay(id))
+    }
+
     /// A valid pair goes through this allocation, and no other could take its place.
     pub(super) fn depend_on(&self, id: AllocationId) -> bool {
         let is_other = |(pair, valid): (&CandidatePair, &Valid)| {

@@ -428,3 +428,20 @@ fn a_nat_that_early_packets_confuse_is_opened_before_any_relayed_check() {
         assert_eq!(first, Some(world.nodes[1].observed()), "with a start in {start_in_ms} ms");
     }
 }
+
+#[test]
+fn an_allocation_is_in_use_from_the_first_answer_through_it() {
+    let mut world = World::new([Nat::Symmetric; 2], true);
+    world.introduce();
+    assert!(!world.nodes[0].path.uses(ALLOCATION));
+    let relayed = world.nodes[0].relayed_addr();
+    let is_answer = |packet: &Packet| {
+        packet.from == relayed && Datagram::parse(&packet.payload).unwrap().class() == Class::Success
+    };
+    let has_answered = (0..100).any(|_| {
+        world.run_for(TRIP / 4);
+        world.packets.iter().any(is_answer)
+    });
+    assert!(has_answered && world.nodes[0].selected.is_none());
+    assert!(world.nodes[0].path.uses(ALLOCATION));
+}
