@@ -1,6 +1,7 @@
 //! Handshakes that peers begin.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use meetpoint_proto::NodeId;
 use quinn::{Connection, ConnectionError, Endpoint, Incoming, ServerConfig};
@@ -15,6 +16,9 @@ use super::raw_key;
 use super::{HANDSHAKE_TIMEOUT, MAX_HANDSHAKES};
 use crate::socket::batch::with_spawned_task;
 use crate::socket::paths::PathTable;
+
+/// Longer than the peer's limit: it counts as connected one flight earlier, and after losses QUIC repeats that flight only seconds later.
+const ACCEPT_TIMEOUT: Duration = HANDSHAKE_TIMEOUT.saturating_mul(3);
 
 /// Takes peers' connections.
 #[derive(Debug)]
@@ -100,7 +104,7 @@ async fn handshake(
         Some(config) => incoming.accept_with(Arc::new(config)),
         None => incoming.accept(),
     });
-    let outcome = timeout(HANDSHAKE_TIMEOUT, connecting?).await.map_err(|_elapsed| AcceptError::TimedOut)?;
+    let outcome = timeout(ACCEPT_TIMEOUT, connecting?).await.map_err(|_elapsed| AcceptError::TimedOut)?;
     // A peer that cancels early closes in its first packet. quinn then sets no close timer, and keeps the connection for its idle timeout.
     if let (Err(ConnectionError::ConnectionClosed(_)), Some(task)) = (&outcome, task) {
         task.abort();

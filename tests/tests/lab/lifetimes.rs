@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use meetpoint::{Builder, Connection, Node, PathKind, RecvStream, SendStream, StreamId};
 use meetpoint_lab::NatKind;
 use meetpoint_tests::binary::Server;
@@ -165,7 +165,9 @@ async fn play(builder: Builder, peer: String, seed: u64, kind: PathKind, both: A
     for _ in 0..below(&mut rng, 8) {
         let _ = timeout(moment(&mut rng), node.connect(&peer)).await;
     }
-    let outgoing = in_time(seed, "connect", protocol.connect(peer)).await.expect("a connection");
+    // Enough losses in a row make a handshake time out.
+    let connecting = protocol.connect(&peer).or_else(|_| protocol.connect(&peer));
+    let outgoing = in_time(seed, "connect", connecting).await.expect("a connection");
     let incoming = in_time(seed, "accept", protocol.accept()).await;
     in_time(seed, "the path", outgoing.path().wait_for(|path| path.kind == kind)).await.expect("the path");
     let reading = tokio::spawn(read_all(incoming.expect("a connection"), below(&mut rng, 3) == 0))
