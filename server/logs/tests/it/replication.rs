@@ -66,10 +66,14 @@ async fn acknowledged_entries_outlive_changes_of_the_leader() {
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_with_a_rolled_back_disk_waits_for_the_server_that_has_more() {
     let service = Service::of(&[0, 1, 2]);
+    // An empty copy counts for no majority, so each follower has to acknowledge a change.
+    service.kill(1).await;
     let logs = service.elect(0);
     change(&logs, create(Settings::default())).await;
-    service.kill(0).await;
+    service.start(1);
     service.kill(2).await;
+    change(&logs, append("before")).await;
+    service.kill(0).await;
     copy_folder(&service.folder(0), &service.folder(9));
     service.start(0);
     change(&service.elect(0), append("only on two disks")).await;
@@ -81,7 +85,7 @@ async fn leader_with_a_rolled_back_disk_waits_for_the_server_that_has_more() {
     sleep(Duration::from_millis(100)).await;
     service.start(1);
     change(&logs, append("afterwards")).await;
-    assert_eq!(texts(&logs).await, ["only on two disks", "afterwards"]);
+    assert_eq!(texts(&logs).await, ["before", "only on two disks", "afterwards"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
