@@ -10,6 +10,7 @@ use meetpoint_lab::probe::{Measurement, measure};
 use meetpoint_lab::punch::{Senders, attempt};
 use meetpoint_lab::{Lab, NatKind, Process, SERVER_ADDRS};
 use meetpoint_tests::lab::{in_coturns_words, is_installed, lab_or_skip, skip};
+use meetpoint_tests::poll::wait_until;
 
 use NatKind::{
     AddressRestricted, DoubleNat, FullCone, Open, PortRestricted, PortRestrictedEarlyInbound, Remap,
@@ -206,20 +207,22 @@ fn a_lab_leaves_no_namespace_or_process_behind() {
     let word = format!("{:08x}", std::process::id());
     let (claim, left_over) = (format!("/run/meetpoint-lab/{word}"), format!("mp{word}-server"));
     let mut owner = Command::new("unshare");
-    owner.args(["--pid", "--fork", "--kill-child", "flock", "--no-fork", &claim]);
-    let mut owner =
-        Process::spawn("owner", owner.args(["sh", "-c", "echo up; exec sleep 600"])).expect("a child");
+    // Other labs remove each claim that is not locked, so the file is locked before it gets its name.
+    let draft = format!("/run/meetpoint-lab-{word}");
+    let script = format!("mv {draft} {claim} && echo up && exec sleep 600");
+    owner.args(["--pid", "--fork", "--kill-child", "flock", "--no-fork", &draft, "sh", "-c", &script]);
+    let mut owner = Process::spawn("owner", &mut owner).expect("a child");
     owner.expect_line("sign of life", Duration::from_secs(10), up).expect("it runs");
     assert!(Command::new("ip").args(["netns", "add", &left_over]).status().expect("ip runs").success());
     drop(Lab::new().expect("a lab"));
     assert!(exists(&left_over), "a living owner's lab was swept away");
     owner.kill().expect("its end");
-    // The owner's children end a moment later. Another lab on this machine may clean up first.
-    if let Ok(file) = fs::File::open(&claim) {
-        file.lock().expect("it is nobody's");
-    }
-    drop(Lab::new().expect("a lab"));
-    assert!(!exists(&left_over) && !fs::exists(&claim).expect("the directory can be read"));
+    // The owner's children end a moment later, and another lab may hold the lock for its own sweep.
+    let is_swept = || {
+        drop(Lab::new().expect("a lab"));
+        !exists(&left_over) && !fs::exists(&claim).expect("the directory can be read")
+    };
+    wait_until(is_swept, || format!("{left_over} or its claim is still there"));
     assert!(exists(other.server().namespace()), "a living lab was swept away");
 }
 
