@@ -7658,7 +7658,8 @@ paths:
                 $ref: '#/components/schemas/Status'
               example:
                 clusters:
-                - effective: PUBLIC
+                - admit_relayed: true
+                  effective: PUBLIC
                   foreign: false
                   name: default
                   nodes_present: 2
@@ -8074,8 +8075,12 @@ components:
       - foreign
       - type
       - effective
+      - admit_relayed
       - nodes_present
       properties:
+        admit_relayed:
+          type: boolean
+          description: Whether the cluster admits nodes that can only be relayed.
         effective:
           type: string
           description: The cluster's effective network type.

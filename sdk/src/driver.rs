@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint_agent::{Agent, Ended, Input, Socket, Trial};
+use meetpoint_agent::{Agent, DataLoss, Ended, Input, Socket, Trial};
 use meetpoint_proto::secret::channel::MAX_SEEDS;
 use meetpoint_proto::wire::ServerMessage;
 use meetpoint_proto::{NodeId, SeedAddr, addr};
@@ -34,6 +34,7 @@ use crate::portmap::PortMap;
 use crate::quic::allowlist::PeerAllowlist;
 use crate::quic::{Acceptor, Quic};
 use crate::server::control::{Channel, ControlEvent};
+use crate::server::polling_session::ClosesConnections;
 use crate::server::stream::OpenError;
 use crate::socket::demux::StunDatagram;
 use crate::socket::mux::Mux;
@@ -115,6 +116,7 @@ pub(crate) struct Driver {
     server: usize,
     /// The newest channel is a WebSocket on which nothing has arrived: some proxies let one open and then drop its frames.
     is_websocket_mute: bool,
+    closes_connections: ClosesConnections,
     /// The seeds in the newest welcome, until the agent has verified it.
     welcome_seeds: Vec<String>,
     /// Where the newest channel went.
@@ -158,6 +160,7 @@ impl Driver {
             channel_number: 0,
             server: 0,
             is_websocket_mute: false,
+            closes_connections: Arc::default(),
             welcome_seeds: Vec::new(),
             server_addr: None,
             route: (None, None),
@@ -481,6 +484,7 @@ impl Driver {
             self.parts.mux.local_addrs().filter(|_| !self.parts.is_relay_only).collect();
         let port = |v4: bool| ports.iter().find(|addr| addr.is_ipv4() == v4).map(SocketAddr::port);
         let (port_v4, port_v6) = (port(true), port(false));
+        self.feed(Input::Tunnels(interfaces::tunnels()));
         self.feed(Input::Interfaces { list, port_v4, port_v6 });
     }
 
@@ -510,13 +514,18 @@ impl Driver {
 
     /// Tells the agent to which peers data flows.
     fn report_path_activity(&mut self, usage: &mut Usage) {
+        for peer in self.parts.mux.paths().take_lossy() {
+            self.feed(Input::DataLost { peer, loss: DataLoss::Heavy });
+        }
         for (peer, activity) in usage.read(&self.parts.mux.paths().flows()) {
+            tracing::trace!(%peer, ?activity, "the flow of data has changed");
             match activity {
                 PathActivity::Busy => self.feed(Input::Busy { peer }),
                 PathActivity::Unheard => self.feed(Input::Unheard { peer }),
+                PathActivity::StillUnheard => self.feed(Input::DataLost { peer, loss: DataLoss::Silence }),
                 PathActivity::Quiet => self.parts.mux.paths().unwatch(&peer),
             }
-            if activity != PathActivity::Quiet {
+            if matches!(activity, PathActivity::Busy | PathActivity::Unheard) {
                 self.feed(Input::ProbeSize { peer, is_doubted: activity == PathActivity::Unheard });
             }
         }

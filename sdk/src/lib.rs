@@ -99,6 +99,7 @@ pub use quinn::{
     SendDatagramError, SendStream, StoppedError, StreamId, VarInt, WriteError,
 };
 #[doc(hidden)]
+pub use server::examine::examine_server;
 pub use server::signed_request::SignedRequest;
 pub use server::stream::{OpenError, OpenStage, ServerStream, open_private_stream, open_stream};
 pub use server::tls::Pins;

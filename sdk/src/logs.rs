@@ -16,7 +16,7 @@
 //! All calls of a node share one connection to its server, which is opened by the first of them. While the servers are away, calls wait and
 //! are repeated; each change counts once.
 //!
-//! * `requests`: the open requests. `client`: the task that carries them. `socket`, `polling`, `ended`: its connection.
+//! * `requests`: the open requests. `client`: the task that carries them. `socket`, `ended`: its connection.
 //! * `reader`, `group`, `kept`: reading alone, in a group, and the messages that are kept for this node.
 
 mod client;
@@ -25,7 +25,6 @@ mod error;
 mod group;
 #[doc(hidden)]
 pub mod kept;
-mod polling;
 mod reader;
 mod requests;
 mod settings;

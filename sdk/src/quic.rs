@@ -90,6 +90,8 @@ impl Liveness {
 
 /// A handshake takes two round trips. The rest is for lost packets on slow paths.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The limit on the handshakes over all paths together. On a satellite line it takes seconds to find that a path drops data.
+const ALL_HANDSHAKES_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// A handshake that is older than this, and than [`STALE_ROUNDS`] round trips, begins anew when the path changes: QUIC repeats its
 /// packets ever more rarely, so the new path could stay unused for seconds.
@@ -122,9 +124,9 @@ const STREAM_WINDOW_LEN: u32 = 2 << 20;
 /// such as paused downloads, hold up no other of their kind. quinn grants more only in steps of an eighth, which is added.
 const RECEIVE_WINDOW_LEN: u32 = MAX_STREAMS * STREAM_WINDOW_LEN / 7 * 8;
 
-/// A packet counts as lost when a later one is acknowledged and it is this many round trips old, as in RACK (RFC 8985, section 3.3.2). QUIC's
+/// A packet counts as lost when a later one is acknowledged and it is this many round trips old, within RACK's range (RFC 8985, section 3.3.2). QUIC's
 /// other rule, three later packets, takes the reordering of mobile and bonded lines for congestion.
-const LOSS_TIME_THRESHOLD: f32 = 1.25;
+const LOSS_TIME_THRESHOLD: f32 = 1.5;
 const LOSS_PACKET_THRESHOLD: u32 = 256;
 
 /// Bytes that wait to be acknowledged, on all streams of a connection.
@@ -241,12 +243,12 @@ impl Quic {
                 };
                 tokio::select! {
                     biased;
-                    outcome = connecting => return Ok(outcome?),
+                    outcome = timeout(HANDSHAKE_TIMEOUT, connecting) => return Ok(outcome.map_err(|_elapsed| ConnectError::TimedOut)??),
                     () = replaced => {}
                 }
             }
         };
-        timeout(HANDSHAKE_TIMEOUT, handshakes).await.map_err(|_elapsed| ConnectError::TimedOut)?
+        timeout(ALL_HANDSHAKES_TIMEOUT, handshakes).await.map_err(|_elapsed| ConnectError::TimedOut)?
     }
 
     /// Waits until the peer of a connection is lost, and returns the reason.

@@ -1,8 +1,11 @@
 //! Connections to a rendezvous server, and why a node trusts it.
 
 pub(crate) mod control;
+pub(crate) mod examine;
 pub(crate) mod polling;
+pub(crate) mod polling_session;
 mod portal;
+pub(crate) mod relay_polling;
 pub(crate) mod relay_socket;
 pub(crate) mod secret_trust;
 pub(crate) mod signed_request;

@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint_broker::{Broker, ConnId, Input, Limits, Output, RelayAccess};
+use meetpoint_broker::{Broker, ConnId, Input, Output, RelayAccess};
 use meetpoint_proto::rate::TokenBucket;
 use meetpoint_proto::wire::{ClientMessage, Refusal, ServerMessage};
 use meetpoint_proto::{ClusterName, Code, NodeId};
@@ -99,9 +99,8 @@ pub(crate) struct BrokerTask {
 
 impl BrokerTask {
     pub(crate) fn new(
-        limits: Limits,
+        broker: Broker,
         access: &AccessLimits,
-        seed: [u8; 32],
         service: Arc<Service>,
         BrokerEnd { requests, awaited }: BrokerEnd,
         stun: StunEnds,
@@ -109,7 +108,7 @@ impl BrokerTask {
     ) -> Self {
         let (answer_sender, answers) = mpsc::channel(MAX_WAITING_ANSWERS);
         Self {
-            broker: Broker::new(limits, seed),
+            broker,
             service,
             tasks,
             requests,

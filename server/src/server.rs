@@ -321,10 +321,11 @@ fn broker(
     relay: RelayAccess,
     tasks: &Tasks,
 ) -> Result<BrokerTask, StartError> {
+    let private_networks = config.private_networks.iter().map(|network| network.range()).collect();
     let mut broker = BrokerTask::new(
-        config.limits,
+        meetpoint_broker::Broker::new(config.limits, random::bytes()?)
+            .with_private_networks(private_networks),
         &config.access_limits,
-        random::bytes()?,
         Arc::clone(service),
         requests,
         stun,

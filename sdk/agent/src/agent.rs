@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::{ClientMessage, MAX_TEXT_LEN, MemberReport, PeerInfo, ServerMessage};
 use meetpoint_proto::{Capability, NodeId, NodeName, Timers, addr};
@@ -75,6 +76,8 @@ pub struct Agent {
     id: NodeId,
     control: Control,
     network: Network,
+    /// The machine's addresses on tunnels.
+    tunnels: Vec<IpAddr>,
     /// The membership of the newest welcome; kept while the connection is lost, since tickets and paths go on.
     membership: Option<Welcomed>,
     sites: Sites,
@@ -135,6 +138,7 @@ impl Agent {
             id,
             control,
             network: Network::default(),
+            tunnels: Vec::new(),
             membership: None,
             sites: Sites::default(),
             nat: Nat::default(),
@@ -181,10 +185,16 @@ impl Agent {
         self.relays.server()?.access.fingerprint
     }
 
-    /// Whether a direct path to the peer passes checks, but no packets of full size.
+    /// The packets that some path to the peer drops although it passes checks.
     #[must_use]
-    pub fn has_black_hole(&self, peer: &NodeId) -> bool {
-        self.peers.get(peer).is_some_and(|peer| peer.path.has_black_hole())
+    pub fn black_hole(&self, peer: &NodeId) -> Option<BlackHole> {
+        self.peers.get(peer)?.path.black_hole()
+    }
+
+    /// The port of the relay's STUN server, if it does not answer over UDP.
+    #[must_use]
+    pub fn blocked_udp_port(&self) -> Option<u16> {
+        self.relays.blocked_udp_port()
     }
 
     /// When the peer last asked for a path to this node, if there still is one or may soon be.
@@ -250,6 +260,8 @@ impl Agent {
             Input::ProbeSize { peer, is_doubted } => {
                 self.tell_path(now, peer, path::Input::ProbeSize { is_doubted });
             }
+            Input::DataLost { peer, loss } => self.tell_path(now, peer, path::Input::DataLost(loss)),
+            Input::Tunnels(tunnels) => self.tunnels = tunnels,
             Input::ControlPortRelay => self.relays.allow_control_port(),
             Input::Release { peer } => self.release(now, peer),
             Input::Introducer { peer, open } => self.introducer_opened(now, peer, open),

@@ -158,6 +158,15 @@ pub enum Trial {
     Opened,
 }
 
+/// How much of the data to a peer is lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DataLoss {
+    /// More data was sent after [`Input::Unheard`], and still nothing has come back.
+    Silence,
+    /// A large share has been lost for seconds.
+    Heavy,
+}
+
 /// An input to [`Agent::handle`](crate::Agent::handle).
 #[derive(Debug)]
 pub enum Input<'a> {
@@ -278,13 +287,22 @@ pub enum Input<'a> {
         /// The peer.
         peer: NodeId,
     },
-    /// Packets of full size go to this peer: the agent finds out whether the direct path passes them.
+    /// Packets of full size go to this peer: the agent finds out whether the path passes them.
     ProbeSize {
         /// The peer.
         peer: NodeId,
         /// The packets seem to be lost, so an earlier result no longer counts.
         is_doubted: bool,
     },
+    /// Data to this peer is lost: the agent takes another path, if this one is at fault.
+    DataLost {
+        /// The peer.
+        peer: NodeId,
+        /// The extent of the loss.
+        loss: DataLoss,
+    },
+    /// These addresses of the next [`Input::Interfaces`] belong to tunnels, such as a VPN's.
+    Tunnels(Vec<IpAddr>),
     /// The shell can reach the relay at the server's control port.
     ControlPortRelay,
     /// The last connection to this peer is closed: its path is given up (and [`Output::Path`] says so).

@@ -67,8 +67,9 @@ mod testing;
 
 pub use agent::{Agent, Serving};
 pub use api::{
-    AllocationId, BackoffConfig, Base, CandidatePair, Channel, Config, Ended, Event, Input, Interface,
-    LeaseNews, LeaseWish, Output, Path, PathKind, ServerRank, Socket, StreamId, Trial, UNKNOWN_SERVER_IP,
+    AllocationId, BackoffConfig, Base, CandidatePair, Channel, Config, DataLoss, Ended, Event, Input,
+    Interface, LeaseNews, LeaseWish, Output, Path, PathKind, ServerRank, Socket, StreamId, Trial,
+    UNKNOWN_SERVER_IP,
 };
 pub use counters::Counters;
 pub use netcheck::{NatCheck, NatCheckStep};

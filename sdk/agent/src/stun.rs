@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use meetpoint_proto::TicketKey;
+use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::id::DialBackNonce;
 use meetpoint_proto::stun::{PASSWORD_ALGORITHMS, REALM, is_stun};
 use meetpoint_stun::message::{ALLOCATE, BINDING, CHANNEL_BIND, CREATE_PERMISSION, DATA, REFRESH, SEND};
@@ -151,6 +152,12 @@ impl<'a> Datagram<'a> {
         self.message.attribute(attr::MEETPOINT_SHORT_NAMES).is_some()
     }
 
+    /// Why the sender avoids the pair, if it does.
+    pub(crate) fn avoidance(&self) -> Option<Avoidance> {
+        let value = self.echo(attr::MEETPOINT_AVOID)?;
+        AVOIDANCE_CODES.into_iter().find(|(_, code)| value == [*code]).map(|(avoidance, _)| avoidance)
+    }
+
     /// The reflexive address.
     pub(crate) fn mapped(&self) -> Option<SocketAddr> {
         self.address(attr::XOR_MAPPED_ADDRESS)
@@ -286,16 +293,52 @@ pub(crate) enum CheckName<'a> {
     Short(&'a str),
 }
 
+/// Why a node avoids a candidate pair. Its checks and answers on the pair tell the peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Avoidance {
+    /// The node prefers its other transport to the relay: UDP, or a stream.
+    Transport,
+    BlackHole(BlackHole),
+    /// The node has this pair over a stream, and avoids all others because they lose data.
+    OtherPairs,
+}
+
+const AVOIDANCE_CODES: [(Avoidance, u8); 4] = [
+    (Avoidance::Transport, 1),
+    (Avoidance::BlackHole(BlackHole::LongPackets), 2),
+    (Avoidance::BlackHole(BlackHole::Data), 3),
+    (Avoidance::OtherPairs, 4),
+];
+
+fn start_avoiding(class: Class, id: TransactionId, avoidance: Option<Avoidance>) -> Writer {
+    let mut writer = start(class, id);
+    if let Some((_, code)) = AVOIDANCE_CODES.into_iter().find(|(known, _)| Some(*known) == avoidance) {
+        writer.attribute(attr::MEETPOINT_AVOID, &[code]);
+    }
+    writer
+}
+
 /// A punch or consent check.
-pub(crate) fn check(id: TransactionId, name: CheckName<'_>, key: &Key) -> Vec<u8> {
-    finish_check(start(Class::Request, id), name, key)
+pub(crate) fn check(
+    id: TransactionId,
+    name: CheckName<'_>,
+    key: &Key,
+    avoidance: Option<Avoidance>,
+) -> Vec<u8> {
+    finish_check(start_avoiding(Class::Request, id, avoidance), name, key)
 }
 
 /// A check of `len` bytes, a multiple of four (RFC 5780, section 7.6).
-pub(crate) fn padded_check(id: TransactionId, name: CheckName<'_>, key: &Key, len: usize) -> Vec<u8> {
+pub(crate) fn padded_check(
+    id: TransactionId,
+    name: CheckName<'_>,
+    key: &Key,
+    avoidance: Option<Avoidance>,
+    len: usize,
+) -> Vec<u8> {
     const ATTRIBUTE_HEADER_LEN: usize = 4;
-    let padding = len.saturating_sub(check(id, name, key).len() + ATTRIBUTE_HEADER_LEN);
-    let mut writer = start(Class::Request, id);
+    let padding = len.saturating_sub(check(id, name, key, avoidance).len() + ATTRIBUTE_HEADER_LEN);
+    let mut writer = start_avoiding(Class::Request, id, avoidance);
     writer.attribute(attr::PADDING, &vec![0; padding]);
     finish_check(writer, name, key)
 }
@@ -314,8 +357,13 @@ fn finish_check(mut writer: Writer, name: CheckName<'_>, key: &Key) -> Vec<u8> {
 }
 
 /// The answer to a check; one that asks is told that short names would do.
-pub(crate) fn check_answer(check: &Datagram<'_>, mapped: SocketAddr, key: &Key) -> Vec<u8> {
-    let mut writer = start(Class::Success, check.id());
+pub(crate) fn check_answer(
+    check: &Datagram<'_>,
+    mapped: SocketAddr,
+    key: &Key,
+    avoidance: Option<Avoidance>,
+) -> Vec<u8> {
+    let mut writer = start_avoiding(Class::Success, check.id(), avoidance);
     writer.xor_address(attr::XOR_MAPPED_ADDRESS, mapped);
     if check.takes_short_names() {
         writer.attribute(attr::MEETPOINT_SHORT_NAMES, &[]);
@@ -460,7 +508,7 @@ mod tests {
 
     #[test]
     fn a_check_reads_back_and_verifies_with_its_key_only() {
-        let bytes = check(id(), CheckName::Long("to:from"), &key(1));
+        let bytes = check(id(), CheckName::Long("to:from"), &key(1), None);
         let datagram = Datagram::parse(&bytes).unwrap();
         assert_eq!((datagram.class(), datagram.id()), (Class::Request, id()));
         assert_eq!(datagram.username(), Some("to:from"));
@@ -474,9 +522,9 @@ mod tests {
             let mapped = text.parse().unwrap();
             // A node that does not ask for short names is not told of them.
             for (name, asks) in [(CheckName::Long("to:from"), true), (CheckName::Short("fromfrom"), false)] {
-                let question = check(id(), name, &key(1));
+                let question = check(id(), name, &key(1), None);
                 let question = Datagram::parse(&question).unwrap();
-                let bytes = check_answer(&question, mapped, &key(1));
+                let bytes = check_answer(&question, mapped, &key(1), None);
                 let datagram = Datagram::parse(&bytes).unwrap();
                 assert_eq!((datagram.class(), datagram.id()), (Class::Success, id()));
                 assert_eq!(datagram.mapped(), Some(mapped));
@@ -488,7 +536,7 @@ mod tests {
 
     #[test]
     fn one_changed_bit_is_noticed() {
-        let bytes = check(id(), CheckName::Long("to:from"), &key(1));
+        let bytes = check(id(), CheckName::Long("to:from"), &key(1), None);
         // FINGERPRINT stands behind the integrity, which does not cover it.
         let protected = bytes.len() - 8;
         for at in 0..protected * 8 {
@@ -502,7 +550,7 @@ mod tests {
     /// RFC 8489, section 14.6: a truncated tag is for usages that allow it.
     #[test]
     fn integrity_must_be_whole() {
-        let whole = check(id(), CheckName::Long("to:from"), &key(1));
+        let whole = check(id(), CheckName::Long("to:from"), &key(1), None);
         // Header, USERNAME, the offer of short names, the integrity attribute with half its tag.
         let integrity = 20 + 12 + 4;
         let mut bytes = whole[..integrity + 4 + 16].to_vec();
@@ -529,7 +577,7 @@ mod tests {
 
     #[test]
     fn a_datagram_is_one_whole_message() {
-        let bytes = check(id(), CheckName::Long("to:from"), &key(1));
+        let bytes = check(id(), CheckName::Long("to:from"), &key(1), None);
         let cases: [(&str, Vec<u8>); 4] = [
             ("empty", vec![]),
             ("cut short", bytes[..bytes.len() - 4].to_vec()),

@@ -83,6 +83,7 @@ impl Broker {
                 self.ticket_result(now, conn, ticket, (outcome, rtt));
             }
             ClientMessage::PathEnded { peer } => self.path_ended(conn, peer),
+            ClientMessage::BlackHole { peer, drops } => self.note_black_hole(conn, peer, drops),
             ClientMessage::Ping { seq } => self.send(conn, ServerMessage::Pong { seq }),
             ClientMessage::Pong { seq } => self.pong(now, conn, seq),
             ClientMessage::Renew => self.renew(conn),

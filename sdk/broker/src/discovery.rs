@@ -265,6 +265,7 @@ impl Broker {
         mapped: Vec<SocketAddr>,
     ) {
         let Some(presence) = self.presence_mut(conn) else { return };
+        presence.has_ipv6 = hosts.iter().any(|host| host.is_ipv6() && addr::is_public(host.ip()));
         let has_mapped_anew = presence.take_mapped(mapped);
         let fits = |addr: &SocketAddr| {
             addr.port() != 0

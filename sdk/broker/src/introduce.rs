@@ -13,7 +13,7 @@ use meetpoint_proto::{Mapping, NodeId, TicketId, TicketKey};
 use sha2::Sha256;
 
 use crate::api::{ConnId, Event, Output};
-use crate::candidates::{candidates, window};
+use crate::candidates::window;
 use crate::state::{Presence, Ticket, Timer};
 use crate::{Broker, millis};
 
@@ -43,7 +43,7 @@ impl Broker {
             requests,
             ticket,
             certificate: peer.certificate.clone(),
-            candidates: candidates(effective, peer, own),
+            candidates: self.candidates_for(effective, peer, own),
             send_key,
             recv_key,
             start_in_ms: head_start_ms(own, peer),

@@ -58,6 +58,7 @@ mod witnesses;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 pub use announcements::ANNOUNCED_FOR;
@@ -87,6 +88,7 @@ use state::{Cluster, Conn, Phase, Presence, Ticket, Timer};
 #[derive(Debug)]
 pub struct Broker {
     limits: Limits,
+    private_networks: Vec<RangeInclusive<IpAddr>>,
     rng: ChaCha20Rng,
     /// An instant, and the wall clock's time then.
     wall: Option<(Instant, u64)>,
@@ -120,6 +122,7 @@ impl Broker {
     pub fn new(limits: Limits, seed: [u8; 32]) -> Self {
         Self {
             limits,
+            private_networks: Vec::new(),
             rng: ChaCha20Rng::from_seed(seed),
             wall: None,
             renewed_at: None,

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::wire::{CandidateKind, TicketOutcome};
 use meetpoint_proto::{ClusterName, NatBehavior, NetworkClass, NodeId, TicketId};
 
 use crate::Broker;
 use crate::api::{ConnId, PairAttempt, TicketSide};
-use crate::candidates::candidates;
 
 /// Introductions that are kept for each pair: the first one and some that follow it.
 const MAX_ATTEMPTS_PER_PAIR: usize = 4;
@@ -36,6 +36,7 @@ struct Record {
     last: Instant,
     /// The newest first.
     attempts: VecDeque<Attempt>,
+    black_hole: Option<BlackHole>,
 }
 
 /// One side of an introduction, as it was at the beginning.
@@ -65,7 +66,8 @@ impl Pairs {
     fn began(&mut self, now: Instant, cluster: &ClusterName, ticket: TicketId, sides: [Side; 2]) {
         let key = key(cluster, sides[0].node, sides[1].node);
         let record = self.records.remove(&key);
-        let mut record = record.unwrap_or_else(|| Record { last: now, attempts: VecDeque::new() });
+        let mut record =
+            record.unwrap_or_else(|| Record { last: now, attempts: VecDeque::new(), black_hole: None });
         self.order.remove(&(record.last, key.clone()));
         record.last = now;
         record.attempts.truncate(MAX_ATTEMPTS_PER_PAIR - 1);
@@ -134,18 +136,36 @@ impl Broker {
     }
 
     /// Notes that two nodes are being introduced.
-    pub(crate) fn note_pair(&mut self, now: Instant, [asker, target]: [ConnId; 2], ticket: TicketId) {
-        let (Some(asker), Some(target)) = (self.presence(asker), self.presence(target)) else { return };
+    pub(crate) fn note_pair(&mut self, now: Instant, both: [ConnId; 2], ticket: TicketId) {
+        let [Some(asker), Some(target)] = both.map(|conn| self.presence(conn)) else { return };
         let Some(cluster) = self.clusters.get(&asker.cluster) else { return };
         let effective = cluster.config.effective;
         let sides = [(asker, target), (target, asker)].map(|(of, to)| Side {
             node: of.node,
             class: of.class.map(|found| found.class),
             behavior: of.behavior,
-            offered: candidates(effective, of, to).iter().map(|candidate| candidate.kind).collect(),
+            offered: self.candidates_for(effective, of, to).iter().map(|candidate| candidate.kind).collect(),
         });
         let cluster = asker.cluster.clone();
+        let has_path = asker.paths.0.contains_key(&target.node) && target.paths.0.contains_key(&asker.node);
+        if !has_path && asker.asked.is_empty() && asker.targeted.is_empty() {
+            self.note_black_hole(both[0], target.node, None);
+        }
         self.pairs.began(now, &cluster, ticket, sides);
+    }
+
+    /// A member says that a path to a peer drops data, or that none does any more.
+    pub(crate) fn note_black_hole(&mut self, conn: ConnId, peer: NodeId, drops: Option<BlackHole>) {
+        let pair = self.presence(conn).map(|presence| key(&presence.cluster, presence.node, peer));
+        if let Some(record) = pair.and_then(|pair| self.pairs.records.get_mut(&pair)) {
+            record.black_hole = drops;
+        }
+    }
+
+    /// The packets that a path between two nodes drops, as they last said.
+    #[must_use]
+    pub fn black_hole(&self, cluster: &ClusterName, a: NodeId, b: NodeId) -> Option<BlackHole> {
+        self.pairs.records.get(&key(cluster, a, b))?.black_hole
     }
 }
 

@@ -6,20 +6,21 @@
 //! If the peer is not present and the node does not want to wait, the registry is asked whether there is a node of this name, so
 //! that a typing error is told as such.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::wire::{Refusal, ServerMessage};
 use meetpoint_proto::{Code, EffectiveNetwork};
 
 use crate::api::{ConnId, Output};
-use crate::candidates::is_nowhere;
 use crate::introduce::Cause;
 use crate::state::{Presence, Request, Timer};
 use crate::{Broker, millis};
 
 /// The longest name or id of a peer: an id has 52 characters, a name at most 63.
 const MAX_PEER_LEN: usize = 64;
+/// The round trips until a node without UDP has an allocation, through a proxy and a WebSocket.
+const ALLOCATION_TRIPS: u32 = 10;
 
 /// Why a request can't become an introduction now.
 enum Obstacle {
@@ -64,9 +65,17 @@ impl Broker {
             Err(Obstacle::NoCandidates) => {
                 self.tell_wanted(now, conn, &peer);
                 self.park(conn, request, &peer);
-                self.timers.set(Timer::Request(conn, request), Some(now + self.limits.candidate_timeout));
+                let timeout = self.candidate_timeout(conn, &peer);
+                self.timers.set(Timer::Request(conn, request), Some(now + timeout));
             }
         }
+    }
+
+    /// The wait for candidates, which is longer if either node is on a slow line.
+    fn candidate_timeout(&self, conn: ConnId, peer: &str) -> Duration {
+        let target = self.cluster_of(conn).and_then(|cluster| cluster.find(peer));
+        let trips = target.into_iter().chain([conn]).filter_map(|conn| self.presence(conn)?.ping.rtt);
+        self.limits.candidate_timeout.max(trips.max().unwrap_or_default() * ALLOCATION_TRIPS)
     }
 
     /// The peer's connection, if an introduction is possible now.
@@ -87,7 +96,7 @@ impl Broker {
             return Err(Obstacle::Refused(Code::TooManyIntroductions));
         }
         let effective = cluster.config.effective;
-        if is_nowhere(now, effective, asker, target) || is_nowhere(now, effective, target, asker) {
+        if self.is_nowhere(now, effective, asker, target) || self.is_nowhere(now, effective, target, asker) {
             return Err(Obstacle::NoCandidates);
         }
         Ok(target_conn)
@@ -103,7 +112,8 @@ impl Broker {
         let has_streams = |conn: &ConnId| self.relays(*conn).any(|relay| relay.tcp.or(relay.tls).is_some());
         let Some(conn) = cluster.find(peer).filter(has_streams) else { return };
         let is_lost = |target: &&Presence| {
-            is_nowhere(now, effective, target, asker) && target.wanted_at.is_none_or(|at| at + pause <= now)
+            self.is_nowhere(now, effective, target, asker)
+                && target.wanted_at.is_none_or(|at| at + pause <= now)
         };
         if effective != EffectiveNetwork::Public || self.presence(conn).filter(is_lost).is_none() {
             return;

@@ -10,3 +10,10 @@ pub mod http;
 pub mod local;
 pub mod proxy;
 pub mod tls;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+
+/// A byte stream of any kind, for use in a box.
+pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}

@@ -20,6 +20,7 @@ const VARIABLES: [&str; 7] =
     ["https_proxy", "HTTPS_PROXY", "http_proxy", "all_proxy", "ALL_PROXY", "no_proxy", "NO_PROXY"];
 /// The port of a proxy whose URL has none, as in curl.
 const DEFAULT_PORT: u16 = 1080;
+const DEFAULT_HTTPS_PORT: u16 = 443;
 
 static STORED: OnceLock<Variables> = OnceLock::new();
 
@@ -89,10 +90,17 @@ fn is_in_network(ip: IpAddr, network: &str) -> Option<bool> {
     Some(ip == first || common_bits >= prefix_len.parse().ok()?)
 }
 
-/// An HTTP or SOCKS5 proxy. Its text has no user and no password.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scheme {
+    Http,
+    Https,
+    Socks5,
+}
+
+/// An HTTP, HTTPS or SOCKS5 proxy. Its text has no user and no password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proxy {
-    is_socks: bool,
+    scheme: Scheme,
     /// A name or an address, without brackets.
     pub host: String,
     /// The TCP port.
@@ -103,7 +111,7 @@ pub struct Proxy {
 
 /// A text that is no proxy's URL. The text is not repeated, because it may contain a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("expected a proxy as http://[USER:PASSWORD@]HOST:PORT or socks5://[USER:PASSWORD@]HOST:PORT")]
+#[error("expected a proxy as http://[USER:PASSWORD@]HOST:PORT, or the same with https or socks5")]
 pub struct InvalidProxy;
 
 impl FromStr for Proxy {
@@ -111,9 +119,10 @@ impl FromStr for Proxy {
 
     fn from_str(url: &str) -> Result<Self, InvalidProxy> {
         let (scheme, rest) = url.trim().split_once("://").unwrap_or(("http", url.trim()));
-        let is_socks = match &*scheme.to_ascii_lowercase() {
-            "http" => false,
-            "socks5" | "socks5h" => true,
+        let (scheme, default_port) = match &*scheme.to_ascii_lowercase() {
+            "http" => (Scheme::Http, DEFAULT_PORT),
+            "https" => (Scheme::Https, DEFAULT_HTTPS_PORT),
+            "socks5" | "socks5h" => (Scheme::Socks5, DEFAULT_PORT),
             _ => return Err(InvalidProxy),
         };
         let (login, address) = rest.rsplit_once('@').unwrap_or(("", rest));
@@ -122,9 +131,9 @@ impl FromStr for Proxy {
         let authority: http::uri::Authority =
             address.trim_end_matches('/').parse().map_err(|_| InvalidProxy)?;
         let host = authority.host();
-        let port = if authority == *host { Some(DEFAULT_PORT) } else { authority.port_u16() };
+        let port = if authority == *host { Some(default_port) } else { authority.port_u16() };
         let port = port.filter(|_| !host.is_empty()).ok_or(InvalidProxy)?;
-        Ok(Self { is_socks, host: host.trim_matches(['[', ']']).to_owned(), port, login })
+        Ok(Self { scheme, host: host.trim_matches(['[', ']']).to_owned(), port, login })
     }
 }
 
@@ -146,7 +155,12 @@ fn authority(host: &str, port: u16) -> String {
 
 impl fmt::Display for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}", if self.is_socks { "socks5" } else { "http" }, authority(&self.host, self.port))
+        let scheme = match self.scheme {
+            Scheme::Http => "http",
+            Scheme::Https => "https",
+            Scheme::Socks5 => "socks5",
+        };
+        write!(f, "{scheme}://{}", authority(&self.host, self.port))
     }
 }
 

@@ -45,6 +45,27 @@ where
         .with_no_client_auth())
 }
 
+/// The machine's root certificates, without those that can't be parsed.
+#[must_use]
+pub fn native_roots() -> RootCertStore {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    roots
+}
+
+/// The common name of a certificate's issuer, without control characters; `None` if it has none, or the certificate is self-signed.
+#[must_use]
+pub fn issuer(certificate: &CertificateDer<'_>) -> Option<String> {
+    /// The object identifier 2.5.4.3 in DER. Its value has 64 characters at most (RFC 5280, appendix A.1).
+    const COMMON_NAME: [u8; 5] = [6, 3, 0x55, 4, 3];
+    let parsed = webpki::EndEntityCert::try_from(certificate)
+        .ok()
+        .filter(|parsed| parsed.issuer() != parsed.subject())?;
+    let at = parsed.issuer().windows(COMMON_NAME.len()).position(|bytes| bytes == COMMON_NAME)?;
+    let [_tag, len, value @ ..] = &parsed.issuer()[at + COMMON_NAME.len()..] else { return None };
+    Some(String::from_utf8_lossy(value.get(..usize::from(*len))?).replace(char::is_control, ""))
+}
+
 /// When a certificate is valid, in seconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Validity {

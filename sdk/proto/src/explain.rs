@@ -5,6 +5,8 @@
 
 use std::fmt::Write;
 
+use serde::{Deserialize, Serialize};
+
 use crate::network::{Allocator, Filtering, Mapping, NatBehavior, NetworkClass};
 
 /// The facts about one of the two nodes.
@@ -20,6 +22,31 @@ pub struct Party<'a> {
     pub behavior: Option<NatBehavior>,
     /// Whether the node's control channel uses long polling.
     pub polls: bool,
+}
+
+/// The packets that a path drops although it passes checks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BlackHole {
+    /// Packets of QUIC's least size.
+    LongPackets,
+    /// All or much of QUIC.
+    Data,
+}
+
+impl BlackHole {
+    /// Cause and remedy, to follow the [`sentence`].
+    #[must_use]
+    pub const fn explanation(self) -> &'static str {
+        match self {
+            Self::LongPackets => {
+                "a path over UDP drops packets of 1,200 bytes, so they prefer any other, also a relay: raise the MTU of the tunnel or filter between them"
+            }
+            Self::Data => {
+                "a path over UDP passes checks and loses their data, so they prefer any other, also a relay: look for a firewall that blocks QUIC or throttles UDP"
+            }
+        }
+    }
 }
 
 /// The outcome of an introduction.

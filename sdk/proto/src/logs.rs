@@ -50,18 +50,6 @@ pub fn session_path(cluster: &str) -> String {
     format!("/v1/clusters/{cluster}/log-session")
 }
 
-/// Sessions by HTTP long polling. Each step is a `POST` to a suffix of [`session_path`].
-pub mod polling {
-    /// Opens a session. The node signs the request, and the answer is the token for the header `meetpoint-channel` of the other steps.
-    pub const OPEN: &str = "/open";
-    /// Carries messages of the node, one after the other.
-    pub const SEND: &str = "/send";
-    /// Waits for messages of the server.
-    pub const RECEIVE: &str = "/receive";
-    /// A body takes no further message once it has this many bytes.
-    pub const FULL_BODY_LEN: usize = 128 << 10;
-}
-
 /// A request of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {

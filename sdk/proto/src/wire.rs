@@ -154,6 +154,13 @@ pub enum ClientMessage {
         /// The peer.
         peer: NodeId,
     },
+    /// A path to a peer passes checks and drops data, or none does any more. Only for servers from [`IGNORES_NEW_TYPES`] on.
+    BlackHole {
+        /// The peer.
+        peer: NodeId,
+        /// The packets that are dropped.
+        drops: Option<crate::explain::BlackHole>,
+    },
     /// Keeps the connection and measures it.
     Ping {
         /// Comes back in pong.

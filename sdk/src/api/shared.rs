@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
+use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::name::{is_same_name, means_node};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, MembershipCertificate, NatBehavior, NodeId};
 use parking_lot::Mutex;
@@ -50,6 +51,7 @@ struct State {
     home: Option<OpenOptions>,
     /// The control channel uses long polling.
     polls: bool,
+    no_udp: Option<NoUdp>,
     /// The URLs of the cluster's servers, as a server has last named them.
     known_servers: Vec<String>,
     peers: BTreeMap<NodeId, Peer>,
@@ -81,8 +83,15 @@ struct PeerPath {
     path: watch::Sender<PathInfo>,
     /// `false`: it is lost, and connections wait for another one.
     is_open: bool,
-    /// A direct path drops packets of full size.
-    has_black_hole: bool,
+    black_hole: Option<BlackHole>,
+}
+
+/// Why a node has no UDP.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum NoUdp {
+    /// This port of the server does not answer.
+    Blocked(u16),
+    RelayOnly,
 }
 
 /// A peer whose last connection is gone.
@@ -131,6 +140,7 @@ impl Shared {
             server_error: None,
             home: None,
             polls: false,
+            no_udp: None,
             known_servers: Vec::new(),
             peers: BTreeMap::new(),
             peer_behaviors: HashMap::new(),
@@ -319,18 +329,24 @@ impl Shared {
         peers
     }
 
-    pub(crate) fn set_path(&self, peer: NodeId, identity: Identity, info: PathInfo, has_black_hole: bool) {
+    pub(crate) fn set_path(
+        &self,
+        peer: NodeId,
+        identity: Identity,
+        info: PathInfo,
+        black_hole: Option<BlackHole>,
+    ) {
         let mut state = self.state.lock();
         match state.paths.get_mut(&peer) {
             Some(known) => {
                 (known.identity, known.is_open) = (identity, true);
-                known.has_black_hole = has_black_hole;
+                known.black_hole = black_hole;
                 known.path.send_replace(info);
             }
             None => {
                 state.paths.insert(
                     peer,
-                    PeerPath { identity, path: watch::Sender::new(info), is_open: true, has_black_hole },
+                    PeerPath { identity, path: watch::Sender::new(info), is_open: true, black_hole },
                 );
             }
         }
@@ -352,8 +368,16 @@ impl Shared {
         state.paths.retain(|_, known| known.is_open || known.path.receiver_count() > 0);
     }
 
-    pub(crate) fn has_black_hole(&self, peer: &NodeId) -> bool {
-        self.state.lock().paths.get(peer).is_some_and(|known| known.has_black_hole)
+    pub(crate) fn black_hole(&self, peer: &NodeId) -> Option<BlackHole> {
+        self.state.lock().paths.get(peer)?.black_hole
+    }
+
+    pub(crate) fn set_no_udp(&self, no_udp: Option<NoUdp>) {
+        self.state.lock().no_udp = no_udp;
+    }
+
+    pub(crate) fn no_udp(&self) -> Option<NoUdp> {
+        self.state.lock().no_udp
     }
 
     /// To how many peers there is a path.

@@ -14,7 +14,7 @@ use super::relay_stream::{self, Transport};
 use super::{Driver, Stage};
 use crate::api::event::{Classification, Event, Peer};
 use crate::api::path_info::PathInfo;
-use crate::api::shared::Identity;
+use crate::api::shared::{Identity, NoUdp};
 use crate::server::control::{self, Channel};
 use crate::socket::paths::{Departure, SyntheticAddr};
 use crate::sources::pool::ConnectFailure;
@@ -88,6 +88,12 @@ impl Driver {
                 Output::Ended(ended) => self.end(ended),
             }
         }
+        self.share_udp_obstacle();
+    }
+
+    fn share_udp_obstacle(&self) {
+        let blocked = self.parts.agent.blocked_udp_port().map(NoUdp::Blocked);
+        self.parts.shared.set_no_udp(self.parts.is_relay_only.then_some(NoUdp::RelayOnly).or(blocked));
     }
 
     fn open_control(&mut self, server: usize) {
@@ -118,8 +124,12 @@ impl Driver {
     }
 
     fn open_control_port_stream(&mut self, stream: StreamId, relay: SocketAddr) {
-        let is_seed = self.parts.agent.relay_fingerprint().is_some();
-        self.open_stream(stream, relay, if is_seed { Transport::Alpn } else { Transport::WebSocket });
+        let transport = match self.parts.agent.relay_fingerprint() {
+            Some(_seed) => Transport::Alpn,
+            None if self.parts.shared.polls() => Transport::Polling(Arc::clone(&self.closes_connections)),
+            None => Transport::WebSocket,
+        };
+        self.open_stream(stream, relay, transport);
     }
 
     /// Opens a stream to the relay of the server that the node is connected to.
@@ -167,6 +177,7 @@ impl Driver {
 
     /// There is a path to a peer, another one, or none any more.
     fn path(&self, peer: NodeId, path: Option<meetpoint_agent::Path>) {
+        tracing::trace!(%peer, ?path, "the path has changed");
         let Some(path) = path else {
             self.parts.allowlist.revoke(&peer);
             self.parts.mux.paths().remove(&peer);
@@ -187,7 +198,7 @@ impl Driver {
         if let Some(carrier) = info.detour.and_then(|detour| self.parts.shared.path(&detour.through)) {
             info.remote = carrier.borrow().remote;
         }
-        self.parts.shared.set_path(peer, identity, info, self.parts.agent.has_black_hole(&peer));
+        self.parts.shared.set_path(peer, identity, info, self.parts.agent.black_hole(&peer));
         if let Err(error) = self.parts.mux.paths().set(&peer, path.pair) {
             self.parts.shared.forget_path(&peer);
             tracing::warn!(%peer, remote = %path.pair.remote, %error, "path not taken");

@@ -14,10 +14,11 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::server::relay_socket;
-use crate::server::stream::{ByteStream, OpenError, OpenOptions, connect_beside};
+use crate::server::polling_session::{ClosesConnections, SessionError};
+use crate::server::stream::{ByteStream, OpenOptions, connect_beside};
 use crate::server::tls::TURN_ALPN;
 use crate::server::url::ServerUrl;
+use crate::server::{relay_polling, relay_socket};
 use crate::socket::mux::Mux;
 
 /// The longest frame that a relay has a reason to send: a packet in an indication.
@@ -40,13 +41,15 @@ pub(crate) enum StreamEvent {
 }
 
 /// The way to the relay.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(crate) enum Transport {
     TurnPort {
         tls: bool,
     },
     /// A WebSocket at the control port.
     WebSocket,
+    /// Long polling at the control port.
+    Polling(ClosesConnections),
     /// TLS with TURN's protocol name at the control port of a seed, which passes all HTTP on to its home server.
     Alpn,
 }
@@ -92,13 +95,19 @@ async fn open_and_carry(task: &StreamTask, mut frames: mpsc::Receiver<Box<[u8]>>
 }
 
 /// Returns the stream, and a future that has to run beside it.
-async fn open(task: &StreamTask) -> Result<(Box<dyn ByteStream>, BoxFuture<'static, Option<()>>), OpenError> {
+async fn open(
+    task: &StreamTask,
+) -> Result<(Box<dyn ByteStream>, BoxFuture<'static, Option<()>>), SessionError> {
     let options = &task.options;
     let (to, protocols) = match task.transport {
         Transport::TurnPort { tls } => {
             (ServerUrl::of_host(tls, task.to.ip().to_string(), task.to.port()), &[][..])
         }
         Transport::Alpn => (ServerUrl { tls: true, ..options.server.clone() }, &[TURN_ALPN][..]),
+        Transport::Polling(ref closes_connections) => {
+            let (stream, pump) = relay_polling::open(options, closes_connections).await?;
+            return Ok((Box::new(stream), Box::pin(pump)));
+        }
         Transport::WebSocket => {
             let (stream, pump) = relay_socket::open(options).await?;
             return Ok((Box::new(stream), Box::pin(pump)));

@@ -32,6 +32,8 @@ pub(crate) enum PathActivity {
     Busy,
     /// Data is sent, and nothing comes back.
     Unheard,
+    /// More data was sent after that, a reading ago or earlier, and still nothing has come back.
+    StillUnheard,
     /// Nothing flows any more. The peer's counts need not be read.
     Quiet,
 }
@@ -42,6 +44,8 @@ struct Burst {
     total: Flow,
     quiet: u32,
     unheard: u32,
+    /// The count of received packets when the peer was last unheard.
+    unheard_at: Option<u64>,
     /// Readings since it was told.
     told: Option<u32>,
 }
@@ -66,6 +70,9 @@ impl Usage {
             // The packet that began the burst is counted already.
             let seen = Flow { sent: flow.sent.saturating_sub(1), ..*flow };
             let burst = self.bursts.entry(*peer).or_insert(Burst { seen, ..Burst::default() });
+            if burst.unheard > 0 && burst.unheard_at == Some(flow.received) {
+                told.push((*peer, PathActivity::StillUnheard));
+            }
             if let Some(what) = burst.read(*flow) {
                 told.push((*peer, what));
             }
@@ -92,6 +99,7 @@ impl Burst {
         self.told = self.told.map(|readings| readings + 1).filter(|readings| *readings < REPEAT_TICKS);
         if self.unheard >= UNHEARD_TICKS {
             self.unheard = 0;
+            self.unheard_at = Some(flow.received);
             return Some(PathActivity::Unheard);
         }
         if self.quiet >= QUIET_TICKS {
@@ -114,7 +122,7 @@ mod tests {
     /// Each reading: packets sent and received since the last.
     #[test]
     fn activity_is_derived_from_packet_counts() {
-        use PathActivity::{Busy, Quiet, Unheard};
+        use PathActivity::{Busy, Quiet, StillUnheard, Unheard};
         type Readings = &'static [(u64, u64)];
         let cases: [(Readings, &[(usize, PathActivity)]); 7] = [
             // A keepalive, answered; and one whose packets had to be repeated.
@@ -123,14 +131,17 @@ mod tests {
             // A keepalive on a path that has died, until a new path is found.
             (
                 &[(5, 0), (2, 0), (2, 0), (0, 0), (2, 1), (0, 0), (0, 0), (0, 0), (0, 0)],
-                &[(0, Unheard), (2, Unheard), (8, Quiet)],
+                &[(0, Unheard), (2, StillUnheard), (2, Unheard), (8, Quiet)],
             ),
             // One packet a second, echoed.
             (&[(2, 2), (0, 0), (2, 2), (0, 0), (2, 2)], &[(2, Busy)]),
             // A transfer, told again after five seconds.
             (&[(50, 50); 12], &[(0, Busy), (10, Busy)]),
             // A dead path: QUIC repeats ever more slowly.
-            (&[(20, 20), (5, 0), (2, 0), (0, 0), (1, 0), (1, 0)], &[(0, Busy), (2, Unheard), (5, Unheard)]),
+            (
+                &[(20, 20), (5, 0), (2, 0), (0, 0), (1, 0), (1, 0)],
+                &[(0, Busy), (2, Unheard), (5, StillUnheard), (5, Unheard)],
+            ),
             // An answer that is a little late.
             (&[(1, 0), (0, 1), (1, 0), (0, 1)], &[]),
         ];

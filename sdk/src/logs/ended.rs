@@ -5,6 +5,7 @@ use thiserror::Error;
 use tokio_tungstenite::tungstenite;
 
 use crate::network::http::HttpError;
+use crate::server::polling_session::SessionError;
 use crate::server::stream::OpenError;
 
 /// Why a session has ended, or could not begin.
@@ -34,6 +35,16 @@ pub(super) enum Ended {
     Malformed(#[from] Malformed),
 }
 
+impl From<SessionError> for Ended {
+    fn from(error: SessionError) -> Self {
+        match error {
+            SessionError::Open(error) => error.into(),
+            SessionError::Http(error) => error.into(),
+            SessionError::Refused { status, body } => refusal(status, &body),
+        }
+    }
+}
+
 impl From<tungstenite::Error> for Ended {
     fn from(error: tungstenite::Error) -> Self {
         match error {
@@ -47,7 +58,7 @@ impl From<tungstenite::Error> for Ended {
 
 /// The reason in a server's problem details. An answer without them is a proxy's. A server that has the route, but not the cluster or the node,
 /// names that.
-pub(super) fn refusal(status: u16, body: &[u8]) -> Ended {
+fn refusal(status: u16, body: &[u8]) -> Ended {
     let problem: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
     match (problem["code"].as_str(), problem["detail"].as_str()) {
         (Some("not_found"), _) => Ended::Unsupported,

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
 use meetpoint_proto::logs::frames::MAX_MESSAGE_LEN;
-use meetpoint_proto::logs::polling::OPEN;
 use meetpoint_proto::logs::session_path;
+use meetpoint_proto::wire::polling::session::OPEN;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
@@ -18,9 +18,9 @@ use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::ended::Ended;
-use super::polling::{self, ClosesConnections, Requester};
 use crate::api::shared::Shared;
 use crate::key::NodeKey;
+use crate::server::polling_session::{self, ClosesConnections, Requester};
 use crate::server::signed_request::SignedRequest;
 use crate::server::stream::{OPEN_TIMEOUT, OpenOptions, ServerStream};
 
@@ -71,9 +71,9 @@ impl Opener {
                     Err(ended) => return Err(ended),
                 }
             }
-            let (sending, receiving) = polling::open(
+            let (sending, receiving) = polling_session::open(
                 home,
-                sign(format!("POST {path}{OPEN}")).await?,
+                Some(sign(format!("POST {path}{OPEN}")).await?),
                 path,
                 &self.closes_connections,
             )
@@ -121,7 +121,7 @@ impl Sender {
     pub(super) async fn send(&mut self, messages: impl IntoIterator<Item = Bytes>) -> Result<(), Ended> {
         let sink = match self {
             Self::WebSocket(sink) => sink,
-            Self::Polling(requester) => return requester.send(messages).await,
+            Self::Polling(requester) => return Ok(requester.send(messages).await?),
         };
         for message in messages {
             sink.feed(Message::Binary(message)).await?;
@@ -140,7 +140,7 @@ impl Receiver {
     pub(super) async fn next(&mut self) -> Result<Bytes, Ended> {
         let stream = match self {
             Self::WebSocket(stream) => stream,
-            Self::Polling(requester) => return requester.post(Vec::new()).await,
+            Self::Polling(requester) => return Ok(requester.post(Vec::new()).await?),
         };
         match stream.next().await.ok_or(Ended::Closed)?? {
             Message::Binary(message) => Ok(message),

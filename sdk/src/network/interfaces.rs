@@ -51,6 +51,12 @@ pub(crate) fn list() -> io::Result<Vec<Interface>> {
         .collect())
 }
 
+/// The addresses of point-to-point interfaces.
+pub(crate) fn tunnels() -> Vec<IpAddr> {
+    let all = if_addrs::get_if_addrs().unwrap_or_default();
+    all.iter().filter(|interface| interface.is_p2p()).map(if_addrs::Interface::ip).collect()
+}
+
 /// Addresses to which only a default route leads (RFC 5737, RFC 3849).
 const DEFAULT_ROUTE_ADDRS: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];

@@ -5,14 +5,14 @@
 
 use std::time::Instant;
 
+use meetpoint_proto::NatBehavior;
 use meetpoint_proto::explain::{CurrentPath, Evidence, Party, sentence};
 
 use super::Node;
 use crate::api::protocol::PeerRef;
-use crate::api::shared::Shared;
+use crate::api::shared::{NoUdp, Shared};
 use crate::clock::millis;
-
-const BLACK_HOLE: &str = "the direct path drops packets of 1,200 bytes, so it takes a relay: raise the MTU of the tunnel or filter between them";
+use crate::server::stream::OpenOptions;
 
 impl Node {
     /// Why this node has a direct path to a peer, or why not, in a sentence for people: what is known of both networks,
@@ -32,7 +32,10 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
         name,
         present: shared.network().is_some(),
         class: shared.classification().map(|found| found.class),
-        behavior: shared.behavior(),
+        behavior: shared
+            .no_udp()
+            .map(|_| NatBehavior { udp_blocked: true, ..NatBehavior::default() })
+            .or(shared.behavior()),
         polls: shared.polls(),
     };
     let peer = Party {
@@ -53,7 +56,28 @@ fn explain(name: &str, shared: &Shared, word: &str, now: Instant) -> String {
         detour: carrier.as_deref().zip(detour.map(|detour| millis(detour.instead_of))),
     });
     let text = sentence(&Evidence { parties: [own, peer], attempts: &attempts, path });
-    if id.is_some_and(|id| shared.has_black_hole(&id)) { format!("{text}; {BLACK_HOLE}") } else { text }
+    let black_hole = id.and_then(|id| shared.black_hole(&id)).map(|drops| drops.explanation().to_owned());
+    [text].into_iter().chain(black_hole).chain(obstacles(name, shared)).collect::<Vec<String>>().join("; ")
+}
+
+/// The facts about this node's own network that bear on its paths.
+fn obstacles(name: &str, shared: &Shared) -> Vec<String> {
+    let mut found = Vec::new();
+    if let Some(OpenOptions { server, egress, .. }) = &*shared.server().borrow() {
+        if let Ok(Some(proxy)) = egress.proxy_for(&server.host, true) {
+            found.push(format!("{name} has the proxy {proxy}"));
+        }
+        if egress.nat64.is_active() {
+            found.push(format!("{name} has only IPv6, and reaches IPv4 through NAT64"));
+        }
+    }
+    found.extend(shared.no_udp().map(|cause| match cause {
+        NoUdp::Blocked(port) => {
+            format!("{name} gets no answer from the server's UDP port {port}: let UDP pass for direct paths")
+        }
+        NoUdp::RelayOnly => format!("{name} is set to use only the relay"),
+    }));
+    found
 }
 
 #[cfg(test)]
@@ -69,10 +93,10 @@ mod tests {
         let (shared, _) = Shared::new();
         let (now, bob) = (Instant::now(), NodeId::from_bytes([7; 32]));
         let told = |word: &str| explain("alice", &shared, word, now);
-        let behavior = meetpoint_proto::NatBehavior {
+        let behavior = NatBehavior {
             mapping: Some(meetpoint_proto::Mapping::EndpointIndependent),
             filtering: Some(meetpoint_proto::Filtering::AddressAndPortDependent),
-            ..meetpoint_proto::NatBehavior::default()
+            ..NatBehavior::default()
         };
         shared.publish(crate::Event::Behavior(behavior));
         let class = Some(NetworkClass::PublicReachable);
@@ -85,7 +109,7 @@ mod tests {
         assert_eq!(told(&bob.to_string()), text);
         // An introduction has told what the peer is behind.
         let symmetric = meetpoint_proto::Mapping::AddressAndPortDependent;
-        shared.set_peer_behavior(bob, meetpoint_proto::NatBehavior { mapping: Some(symmetric), ..behavior });
+        shared.set_peer_behavior(bob, NatBehavior { mapping: Some(symmetric), ..behavior });
         shared.publish(crate::Event::PeerJoined(Peer {
             id: bob,
             name: "bob".to_owned(),

@@ -3,7 +3,10 @@
 //! When a path is lost in the middle of a transfer, as many bytes are in flight as the congestion window allows. None of them will be
 //! acknowledged, and QUIC notices that only by an answer to something that it sends. It may send nothing until its probe timeout, which
 //! doubles each time and grows as long as the outage. So a new path opens the window for a few packets (RFC 9000, section 9.4, allows a
-//! new start), until the first answer. The rest is CUBIC.
+//! new start), until the first answer. The rest is CUBIC, with a gentler [`slow_start`].
+
+mod loss;
+mod slow_start;
 
 use std::any::Any;
 use std::sync::Arc;
@@ -16,11 +19,16 @@ use quinn_proto::RttEstimator;
 use tokio::sync::{Notify, watch};
 
 use crate::socket::jumbo::BASE_PACKET_LEN;
+use loss::LossMeter;
+use slow_start::SlowStart;
 
 /// More than QUIC sends as probes beyond the window, however long an outage lasts: two packets each time, 17 times.
 const REOPENED_BYTES: u64 = 64 << 10;
 /// The least window with long packets, until one is lost. CUBIC's first window has room for one, whose acknowledgement the peer would delay by 25 ms.
 const MIN_JUMBO_PACKETS: u64 = 4;
+/// The unit in which CUBIC's window grows. A packet of 1,200 bytes carries four fifths of a TCP segment's data, so a connection would both grow
+/// more slowly than TCP and meet more losses for each byte. This unit makes up for both: 1,200 by the square of 1,448 / 1,170.
+const GROWTH_UNIT: u16 = 1_840;
 
 /// Makes the controllers.
 #[derive(Debug)]
@@ -28,8 +36,15 @@ pub(super) struct Factory;
 
 impl ControllerFactory for Factory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        let cubic = Arc::new(CubicConfig::default()).build(now, current_mtu);
-        Box::new(Reopening { cubic, min_window: 0, in_flight: 0, signals: Arc::default() })
+        let cubic = Arc::new(CubicConfig::default()).build(now, current_mtu.max(GROWTH_UNIT));
+        Box::new(Reopening {
+            cubic,
+            min_window: 0,
+            in_flight: 0,
+            loss: LossMeter::default(),
+            slow_start: Some(SlowStart::default()),
+            signals: Arc::default(),
+        })
     }
 }
 
@@ -39,6 +54,7 @@ pub(super) struct Signals {
     is_reopened: AtomicBool,
     is_closing: AtomicBool,
     sent: Notify,
+    heavy_loss: Notify,
     acknowledged: watch::Sender<Option<Instant>>,
 }
 
@@ -58,6 +74,11 @@ impl Signals {
         self.sent.notified().await;
     }
 
+    /// Waits until much of the data has been lost for seconds. For one task only.
+    pub(super) async fn heavy_loss(&self) {
+        self.heavy_loss.notified().await;
+    }
+
     /// The time at which the newest acknowledged packet was sent. It is updated from now on.
     pub(super) fn acknowledged(&self) -> watch::Receiver<Option<Instant>> {
         self.acknowledged.subscribe()
@@ -75,6 +96,9 @@ struct Reopening {
     min_window: u64,
     /// The bytes in flight at the last acknowledgement. They exceed the window if a loss has just reduced it.
     in_flight: u64,
+    loss: LossMeter,
+    /// `None` after the first loss.
+    slow_start: Option<SlowStart>,
     /// Shared with the copies that [`Connection::congestion_state`] gives.
     signals: Arc<Signals>,
 }
@@ -86,26 +110,36 @@ impl Controller for Reopening {
     }
 
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
-        self.signals.is_reopened.store(false, Relaxed);
+        if self.signals.is_reopened.swap(false, Relaxed) {
+            self.slow_start = self.slow_start.map(|_| SlowStart::default());
+        }
+        self.loss.acknowledged += bytes;
         if !self.signals.acknowledged.is_closed() {
             self.signals.acknowledged.send_modify(|newest| *newest = Some(sent).max(*newest));
         }
-        self.cubic.on_ack(now, sent, bytes, app_limited, rtt);
+        let is_paused =
+            self.slow_start.as_mut().is_some_and(|slow_start| slow_start.is_paused(now, now - sent));
+        self.cubic.on_ack(now, sent, bytes, app_limited || is_paused, rtt);
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest: Option<u64>) {
         self.in_flight = in_flight;
+        if self.loss.review(now) {
+            self.signals.heavy_loss.notify_one();
+        }
         self.cubic.on_end_acks(now, in_flight, app_limited, largest);
     }
 
     fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
         self.min_window = 0;
+        self.slow_start = None;
+        self.loss.lost += lost_bytes;
         self.cubic.on_congestion_event(now, sent, is_persistent, lost_bytes);
     }
 
     fn on_mtu_update(&mut self, new_mtu: u16) {
         self.min_window = if new_mtu > BASE_PACKET_LEN { MIN_JUMBO_PACKETS * u64::from(new_mtu) } else { 0 };
-        self.cubic.on_mtu_update(new_mtu);
+        self.cubic.on_mtu_update(new_mtu.max(GROWTH_UNIT));
     }
 
     fn window(&self) -> u64 {

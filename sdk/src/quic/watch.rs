@@ -48,6 +48,7 @@ pub(super) fn lost(
     async move {
         tokio::select! {
             never = follow(&paths, &peer, &connection, route) => match never {},
+            never = report_losses(&paths, peer, &connection) => match never {},
             () = paths.unrouted_for(&peer, path_loss_timeout) => "no path is left",
             () = paths.left_for(&peer, DEPARTURE_TIMEOUT.min(path_loss_timeout)) => "the peer has left",
             () = unanswered_goodbye(&paths, &peer, &connection) => "the peer has left",
@@ -72,6 +73,14 @@ async fn follow(
             Signals::of(connection).reopen();
             nudge(connection);
         }
+    }
+}
+
+async fn report_losses(paths: &PathTable, peer: NodeId, connection: &Connection) -> Infallible {
+    let signals = Signals::of(connection);
+    loop {
+        signals.heavy_loss().await;
+        paths.note_lossy(peer);
     }
 }
 

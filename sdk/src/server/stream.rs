@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+pub(crate) use meetpoint_io::ByteStream;
 use meetpoint_proto::id::Fingerprint;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -55,10 +55,25 @@ pub(crate) struct OpenOptions {
     pub(crate) egress: Arc<Egress>,
 }
 
-/// A byte stream, plain or TLS.
-pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
+impl OpenOptions {
+    /// The options of a program that is no node.
+    pub(super) fn new(
+        egress: Arc<Egress>,
+        server: &ServerUrl,
+        pin: Option<Fingerprint>,
+        insecure_http: bool,
+    ) -> Self {
+        Self {
+            server: server.clone(),
+            tls_name: None,
+            pins: pin.into_iter().collect(),
+            insecure_http,
+            roots: Roots::Native,
+            secrets: Arc::default(),
+            egress,
+        }
+    }
+}
 
 /// A byte stream to a server, before anything is said on it.
 pub(crate) struct Link {
@@ -104,17 +119,7 @@ async fn open_through(
     pin: Option<Fingerprint>,
     insecure_http: bool,
 ) -> Result<ServerStream, OpenError> {
-    let options = OpenOptions {
-        server: server.clone(),
-        tls_name: None,
-        pins: pin.into_iter().collect(),
-        insecure_http,
-        roots: Roots::Native,
-        secrets: Arc::default(),
-        egress,
-    };
-    let link = connect_by(&options, Instant::now() + OPEN_TIMEOUT).await?;
-    Ok(ServerStream(link.stream))
+    Ok(stream(&OpenOptions::new(egress, server, pin, insecure_http)).await?.0)
 }
 
 /// Opens a byte stream with a node's own gate and settings. Also returns whether TLS protects the stream. A server that
@@ -176,7 +181,7 @@ pub(crate) async fn connect_by(options: &OpenOptions, deadline: Instant) -> Resu
         let opened = timeout_at(deadline, secured(options, tcp)).await.map_err(late(OpenStage::Tls))??;
         (Box::new(opened.0), opened.1)
     } else {
-        (Box::new(tcp), None)
+        (tcp, None)
     };
     Ok(Link { stream, local, remote, secure, unproven })
 }
@@ -202,7 +207,7 @@ pub(crate) async fn connect_beside(
     let Connected { tcp, .. } =
         tcp::connect(&options.egress, to, true, false, Instant::now() + OPEN_TIMEOUT).await?;
     if !to.tls {
-        return Ok(Box::new(tcp));
+        return Ok(tcp);
     }
     // The control channel's server has proven the secret, if that is what the node trusts it by.
     let pins = if options.pins.is_empty() { options.secrets.proven() } else { options.pins.clone() };
@@ -212,8 +217,8 @@ pub(crate) async fn connect_beside(
 /// TLS for the control channel, and whether the server still has to prove the cluster secret on it.
 async fn secured(
     options: &OpenOptions,
-    tcp: TcpStream,
-) -> Result<(TlsStream<TcpStream>, Option<Unproven>), OpenError> {
+    tcp: Box<dyn ByteStream>,
+) -> Result<(TlsStream<Box<dyn ByteStream>>, Option<Unproven>), OpenError> {
     let unverified: Option<Arc<Unverified>> = (!options.secrets.keys().is_empty()).then(Arc::default);
     let how = (tls::CONTROL_ALPN, options.pins.clone(), unverified.clone());
     let stream = secured_as(options, tcp, how).await?;
@@ -229,9 +234,9 @@ async fn secured(
 
 async fn secured_as(
     options: &OpenOptions,
-    tcp: TcpStream,
+    tcp: Box<dyn ByteStream>,
     (protocols, pins, unverified): (&[&[u8]], Pins, Option<Arc<Unverified>>),
-) -> Result<TlsStream<TcpStream>, OpenError> {
+) -> Result<TlsStream<Box<dyn ByteStream>>, OpenError> {
     let server = &options.server;
     let failed = |source: io::Error| OpenError::Tls { server: server.clone(), source };
     let config = tls::client_config(pins, options.roots.clone(), protocols, unverified)

@@ -15,14 +15,14 @@
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use meetpoint_io::tls::ServerCertificate;
+use meetpoint_io::tls::{ServerCertificate, issuer, native_roots};
 use meetpoint_proto::id::Fingerprint;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::ring;
 use rustls::pki_types::CertificateDer;
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, Error, OtherError, RootCertStore};
+use rustls::{CertificateError, ClientConfig, Error, OtherError};
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 
@@ -40,39 +40,57 @@ pub(crate) enum Roots {
     Native,
     /// The roots of a test.
     #[cfg(test)]
-    Given(Arc<RootCertStore>),
+    Given(Arc<rustls::RootCertStore>),
 }
 
 /// Receives the fingerprint of a certificate that was accepted without a pin or a root.
 pub(crate) type Unverified = OnceLock<Fingerprint>;
 
 /// Fingerprints of keys. A server is trusted if it holds one of them.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Pins(Arc<[Fingerprint]>);
+#[derive(Debug, Clone, Default, Eq)]
+pub struct Pins {
+    keys: Arc<[Fingerprint]>,
+    /// The issuer of the certificate that was refused. `OpenError::PinMismatch` is released, and can get no field for it.
+    pub(super) refused_issuer: Option<Arc<UnknownIssuer>>,
+}
+
+impl PartialEq for Pins {
+    fn eq(&self, other: &Self) -> bool {
+        self.keys == other.keys
+    }
+}
+
+/// The name of an authority that this machine does not trust.
+#[derive(Debug, PartialEq, Eq, Error)]
+#[error(
+    "it is signed by \"{0}\", which this machine does not trust. To allow a proxy that inspects TLS, add its authority to the \
+     machine's certificates, or name that file by SSL_CERT_FILE"
+)]
+pub(super) struct UnknownIssuer(String);
 
 impl Pins {
     /// Whether no key is pinned.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.keys.is_empty()
     }
 
     /// These pins with one more.
     #[must_use]
     pub(crate) fn with(&self, fingerprint: Fingerprint) -> Self {
-        self.0.iter().copied().chain([fingerprint]).collect()
+        self.keys.iter().copied().chain([fingerprint]).collect()
     }
 }
 
 impl FromIterator<Fingerprint> for Pins {
     fn from_iter<I: IntoIterator<Item = Fingerprint>>(pins: I) -> Self {
-        Self(pins.into_iter().collect())
+        Self { keys: pins.into_iter().collect(), refused_issuer: None }
     }
 }
 
 impl fmt::Display for Pins {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, pin) in self.0.iter().enumerate() {
+        for (at, pin) in self.keys.iter().enumerate() {
             write!(f, "{}{pin}", if at > 0 { " or " } else { "" })?;
         }
         Ok(())
@@ -129,7 +147,7 @@ impl ServerVerifier {
     fn check(&self, certificate: ServerCertificate<'_>) -> Result<(), Error> {
         let ServerCertificate { end_entity, intermediates, server_name, ocsp_response, now } = certificate;
         let found = fingerprint(end_entity)?;
-        if self.pins.0.contains(&found) {
+        if self.pins.keys.contains(&found) {
             return Ok(());
         }
         let verdict = match self.public() {
@@ -138,18 +156,22 @@ impl ServerVerifier {
                 .map(|_| ()),
             None => Err(CertificateError::UnknownIssuer.into()),
         };
+        let is_unknown = verdict == Err(CertificateError::UnknownIssuer.into());
+        let refused_issuer =
+            issuer(end_entity).filter(|_| is_unknown).map(|name| Arc::new(UnknownIssuer(name)));
         if self.pins.is_empty() {
-            return match (verdict, &self.unverified) {
-                (Err(_), Some(unverified)) => {
+            return match (verdict, &self.unverified, refused_issuer) {
+                (Err(_), Some(unverified), _) => {
                     unverified.get_or_init(|| found);
                     Ok(())
                 }
-                (verdict, _) => verdict,
+                (_, _, Some(issuer)) => Err(CertificateError::Other(OtherError(issuer)).into()),
+                (verdict, ..) => verdict,
             };
         }
         // With pins, the mismatch is the helpful error, and not the reason why the roots refuse too.
         verdict.map_err(|_| {
-            let mismatch = PinMismatch { expected: self.pins.clone(), found };
+            let mismatch = PinMismatch { expected: Pins { refused_issuer, ..self.pins.clone() }, found };
             CertificateError::Other(OtherError(Arc::new(mismatch))).into()
         })
     }
@@ -168,13 +190,4 @@ impl ServerVerifier {
         });
         verifier.as_deref()
     }
-}
-
-/// Some machines have roots that can't be parsed. They are skipped.
-fn native_roots() -> RootCertStore {
-    let loaded = rustls_native_certs::load_native_certs();
-    let mut roots = RootCertStore::empty();
-    let (added, ignored) = roots.add_parsable_certificates(loaded.certs);
-    tracing::debug!(added, ignored, errors = ?loaded.errors, "read the machine's root certificates");
-    roots
 }

@@ -459,7 +459,9 @@ impl AsyncUdpSocket for Mux {
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
         let messages = ready!(self.poll_sockets(cx, bufs, meta))?;
-        for (buffer, meta) in bufs.iter_mut().zip(meta).take(messages) {
+        let sources = self.paths.sources();
+        for (buffer, meta) in bufs.iter_mut().zip(meta).take(messages).filter(|(_, meta)| meta.len > 0) {
+            sources.count_received(meta.addr);
             self.pieces.extract(buffer, meta, |sender, packet| self.relayed.push(sender, packet));
         }
         Poll::Ready(Ok(messages))

@@ -10,7 +10,7 @@
 //!
 //! Deliberately absent: which path is best, and when to change it. The agent decides that.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -67,6 +67,8 @@ pub(crate) struct Flow {
 #[derive(Debug, Default)]
 pub(crate) struct PathTable {
     table: RwLock<Table>,
+    /// The peers to which a connection loses much of its data.
+    lossy: parking_lot::Mutex<BTreeSet<NodeId>>,
     /// Data is sent to a peer whose counts are not read.
     woken: Notify,
     /// A peer has got or lost its path, has gone, or is another process.
@@ -301,6 +303,14 @@ impl PathTable {
             .collect()
     }
 
+    pub(crate) fn note_lossy(&self, peer: NodeId) {
+        self.lossy.lock().insert(peer);
+    }
+
+    pub(crate) fn take_lossy(&self) -> BTreeSet<NodeId> {
+        std::mem::take(&mut self.lossy.lock())
+    }
+
     /// Leaves a peer's counts out, until data is sent to it again.
     pub(crate) fn unwatch(&self, peer: &NodeId) {
         if let Some(peer) = self.table.read().peers.get(&SyntheticAddr::of(peer)) {
@@ -351,9 +361,14 @@ impl Sources<'_> {
 
     fn verified_by(&self, pair: CandidatePair) -> Option<SyntheticAddr> {
         let addr = self.0.sources.get(&pair).copied()?;
-        let peer = self.0.peers.get(&addr).filter(|peer| peer.route.is_some())?;
-        peer.received.fetch_add(1, Ordering::Relaxed);
-        Some(addr)
+        self.0.peers.get(&addr)?.route.map(|_| addr)
+    }
+
+    /// Counts packets for QUIC from this synthetic address. Checks do not count, because they may pass where data does not.
+    pub(crate) fn count_received(&self, sender: SocketAddr) {
+        if let Some(peer) = SyntheticAddr::from_socket_addr(sender).and_then(|addr| self.0.peers.get(&addr)) {
+            peer.received.fetch_add(1, Ordering::Relaxed);
+        }
     }
 }
 

@@ -75,6 +75,8 @@ pub const MEETPOINT_NONCE: u16 = 0xC0F1;
 /// Empty, in a check or in the answer to one: its sender knows a peer by the short form of USERNAME too. Of the same
 /// part of the registry.
 pub const MEETPOINT_SHORT_NAMES: u16 = 0xC0F2;
+/// One byte, in a check or in the answer to one: why its sender avoids this pair. Of the same part of the registry.
+pub const MEETPOINT_AVOID: u16 = 0xC0F3;
 
 /// True for numbers a receiver has to understand (RFC 8489, section 14).
 #[must_use]

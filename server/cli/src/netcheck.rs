@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use meetpoint::{Fingerprint, ServerUrl, nat_behavior, open_stream, port_mapping};
+use meetpoint::{Fingerprint, OpenError, ServerUrl, examine_server, nat_behavior, open_stream, port_mapping};
 use meetpoint_io::proxy::Variables;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{JoinToken, NatBehavior};
@@ -109,18 +109,20 @@ async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<ServerProbe
     let host = authority.rsplit_once(':').map_or(authority.as_str(), |(host, _)| host);
     let is_tls = pin.is_some() || url.starts_with("https");
     let proxy = Variables::of_process().proxy_for(host.trim_matches(['[', ']']), is_tls).ok().flatten();
-    let addrs: Vec<SocketAddr> = match lookup_host(server.authority()).await {
+    let mut addrs: Vec<SocketAddr> = match lookup_host(server.authority()).await {
         Ok(addrs) => addrs.collect(),
         Err(_) if proxy.is_some() => Vec::new(),
         Err(error) => return Err(Failure::no_server(format!("{url}: {error}"))),
     };
-    let (control, local) = match connect(&addrs).await {
-        Ok((rtt, local)) => (Ok(rtt), Some(local)),
-        Err(error) if proxy.is_some() || error.kind() == io::ErrorKind::NetworkUnreachable => {
-            (connect_as_node(server, pin).await, None)
-        }
-        Err(error) => (Err(error.to_string()), None),
-    };
+    let mut obstacles = Vec::new();
+    let (control, local, translated) = reach(server, pin, &addrs, proxy.is_some()).await;
+    if let Some(translated) = translated {
+        obstacles.push(format!(
+            "this machine has only IPv6, and reaches the server through NAT64 at {}",
+            translated.ip()
+        ));
+        addrs = vec![translated];
+    }
     let status = match &control {
         Ok(_) => status(url, pin, login.insecure_http).await,
         Err(_) => Err("no connection".to_owned()),
@@ -131,7 +133,10 @@ async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<ServerProbe
     for (at, ip) in [by_family(true), by_family(false)].into_iter().enumerate() {
         let (Some(ip), Some(port)) = (ip, udp_port) else { continue };
         let to = SocketAddr::new(ip, port);
-        let answer = stun::by_udp(to).await;
+        let answer = stun::by_udp(to, 0).await;
+        if status.is_ok() && local_ip(to).is_ok() {
+            obstacles.extend(udp_obstacle(to, answer.is_ok()).await);
+        }
         seen = seen.or(answer.as_ref().ok().map(|answer| (to, *answer)));
         udp[at] = Some(answer.map(|answer| answer.rtt).map_err(|error| error.to_string()));
     }
@@ -145,6 +150,7 @@ async fn ask(url: &str, server: &ServerUrl, login: &Login) -> Result<ServerProbe
         control,
         status,
         udp,
+        obstacles,
         tcp: stream("http", tcp_port).await,
         tls: stream("https", tls_port).await,
     };
@@ -164,10 +170,37 @@ async fn connect(addrs: &[SocketAddr]) -> io::Result<(Duration, IpAddr)> {
     Err(last)
 }
 
-/// Connects as a node does where no direct route leads to the server: through a proxy or NAT64.
-async fn connect_as_node(server: &ServerUrl, pin: Option<Fingerprint>) -> Reached {
+/// Connects directly, and as a node does. Returns the outcome, the local address, and the server's address behind NAT64.
+async fn reach(
+    server: &ServerUrl,
+    pin: Option<Fingerprint>,
+    addrs: &[SocketAddr],
+    has_proxy: bool,
+) -> (Reached, Option<IpAddr>, Option<SocketAddr>) {
     let started = Instant::now();
-    open_stream(server, pin, true).await.map(|_| started.elapsed()).map_err(|error| error.to_string())
+    let as_node =
+        async { examine_server(server, pin).await.map(|translated| (started.elapsed(), translated)) };
+    match tokio::join!(connect(addrs), as_node) {
+        (_, Err(error @ (OpenError::CaptivePortal { .. } | OpenError::NoIpv4 { .. }))) => {
+            (Err(error.to_string()), None, None)
+        }
+        (Ok((rtt, local)), as_node) => {
+            (Ok(rtt), Some(local), as_node.ok().and_then(|(_, translated)| translated))
+        }
+        (Err(_), Ok((elapsed, translated))) => (Ok(elapsed), None, translated),
+        (Err(_), Err(error)) if has_proxy => (Err(error.to_string()), None, None),
+        (Err(error), Err(_)) => (Err(error.to_string()), None, None),
+    }
+}
+
+/// The reason why UDP to a server that runs would carry no data.
+async fn udp_obstacle(to: SocketAddr, has_answered: bool) -> Option<String> {
+    if !has_answered {
+        return Some(format!("UDP to {to} gets no answer: let UDP pass for direct paths"));
+    }
+    let is_dropped = stun::by_udp(to, stun::FULL_PACKET_LEN).await.is_err();
+    is_dropped
+        .then(|| format!("UDP packets of 1,200 bytes do not reach {to}: raise the MTU for direct paths"))
 }
 
 /// The server's public status.

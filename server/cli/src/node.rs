@@ -81,6 +81,7 @@ pub(crate) fn builder(args: &NodeArgs) -> Result<meetpoint::Builder, Failure> {
         .backoff(args.retry_base, args.retry_max)
         .port_lease(args.port_lease)
         .port_mapping(!args.no_port_mapping)
+        .relay_only(args.relay_only)
         .cluster(&args.cluster)
         .name(&args.name)
         .insecure_http(args.insecure_http);

@@ -2,18 +2,13 @@
 
 use std::time::Duration;
 
+pub use meetpoint_io::ByteStream;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
 /// Silence after which the system checks whether a visitor is still there.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
-
-/// A connection that is no TCP socket of its own.
-pub trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> ByteStream for S {}
 
 /// A connection. A TCP socket is kept apart, because it can be reset.
 pub type Wire = Either<TcpStream, Box<dyn ByteStream>>;

@@ -2,13 +2,9 @@
 
 use std::net::SocketAddr;
 
-use tokio::io::{AsyncRead, AsyncWrite};
+use meetpoint_io::ByteStream;
 
 use crate::sockets::StreamKind;
-
-pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
 
 /// A client's connection, after its handshakes.
 pub(crate) struct Adopted {

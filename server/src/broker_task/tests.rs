@@ -76,9 +76,8 @@ pub(crate) async fn rig() -> Rig {
     };
     let sites = Arc::new(Sites::new(Arc::new(identity), ListenAddrs::default()));
     let task = BrokerTask::new(
-        Limits::default(),
+        Broker::new(meetpoint_broker::Limits::default(), [3; 32]),
         &access(),
-        [3; 32],
         Arc::clone(&service),
         broker_requests,
         StunEnds { channels, sites, homes: Arc::default() },

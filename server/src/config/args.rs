@@ -252,6 +252,15 @@ pub struct ClusterArgs {
         default_missing_value = "true"
     )]
     pub admit_relayed: Option<bool>,
+    /// Private networks that are routed to each other, such as a cloud's or those of a company's sites. Nodes in them learn and try each
+    /// other's addresses there. Without this flag, nodes whose private addresses share a /16, or a /48 of IPv6, do so.
+    #[arg(
+        long = "private-network",
+        env = "MEETPOINT_PRIVATE_NETWORK",
+        value_name = "CIDR",
+        value_delimiter = ','
+    )]
+    pub private_networks: Vec<Cidr>,
     /// --http address of another server, at which this one registers itself as a seed of the cluster
     /// `default`, under the name of its own --seed. Needs --seed-token.
     #[arg(long, env = "MEETPOINT_REGISTER_WITH", value_name = "HOST:PORT", requires = "seed_token", value_parser = control_addr)]

@@ -105,6 +105,7 @@ impl ServeArgs {
             access_limits: self.limits.validate()?,
             cluster_network_type: self.cluster.cluster_network_type,
             seeds: self.cluster.seeds,
+            private_networks: self.cluster.private_networks,
             admit_relayed: self.cluster.admit_relayed,
             register_with: register_with(self.cluster.register_with, self.cluster.seed_token)?,
             node_network_type: self.cluster.node_network_type,

@@ -51,6 +51,8 @@ pub struct ServeConfig {
     pub seeds: Vec<SeedAddr>,
     /// Whether the cluster `default` admits nodes that can only be relayed, if given.
     pub admit_relayed: Option<bool>,
+    /// The private networks that are routed to each other.
+    pub private_networks: Vec<Cidr>,
     /// The server at which this one registers itself as a seed, if any.
     pub register_with: Option<RegisterWith>,
     /// The declared network type of this server.

@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use meetpoint_proto::wire::CONTROL_PATH;
-use meetpoint_proto::wire::polling::{OPEN_PATH, RECEIVE_PATH, SEND_PATH};
+use meetpoint_proto::wire::polling::{OPEN_PATH, RECEIVE_PATH, RELAY_PATH, SEND_PATH};
 use parking_lot::Mutex;
 
 use super::App;
@@ -116,11 +116,13 @@ impl UnauthenticatedLimiter {
     }
 }
 
-/// Whether a node asks for its session for logs. Like control channels, those of all nodes behind one address are opened at once.
+/// Whether a node asks for its session of logs or of the relay. Like control channels, those of all nodes behind one address are opened at once.
 fn is_session(path: &str) -> bool {
-    path.split('/')
-        .nth(3)
-        .is_some_and(|cluster| path.starts_with(&meetpoint_proto::logs::session_path(cluster)))
+    path.starts_with(RELAY_PATH)
+        || path
+            .split('/')
+            .nth(3)
+            .is_some_and(|cluster| path.starts_with(&meetpoint_proto::logs::session_path(cluster)))
 }
 
 /// Counts a request, and refuses it if there were too many.

@@ -1,12 +1,11 @@
 //! REST: a cluster's logs. Their state needs the viewer token; their entries are the users' data, and need the admin token.
 //!
 //! * `entries`, `groups`, `mailboxes`: further routes. `query`, `views`: the parameters and the JSON of all of them.
-//! * `session`, `polling`: the connection of the SDK. `socket`: the WebSocket of other programs.
+//! * `session`: the connection of the SDK. `socket`: the WebSocket of other programs.
 
 pub(super) mod entries;
 pub(super) mod groups;
 pub(super) mod mailboxes;
-pub(super) mod polling;
 mod query;
 pub(super) mod session;
 pub(super) mod socket;

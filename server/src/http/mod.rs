@@ -42,6 +42,7 @@ mod paths;
 mod peers;
 mod pending;
 mod plain;
+mod polling_sessions;
 mod probes;
 mod problem;
 pub(crate) mod process;
@@ -78,7 +79,7 @@ use axum::http::header::{
 };
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::{from_fn, from_fn_with_state};
-use axum::routing::{any, get};
+use axum::routing::{any, get, post};
 use meetpoint_door::tunnel_path;
 use meetpoint_proto::logs::session_path;
 use meetpoint_proto::wire::{CONTROL_PATH, polling};
@@ -238,7 +239,9 @@ fn router(app: App) -> Router {
         api,
         sync,
         Router::from(slow_api()),
-        Router::from(polling_api()).merge(logs::polling::routes()),
+        Router::from(polling_api())
+            .merge(polling_sessions::routes(&session_path("{cluster}"), post(logs::session::open_polled)))
+            .merge(polling_sessions::routes(polling::RELAY_PATH, post(turn_socket::open_polled))),
         Router::from(entries_api()),
     ]
     .map(|routes| routes.layer(no_store.clone()));

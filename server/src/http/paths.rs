@@ -2,12 +2,13 @@
 
 pub(super) mod list;
 
+use std::net::SocketAddr;
 use std::time::Instant;
 
 use axum::Json;
 use axum::extract::State;
 use meetpoint_broker::{Broker, PairAttempt, PresenceView, RefusedView};
-use meetpoint_proto::explain::{self, Attempt, Evidence, Outcome, Party};
+use meetpoint_proto::explain::{self, Attempt, BlackHole, Evidence, Outcome, Party};
 use meetpoint_proto::wire::{CandidateKind, TicketOutcome};
 use meetpoint_proto::{ClusterName, Filtering, Mapping, NatBehavior, NetworkClass, NodeId, NodeName};
 use serde::Serialize;
@@ -91,6 +92,17 @@ struct PairState {
     present: [Option<PresenceView>; 2],
     refused: [Option<RefusedView>; 2],
     attempts: Vec<PairAttempt>,
+    black_hole: Option<BlackHole>,
+}
+
+impl PairState {
+    /// Whether both nodes have IPv6, and the server has seen neither of them by it.
+    fn has_unused_ipv6(&self) -> bool {
+        let is_unseen = |node: &PresenceView| {
+            node.has_ipv6 && !node.observed.is_empty() && node.observed.iter().all(SocketAddr::is_ipv4)
+        };
+        self.present.iter().all(|node| node.as_ref().is_some_and(is_unseen))
+    }
 }
 
 /// Explains why two nodes have a direct path, or why not.
@@ -148,7 +160,8 @@ fn known(broker: &Broker, cluster: &ClusterName, words: &[String; 2], ids: [Opti
         Some(id) => broker.refused(cluster, &id).cloned(),
         None => broker.refused_by_name(cluster, &words[at].parse().ok()?).cloned(),
     });
-    PairState { present, refused, attempts }
+    let black_hole = id(0).zip(id(1)).and_then(|(a, b)| broker.black_hole(cluster, a, b));
+    PairState { present, refused, attempts, black_hole }
 }
 
 impl PairNode {
@@ -197,6 +210,12 @@ impl PairView {
         };
         let evidence = Evidence { parties: [party(0), party(1)], attempts: &attempts, path: None };
         let mut text = explain::sentence(&evidence);
+        if let Some(black_hole) = known.black_hole {
+            text = format!("{text}; but {}", black_hole.explanation());
+        }
+        if known.has_unused_ipv6() {
+            text += "; both have IPv6, but do not reach the server by it: an IPv6 address at the server would let them meet without a NAT";
+        }
         for node in &nodes {
             if let Some(refused) = &node.refused {
                 text = format!("{text}; {} {}", node.name, refused.sentence());

@@ -100,7 +100,6 @@ pub(crate) struct Access {
     pub(super) streams: events::Streams,
     pub(super) unsubscribed: messages::UnsubscribedPermits,
     pub(super) node_sessions: logs::session::NodeSessions,
-    pub(super) polling_sessions: logs::polling::PollingSessions,
     pub(super) signatures: signed::SignatureCache,
     pub(crate) proxies: Arc<TrustedProxies>,
 }
@@ -173,7 +172,6 @@ impl Access {
             streams: events::Streams::new(),
             unsubscribed: messages::UnsubscribedPermits::default(),
             node_sessions: logs::session::NodeSessions::default(),
-            polling_sessions: logs::polling::PollingSessions::default(),
             signatures: signed::SignatureCache::default(),
             proxies: Arc::new(TrustedProxies::new(limits.trusted_proxies.clone())),
         }

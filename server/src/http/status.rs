@@ -73,6 +73,8 @@ struct ClusterStatus {
     /// The cluster's effective network type.
     #[schema(example = "PUBLIC")]
     effective: &'static str,
+    /// Whether the cluster admits nodes that can only be relayed.
+    admit_relayed: bool,
     /// Nodes that are present.
     nodes_present: usize,
 }
@@ -113,13 +115,18 @@ pub(super) async fn status(State(app): State<App>) -> Result<Json<Status>, Probl
 fn clusters(app: &App) -> BTreeMap<ClusterName, ClusterStatus> {
     let (own, foreign) = (app.service.cache().clusters(), app.service.cache().foreign());
     let here = app.service.cache().effective_here();
+    let admits_relayed = |name: &ClusterName| own.get(name).is_some_and(|own| own.limits.admit_relayed);
     let own = own.values().map(|own| (&own.name, own.kind, own.effective, false));
     // Foreign clusters come last, because one may replace an own cluster of the same name.
     let all = own.chain(foreign.keys().map(|name| (name, ClusterNetwork::Dynamic, here, true)));
     let status =
         |(name, kind, effective, foreign): (&ClusterName, ClusterNetwork, EffectiveNetwork, bool)| {
             let (shown, kind, effective) = (name.to_string(), kind.as_str(), effective.as_str());
-            (name.clone(), ClusterStatus { name: shown, foreign, kind, effective, nodes_present: 0 })
+            let admit_relayed = !foreign && admits_relayed(name);
+            (
+                name.clone(),
+                ClusterStatus { name: shown, foreign, kind, effective, admit_relayed, nodes_present: 0 },
+            )
         };
     all.map(status).collect()
 }

@@ -1,25 +1,35 @@
-//! TURN inside a WebSocket, for nodes that reach only the HTTP port, perhaps through proxies.
+//! TURN inside a WebSocket or by long polling, for nodes that reach only the HTTP port, perhaps through proxies.
 //!
 //! The WebSocket has the control channel's path, so each proxy that passes that passes this too. Its binary messages carry the bytes of TURN
 //! over TCP, cut at any place. The relay authenticates the client, and has the limits and timeouts.
 
+use std::future::ready;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
+use axum::Extension;
+use axum::body::Bytes;
+use axum::extract::ws::{Message, WebSocketUpgrade};
+use axum::extract::{ConnectInfo, State};
 use axum::http::HeaderMap;
 use axum::http::header::SEC_WEBSOCKET_PROTOCOL;
 use axum::response::Response;
-use futures_util::{SinkExt as _, StreamExt as _};
+use futures_util::{Sink, SinkExt as _, Stream, StreamExt as _};
 use meetpoint_proto::wire::{MAX_FRAME_BYTES, RELAY_SUBPROTOCOL};
 use meetpoint_relay::{RelayHandle, StreamKind};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
+
+use super::App;
+use super::polling_sessions::PollingSessions;
+use super::problem::Problem;
 
 /// The bytes that wait in each direction: one TLS record.
 const BUFFER_BYTES: usize = 16 * 1024;
 /// How long a client may leave a message unread.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The silence after which a client is gone. Nodes send pings, or empty requests.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Whether a request for a WebSocket asks for the relay.
 pub(super) fn is_requested(headers: &HeaderMap) -> bool {
@@ -36,28 +46,52 @@ pub(super) fn open(upgrade: WebSocketUpgrade, relay: RelayHandle, source: Socket
         .max_frame_size(MAX_FRAME_BYTES)
         .max_message_size(MAX_FRAME_BYTES);
     upgrade.on_upgrade(move |socket| async move {
-        let (near, far) = tokio::io::duplex(BUFFER_BYTES);
-        relay.adopt(far, source, StreamKind::Tcp).await;
-        copy(socket, near).await;
+        let (to_client, from_client) = socket.split();
+        let to_client = to_client.with(|bytes| ready(Ok::<_, axum::Error>(Message::Binary(bytes))));
+        let from_client =
+            from_client.scan((), |(), message| ready(message.ok())).map(|message| match message {
+                Message::Binary(bytes) => bytes,
+                _ => Bytes::new(),
+            });
+        serve(relay, source, from_client, to_client).await;
     })
 }
 
-/// Copies in both directions until one ends.
-async fn copy(socket: WebSocket, relay: DuplexStream) -> Option<()> {
-    let (mut to_client, mut from_client) = socket.split();
-    let (mut from_relay, mut to_relay) = tokio::io::split(relay);
+/// Starts a session by long polling, and answers with its token.
+pub(super) async fn open_polled(
+    State(app): State<App>,
+    Extension(sessions): Extension<PollingSessions>,
+    ConnectInfo(source): ConnectInfo<SocketAddr>,
+) -> Result<String, Problem> {
+    // The session outlives this connection, whose port another client may get.
+    let source = SocketAddr::new(source.ip(), 0);
+    sessions.open(&app, |from_client, to_client| {
+        let served = serve(app.stun.machines.clone(), source, from_client, to_client);
+        app.lifecycle.shutdown.clone().run_until_cancelled_owned(served)
+    })
+}
+
+/// Copies between a client and the relay until either ends.
+async fn serve(
+    relay: RelayHandle,
+    source: SocketAddr,
+    mut from_client: impl Stream<Item = Bytes> + Unpin,
+    mut to_client: impl Sink<Bytes> + Unpin,
+) -> Option<()> {
+    let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+    relay.adopt(far, source, StreamKind::Tcp).await;
+    let (mut from_relay, mut to_relay) = tokio::io::split(near);
     let upstream = async {
         loop {
-            if let Message::Binary(bytes) = from_client.next().await?.ok()? {
-                to_relay.write_all(&bytes).await.ok()?;
-            }
+            let bytes = timeout(SILENCE_TIMEOUT, from_client.next()).await.ok()??;
+            to_relay.write_all(&bytes).await.ok()?;
         }
     };
     let downstream = async {
         loop {
             let mut bytes = Vec::with_capacity(BUFFER_BYTES);
             from_relay.read_buf(&mut bytes).await.ok().filter(|len| *len > 0)?;
-            timeout(WRITE_TIMEOUT, to_client.send(Message::binary(bytes))).await.ok()?.ok()?;
+            timeout(WRITE_TIMEOUT, to_client.send(bytes.into())).await.ok()?.ok()?;
         }
     };
     tokio::select! {

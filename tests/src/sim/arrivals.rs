@@ -112,7 +112,7 @@ impl World {
             node.may_send.insert(from);
         }
         self.note(2 + index as u64, from, payload);
-        if payload == DATA {
+        if payload.starts_with(DATA) {
             let base = match socket {
                 Socket::Extra(number) => Base::Extra(number),
                 Socket::Main | Socket::Probe | Socket::Stream(_) | Socket::Carrier(_) => Base::Main,

@@ -71,7 +71,7 @@ impl World {
             }
             return;
         }
-        if self.sites[site].is_blocked {
+        if !self.sites[site].passes(&payload) {
             return;
         }
         let (now, rng) = (self.now, &mut self.rng);
@@ -163,7 +163,9 @@ impl World {
             return self.push(delay, Arrival::AtHost { site, from, to, payload });
         };
         let site = usize::from(ip.octets()[2]).wrapping_sub(10);
-        if let Some(one_way) = self.sites.get(site).filter(|site| !site.is_blocked).map(|site| site.one_way) {
+        if let Some(one_way) =
+            self.sites.get(site).filter(|site| site.passes(&payload)).map(|site| site.one_way)
+        {
             self.push(delay + one_way, Arrival::AtMiddlebox { site, from, to, payload });
         }
     }

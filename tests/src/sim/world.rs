@@ -95,6 +95,14 @@ pub(super) struct Site {
     pub(super) one_way: Duration,
     /// UDP by IPv4 does not pass.
     pub(super) is_blocked: bool,
+    /// The longest UDP payload that the uplink passes by IPv4.
+    pub(super) max_payload: usize,
+}
+
+impl Site {
+    pub(super) fn passes(&self, payload: &[u8]) -> bool {
+        !self.is_blocked && payload.len() <= self.max_payload
+    }
 }
 
 /// A control connection in flight: each direction keeps its order.
@@ -304,6 +312,11 @@ impl World {
         self.sites[site].is_blocked = is_blocked;
     }
 
+    /// Makes a site's uplink drop datagrams with a longer payload.
+    pub fn limit_payload(&mut self, site: usize, max_payload: usize) {
+        self.sites[site].max_payload = max_payload;
+    }
+
     /// Sets the mapping lifetime of a site's middleboxes from now on.
     pub fn remember_for(&mut self, site: usize, lifetime: Duration) {
         self.sites[site].middleboxes.iter_mut().for_each(|middlebox| middlebox.remember_for(lifetime));
@@ -358,7 +371,12 @@ impl World {
             Middlebox::new(*kind, public, next_port)
         };
         let middleboxes = kinds.iter().enumerate().map(middlebox).collect();
-        self.sites.push(Site { middleboxes, one_way: self.conditions.one_way[site % 2], is_blocked: false });
+        self.sites.push(Site {
+            middleboxes,
+            one_way: self.conditions.one_way[site % 2],
+            is_blocked: false,
+            max_payload: usize::MAX,
+        });
         site
     }
 
@@ -448,8 +466,13 @@ impl World {
 
     /// A node sends data by its only path, as QUIC would.
     pub fn send_data(&mut self, node: usize) {
+        self.send_padded(node, DATA.len());
+    }
+
+    /// [`Self::send_data`] in a packet of this length.
+    pub fn send_padded(&mut self, node: usize, len: usize) {
         let Some(pair) = self.nodes[node].paths.values().next().map(|path| path.pair) else { return };
-        self.send_by(node, pair, DATA);
+        self.send_by(node, pair, &[DATA, &vec![0; len - DATA.len()]].concat());
     }
 
     /// Sends data from a node to one of several peers.
@@ -566,7 +589,7 @@ impl World {
 
     pub(super) fn quic_packet(&mut self, index: usize, pair: CandidatePair, payload: &[u8]) {
         let node = &mut self.nodes[index];
-        node.has_data |= payload == DATA && node.hears(pair);
+        node.has_data |= payload.starts_with(DATA) && node.hears(pair);
     }
 
     pub(super) fn push(&mut self, delay: Duration, arrival: Arrival) {

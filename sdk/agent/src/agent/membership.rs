@@ -226,11 +226,23 @@ impl Agent {
         }
     }
 
+    /// The node's own addresses for its peers. A tunnel's private address counts only in a private cluster, or if it leads to the server: any
+    /// other tunnel may be carried by the very connection that would move into it.
+    pub(super) fn host_candidates(&self) -> Vec<SocketAddr> {
+        let is_needed =
+            |ip: IpAddr| self.network.reach().is_some_and(|reach| reach.private_only || reach.local == ip);
+        let mut hosts = self.network.candidates();
+        hosts.retain(|host| {
+            !self.tunnels.contains(&host.ip()) || addr::is_public(host.ip()) || is_needed(host.ip())
+        });
+        hosts
+    }
+
     /// Sends this node's candidates to the server, if they have changed.
     pub(super) fn tell_candidates(&mut self) {
         let (true, Some(reach)) = (self.control.is_member(), self.network.reach()) else { return };
         let mapped = if reach.private_only { Vec::new() } else { self.nat.mapped().to_vec() };
-        let told = [self.network.candidates(), self.relays.candidates(), mapped];
+        let told = [self.host_candidates(), self.relays.candidates(), mapped];
         if self.told_candidates.as_ref() != Some(&told) {
             let [host, relay, mapped] = told.clone();
             self.env.send(ClientMessage::Candidates { host, relay, mapped });

@@ -306,6 +306,12 @@ impl Agent {
             Said::Observe { since: None } => self.nat.suspect(now),
             Said::Observe { since: Some(since) } => self.nat.suspect_unseen(now, since),
             Said::Allocate => self.want_relay(now),
+            Said::StreamDemand => self.replace_relays(now),
+            Said::BlackHole(drops) => {
+                if self.reads_new_types() {
+                    self.env.send(ClientMessage::BlackHole { peer, drops });
+                }
+            }
             Said::Introduce(Reason::Roam) => self.ask_anew(now, peer),
             Said::Introduce(Reason::Upgrade) => self.upgrade(now, peer),
             Said::Unsolicited { ticket, from } => {

@@ -73,7 +73,8 @@ impl Agent {
                 *most = used.max(*most);
             }
         }
-        Demand { is_any: self.needs_relay(), uses }
+        let needs_stream = self.peers.values().any(|peer| peer.path.needs_stream());
+        Demand { is_any: needs_stream || self.needs_relay(), needs_stream, uses }
     }
 
     fn needs_relay(&self) -> bool {

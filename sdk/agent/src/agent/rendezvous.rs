@@ -314,7 +314,7 @@ impl Agent {
         let mut candidates = vec![observed];
         candidates.extend(mapped.filter(|mapped| mapped.ip() == observed.ip() && *mapped != observed));
         if meeting.near {
-            let hosts = self.network.candidates();
+            let hosts = self.host_candidates();
             let is_private = |host: &SocketAddr| addr::classify(host.ip()) == AddressClass::Private;
             candidates.extend(hosts.into_iter().filter(is_private));
         }

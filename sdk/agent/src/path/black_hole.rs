@@ -1,18 +1,21 @@
-//! Finds direct pairs that pass checks and drop packets of full size, as some tunnels and filters do. Such a pair ranks behind relayed ones
-//! until a long packet passes it again.
+//! Finds pairs that pass checks and drop data, as some tunnels and filters do. Such a pair ranks last until a long packet passes it again.
 //!
 //! A probe is a padded check. If it has no answer, a short check follows. Only the answer to that makes the probe count as dropped, so a path
 //! that is slow or dead is not mistaken for a black hole.
+//!
+//! A firewall that blocks QUIC or throttles UDP passes probes too. The shell reports that loss, and all UDP is avoided for a while, since the relay would fare no better.
 
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::explain::BlackHole;
+
 use super::context::{Context, SentCheck};
 use super::{Output, PathAgent, Reason, Timer};
-use crate::api::{CandidatePair, PathKind};
+use crate::api::{CandidatePair, DataLoss};
 
 /// The length of a probe: QUIC's least packet size (RFC 9000, section 14).
 pub(super) const PROBE_LEN: usize = 1200;
-/// Dropped probes in a row that make a black hole. At 10 % loss each way, fewer than one in a thousand tests ends so by chance.
+/// Dropped probes in a row that make a black hole. At 10 % loss each way, about one in a thousand tests ends so by chance.
 const MAX_DROPPED: u32 = 4;
 /// The time from a probe to its short check, beyond the round trip.
 const ANSWER_MARGIN: Duration = Duration::from_millis(50);
@@ -20,50 +23,85 @@ const ANSWER_MARGIN: Duration = Duration::from_millis(50);
 const DOUBT_INTERVAL: Duration = Duration::from_secs(2);
 const RECOVERY_INTERVAL: Duration = Duration::from_secs(10);
 const ROUTINE_INTERVAL: Duration = Duration::from_secs(120);
+/// How long QUIC may stay unanswered after a probe that has passed, besides two round trips.
+const SILENCE_MARGIN: Duration = Duration::from_millis(750);
+/// How long UDP is avoided after the first loss of data. The time doubles with each loss.
+const MIN_HOLD_DOWN: Duration = Duration::from_secs(60);
+const MAX_HOLD_DOWN: Duration = Duration::from_secs(16 * 60);
 
-/// The newest test of a pair.
+/// The search for a path's black holes.
+#[derive(Debug, Default)]
+pub(super) struct Detector {
+    test: Option<SizeTest>,
+    /// When the black holes may next be probed.
+    recovery_at: Option<Instant>,
+    hold_down: Duration,
+    /// The state that the path's owner knows.
+    reported: Option<BlackHole>,
+    needs_stream: bool,
+}
+
+/// The newest test of the selected pair.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct SizeTest {
+struct SizeTest {
     pair: CandidatePair,
     probed_at: Instant,
-    /// The probes that were dropped so far; `None` once the test has ended.
-    dropped: Option<u32>,
+    /// The test began because data seemed to be lost.
+    is_doubted: bool,
+    dropped: u32,
+    has_passed: bool,
 }
 
 impl PathAgent {
-    pub(crate) fn has_black_hole(&self) -> bool {
-        self.pairs.black_hole().is_some()
+    pub(crate) fn black_hole(&self) -> Option<BlackHole> {
+        self.pairs.black_hole()
     }
 
-    /// Tests the selected pair if it is direct, and else a black hole.
+    /// Whether the path needs an allocation over a stream, although UDP may reach the relay.
+    pub(crate) fn needs_stream(&self) -> bool {
+        self.pairs.needs_stream()
+    }
+
+    /// Probes the black holes and the selected pair, as far as that is due.
     pub(super) fn test_size(&mut self, now: Instant, cx: &mut Context<'_>, is_doubted: bool) {
-        let direct = self.pairs.selected().filter(|_| self.kind() == Some(PathKind::Direct));
-        let Some(pair) = direct.or(self.pairs.black_hole()) else { return };
-        let interval = match (self.pairs.black_hole() == Some(pair), is_doubted) {
-            (true, _) => RECOVERY_INTERVAL,
-            (false, true) => DOUBT_INTERVAL,
-            (false, false) => ROUTINE_INTERVAL,
+        let black_holes = self.pairs.own_black_holes();
+        if self.detector.recovery_at.is_some_and(|at| at <= now) {
+            self.detector.recovery_at = Some(now + RECOVERY_INTERVAL);
+            black_holes.iter().for_each(|pair| self.send_probe(now, cx, *pair));
+        }
+        if is_doubted && self.black_hole().is_some() && self.pairs.is_selected_avoided() {
+            self.ask_for_relayed_pairs(now, cx);
+        }
+        let Some(pair) = self.pairs.selected().filter(|pair| !black_holes.contains(pair)) else { return };
+        let interval = if is_doubted { DOUBT_INTERVAL } else { ROUTINE_INTERVAL };
+        let is_due = |test: SizeTest| {
+            test.pair != pair || (is_doubted && !test.is_doubted) || now >= test.probed_at + interval
         };
-        if self.size_test.is_none_or(|test| test.pair != pair || now >= test.probed_at + interval) {
-            self.send_probe(now, cx, pair, 0);
+        if self.detector.test.is_none_or(is_due) {
+            self.run_test(cx, SizeTest { pair, probed_at: now, is_doubted, dropped: 0, has_passed: false });
         }
     }
 
-    fn send_probe(&mut self, now: Instant, cx: &mut Context<'_>, pair: CandidatePair, dropped: u32) {
-        let Some(ticket) = self.keys.proven() else { return };
-        self.size_test = Some(SizeTest { pair, probed_at: now, dropped: Some(dropped) });
-        self.transmit_check(
-            cx,
-            SentCheck { peer: self.peer, ticket, to: pair, at: now, is_padded: true },
-            None,
-        );
-        self.timers
-            .set(Timer::SizeTest, Some(now + self.pairs.usual_trip().unwrap_or_default() + ANSWER_MARGIN));
+    fn run_test(&mut self, cx: &mut Context<'_>, test: SizeTest) {
+        self.detector.test = Some(test);
+        self.send_probe(test.probed_at, cx, test.pair);
+        let wait = self.pairs.usual_trip().unwrap_or_default() + ANSWER_MARGIN;
+        self.timers.set(Timer::SizeTest, Some(test.probed_at + wait));
+    }
+
+    pub(super) fn send_probe(&mut self, now: Instant, cx: &mut Context<'_>, to: CandidatePair) {
+        if let Some(ticket) = self.keys.proven() {
+            self.transmit_check(
+                cx,
+                SentCheck { peer: self.peer, ticket, to, at: now, is_padded: true },
+                None,
+            );
+        }
     }
 
     /// Sends the short check behind an unanswered probe.
     pub(super) fn follow_probe(&mut self, now: Instant, cx: &mut Context<'_>) {
-        let running = self.size_test.filter(|test| test.dropped.is_some() && self.pairs.is_valid(test.pair));
+        let running = self.detector.test.filter(|test| !test.has_passed && self.pairs.is_valid(test.pair));
         if let Some((test, ticket)) = running.zip(self.keys.proven()) {
             self.send_unpaced(now, cx, ticket, test.pair, None);
         }
@@ -71,21 +109,80 @@ impl PathAgent {
 
     /// Goes on with the test after the answer to any check.
     pub(super) fn judge_size(&mut self, now: Instant, cx: &mut Context<'_>, answered: &SentCheck) {
-        let Some(test) = self.size_test.as_mut().filter(|test| test.pair == answered.to) else { return };
-        if !answered.is_padded {
-            let Some(dropped) = test.dropped.filter(|_| answered.at > test.probed_at) else { return };
-            if dropped + 1 < MAX_DROPPED {
-                return self.send_probe(now, cx, answered.to, dropped + 1);
-            }
+        let running = self.detector.test.filter(|test| test.pair == answered.to && !test.has_passed);
+        if answered.is_padded {
+            self.detector.test =
+                running.map(|test| SizeTest { has_passed: true, ..test }).or(self.detector.test);
+            let change = self.pairs.set_drops_long_packets(now, answered.to, false);
+            return self.changed(cx, change);
         }
-        test.dropped = None;
-        let change = self.pairs.set_black_hole(answered.to, !answered.is_padded);
+        let Some(test) = running.filter(|test| answered.at > test.probed_at) else { return };
+        if test.dropped + 1 < MAX_DROPPED {
+            self.run_test(cx, SizeTest { probed_at: now, dropped: test.dropped + 1, ..test });
+        } else {
+            self.avoid(now, cx, test.pair);
+        }
+    }
+
+    /// Avoids UDP, unless an outage or a detour explains the loss.
+    pub(super) fn data_lost(&mut self, now: Instant, cx: &mut Context<'_>, loss: DataLoss) {
+        let Some(pair) = self.path().map(|path| path.pair).filter(|pair| self.pairs.is_valid(*pair)) else {
+            return;
+        };
+        let wait = 2 * self.pairs.usual_trip().unwrap_or_default() + SILENCE_MARGIN;
+        let is_proof = |test: SizeTest| {
+            test.pair == pair
+                && test.is_doubted
+                && test.has_passed
+                && test.dropped == 0
+                && now >= test.probed_at + wait
+        };
+        let is_at_fault = loss == DataLoss::Heavy
+            || (self.detector.test.is_some_and(is_proof) && !self.pairs.is_silent(pair));
+        if is_at_fault && cx.allocations.can_relay() && !self.pairs.is_udp_avoided() {
+            self.detector.hold_down = (2 * self.detector.hold_down).clamp(MIN_HOLD_DOWN, MAX_HOLD_DOWN);
+            self.timers.set(Timer::HoldDown, Some(now + self.detector.hold_down));
+            self.set_avoids_udp(cx, true);
+            self.ask_for_relayed_pairs(now, cx);
+        }
+    }
+
+    pub(super) fn set_avoids_udp(&mut self, cx: &mut Context<'_>, avoids_udp: bool) {
+        self.detector.test = None;
+        let change = self.pairs.set_avoids_udp(avoids_udp);
         self.changed(cx, change);
-        if !answered.is_padded && self.pairs.selected() == Some(answered.to) && cx.allocations.can_relay() {
-            // There is no other pair. A ticket checks relayed ones only while data waits.
+    }
+
+    fn avoid(&mut self, now: Instant, cx: &mut Context<'_>, pair: CandidatePair) {
+        self.detector.test = None;
+        self.detector.recovery_at = Some(now + RECOVERY_INTERVAL);
+        let change = self.pairs.set_drops_long_packets(now, pair, true);
+        self.changed(cx, change);
+        self.test_size(now, cx, true);
+    }
+
+    pub(super) fn ask_for_relayed_pairs(&mut self, now: Instant, cx: &Context<'_>) {
+        if cx.allocations.can_relay() {
+            // A ticket checks relayed pairs only while data waits.
             self.pairs.busy(now);
             self.push(Output::Allocate);
             self.push(Output::Introduce(Reason::Roam));
+        }
+    }
+
+    /// Tells the owner and the peer of black holes that have come or gone.
+    pub(super) fn report_black_holes(&mut self, now: Instant) {
+        if self.detector.needs_stream != self.needs_stream() {
+            self.detector.needs_stream = self.needs_stream();
+            self.pairs.check_all(now);
+            self.push(Output::StreamDemand);
+        }
+        if self.is_open() && self.detector.reported != self.black_hole() {
+            self.detector.reported = self.black_hole();
+            self.pairs.busy(now);
+            self.push(Output::BlackHole(self.black_hole()));
+            // The shell explains the path anew, even if it stays.
+            self.push(Output::Path(self.path()));
         }
     }
 }

@@ -59,9 +59,10 @@ impl PathAgent {
     pub(super) fn transmit_check(&mut self, cx: &mut Context<'_>, check: SentCheck, ttl: Option<u8>) {
         let Some(keys) = self.keys.get(check.ticket) else { return };
         let id = TransactionId::random(cx.rng);
+        let avoidance = self.pairs.avoidance(check.to, cx.allocations.is_stream(check.to.base));
         let payload = match check.is_padded {
-            true => stun::padded_check(id, self.keys.check_name(), &keys.send, PROBE_LEN),
-            false => stun::check(id, self.keys.check_name(), &keys.send),
+            true => stun::padded_check(id, self.keys.check_name(), &keys.send, avoidance, PROBE_LEN),
+            false => stun::check(id, self.keys.check_name(), &keys.send, avoidance),
         };
         cx.budget.sent.insert(id, check);
         cx.counters.checks_sent += 1;
@@ -122,6 +123,8 @@ impl PathAgent {
             self.pairs.presume_relay(pair.remote);
         }
         let is_direct = self.pairs.kind_of(pair) == PathKind::Direct;
+        let change = self.pairs.set_peer_avoidance(pair, check.avoidance());
+        self.changed(cx, change);
         let is_wanted = self.pairs.wants(now, pair);
         let is_selected = self.pairs.selected() == Some(pair);
         if is_passive && is_direct {
@@ -140,7 +143,7 @@ impl PathAgent {
             // The peer checks again if this one is too early or gets lost.
             let _ = self.send_check(now, cx, ticket, pair);
             self.validate_having_heard(now, cx, pair);
-        } else if is_direct && !is_selected {
+        } else if is_direct && !is_selected && self.black_hole().is_none() {
             // The peer may have moved back to where it has been before. Through a relay it sends now and then anyway.
             self.validate_all(now, cx);
         }
@@ -158,7 +161,8 @@ impl PathAgent {
     ) {
         let Some(keys) = self.keys.get(ticket) else { return };
         cx.counters.checks_answered += 1;
-        let payload = stun::check_answer(check, pair.remote, &keys.send);
+        let avoidance = self.pairs.avoidance(pair, cx.allocations.is_stream(pair.base));
+        let payload = stun::check_answer(check, pair.remote, &keys.send, avoidance);
         self.push(Output::Transmit { pair, payload, ttl: None });
     }
 
@@ -187,10 +191,15 @@ impl PathAgent {
         let confirmation = Answer {
             pair,
             is_ready: cx.is_ready(pair),
+            is_stream: cx.allocations.is_stream(pair.base),
+            peer_avoidance: answer.avoidance(),
             rtt: now.saturating_duration_since(sent.at),
             keepalive: cx.keepalive,
             random: cx.rng.next_u32(),
         };
+        if self.pairs.is_suspect(pair) && !sent.is_padded {
+            self.send_probe(now, cx, pair);
+        }
         let change = self.pairs.answered(now, &confirmation, now.saturating_duration_since(since));
         if self.pairs.is_valid(pair) {
             self.keys.set_proven(sent.ticket);

@@ -108,6 +108,8 @@ pub(crate) struct Allocation {
     pub(crate) reaches: [bool; 2],
     /// Whether the allocation follows this node to another mapping.
     pub(crate) is_mobile: bool,
+    /// The node reaches the allocation over a stream.
+    pub(crate) is_stream: bool,
     /// Another allocation replaces this one: peers have to leave it.
     pub(crate) is_retiring: bool,
 }
@@ -132,6 +134,10 @@ impl Allocations {
         };
         let reaching = self.granted.iter().filter(move |(_, allocation)| reaches(allocation));
         reaching.map(move |(id, _)| CandidatePair { base: Base::Relay(*id), remote })
+    }
+
+    pub(super) fn is_stream(&self, base: Base) -> bool {
+        self.get(base).is_some_and(|allocation| allocation.is_stream)
     }
 
     pub(super) fn is_retiring(&self, base: Base) -> bool {

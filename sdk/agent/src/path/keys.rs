@@ -187,7 +187,7 @@ mod tests {
         let mut rng = ChaCha20Rng::from_seed([0; 32]);
         let known = known();
         for (key, expect) in [(keys(1).recv, Some(ticket(1))), (keys(1).send, None), (keys(2).recv, None)] {
-            let check = crate::stun::check(TransactionId::random(&mut rng), known.check_name(), &key);
+            let check = crate::stun::check(TransactionId::random(&mut rng), known.check_name(), &key, None);
             assert_eq!(known.authenticate(&Datagram::parse(&check).unwrap()), expect);
         }
     }

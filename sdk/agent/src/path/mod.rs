@@ -13,7 +13,7 @@
 //! 2. **A pair is valid** once a check of this node was answered on it. The best valid pair is **selected** ([`pairs`]) and told as
 //!    [`Output::Path`]: a direct one rather than a relayed one, and among pairs of one kind the quickest.
 //! 3. **Consent checks** keep it. When any pair may have broken (an address changed, the peer is heard from
-//!    elsewhere) they are all checked at once ([`validation`]). A pair that drops long packets is passed over ([`black_hole`]).
+//!    elsewhere) they are all checked at once ([`validation`]). A pair that drops data is passed over ([`black_hole`]).
 //! 4. A path that is only **relayed** asks now and then for a new ticket, to become direct.
 //! 5. While data flows, routes through other peers are measured. One that stays quicker is taken as a **detour** ([`detours`]).
 //! 6. When no pair and no ticket is left, the path is over ([`PathAgent::is_over`]). Whether the node asks for the peer again
@@ -47,13 +47,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use meetpoint_proto::explain::BlackHole;
 use meetpoint_proto::wire::{Candidate, PortWindow, TicketOutcome};
 use meetpoint_proto::{NatBehavior, NodeId, TicketId, Timers};
 
-use crate::api::{AllocationId, BackoffConfig, CandidatePair, Path, PathKind};
+use crate::api::{AllocationId, BackoffConfig, CandidatePair, DataLoss, Path, PathKind};
 use crate::backoff::Backoff;
 use crate::stun::Datagram;
-use black_hole::SizeTest;
+use black_hole::Detector;
 pub(crate) use context::{Allocation, Allocations, Budget, Context};
 use detours::Detours;
 use keys::Keys;
@@ -133,6 +134,8 @@ pub(crate) enum Input<'a> {
     Unheard,
     /// Packets of full size are sent; `is_doubted` if they seem to be lost.
     ProbeSize { is_doubted: bool },
+    /// Data is lost.
+    DataLost(DataLoss),
     /// The application uses the path: a lost one is to be found again.
     Hold,
     /// The application makes a new connection over the path that there is. Meanwhile the path has to show that it works: a peer that
@@ -175,6 +178,10 @@ pub(crate) enum Output {
     Observe { since: Option<Instant> },
     /// An allocation may be needed.
     Allocate,
+    /// [`PathAgent::needs_stream`] has changed.
+    StreamDemand,
+    /// Some pair drops data, or none does any more.
+    BlackHole(Option<BlackHole>),
     /// The two should be introduced anew.
     Introduce(Reason),
     /// The first check of the peer under this ticket came from an address to which the path has sent nothing.
@@ -205,6 +212,7 @@ enum Timer {
     Validation,
     Reuse,
     SizeTest,
+    HoldDown,
     Upgrade,
     Detours,
 }
@@ -219,7 +227,9 @@ pub(crate) struct PathAgent {
     validation: Option<PathValidation>,
     /// When a new connection may next cause a validation.
     next_reuse_validation: Option<Instant>,
-    size_test: Option<SizeTest>,
+    detector: Detector,
+    /// The peer's private addresses that were checked from this network.
+    tried_private: Vec<SocketAddr>,
     detours: Detours,
     /// The path is only relayed, and tries to become direct.
     upgrades: Option<Backoff>,
@@ -243,7 +253,8 @@ impl PathAgent {
             tickets: BTreeMap::new(),
             validation: None,
             next_reuse_validation: None,
-            size_test: None,
+            tried_private: Vec::new(),
+            detector: Detector::default(),
             detours: Detours::default(),
             upgrades: None,
             is_held: false,
@@ -271,6 +282,9 @@ impl PathAgent {
                     let named = self.tickets.get(&ticket).map(Punch::named).unwrap_or_default();
                     self.add_relayed_pairs(now, cx, ticket, &named, Some(id));
                 }
+                if self.needs_stream() {
+                    self.ask_for_relayed_pairs(now, cx);
+                }
             }
             Input::AllocationMoved(id) if self.pairs.use_allocation(id) => {
                 self.pairs.check_selected(now);
@@ -285,7 +299,10 @@ impl PathAgent {
             Input::Channel { pair, is_there: false } => self.retain(cx, |other| other != pair),
             Input::Rebound => self.rebound(now, cx),
             Input::Revalidate => self.start_validation(now, cx, Cause::Other),
-            Input::NewNetwork => self.hasten_upgrade(now),
+            Input::NewNetwork => {
+                self.tried_private.clear();
+                self.hasten_upgrade(now);
+            }
             Input::Restrict => self.restrict(now, cx),
             Input::Carriers { carriers, after } => self.set_carriers(now, cx, carriers, after),
             Input::Busy => self.pairs.busy(now),
@@ -295,6 +312,7 @@ impl PathAgent {
                 self.check_consent(now, cx);
             }
             Input::ProbeSize { is_doubted } => self.test_size(now, cx, is_doubted),
+            Input::DataLost(loss) => self.data_lost(now, cx, loss),
             Input::Hold => self.is_held = true,
             Input::Reused => {
                 self.pairs.busy(now);
@@ -309,7 +327,7 @@ impl PathAgent {
                 self.release();
             }
         }
-        self.settle();
+        self.settle(now);
     }
 
     /// Handles expired timers.
@@ -321,10 +339,11 @@ impl PathAgent {
                 Timer::Validation => self.run_validation(now, cx),
                 Timer::Reuse => self.validate_reused(now, cx),
                 Timer::SizeTest => self.follow_probe(now, cx),
+                Timer::HoldDown => self.set_avoids_udp(cx, false),
                 Timer::Upgrade => self.upgrade(),
                 Timer::Detours => self.measure_detours(now, cx),
             }
-            self.settle();
+            self.settle(now);
         }
     }
 
@@ -403,7 +422,8 @@ impl PathAgent {
     }
 
     /// Sets the timer of consent checks. If the path is over, withdraws it from the shell.
-    fn settle(&mut self) {
+    fn settle(&mut self, now: Instant) {
+        self.report_black_holes(now);
         self.timers.set(Timer::Consent, self.pairs.deadline());
         if self.is_over() {
             self.timers = Timers::new();

@@ -4,17 +4,21 @@
 //! to. It stays valid by consent checks (RFC 7675): silence means that the peer is gone or no longer wants this node, and
 //! then the pair must not be used.
 //!
-//! The selection prefers a pair that answers to a silent one, a direct pair to a relayed one, and among equals the one with the
+//! The selection prefers a pair that answers to a silent one, one that neither side [avoids](avoidance), a direct pair to a relayed one, and among equals the one with the
 //! shortest round trip. A small difference changes the selection only if it lasts.
+
+mod avoidance;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use meetpoint_proto::Timers;
+use meetpoint_proto::{Timers, addr};
 
 use super::detours::is_worth_it;
 use crate::api::{AllocationId, Base, CandidatePair, Path, PathKind};
+use crate::stun::Avoidance;
+use avoidance::Penalty;
 
 /// Time between two consent checks of a pair that carries data (RFC 7675, section 5.1: 5 s, varied by a fifth). Where none flows,
 /// only the NATs' memory has to be renewed.
@@ -35,6 +39,8 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(15);
 const RELAY_STANDBY_TIME: Duration = Duration::from_secs(60);
 /// Valid pairs to one peer, of each kind.
 const MAX_PAIRS: usize = 4;
+/// The limit while both sides have a second allocation: eight pairs of each family.
+const MAX_PAIRS_WITH_STREAMS: usize = 16;
 /// Relayed addresses of one peer: two families of two allocations, of which one replaces the other, twice.
 const MAX_RELAYS: usize = 8;
 /// Pairs on which the peer's checks came last, and from which its data is taken besides the selected one: the peer may have
@@ -45,7 +51,9 @@ const CLEAR_RTT_GAIN: Duration = Duration::from_millis(5);
 /// How long a pair has to be a little quicker ([`is_worth_it`]) until it is preferred.
 const MIN_STEADY_TIME: Duration = Duration::from_secs(60);
 /// Round trips that differ by less are equal, and IPv6 is preferred.
-const RTT_TOLERANCE: Duration = Duration::from_millis(1);
+const IPV4_HANDICAP: Duration = Duration::from_millis(1);
+/// The same for private addresses, which are preferred because clouds charge for traffic between public ones.
+const PUBLIC_HANDICAP: Duration = Duration::from_millis(5);
 /// Weight of a new round trip in the smoothed one, as in RFC 6298: 1/8.
 const RTT_SHIFT: u32 = 3;
 
@@ -63,14 +71,17 @@ struct Valid {
     quicker_since: Option<Instant>,
     /// Whether the pair can carry data: through an allocation it needs a channel first.
     is_ready: bool,
-    /// The pair drops packets of full size.
-    is_black_hole: bool,
+    /// The pair goes through an allocation that this node reaches over a stream.
+    is_stream: bool,
+    drops_long_packets: bool,
+    own_avoidance: Option<Avoidance>,
+    peer_avoidance: Option<Avoidance>,
 }
 
 impl Valid {
     /// The order of pairs, before round trips decide.
-    fn rank(&self) -> (bool, bool, PathKind, bool) {
-        (self.unanswered >= DOUBTFUL_UNANSWERED, self.is_black_hole, self.kind, self.is_double)
+    fn rank(&self) -> (bool, Penalty, PathKind, bool) {
+        (self.unanswered >= DOUBTFUL_UNANSWERED, self.penalty(), self.kind, self.is_double)
     }
 }
 
@@ -91,6 +102,8 @@ pub(super) struct Answer {
     pub(super) pair: CandidatePair,
     /// The pair can carry data already.
     pub(super) is_ready: bool,
+    pub(super) is_stream: bool,
+    pub(super) peer_avoidance: Option<Avoidance>,
     pub(super) rtt: Duration,
     /// The longest silence after which this node's NAT still has the mapping.
     pub(super) keepalive: Duration,
@@ -103,6 +116,8 @@ pub(super) struct Answer {
 pub(super) struct Pairs {
     /// This node has the lower id of the two.
     is_lower: bool,
+    /// Data was lost over UDP, so only pairs over a stream are good.
+    avoids_udp: bool,
     valid: BTreeMap<CandidatePair, Valid>,
     selected: Option<CandidatePair>,
     told: Option<Path>,
@@ -191,23 +206,8 @@ impl Pairs {
     }
 
     fn has_lasted(&self, now: Instant) -> bool {
-        let is_black_hole = |pair| self.valid.get(&pair).is_some_and(|valid| valid.is_black_hole);
         self.direct_since.is_some_and(|since| now >= since + RELAY_STANDBY_TIME)
-            && !self.selected.is_some_and(is_black_hole)
-    }
-
-    /// A valid pair that drops packets of full size.
-    pub(super) fn black_hole(&self) -> Option<CandidatePair> {
-        self.valid.iter().find(|(_, valid)| valid.is_black_hole).map(|(pair, _)| *pair)
-    }
-
-    pub(super) fn set_black_hole(&mut self, pair: CandidatePair, is_black_hole: bool) -> Change {
-        if let Some(valid) = self.valid.get_mut(&pair).filter(|valid| valid.is_black_hole != is_black_hole) {
-            valid.is_black_hole = is_black_hole;
-            // The shell explains the path anew, even if it stays.
-            self.told = None;
-        }
-        self.select()
+            && !self.is_selected_avoided()
     }
 
     /// When the next consent check is due.
@@ -245,6 +245,7 @@ impl Pairs {
         let rtt = answer.rtt;
         let is_double =
             matches!(answer.pair.base, Base::Relay(_)) && self.relays.contains(&answer.pair.remote);
+        let drops_long_packets = self.is_suspect(answer.pair);
         let pair = self.valid.entry(answer.pair).or_insert(Valid {
             kind,
             is_double,
@@ -254,8 +255,12 @@ impl Pairs {
             unanswered: 0,
             quicker_since: None,
             is_ready: false,
-            is_black_hole: false,
+            is_stream: answer.is_stream,
+            drops_long_packets,
+            own_avoidance: None,
+            peer_avoidance: None,
         });
+        pair.peer_avoidance = answer.peer_avoidance;
         (pair.kind, pair.is_double) = (kind, is_double);
         pair.is_ready |= answer.is_ready;
         let weight = 1u32 << RTT_SHIFT;
@@ -284,12 +289,14 @@ impl Pairs {
 
     /// Selects a pair that has long been a little quicker than the selected one.
     fn compare(&mut self, now: Instant, pair: CandidatePair) {
-        let selected = self.selected.and_then(|selected| self.valid.get(&selected));
-        let Some((rank, trip)) = selected.map(|selected| (selected.rank(), selected.smoothed)) else {
+        let selected = self.selected.and_then(|selected| self.valid.get_key_value(&selected));
+        let Some((rank, trip, lead)) = selected.map(|(place, valid)| {
+            (valid.rank(), valid.smoothed, handicap(&pair).saturating_sub(handicap(place)))
+        }) else {
             return;
         };
         let Some(valid) = self.valid.get_mut(&pair) else { return };
-        let is_quicker = valid.is_ready && valid.rank() == rank && is_worth_it(valid.smoothed, trip);
+        let is_quicker = valid.is_ready && valid.rank() == rank && is_worth_it(valid.smoothed + lead, trip);
         valid.quicker_since = valid.quicker_since.or(Some(now)).filter(|_| is_quicker);
         if valid.quicker_since.is_some_and(|since| now >= since + MIN_STEADY_TIME) {
             self.selected = Some(pair);
@@ -348,7 +355,7 @@ impl Pairs {
     /// peer that moves again and again leaves more dead pairs behind than consent has removed.
     fn has_room(&mut self, kind: PathKind) -> bool {
         let alike = self.valid.iter().filter(|(_, pair)| pair.kind == kind);
-        if alike.clone().count() < MAX_PAIRS {
+        if alike.clone().count() < if self.needs_stream() { MAX_PAIRS_WITH_STREAMS } else { MAX_PAIRS } {
             return true;
         }
         let silent = alike.filter(|(_, pair)| pair.unanswered > 0);
@@ -397,7 +404,8 @@ impl Pairs {
     /// sides keep the same pair without a message.
     fn is_spare(&self, now: Instant, pair: CandidatePair) -> bool {
         let Some(valid) = self.valid.get(&pair) else { return false };
-        if valid.kind == PathKind::Direct || self.has_lasted(now) || self.is_busy(now) {
+        if valid.kind == PathKind::Direct || self.has_lasted(now) || self.is_busy(now) || self.needs_stream()
+        {
             return valid.kind == PathKind::Relayed && self.has_lasted(now);
         }
         let is_of_lower = |pair: &CandidatePair| matches!(pair.base, Base::Relay(_)) == self.is_lower;
@@ -410,11 +418,9 @@ impl Pairs {
 
     /// Selects the best pair.
     pub(super) fn select(&mut self) -> Change {
+        self.update_avoidance();
         let ready = self.valid.iter().filter(|(_, pair)| pair.is_ready);
-        let best = ready.min_by_key(|(pair, valid)| {
-            let handicap = if pair.remote.is_ipv6() { Duration::ZERO } else { RTT_TOLERANCE };
-            (valid.rank(), valid.smoothed + handicap, **pair)
-        });
+        let best = ready.min_by_key(|(pair, valid)| (valid.rank(), valid.smoothed + handicap(pair), **pair));
         let Some((&best, best_valid)) = best else {
             let was_open = self.selected.take().is_some();
             (self.told, self.direct_since) = (None, None);
@@ -469,7 +475,7 @@ impl Pairs {
         let is_other = |(pair, valid): (&CandidatePair, &Valid)| {
             pair.base != Base::Relay(id)
                 && valid.is_ready
-                && !valid.is_black_hole
+                && valid.black_hole().is_none()
                 && valid.unanswered < DOUBTFUL_UNANSWERED
         };
         self.use_allocation(id) && !self.valid.iter().any(is_other)
@@ -495,9 +501,13 @@ fn is_better(
     if best_valid.rank() != current_valid.rank() || !current_valid.is_ready {
         return true;
     }
-    let is_newer_family = best.remote.is_ipv6() && current.remote.is_ipv4();
-    (is_newer_family && best_valid.smoothed <= current_valid.smoothed + RTT_TOLERANCE)
-        || is_clearly_quicker(best_valid, current_valid)
+    handicap(best) < handicap(current) || is_clearly_quicker(best_valid, current_valid)
+}
+
+/// The time by which a pair has to be quicker than one to a private IPv6 address.
+fn handicap(pair: &CandidatePair) -> Duration {
+    IPV4_HANDICAP * u32::from(pair.remote.is_ipv4())
+        + PUBLIC_HANDICAP * u32::from(addr::is_public(pair.remote.ip()))
 }
 
 fn is_clearly_quicker(best: &Valid, current: &Valid) -> bool {

@@ -44,6 +44,16 @@ impl PathAgent {
         usable
     }
 
+    /// Where no data waits, leaves out the private addresses that have led nowhere before, if the peer has a public one.
+    pub(super) fn skip_failed_private(&mut self, candidates: &mut Vec<CandidatePair>, is_unhurried: bool) {
+        let private =
+            candidates.iter().map(|pair| pair.remote).filter(|remote| !addr::is_public(remote.ip()));
+        let tried = std::mem::replace(&mut self.tried_private, private.collect());
+        if is_unhurried && self.tried_private.len() < candidates.len() {
+            candidates.retain(|pair| !tried.contains(&pair.remote) || self.pairs.is_valid(*pair));
+        }
+    }
+
     /// Decides how a ticket is carried out.
     pub(super) fn make_plan(
         &mut self,
@@ -54,7 +64,9 @@ impl PathAgent {
     ) {
         let Introduced { own, peer, candidates, .. } = introduced;
         punch.plan = plan(own.as_ref(), peer.as_ref());
-        let is_local = |candidate: &Candidate| candidate.kind == CandidateKind::Host;
+        let is_local = |candidate: &Candidate| {
+            candidate.kind == CandidateKind::Host && !cx.network.is_routed_private(candidate.addr.ip())
+        };
         let has_neighbours = candidates.iter().any(is_local);
         if matches!(punch.plan, Plan::Relay(_)) && !has_neighbours {
             // Where there is a relay the two meet there under this ticket.

@@ -51,7 +51,8 @@ impl Node {
         let network = Network::new(vec![Interface { ip, prefix_len: 24 }], Some(4000), None);
         let mut allocations = Allocations { servers: vec![[20, 9, 0, 1].into()], ..Allocations::default() };
         if is_relayed {
-            let allocation = Allocation { reaches: [true, false], is_mobile: true, is_retiring: false };
+            let allocation =
+                Allocation { reaches: [true, false], is_mobile: true, is_stream: false, is_retiring: false };
             allocations.granted.insert(ALLOCATION, allocation);
         }
         Self {
@@ -311,7 +312,7 @@ fn a_black_hole_is_left_for_the_relay_until_it_passes_long_packets() {
         world.direct_mtu = mtu;
         world.tell(0, Input::ProbeSize { is_doubted: true });
         world.run_for(Duration::from_secs(12));
-        assert_eq!(world.kinds()[0], Some(kind), "{mtu}");
+        assert_eq!(world.kinds(), [Some(kind); 2], "{mtu}");
     }
 }
 
@@ -338,8 +339,9 @@ fn an_outage_is_no_black_hole() {
     world.tell(0, Input::ProbeSize { is_doubted: true });
     world.run_for(Duration::from_secs(3));
     world.is_cut = false;
-    world.run_for(Duration::from_secs(30));
-    assert!(!world.nodes[0].path.has_black_hole());
+    world.run_for(Duration::from_secs(1));
+    world.tell(0, Input::DataLost(DataLoss::Silence));
+    assert_eq!(world.nodes[0].path.black_hole(), None);
 }
 
 /// Two cones open for each other in one trip, so the second check is answered after two more.

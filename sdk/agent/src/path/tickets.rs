@@ -36,7 +36,8 @@ impl PathAgent {
         self.pairs
             .set_beside_relay(named.iter().copied().filter(|own| cx.allocations.is_relay(*own)).collect());
         if introduced.is_active {
-            let candidates = Self::usable_candidates(cx, &introduced);
+            let mut candidates = Self::usable_candidates(cx, &introduced);
+            self.skip_failed_private(&mut candidates, punch.is_unhurried);
             punch.add_candidates(start, &candidates);
             self.make_plan(cx, &mut punch, start, &introduced);
             named.iter().for_each(|remote| punch.name(*remote));

@@ -249,10 +249,11 @@ impl PathAgent {
 
     /// Gives the silent pairs up, if another one has answered.
     fn judge(&mut self, cx: &mut Context<'_>) {
-        let Some(validation) = self
-            .validation
-            .take_if(|validation| self.pairs.valid().any(|pair| !validation.silent.contains(&pair)))
-        else {
+        let Some(validation) = self.validation.take_if(|validation| {
+            self.pairs
+                .valid()
+                .any(|pair| !validation.silent.contains(&pair) && self.pairs.can_replace_selected(pair))
+        }) else {
             return;
         };
         self.timers.set(Timer::Validation, None);

@@ -342,7 +342,7 @@ impl Client {
         self.transmit(env, now, payload);
     }
 
-    fn is_stream(&self) -> bool {
+    pub(super) fn is_stream(&self) -> bool {
         matches!(self.access.socket, Socket::Stream(_))
     }
 

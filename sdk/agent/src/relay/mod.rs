@@ -119,6 +119,8 @@ pub(crate) struct Relays {
     udp: Udp,
     opening: Vec<Opening>,
     fallbacks: Fallbacks,
+    /// As [`Demand::needs_stream`].
+    keeps_stream: bool,
     /// Allocations that were given up, and until when they still take packets.
     retiring: BTreeMap<AllocationId, Instant>,
     /// When to go on with replacing.
@@ -233,7 +235,7 @@ impl Relays {
         if before == Udp::Works {
             return;
         }
-        if !self.is_socket_replaced() {
+        if !self.is_socket_replaced() && !self.keeps_stream {
             self.close_opening(cx.env);
             self.end_ungranted_streams(now, cx.env);
         }
@@ -265,6 +267,7 @@ impl Relays {
         let is_needed = demand.is_any || self.is_likely(cx.network);
         if self.retry.take_if(|at| *at <= now).is_some() && is_needed {
             self.want(now, cx);
+            self.keep_stream(now, cx.env, demand.needs_stream);
         }
         if self.review.take_if(|at| *at <= now).is_some() {
             if is_needed {
@@ -472,6 +475,7 @@ impl Relays {
         let allocation = |client: &Client| Allocation {
             reaches: client.reaches(),
             is_mobile: client.is_mobile(),
+            is_stream: client.is_stream(),
             is_retiring: self.retiring.contains_key(&client.id),
         };
         let granted = self.clients.values().filter(|client| client.is_granted());

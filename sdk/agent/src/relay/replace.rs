@@ -38,6 +38,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct Demand {
     /// A path or a request needs one, or may soon.
     pub(crate) is_any: bool,
+    /// A path needs an allocation over a stream, because UDP drops its data.
+    pub(crate) needs_stream: bool,
     /// The allocations that paths use.
     pub(crate) uses: BTreeMap<AllocationId, Use>,
 }
@@ -77,7 +79,7 @@ impl Relays {
 
     /// Whether the allocation is on a stream, although the main socket could carry it.
     fn is_substitute(&self, client: &Client) -> bool {
-        matches!(client.access().socket, Socket::Stream(_)) && self.udp == Udp::Works
+        client.is_stream() && self.udp == Udp::Works && !self.keeps_stream
     }
 
     /// The allocations that are to be replaced.
@@ -87,13 +89,17 @@ impl Relays {
         };
         let has_better = self.clients.values().any(is_good);
         let alive = self.clients.values().filter(|client| !client.is_ending());
-        let outgoing =
-            alive.filter(|client| self.is_outdated(client) || (has_better && self.is_substitute(client)));
+        let outgoing = alive.filter(|client| {
+            self.retiring.contains_key(&client.id)
+                || self.is_outdated(client)
+                || (has_better && self.is_substitute(client))
+        });
         outgoing.map(|client| client.id).collect()
     }
 
     /// Advances the replacement of allocations.
     pub(crate) fn replace(&mut self, now: Instant, cx: &mut Context<'_>, demand: &Demand) {
+        self.keep_stream(now, cx.env, demand.needs_stream);
         let outgoing = self.outgoing();
         let stays = |client: &Client| client.is_granted() && !outgoing.contains(&client.id);
         let has_other = self.clients.values().any(stays);
@@ -111,8 +117,8 @@ impl Relays {
             self.want(now, cx);
         }
         let is_over = self.outgoing().is_empty() && !could_be_better;
-        let look = if has_other { POLL_INTERVAL } else { FAILED_POLL_INTERVAL };
-        self.replace_at = (!is_over).then(|| now + look);
+        let look = if has_other && !is_over { POLL_INTERVAL } else { FAILED_POLL_INTERVAL };
+        self.replace_at = (!is_over || self.keeps_stream).then(|| now + look);
     }
 
     /// Returns `true` if no path needs the allocation any more. Otherwise moves the paths off it.

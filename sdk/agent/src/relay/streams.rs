@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use meetpoint_proto::addr;
 
 use super::client::{Access, Client};
-use super::{News, Relays, Server, UNUSED_LIFETIME, Udp};
+use super::{MAX_ALLOCATIONS, News, Relays, Server, UNUSED_LIFETIME, Udp};
 use crate::api::{AllocationId, Output, Socket, StreamId, UNKNOWN_SERVER_IP};
 use crate::env::Env;
 use crate::stun::{Credential, MAX_ECHO_LEN};
@@ -77,6 +77,24 @@ impl Relays {
         self.open_next(now, env);
     }
 
+    /// Keeps an allocation over a stream beside the one over UDP, or no longer.
+    pub(super) fn keep_stream(&mut self, now: Instant, env: &mut Env, is_needed: bool) {
+        self.keeps_stream = is_needed;
+        let lasts = |client: &Client| {
+            client.is_stream() && !client.is_ending() && !self.retiring.contains_key(&client.id)
+        };
+        let has_one = !self.opening.is_empty() || self.clients.values().any(lasts);
+        if is_needed && !has_one && self.may_try(now) && self.clients.len() < MAX_ALLOCATIONS {
+            self.open_streams(now, env);
+            self.review = Some(now + UNUSED_LIFETIME);
+        }
+    }
+
+    pub(crate) fn blocked_udp_port(&self) -> Option<u16> {
+        let server = self.server.as_ref().filter(|_| self.udp == Udp::Blocked)?;
+        Some(server.stun.first()?.primary.port())
+    }
+
     fn open_next(&mut self, now: Instant, env: &mut Env) {
         let transport = self.fallbacks.untried.pop_front();
         // The control port takes more round trips to open, so it is not raced when it comes first.
@@ -132,14 +150,14 @@ impl Relays {
 
     fn leave_suspect_port(&mut self, now: Instant, env: &mut Env) {
         self.end_ungranted_streams(now, env);
-        if !self.has_allocation() && self.udp == Udp::Blocked {
+        if self.keeps_stream || (!self.has_allocation() && self.udp == Udp::Blocked) {
             self.open_streams(now, env);
         }
     }
 
     pub(super) fn end_ungranted_streams(&mut self, now: Instant, env: &mut Env) {
         for client in self.clients.values_mut() {
-            if matches!(client.access().socket, Socket::Stream(_)) && !client.is_granted() {
+            if client.is_stream() && !client.is_granted() {
                 client.end(env, now);
             }
         }
@@ -177,8 +195,7 @@ impl Relays {
 
     /// The relay is being asked over a stream, or will be as soon as one is open.
     pub(crate) fn has_stream(&self) -> bool {
-        let is_stream = |client: &Client| matches!(client.access().socket, Socket::Stream(_));
-        !self.opening.is_empty() || self.clients.values().any(is_stream)
+        !self.opening.is_empty() || self.clients.values().any(Client::is_stream)
     }
 
     /// The first stream that opens carries the allocation; the others are not needed.

@@ -116,6 +116,8 @@ pub struct PresenceView {
     pub on_probation: bool,
     /// The node's observed addresses, the newest first.
     pub observed: Vec<SocketAddr>,
+    /// The node claims a public IPv6 address.
+    pub has_ipv6: bool,
     /// The behavior of the node's NAT, as it reports it.
     pub behavior: Option<NatBehavior>,
     /// The smoothed round trip of the control channel.

@@ -72,6 +72,8 @@ pub(crate) struct Presence {
     /// How the observed addresses were found, for IPv4 and for IPv6.
     pub(crate) observations: [Observation; 2],
     pub(crate) hosts: Vec<SocketAddr>,
+    /// The node claims a public IPv6 address.
+    pub(crate) has_ipv6: bool,
     /// The node's relayed addresses, as it reports them.
     pub(crate) relays: Vec<SocketAddr>,
     /// The node's newest allocation, as the relay says, until the node can have reported it.
@@ -210,6 +212,7 @@ impl Presence {
             observed: VecDeque::new(),
             observations: [Observation::Private; 2],
             hosts: Vec::new(),
+            has_ipv6: false,
             relays: Vec::new(),
             relay_allocation: None,
             wanted_at: None,
@@ -317,6 +320,7 @@ impl Presence {
             reachability: self.reachability(),
             on_probation: self.probation.is_some_and(|probation| probation.failing.is_some()),
             observed: self.mappings().collect(),
+            has_ipv6: self.has_ipv6,
             behavior: self.behavior,
             rtt: self.ping.rtt,
             offers: Arc::clone(&self.offers),

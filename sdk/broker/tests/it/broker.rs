@@ -397,6 +397,34 @@ fn hosts_are_offered_behind_one_public_address_and_in_private_clusters() {
 }
 
 #[test]
+fn private_addresses_at_other_public_ones_are_shown_only_where_a_route_may_lead() {
+    let named = [addr("10.128.0.0:0").ip()..=addr("10.255.255.255:0").ip()];
+    for (networks, hosts, is_shown) in [
+        (&[][..], ["10.0.1.2:7", "10.0.200.3:7"], true),
+        (&[], ["10.0.1.2:7", "10.1.1.3:7"], false),
+        (&[], ["172.17.0.1:7", "172.17.0.1:8"], false),
+        (&[], ["[fd00:1:2:3::1]:7", "[fd00:1:2:4::1]:7"], true),
+        (&named, ["10.128.0.2:7", "10.132.0.3:7"], true),
+        (&named, ["10.128.0.2:7", "192.168.1.3:7"], false),
+        (&named, ["10.0.1.2:7", "10.0.1.3:7"], false),
+    ] {
+        let mut rig = Rig::new(EffectiveNetwork::Public);
+        rig.broker = rig.broker.with_private_networks(networks.to_vec());
+        let conns = [0, 1].map(|at: u8| {
+            let source = format!("20.0.0.1{at}:5000");
+            let conn = rig.join(at + 1, &source, "10.0.1.2");
+            let host = vec![addr(hosts[usize::from(at)])];
+            rig.say(conn, ClientMessage::Candidates { host, relay: vec![], mapped: vec![] });
+            rig.observe(conn, &source);
+            conn
+        });
+        rig.say(conns[1], connect("node-1", false));
+        let counts = conns.map(|conn| rig.introductions(conn)[0].candidates.len());
+        assert_eq!(counts, [1 + usize::from(is_shown); 2], "{hosts:?}");
+    }
+}
+
+#[test]
 fn requests_wait_or_fail_with_a_reason() {
     let (mut rig, a, _) = two_behind_nats();
     rig.say(a, connect("nobody", false));

@@ -4,10 +4,10 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 use super::Variables;
+use crate::ByteStream;
 
 /// How long a proxy is tried alone.
 const HEAD_START: Duration = Duration::from_secs(2);
@@ -43,12 +43,13 @@ pub async fn connect<S, F>(
     port: u16,
     is_tls: bool,
     dial: impl Fn(String, u16) -> F,
-) -> io::Result<S>
+) -> io::Result<Box<dyn ByteStream>>
 where
-    S: AsyncRead + AsyncWrite + Unpin,
+    S: ByteStream + 'static,
     F: Future<Output = io::Result<S>>,
 {
-    let direct = dial(host.to_owned(), port);
+    let direct =
+        async { io::Result::<Box<dyn ByteStream>>::Ok(Box::new(dial(host.to_owned(), port).await?)) };
     let Some(proxy) = Variables::of_process().proxy_for(host, is_tls).transpose() else {
         return direct.await;
     };

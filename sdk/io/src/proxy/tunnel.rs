@@ -2,13 +2,19 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::BASE64;
+use rustls::ClientConfig;
+use rustls::crypto::ring;
+use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 
-use super::{Proxy, authority};
+use super::{Proxy, Scheme, authority};
+use crate::{ByteStream, tls};
 
 /// The limit on connecting to the proxy and its handshake together.
 const TUNNEL_TIMEOUT: Duration = Duration::from_secs(7);
@@ -28,18 +34,23 @@ impl Proxy {
     ///
     /// # Errors
     /// The text names the proxy, the cause and the remedy.
-    pub async fn tunnel<S: AsyncRead + AsyncWrite + Unpin>(
+    pub async fn tunnel<S: ByteStream + 'static>(
         &self,
         connecting: impl Future<Output = io::Result<S>>,
         host: &str,
         port: u16,
-    ) -> io::Result<S> {
+    ) -> io::Result<Box<dyn ByteStream>> {
         let opening = async {
             let unreached = |error| io::Error::other(format!("{error}; check the proxy's address"));
-            let mut stream = connecting.await.map_err(unreached)?;
-            match self.is_socks {
-                true => self.socks(&mut stream, host, port).await?,
-                false => self.http_connect(&mut stream, &authority(host, port)).await?,
+            let mut stream: Box<dyn ByteStream> = Box::new(connecting.await.map_err(unreached)?);
+            if self.scheme == Scheme::Https {
+                stream = Box::pin(self.secure(stream)).await?;
+            }
+            match self.scheme {
+                Scheme::Socks5 => self.socks(&mut stream, host, port).await?,
+                Scheme::Http | Scheme::Https => {
+                    self.http_connect(&mut stream, &authority(host, port)).await?;
+                }
             }
             Ok(stream)
         };
@@ -47,6 +58,21 @@ impl Proxy {
             |_| Err(io::Error::other("no answer; check the proxy's address, and that it reaches the server"));
         let opened = timeout(TUNNEL_TIMEOUT, opening).await.unwrap_or_else(silent);
         opened.map_err(|error| io::Error::other(format!("proxy {self}: {error}")))
+    }
+
+    async fn secure(&self, stream: Box<dyn ByteStream>) -> io::Result<Box<dyn ByteStream>> {
+        let config = ClientConfig::builder_with_provider(ring::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .with_root_certificates(tls::native_roots())
+            .with_no_client_auth();
+        let name = ServerName::try_from(self.host.clone()).map_err(io::Error::other)?;
+        let failed = |error| {
+            io::Error::other(format!(
+                "no TLS: {error}; most proxies need http://, and this machine has to trust the others"
+            ))
+        };
+        Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(failed)?))
     }
 
     async fn http_connect(

@@ -19,3 +19,17 @@ pub const MAX_WAIT_MS: u32 = 20_000;
 pub const FULL_BATCH_BYTES: usize = 16 * 1024;
 /// The largest body of a request or an answer. Escaping at most doubles the length of a message.
 pub const MAX_BODY_BYTES: usize = 3 * MAX_FRAME_BYTES;
+/// The path of sessions that carry TURN.
+pub const RELAY_PATH: &str = "/v1/control/relay";
+
+/// The steps of a session of logs or of the relay, each a `POST` below its path. These requests are never repeated.
+pub mod session {
+    /// Opens a session. The answer is the token for the header `meetpoint-channel` of the other steps.
+    pub const OPEN: &str = "/open";
+    /// Carries messages of the node, one after the other.
+    pub const SEND: &str = "/send";
+    /// Waits for messages of the server.
+    pub const RECEIVE: &str = "/receive";
+    /// A body takes no further message once it has this many bytes.
+    pub const FULL_BODY_LEN: usize = 128 << 10;
+}

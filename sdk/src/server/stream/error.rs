@@ -115,8 +115,8 @@ pub enum OpenError {
     /// The server is not the one that the token is for.
     #[error(
         "the server's certificate does not match the token's fingerprint (expected {expected}, found \
-         {found}): the token is for another server or an older key, or someone is in between; get a new \
-         token from the operator"
+         {found}): {}",
+        mismatch_hint(expected)
     )]
     PinMismatch {
         /// The token's fingerprint, and others that were given.
@@ -126,8 +126,8 @@ pub enum OpenError {
     },
     /// Nobody this machine trusts vouches for the server.
     #[error(
-        "the certificate of {server} is not trusted: {source}; use a join token that carries the server's \
-         fingerprint, or give the server a certificate for that name"
+        "the certificate of {server} is not trusted: {}; use a join token that carries the server's \
+         fingerprint, or give the server a certificate for that name", certificate_fault(.source)
     )]
     Untrusted {
         /// The server.
@@ -224,6 +224,21 @@ impl OpenError {
             Self::TimedOut { .. } => false,
             _ => self.is_hopeless(),
         }
+    }
+}
+
+fn mismatch_hint(pins: &Pins) -> String {
+    const HINT: &str = "the token is for another server or an older key, or someone is in between; get a new token from the operator";
+    pins.refused_issuer
+        .as_ref()
+        .map_or_else(|| HINT.to_owned(), |issuer| format!("{issuer}. Otherwise {HINT}"))
+}
+
+/// rustls would print the debug form of an error that is not its own.
+fn certificate_fault(error: &rustls::Error) -> String {
+    match error {
+        rustls::Error::InvalidCertificate(rustls::CertificateError::Other(fault)) => fault.to_string(),
+        _ => error.to_string(),
     }
 }
 

@@ -10,7 +10,7 @@ use meetpoint_io::proxy::{self, Proxy};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{OpenError, OpenStage, refuse_remote};
+use super::{ByteStream, OpenError, OpenStage, refuse_remote};
 use crate::network::egress::{Egress, ProxySetting, ResolveError};
 use crate::network::nat64::Prefix;
 use crate::network::{dial, interfaces};
@@ -23,7 +23,7 @@ const OPTIONAL_LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A connection, and the addresses that it would have without a proxy.
 pub(super) struct Connected {
-    pub(super) tcp: TcpStream,
+    pub(super) tcp: Box<dyn ByteStream>,
     pub(super) local: SocketAddr,
     pub(super) remote: SocketAddr,
 }
@@ -82,20 +82,22 @@ async fn direct(
 }
 
 async fn proxied(egress: &Arc<Egress>, server: &ServerUrl, proxy: &Proxy) -> io::Result<Connected> {
+    let mut local = SocketAddr::from(([0; 4], 0));
     let connecting = async {
         let addresses = egress.resolve(&proxy.host, proxy.port).await.map_err(io::Error::other)?;
-        dial::first(egress, &dial::interleave(addresses)).await
+        let to_proxy = with_endpoints(dial::first(egress, &dial::interleave(addresses)).await?)?;
+        local = to_proxy.local;
+        Ok(to_proxy.tcp)
     };
     // The server's address is for UDP, which the node still tries.
     let looking_up = async { Ok(timeout(OPTIONAL_LOOKUP_TIMEOUT, resolve(egress, server)).await) };
     let (tcp, addresses) = tokio::try_join!(proxy.tunnel(connecting, &server.host, server.port), looking_up)?;
-    let mut connected = with_endpoints(tcp)?;
-    connected.remote =
+    let remote =
         addresses.into_iter().flatten().flatten().next().unwrap_or((UNKNOWN_SERVER_IP, server.port).into());
-    if let Some(source) = interfaces::source_towards(connected.remote) {
-        connected.local.set_ip(source);
+    if let Some(source) = interfaces::source_towards(remote) {
+        local.set_ip(source);
     }
-    Ok(connected)
+    Ok(Connected { tcp, local, remote })
 }
 
 async fn resolve(egress: &Egress, server: &ServerUrl) -> Result<Vec<SocketAddr>, OpenError> {
@@ -114,5 +116,5 @@ fn with_endpoints(tcp: TcpStream) -> io::Result<Connected> {
     // Without this option, a message behind bulk data is only later.
     #[cfg(any(target_os = "linux", target_os = "android"))]
     let _ = socket2::SockRef::from(&tcp).set_tcp_notsent_lowat(128 * 1024);
-    Ok(Connected { local: tcp.local_addr()?, remote: tcp.peer_addr()?, tcp })
+    Ok(Connected { local: tcp.local_addr()?, remote: tcp.peer_addr()?, tcp: Box::new(tcp) })
 }

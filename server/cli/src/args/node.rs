@@ -59,6 +59,9 @@ pub(crate) struct NodeArgs {
     /// Never ask the router to open a port (PCP, NAT-PMP, UPnP). More connections may then need the relay.
     #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING")]
     pub(crate) no_port_mapping: bool,
+    /// Use only the relay, over TCP, so that peers do not learn this node's address.
+    #[arg(long, env = "MEETPOINT_RELAY_ONLY")]
+    pub(crate) relay_only: bool,
     /// Cluster to join.
     #[arg(long, env = "MEETPOINT_CLUSTER", default_value = "default", value_parser = name)]
     pub(crate) cluster: String,

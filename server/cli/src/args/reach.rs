@@ -176,6 +176,9 @@ pub(crate) struct UpArgs {
     /// Never ask the router to open a port (PCP, NAT-PMP, UPnP). More connections may then need the relay.
     #[arg(long, env = "MEETPOINT_NO_PORT_MAPPING")]
     pub(crate) no_port_mapping: bool,
+    /// Use only the relay, over TCP, so that peers do not learn this node's address.
+    #[arg(long, env = "MEETPOINT_RELAY_ONLY")]
+    pub(crate) relay_only: bool,
     /// UDP port of this node, for a firewall rule or a forwarded port. Default: any free one.
     #[arg(long, env = "MEETPOINT_NODE_PORT")]
     pub(crate) port: Option<u16>,

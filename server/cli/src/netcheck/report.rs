@@ -30,6 +30,8 @@ pub(super) struct ServerFindings {
     pub(super) tcp: Option<Reached>,
     /// STUN over TLS, likewise.
     pub(super) tls: Option<Reached>,
+    /// Sentences about what is in the way.
+    pub(super) obstacles: Vec<String>,
 }
 
 /// All findings.
@@ -97,7 +99,7 @@ impl Findings {
             Admission::Admit { class, .. } => Ok(class),
             Admission::Reject(code) => Err(code),
             Admission::Discover(discovery) => {
-                let (_, found) = rules::refine(discovery, self.stun()?, false);
+                let (_, found) = rules::refine(discovery, self.stun()?, cluster["admit_relayed"] == true);
                 found.map(|found| found.class)
             }
         })
@@ -231,6 +233,9 @@ impl Findings {
             let silent = || "unknown: not all of the first routers answer".to_owned();
             line("depth", behavior.depth.map_or_else(silent, |depth| depth.to_string()));
         }
+        for obstacle in self.servers.iter().flat_map(|server| &server.obstacles) {
+            line("obstacle", obstacle.clone());
+        }
         line("ipv6", if self.has_ipv6 { "yes" } else { "no" }.to_owned());
         line("ports", self.ports_text());
         match self.class() {
@@ -290,6 +295,7 @@ impl ServerFindings {
         let mut server = json!({
             "url": self.url,
             "proxy": self.proxy,
+            "obstacles": self.obstacles,
             "version": self.status.as_ref().ok().map(|status| status["version"].clone()),
             "status_error": self.status.as_ref().err(),
         });
@@ -344,6 +350,7 @@ mod tests {
         let server = ServerFindings {
             url: "https://20.0.0.1:8080".to_owned(),
             proxy: None,
+            obstacles: Vec::new(),
             control: Ok(Duration::from_micros(12_345)),
             status: Ok(status),
             udp: [

@@ -16,6 +16,10 @@ const SUCCESS: [u8; 2] = [0x01, 0x01];
 const XOR_MAPPED_ADDRESS: u16 = 0x0020;
 /// RFC 5780, section 7.4.
 const OTHER_ADDRESS: u16 = 0x802C;
+/// An unassigned attribute that servers ignore (RFC 8489, section 14).
+const FILLER: u16 = 0xC0FF;
+/// The least size of QUIC's packets.
+pub(super) const FULL_PACKET_LEN: u16 = 1200;
 /// Longest accepted response. Responses to a plain Binding are much shorter.
 const MAX_ANSWER_LEN: usize = 1024;
 /// When the request is sent and repeated. The last gap is as long as the round trip of a slow path.
@@ -35,11 +39,17 @@ pub(super) struct Answer {
     pub(super) rtt: Duration,
 }
 
-fn request(id: [u8; ID_LEN]) -> [u8; HEADER_LEN] {
-    let mut bytes = [0; HEADER_LEN];
+/// A request, filled up to `min_len` bytes.
+fn request(id: [u8; ID_LEN], min_len: u16) -> Vec<u8> {
+    let mut bytes = vec![0; HEADER_LEN];
     bytes[..2].copy_from_slice(&REQUEST);
     bytes[4..8].copy_from_slice(&COOKIE);
     bytes[8..].copy_from_slice(&id);
+    if let Some(body_len) = min_len.checked_sub(HEADER_LEN as u16) {
+        bytes[2..4].copy_from_slice(&body_len.to_be_bytes());
+        bytes.extend([FILLER, body_len - 4].map(u16::to_be_bytes).concat());
+        bytes.resize(min_len.into(), 0);
+    }
     bytes
 }
 
@@ -51,7 +61,7 @@ fn transaction_id() -> io::Result<[u8; ID_LEN]> {
 }
 
 /// Sends a Binding over UDP.
-pub(super) async fn by_udp(server: SocketAddr) -> io::Result<Answer> {
+pub(super) async fn by_udp(server: SocketAddr, min_len: u16) -> io::Result<Answer> {
     let any = match server {
         SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
         SocketAddr::V6(_) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)),
@@ -61,7 +71,7 @@ pub(super) async fn by_udp(server: SocketAddr) -> io::Result<Answer> {
     let mut buffer = [0; MAX_ANSWER_LEN];
     for (copy, after) in SEND_TIMES.into_iter().enumerate() {
         // If the network is unreachable now, the next copy may pass.
-        let _ = socket.send_to(&request(id), server).await;
+        let _ = socket.send_to(&request(id, min_len), server).await;
         let until = SEND_TIMES.get(copy + 1).copied().unwrap_or(ANSWER_TIMEOUT);
         debug_assert!(after < until);
         while let Ok(received) = timeout_at(started + until, socket.recv_from(&mut buffer)).await {
@@ -81,7 +91,7 @@ pub(super) async fn by_udp(server: SocketAddr) -> io::Result<Answer> {
 pub(super) async fn by_stream(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<Answer> {
     let (id, started) = (transaction_id()?, Instant::now());
     let exchange = async {
-        stream.write_all(&request(id)).await?;
+        stream.write_all(&request(id, 0)).await?;
         stream.flush().await?;
         let mut header = [0; HEADER_LEN];
         stream.read_exact(&mut header).await?;

@@ -23,7 +23,7 @@ use crate::join;
 use crate::output;
 
 /// Timeout for a server to admit the temporary node.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The list of peers counts as complete when the server has named no further one for this time.
 const PEERS_PAUSE: Duration = Duration::from_millis(300);

@@ -100,7 +100,12 @@ async fn stay(
     }
     let mut builder =
         join::builder(&args.join)?.name(args.name()).renamable(true).path_loss_timeout(SESSION_TIMEOUT);
-    builder = args.tags.iter().fold(builder, Builder::capability).port_mapping(!args.no_port_mapping);
+    builder = args
+        .tags
+        .iter()
+        .fold(builder, Builder::capability)
+        .port_mapping(!args.no_port_mapping)
+        .relay_only(args.relay_only);
     builder = args.port.into_iter().fold(builder, Builder::port).wait_for_portal(true);
     let key = args.key.clone().or_else(|| own_key(args.name()));
     match &key {

@@ -112,6 +112,7 @@ const SERVE: &[Row] = &[
     ("--tls-cert", "/nonexistent/cert", "No such file"),
     ("--tls-key", "/nonexistent/key", "No such file"),
     ("--trusted-proxy", "proxy", CIDR),
+    ("--private-network", "office", CIDR),
     ("--unsolicited-after", "forever", "from 1s to 24h"),
     ("--viewer-token-file", "/nonexistent/file", "No such file"),
 ];
@@ -141,6 +142,7 @@ const NODE: &[Row] = &[
     ("--node-network-type", "OPEN", "PRIVATE|PUBLIC"),
     ("--ping-interval", "1y", DURATION),
     ("--no-port-mapping", "x", SWITCH),
+    ("--relay-only", "x", SWITCH),
     ("--port", "70000", "65535"),
     ("--port-lease", "1s", "expected 4s to 24h"),
     ("--rack", "a b", "letters, digits"),

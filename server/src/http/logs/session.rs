@@ -6,6 +6,7 @@ use std::future::ready;
 use std::pin::pin;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::body::Bytes;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
@@ -25,6 +26,7 @@ use tracing::debug;
 
 use crate::http::control::NoUpgrade;
 use crate::http::extract::Path;
+use crate::http::polling_sessions::PollingSessions;
 use crate::http::problem::{Problem, ProblemCode};
 use crate::http::{App, frames, signed};
 use crate::service::ServiceError;
@@ -113,6 +115,15 @@ impl FromRequestParts<App> for Session {
             decoder: Decoder::default(),
         })
     }
+}
+
+/// Starts a session by long polling, and answers with its token.
+pub(in crate::http) async fn open_polled(
+    State(app): State<App>,
+    Extension(sessions): Extension<PollingSessions>,
+    session: Session,
+) -> Result<String, Problem> {
+    sessions.open(&app, |received, sent| session.serve(received, sent))
 }
 
 impl Session {

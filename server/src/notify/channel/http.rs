@@ -6,15 +6,13 @@ use std::time::Duration;
 
 use data_encoding::BASE64;
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use meetpoint_io::ByteStream;
 use meetpoint_io::http::{self, Method, Request, StatusCode};
 use meetpoint_proto::url::segment;
 use rustls::pki_types::CertificateDer;
 use serde_json::json;
 use sha2::Sha256;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::client::TlsStream;
-use tokio_util::either::Either;
 use url::{Position, Url};
 
 use super::stream;
@@ -29,7 +27,7 @@ const JSON: &str = "application/json";
 
 /// A connection for one request.
 pub(in crate::notify) struct Connection<'a> {
-    stream: Either<TcpStream, Box<TlsStream<TcpStream>>>,
+    stream: Box<dyn ByteStream>,
     url: &'a Url,
     authorization: Option<&'a str>,
     format: &'a HttpFormat,
@@ -45,8 +43,8 @@ pub(super) async fn connect<'a>(
     let tcp =
         stream::web(host, url.port_or_known_default().unwrap_or_default(), url.scheme() != "http").await?;
     let stream = match url.scheme() {
-        "http" => Either::Left(tcp),
-        _ => Either::Right(Box::new(stream::tls(tcp, host, roots).await?)),
+        "http" => tcp,
+        _ => Box::new(stream::tls(tcp, host, roots).await?),
     };
     Ok(Connection { stream, url, authorization, format })
 }

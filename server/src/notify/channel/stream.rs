@@ -4,12 +4,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meetpoint_io::proxy;
+use meetpoint_io::{ByteStream, proxy};
+use rustls::ClientConfig;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
-use rustls::{ClientConfig, RootCertStore};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -26,7 +26,7 @@ pub(super) async fn tcp(host: &str, port: u16) -> Result<TcpStream, Failure> {
 }
 
 /// Connects to a web server, through the environment's proxy if there is one.
-pub(super) async fn web(host: &str, port: u16, is_tls: bool) -> Result<TcpStream, Failure> {
+pub(super) async fn web(host: &str, port: u16, is_tls: bool) -> Result<Box<dyn ByteStream>, Failure> {
     proxy::connect(without_brackets(host), port, is_tls, dial)
         .await
         .map_err(|error| Failure::new(error.to_string()))
@@ -51,11 +51,11 @@ async fn dial(host: String, port: u16) -> io::Result<TcpStream> {
 }
 
 /// Begins TLS. `roots` are trusted besides the authorities of this machine.
-pub(super) async fn tls(
-    tcp: TcpStream,
+pub(super) async fn tls<S: ByteStream>(
+    tcp: S,
     host: &str,
     roots: &[CertificateDer<'static>],
-) -> Result<TlsStream<TcpStream>, Failure> {
+) -> Result<TlsStream<S>, Failure> {
     let handshake = async {
         let given = roots.to_vec();
         let config = tokio::task::spawn_blocking(|| client_config(given)).await?.map_err(io::Error::other)?;
@@ -75,8 +75,7 @@ pub(super) async fn tls(
 
 /// The machine's authorities are read each time, because notifications are rare and a server runs for years.
 fn client_config(given: Vec<CertificateDer<'static>>) -> Result<ClientConfig, rustls::Error> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    let mut roots = meetpoint_io::tls::native_roots();
     roots.add_parsable_certificates(given.clone());
     let algorithms = default_provider().signature_verification_algorithms.all;
     meetpoint_io::tls::client_config(move |shown| {

@@ -35,6 +35,21 @@ pub enum ParseCidrError {
 }
 
 impl Cidr {
+    /// The block's first and last address.
+    #[must_use]
+    pub fn range(&self) -> std::ops::RangeInclusive<IpAddr> {
+        let prefix_len = u32::from(self.prefix_len);
+        let last = match self.network {
+            IpAddr::V4(ip) => {
+                IpAddr::V4((ip.to_bits() | u32::MAX.checked_shr(prefix_len).unwrap_or(0)).into())
+            }
+            IpAddr::V6(ip) => {
+                IpAddr::V6((ip.to_bits() | u128::MAX.checked_shr(prefix_len).unwrap_or(0)).into())
+            }
+        };
+        self.network..=last
+    }
+
     /// True if the address is in the block. An address of the other family never is.
     #[must_use]
     pub fn contains(&self, ip: IpAddr) -> bool {

@@ -1,27 +1,25 @@
 //! Networks that are hard for other reasons than their NAT. In each test a laptop in such a network reaches a machine at a home.
 
+mod black_holes;
 mod one_port;
 mod paths;
 mod proxies;
 
-use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 
-use meetpoint_lab::{Gateway, Host, Lab, NatKind, Process, SERVER_ADDRS};
+use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, Server, meetpoint};
-use meetpoint_tests::command::{shell, succeeds};
+use meetpoint_tests::command::succeeds;
 use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
+use meetpoint_tests::networks::{Site, without_proxy};
 use meetpoint_tests::poll::wait_until;
-use tempfile::TempDir;
 
 struct Rig {
     _home: Node,
     server: Server,
-    laptop: Host,
-    router: Host,
-    gateway: Gateway,
+    /// The laptop's network.
+    site: Site,
     lab: Lab,
-    folder: TempDir,
 }
 
 impl Rig {
@@ -33,12 +31,11 @@ impl Rig {
         }
         let mut lab = lab_or_skip(test)?;
         let home = lab.node(NatKind::PortRestricted).expect("a home");
-        let mut gateway = lab.gateway(NatKind::PortRestricted).expect("a gateway");
-        let laptop = lab.host_behind(&mut gateway).expect("a laptop");
-        let folder = tempfile::tempdir().expect("a directory");
+        let site = Site::new(&mut lab);
         let public = SERVER_ADDRS[0].to_string();
         let flags = [&["--public", &public], flags].concat();
-        let server = Server::start(lab.server().command(meetpoint()), &folder.path().join("data"), &flags);
+        let server =
+            Server::start(lab.server().command(meetpoint()), &site.folder.path().join("data"), &flags);
         let mut home = Node::start(
             home.command(meetpoint()),
             &url(8080),
@@ -47,18 +44,14 @@ impl Rig {
             &["--echo"],
         );
         home.event("classified");
-        Some(Self { _home: home, server, laptop, router: lab.router(&gateway), gateway, lab, folder })
+        Some(Self { _home: home, server, site, lab })
     }
 
     /// A command of the laptop, for the server at this URL.
     fn command(&self, url: &str, args: &[&str]) -> Command {
-        let mut command = self.laptop.command(meetpoint());
+        let mut command = without_proxy(self.site.host.command(meetpoint()));
         command.env("MEETPOINT_RENDEZVOUS", url).env("MEETPOINT_JOIN_TOKEN", self.server.join_token());
-        command.env("XDG_CONFIG_HOME", self.folder.path()).args(args);
-        // The machine that runs the tests may have a proxy of its own.
-        for variable in ["https_proxy", "all_proxy", "no_proxy"] {
-            command.env_remove(variable).env_remove(variable.to_uppercase());
-        }
+        command.env("XDG_CONFIG_HOME", self.site.folder.path()).args(args);
         command
     }
 
@@ -66,42 +59,26 @@ impl Rig {
         self.command(url, &["ping", "home", "--count", "3", "--timeout", "20s"])
     }
 
-    /// Adds rules to the laptop's router for what it forwards.
-    fn filter(&self, rules: &str) {
-        shell(
-            &self.router,
-            &format!(
-                "nft 'table ip office {{ chain out {{ type filter hook forward priority -5; {rules}; }}; }}'"
-            ),
-        );
+    /// Starts a node that echoes, and waits until it has its class.
+    fn node(&self, host: &Host, name: &str, args: &[&str]) -> Node {
+        let args = [&["--echo"], args].concat();
+        let mut node =
+            Node::start(host.command(meetpoint()), &url(8080), name, Some(&self.server.join_token()), &args);
+        node.event("classified");
+        node
     }
 
-    fn file(&self, name: &str, text: &str) -> String {
-        let path = self.folder.path().join(name);
-        std::fs::write(&path, text).expect("a file");
-        path.display().to_string()
-    }
-
-    /// Starts nginx with one server.
-    fn nginx(&self, host: &Host, port: u16, server: &str) -> Process {
-        let folder = self.folder.path().display();
-        let config = format!(
-            "daemon off; master_process off; pid {folder}/nginx.pid; error_log stderr; events {{}} http {{ access_log off; server {{ {server} }} }}"
-        );
-        listening(host, port, "nginx", &["-c", &self.file("nginx.conf", &config)])
+    /// Waits until the server's explanation of a pair has these words.
+    #[track_caller]
+    fn explains(&self, pair: &str, words: &str) {
+        let path = format!("/v1/clusters/default/paths/{pair}");
+        let text = || self.server.operate(self.lab.server(), "GET", &path, "").1["text"].to_string();
+        wait_until(|| text().contains(words), text);
     }
 }
 
 fn url(port: u16) -> String {
     format!("https://{}:{port}", SERVER_ADDRS[0])
-}
-
-/// Starts a program, and waits until it listens.
-fn listening(host: &Host, port: u16, program: &str, args: &[&str]) -> Process {
-    let process = Process::spawn(program, host.command(program).args(args)).expect("it starts");
-    let connects = || TcpStream::connect(SocketAddr::from(([127, 0, 0, 1], port))).is_ok();
-    wait_until(|| host.run_in(connects).expect("the host"), || format!("{program} does not listen"));
-    process
 }
 
 #[track_caller]

@@ -2,19 +2,18 @@
 
 use meetpoint_lab::{Process, SERVER_ADDRS};
 use meetpoint_tests::binary::STEP_TIMEOUT;
-use meetpoint_tests::command::shell;
+use meetpoint_tests::command::{fails, shell, started, succeeds};
+use meetpoint_tests::networks::{WEBSOCKETS, listening};
 
-use super::{Rig, listening, prints, url};
-
-fn only_port(port: u16) -> String {
-    format!("tcp dport {port} accept; tcp sport {port} accept; drop")
-}
+use super::{Rig, prints, url};
 
 #[test]
 fn the_control_port_is_enough() {
     let Some(rig) = Rig::new("the_control_port_is_enough", &[], &[]) else { return };
-    rig.filter(&only_port(8080));
-    prints(&mut rig.ping(&url(8080)), "relayed;");
+    rig.site.pass_only(8080);
+    prints(&mut rig.ping(&url(8080)), "gets no answer from the server's UDP port 3478");
+    let found = succeeds(&mut rig.command(&url(8080), &["netcheck"]));
+    assert!(found.contains(":3478 gets no answer") && !found.contains("rejected"), "{found}");
 }
 
 #[test]
@@ -24,12 +23,12 @@ fn a_firewall_that_accepts_other_ports_and_passes_nothing_is_bypassed() {
     else {
         return;
     };
-    rig.filter(&only_port(8080));
+    rig.site.pass_only(8080);
     let swallow =
         "import socket; port = socket.create_server(('', 9)); held = [port.accept() for _ in range(999)]";
-    let _firewall = listening(&rig.router, 9, "python3", &["-c", swallow]);
+    let _firewall = listening(&rig.site.router, 9, "python3", &["-c", swallow]);
     shell(
-        &rig.router,
+        &rig.site.router,
         "nft 'table ip trap { chain in { type nat hook prerouting priority -110; tcp dport != 8080 redirect to 9; }; }'",
     );
     prints(&mut rig.ping(&url(8080)), "relayed;");
@@ -42,26 +41,27 @@ fn the_relay_passes_a_reverse_proxy() {
     else {
         return;
     };
-    let identity = rcgen::generate_simple_self_signed([SERVER_ADDRS[0].to_string()]).expect("a certificate");
-    let certificate = rig.file("cert.pem", &identity.cert.pem());
-    let key = rig.file("key.pem", &identity.signing_key.serialize_pem());
-    let site = format!(
-        "listen 443 ssl; ssl_certificate {certificate}; ssl_certificate_key {key}; location = /v1/control {{ \
-         proxy_pass http://127.0.0.1:8080; proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; \
-         proxy_set_header Connection upgrade; proxy_set_header X-Forwarded-For $remote_addr; }}"
-    );
-    let _nginx = rig.nginx(rig.lab.server(), 443, &site);
-    rig.filter(&only_port(443));
+    let (_nginx, certificate) = rig.site.behind_reverse_proxy(&rig.lab, WEBSOCKETS);
     // The server sees both at one address, and without a port.
     let mut neighbour = rig.command(&url(443), &["node", "--name", "neighbour"]);
-    let _neighbour =
-        meetpoint_tests::command::started(neighbour.env("SSL_CERT_FILE", &certificate), "joined");
+    let _neighbour = started(neighbour.env("SSL_CERT_FILE", &certificate), "joined");
     for peer in ["home", "neighbour"] {
         prints(
             rig.command(&url(443), &["ping", peer, "--count", "1"]).env("SSL_CERT_FILE", &certificate),
             "relayed;",
         );
     }
+}
+
+#[test]
+fn a_proxy_that_inspects_tls_and_passes_no_websocket_is_named_and_works_once_trusted() {
+    const TEST: &str = "a_proxy_that_inspects_tls_and_passes_no_websocket_is_named_and_works_once_trusted";
+    let Some(rig) = Rig::new(TEST, &["nginx"], &["--trusted-proxy", "127.0.0.1"]) else { return };
+    let (_nginx, authority) = rig.site.behind_reverse_proxy(&rig.lab, "");
+    fails(&mut rig.ping(&url(443)), "signed by \"Office CA\"");
+    let mut node = rig.command(&url(443), &["node", "--json", "--name", "laptop", "--connect", "home"]);
+    let _node = started(node.env("SSL_CERT_FILE", authority), r#""event":"echo""#);
+    rig.explains("laptop/home", "long polling");
 }
 
 /// The clients with ALPN, without it, and without TLS.
@@ -79,7 +79,7 @@ for protocols in (['stun.turn'], [], None):
     print(stream.recv(2).hex(), end=' ')";
     let Some(rig) = Rig::new("other_clients_get_stun_at_the_control_port", &["python3"], &[]) else { return };
     prints(
-        rig.laptop.command("python3").args(["-c", CLIENTS, &SERVER_ADDRS[0].to_string()]),
+        rig.site.host.command("python3").args(["-c", CLIENTS, &SERVER_ADDRS[0].to_string()]),
         "0101 0101 0101",
     );
 }
@@ -87,22 +87,17 @@ for protocols in (['stun.turn'], [], None):
 #[test]
 fn a_captive_portal_is_named_and_waited_for() {
     let Some(rig) = Rig::new("a_captive_portal_is_named_and_waited_for", &["nginx"], &[]) else { return };
-    let identity = rcgen::generate_simple_self_signed(["hotel.test".to_owned()]).expect("a certificate");
-    let certificate = rig.file("cert.pem", &identity.cert.pem());
-    let key = rig.file("key.pem", &identity.signing_key.serialize_pem());
-    let site = format!(
-        "listen 80; listen 8080 ssl; ssl_certificate {certificate}; ssl_certificate_key {key}; return 302 http://hotel.test/login;"
-    );
-    let _portal = rig.nginx(&rig.router, 80, &site);
+    let _portal = rig.site.nginx(&rig.site.router, 8080, "listen 80; return 302 http://hotel.test/login;");
     shell(
-        &rig.router,
+        &rig.site.router,
         "nft 'table ip portal { chain in { type nat hook prerouting priority -110; meta l4proto tcp redirect; }; }'",
     );
+    prints(&mut rig.command(&url(8080), &["netcheck"]), "captive portal");
     let mut up =
         Process::spawn("up", &mut rig.command(&url(8080), &["up", "--name", "laptop"])).expect("it starts");
     up.expect_log("sign in with a browser at http://hotel.test/login", STEP_TIMEOUT)
         .unwrap_or_else(|error| panic!("{error}"));
-    shell(&rig.router, "nft delete table ip portal");
+    shell(&rig.site.router, "nft delete table ip portal");
     let is_up = |line: &str| line.starts_with("laptop offers").then_some(());
     up.expect_line("its offers", STEP_TIMEOUT, is_up).unwrap_or_else(|error| panic!("{error}"));
 }

@@ -1,34 +1,12 @@
 //! Networks that decide which path is the best one.
 
-use meetpoint::PathKind;
-use meetpoint_lab::Process;
-use meetpoint_tests::binary::{Node, meetpoint};
+use meetpoint_lab::NatKind;
+use meetpoint_tests::binary::STEP_TIMEOUT;
 use meetpoint_tests::command::{fails, shell};
-use meetpoint_tests::lab::{EtcFiles, runtime_on};
+use meetpoint_tests::lab::EtcFiles;
+use meetpoint_tests::networks::link_privately;
 
 use super::{Rig, prints, url};
-
-impl Rig {
-    /// Leaves the laptop with IPv6 only, and starts NAT64 on its router.
-    fn nat64(&self, prefix: &str) -> Process {
-        let enable = "sysctl -qw net.ipv6.conf.all.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0";
-        let config = format!(
-            "tun-device nat64\nipv4-addr 192.168.255.1\nipv6-addr 2a0f:2::1\nprefix {prefix}/96\ndynamic-pool 192.168.255.0/24\n"
-        );
-        let config = self.file("tayga.conf", &config);
-        let router = format!(
-            "{enable} net.ipv6.conf.all.forwarding=1 && ip addr add 2a0f:1::1/64 dev lan nodad && ip addr add fe80::1/64 dev lan nodad && \
-             tayga -c {config} --mktun && ip link set nat64 up && ip route add 192.168.255.0/24 dev nat64 && ip route add {prefix}/96 dev nat64"
-        );
-        shell(&self.router, &router);
-        let laptop = format!(
-            "{enable} && ip -4 addr flush dev wan && ip addr add 2a0f:1::2/64 dev wan nodad && ip addr add fe80::2/64 dev wan nodad && \
-             ip -6 route add default via 2a0f:1::1"
-        );
-        shell(&self.laptop, &laptop);
-        Process::spawn("tayga", self.router.command("tayga").args(["-d", "-c", &config])).expect("it starts")
-    }
-}
 
 fn has_tun(test: &str) -> bool {
     let has_tun = std::fs::File::open("/dev/net/tun").is_ok();
@@ -42,18 +20,21 @@ fn has_tun(test: &str) -> bool {
 fn nat64_with_the_well_known_prefix_needs_no_dns() {
     const TEST: &str = "nat64_with_the_well_known_prefix_needs_no_dns";
     let Some(rig) = Rig::new(TEST, &["tayga"], &[]).filter(|_| has_tun(TEST)) else { return };
-    let _tayga = rig.nat64("64:ff9b::");
+    let _tayga = rig.site.nat64("64:ff9b::");
     let printed = format!("{:?}", rig.ping(&url(8080)).output().expect("it runs"));
     assert!(printed.contains("direct;") && !printed.contains("long polling"), "{printed}");
+    prints(&mut rig.command(&url(8080), &["netcheck"]), "through NAT64 at 64:ff9b::1400:1");
+    rig.site.filter("meta l4proto udp drop");
+    prints(&mut rig.ping(&url(8080)), "through NAT64");
 }
 
 #[test]
 fn the_prefix_of_nat64_is_looked_up() {
     const TEST: &str = "the_prefix_of_nat64_is_looked_up";
     let Some(rig) = Rig::new(TEST, &["tayga"], &[]).filter(|_| has_tun(TEST)) else { return };
-    let _tayga = rig.nat64("2a0f:64::");
+    let _tayga = rig.site.nat64("2a0f:64::");
     fails(&mut rig.command(&url(8080), &["ping", "home", "--timeout", "12s"]), "no NAT64 led there");
-    let _names = EtcFiles::of(&rig.laptop, &[("hosts", "2a0f:64::192.0.0.170 ipv4only.arpa.\n")]);
+    let _names = EtcFiles::of(&rig.site.host, &[("hosts", "2a0f:64::192.0.0.170 ipv4only.arpa.\n")]);
     prints(&mut rig.ping(&url(8080)), "direct;");
 }
 
@@ -62,60 +43,55 @@ fn two_routed_networks_of_an_office_keep_their_data_inside() {
     let Some(mut rig) = Rig::new("two_routed_networks_of_an_office_keep_their_data_inside", &[], &[]) else {
         return;
     };
-    let printer = rig.lab.host_behind(&mut rig.gateway).expect("a host");
-    shell(&rig.router, "ip addr add 172.20.0.1/24 dev lan");
-    shell(
-        &printer,
-        "ip -4 addr flush dev wan && ip addr add 172.20.0.2/24 dev wan && ip route add default via 172.20.0.1",
-    );
-    let mut printer =
-        Node::start(printer.command(meetpoint()), &url(8080), "printer", Some(&rig.server.join_token()), &[]);
-    printer.event("classified");
+    let printer = rig.site.second_vlan(&mut rig.lab);
+    let _printer = rig.node(&printer, "printer", &[]);
     prints(&mut rig.command(&url(8080), &["ping", "printer", "--count", "3"]), "direct;");
 }
 
+/// Networks with a common prefix need no setting.
 #[test]
-fn a_direct_path_that_drops_long_packets_is_left_and_named() {
-    let Some(rig) = Rig::new("a_direct_path_that_drops_long_packets_is_left_and_named", &[], &[]) else {
-        return;
-    };
-    let server = meetpoint_lab::SERVER_ADDRS[0];
-    rig.filter(&format!("ip saddr != {server} ip daddr != {server} meta length > 1000 drop"));
-    let builder = meetpoint::Node::builder(url(8080)).name("laptop").join_token(rig.server.join_token());
-    let (kind, explanation) = echo_at_home(&rig, builder, true);
-    assert!(
-        kind == PathKind::Relayed && explanation.contains("drops packets of 1,200 bytes"),
-        "{explanation}"
-    );
+fn machines_of_a_cloud_use_its_private_network() {
+    let named = ["--private-network", "172.31.0.0/16,192.168.0.0/16"];
+    for (addr, flags) in [([172, 31, 32, 9], &[][..]), ([192, 168, 7, 9], &named)] {
+        let Some(mut rig) = Rig::new("machines_of_a_cloud_use_its_private_network", &[], flags) else {
+            return;
+        };
+        let [web, database] = [(); 2].map(|()| rig.lab.node(NatKind::Open).expect("a host"));
+        link_privately([&web, &database], [addr.into(), [172, 31, 0, 5].into()]);
+        let _database = rig.node(&database, "database", &[]);
+        let mut web = rig.node(&web, "web", &["--connect", "database"]);
+        let is_private = |line: &str| line.contains("172.31.0.5:").then_some(());
+        if !std::iter::from_fn(|| web.take_passed("path")).any(|path| is_private(&path.to_string()).is_some())
+        {
+            web.process
+                .expect_line("a private path", 3 * STEP_TIMEOUT, is_private)
+                .unwrap_or_else(|error| panic!("{error}"));
+        }
+    }
+}
+
+#[test]
+fn ipv6_at_the_server_is_advised() {
+    let Some(mut rig) = Rig::new("ipv6_at_the_server_is_advised", &[], &[]) else { return };
+    let _nodes = [1, 2].map(|number| {
+        let host = rig.lab.node(NatKind::PortRestricted).expect("a host");
+        shell(
+            &host,
+            &format!(
+                "sysctl -qw net.ipv6.conf.all.disable_ipv6=0; ip addr add 2a0f:{number}::2/64 dev wan nodad"
+            ),
+        );
+        rig.node(&host, &format!("dual{number}"), &[])
+    });
+    rig.explains("dual1/dual2", "an IPv6 address at the server");
+    rig.explains("dual1/home", "not introduced lately\"");
 }
 
 #[test]
 fn a_relay_only_node_sends_no_udp() {
     let Some(rig) = Rig::new("a_relay_only_node_sends_no_udp", &[], &[]) else { return };
-    rig.filter("meta l4proto udp counter");
-    let builder = meetpoint::Node::builder(url(8080)).name("laptop").join_token(rig.server.join_token());
-    assert_eq!(echo_at_home(&rig, builder.relay_only(true), false).0, PathKind::Relayed);
-    assert!(shell(&rig.router, "nft list table ip office").contains("packets 0 "));
-}
-
-/// Has the home echo some full packets, perhaps until the direct path has been tested. Returns the path and its explanation.
-fn echo_at_home(rig: &Rig, builder: meetpoint::Builder, awaits_black_hole: bool) -> (PathKind, String) {
-    let echo = async move {
-        let node = builder.start().await.expect("a node");
-        let connection = node.connect("home").await.expect("a connection");
-        loop {
-            let (mut send, mut recv) = connection.open_bi().await.expect("a stream");
-            send.write_all(&[7; 10_000]).await.expect("it goes");
-            drop(send);
-            assert_eq!(recv.read_to_end(10_000).await.expect("an echo").len(), 10_000);
-            let explanation = node.explain("home");
-            if !awaits_black_hole || explanation.contains("drops packets") {
-                return (connection.path().borrow().kind, explanation);
-            }
-        }
-    };
-    let runtime = runtime_on(&rig.laptop);
-    let echo =
-        runtime.spawn(async { tokio::time::timeout(meetpoint_tests::binary::STEP_TIMEOUT, echo).await });
-    runtime.block_on(echo).expect("no panic").expect("in time")
+    rig.site.filter("meta l4proto udp counter");
+    let mut laptop = rig.node(&rig.site.host, "laptop", &["--relay-only", "--connect", "home"]);
+    laptop.event("echo");
+    assert!(shell(&rig.site.router, "nft list table ip office").contains("packets 0 "));
 }

@@ -1,63 +1,73 @@
 //! Offices whose way out is a proxy.
 
-use meetpoint_lab::{Process, SERVER_ADDRS};
+use meetpoint_lab::SERVER_ADDRS;
 use meetpoint_tests::command::{fails, started};
 use meetpoint_tests::lab::EtcFiles;
+use meetpoint_tests::networks::{PROXY_PORT, listening};
 
-use super::{Rig, listening, prints, url};
+use super::{Rig, prints, url};
 
-const PORT: u16 = 3128;
-
-impl Rig {
-    /// Starts an HTTP proxy on the router, with a login and for the control port only.
-    fn tinyproxy(&self) -> Process {
-        let config = self.file(
-            "proxy.conf",
-            &format!("Port {PORT}\nListen 0.0.0.0\nBasicAuth anna winter26\nConnectPort 8080\n"),
-        );
-        listening(&self.router, PORT, "tinyproxy", &["-d", "-c", &config])
-    }
-
-    fn proxy(&self, scheme_and_login: &str) -> String {
-        format!("{scheme_and_login}{}:{PORT}", self.gateway.addr())
-    }
-}
+/// The proxy has a login, and allows the control port only.
+const STRICT: &str = "BasicAuth anna winter26\nConnectPort 8080";
 
 #[test]
 fn an_http_proxy_is_enough_and_resolves_the_name() {
     let Some(rig) = Rig::new("an_http_proxy_is_enough_and_resolves_the_name", &["tinyproxy"], &[]) else {
         return;
     };
-    let _names = EtcFiles::of(&rig.router, &[("hosts", &format!("{} meet.test\n", SERVER_ADDRS[0]))]);
-    let _proxy = rig.tinyproxy();
-    rig.filter("reject");
-    let proxy = rig.proxy("http://anna:winter26@");
+    let _names = EtcFiles::of(&rig.site.router, &[("hosts", &format!("{} meet.test\n", SERVER_ADDRS[0]))]);
+    let _proxy = rig.site.tinyproxy(STRICT);
+    rig.site.filter("reject");
+    let proxy = rig.site.proxy("http://anna:winter26@");
     prints(rig.ping("https://meet.test:8080").env("HTTPS_PROXY", &proxy), "relayed;");
     prints(
         rig.command(&url(8080), &["netcheck"]).env("HTTPS_PROXY", &proxy),
-        &format!("proxy {}, control", rig.proxy("http://")),
+        &format!("proxy {}, control", rig.site.proxy("http://")),
     );
 
     // The process of an installed service has no variables.
-    std::fs::create_dir_all(rig.folder.path().join("meetpoint")).expect("a folder");
-    rig.file("meetpoint/proxy.json", &serde_json::json!({ "HTTPS_PROXY": proxy }).to_string());
+    std::fs::create_dir_all(rig.site.folder.path().join("meetpoint")).expect("a folder");
+    rig.site.file("meetpoint/proxy.json", &serde_json::json!({ "HTTPS_PROXY": proxy }).to_string());
     started(&mut rig.command(&url(8080), &["up", "--name", "laptop", "--keep-trying"]), "laptop offers");
 }
 
 #[test]
 fn a_socks_proxy_is_enough() {
     let Some(rig) = Rig::new("a_socks_proxy_is_enough", &["microsocks"], &[]) else { return };
-    let _proxy =
-        listening(&rig.router, PORT, "microsocks", &["-p", &PORT.to_string(), "-u", "anna", "-P", "p@ss"]);
-    rig.filter("drop");
-    prints(rig.ping(&url(8080)).env("ALL_PROXY", rig.proxy("socks5://anna:p%40ss@")), "relayed;");
+    let _proxy = listening(
+        &rig.site.router,
+        PROXY_PORT,
+        "microsocks",
+        &["-p", &PROXY_PORT.to_string(), "-u", "anna", "-P", "p@ss"],
+    );
+    rig.site.filter("drop");
+    prints(
+        rig.ping(&url(8080)).env("ALL_PROXY", rig.site.proxy("socks5://anna:p%40ss@")),
+        &format!("has the proxy {};", rig.site.proxy("socks5://")),
+    );
+}
+
+#[test]
+fn a_proxy_is_reached_by_tls_if_it_is_trusted() {
+    let Some(rig) = Rig::new("a_proxy_is_reached_by_tls_if_it_is_trusted", &["tinyproxy", "socat"], &[])
+    else {
+        return;
+    };
+    let _proxy = rig.site.tinyproxy("");
+    let [authority, identity] = rig.site.certificate(&rig.site.gateway.addr().to_string());
+    let listen = format!("OPENSSL-LISTEN:443,fork,verify=0,cert={identity}");
+    let _tls = listening(&rig.site.router, 443, "socat", &[&listen, &format!("TCP:127.0.0.1:{PROXY_PORT}")]);
+    rig.site.filter("reject");
+    let proxy = format!("https://{}", rig.site.gateway.addr());
+    fails(rig.command(&url(8080), &["ping", "home", "--timeout", "8s"]).env("HTTPS_PROXY", &proxy), "no TLS");
+    prints(rig.ping(&url(8080)).env("HTTPS_PROXY", &proxy).env("SSL_CERT_FILE", authority), "relayed;");
 }
 
 #[test]
 fn the_faults_of_a_proxy_are_named() {
     let Some(rig) = Rig::new("the_faults_of_a_proxy_are_named", &["tinyproxy"], &[]) else { return };
-    let _proxy = rig.tinyproxy();
-    rig.filter("reject");
+    let _proxy = rig.site.tinyproxy(STRICT);
+    rig.site.filter("reject");
     for (start, port, words) in [
         ("http://", 8080, "a login is required"),
         ("http://anna:summer@", 8080, "user or password is wrong"),
@@ -66,7 +76,7 @@ fn the_faults_of_a_proxy_are_named() {
     ] {
         fails(
             rig.command(&url(port), &["ping", "home", "--timeout", "4s"])
-                .env("HTTPS_PROXY", rig.proxy(start)),
+                .env("HTTPS_PROXY", rig.site.proxy(start)),
             words,
         );
     }
@@ -80,8 +90,8 @@ fn udp_is_tried_beside_a_proxy_and_a_dead_proxy_is_passed_by() {
         return;
     };
     let mut ping = rig.ping(&url(8080));
-    prints(ping.env("HTTPS_PROXY", rig.proxy("http://anna:winter26@")), "direct;");
-    let _proxy = rig.tinyproxy();
-    rig.filter("meta l4proto tcp drop");
+    prints(ping.env("HTTPS_PROXY", rig.site.proxy("http://anna:winter26@")), "direct;");
+    let _proxy = rig.site.tinyproxy(STRICT);
+    rig.site.filter("meta l4proto tcp drop");
     prints(&mut ping, "direct;");
 }

@@ -15,7 +15,15 @@ fn pair(n: u8) -> CandidatePair {
 }
 
 fn answer(n: u8, rtt_ms: u32) -> Answer {
-    Answer { pair: pair(n), is_ready: true, rtt: MS * rtt_ms, keepalive: KEEPALIVE, random: 0 }
+    Answer {
+        pair: pair(n),
+        is_ready: true,
+        is_stream: false,
+        peer_avoidance: None,
+        rtt: MS * rtt_ms,
+        keepalive: KEEPALIVE,
+        random: 0,
+    }
 }
 
 #[test]

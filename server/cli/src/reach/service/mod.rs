@@ -189,6 +189,7 @@ fn words(args: &UpArgs) -> Result<Vec<String>, Failure> {
         ("--insecure-http", right.insecure_http),
         ("--force", args.force),
         ("--no-port-mapping", args.no_port_mapping),
+        ("--relay-only", args.relay_only),
         ("--keep-trying", true),
     ];
     words.extend(switches.iter().filter(|(_, is_on)| *is_on).map(|(flag, _)| (*flag).to_owned()));

@@ -1,21 +1,20 @@
-//! A session by HTTP long polling, for networks that break WebSockets. A request that fails ends the session.
+//! A session of logs or of the relay by HTTP long polling, for networks that break WebSockets. A request that fails ends the session.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
 use meetpoint_proto::logs::frames::MAX_MESSAGE_LEN;
-use meetpoint_proto::logs::polling::{FULL_BODY_LEN, OPEN, RECEIVE, SEND};
 use meetpoint_proto::wire::polling::CHANNEL_HEADER;
+use meetpoint_proto::wire::polling::session::{FULL_BODY_LEN, OPEN, RECEIVE, SEND};
 
-use super::ended::{Ended, refusal};
-use crate::network::http::{self, Method, Request};
+use crate::network::http::{self, HttpError, Method, Request};
 use crate::server::polling::is_kept;
 use crate::server::signed_request::SignedRequest;
-use crate::server::stream::{self, OpenOptions, ServerStream};
+use crate::server::stream::{self, OpenError, OpenOptions, ServerStream};
 
 /// Makes the requests of one direction.
-pub(super) struct Requester {
+pub(crate) struct Requester {
     server: OpenOptions,
     /// A request without a body.
     request: Request,
@@ -27,17 +26,32 @@ pub(super) struct Requester {
 }
 
 /// Set once a proxy has closed a connection after one request without saying so. Each request then has a connection of its own.
-pub(super) type ClosesConnections = Arc<AtomicBool>;
+pub(crate) type ClosesConnections = Arc<AtomicBool>;
 
-/// Opens a session at `path` by a request that is signed for [`OPEN`]. Returns what sends and what receives.
-pub(super) async fn open(
+/// Why a request has failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SessionError {
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    #[error(transparent)]
+    Http(#[from] HttpError),
+    #[error("HTTP {status}")]
+    Refused { status: u16, body: Vec<u8> },
+}
+
+/// Opens a session at `path`, perhaps by a request that is signed for [`OPEN`]. Returns what sends and what receives.
+pub(crate) async fn open(
     server: &OpenOptions,
-    signed: SignedRequest,
+    signed: Option<SignedRequest>,
     path: &str,
     closes_connections: &ClosesConnections,
-) -> Result<(Requester, Requester), Ended> {
-    let request = |step: &str| Request::new(Method::POST, &signed.host, format!("{path}{step}"));
-    let opening = request(OPEN).header("Authorization", &signed.authorization);
+) -> Result<(Requester, Requester), SessionError> {
+    let host = signed.as_ref().map_or_else(|| server.server.authority(), |signed| signed.host.clone());
+    let request = |step: &str| Request::new(Method::POST, &host, format!("{path}{step}"));
+    let mut opening = request(OPEN);
+    if let Some(signed) = &signed {
+        opening = opening.header("Authorization", &signed.authorization);
+    }
     let (send, receive) = (request(SEND), request(RECEIVE));
     let requester = |request, stream| Requester {
         server: server.clone(),
@@ -46,7 +60,7 @@ pub(super) async fn open(
         answered: 0,
         closes_connections: closes_connections.clone(),
     };
-    let mut sending = requester(opening, Some(signed.stream));
+    let mut sending = requester(opening, signed.map(|signed| signed.stream));
     let token = String::from_utf8_lossy(&sending.post(Vec::new()).await?).into_owned();
     sending.request = send.header(CHANNEL_HEADER, &token);
     Ok((sending, requester(receive.header(CHANNEL_HEADER, &token), None)))
@@ -54,7 +68,10 @@ pub(super) async fn open(
 
 impl Requester {
     /// Sends messages, several in each request.
-    pub(super) async fn send(&mut self, messages: impl IntoIterator<Item = Bytes>) -> Result<(), Ended> {
+    pub(crate) async fn send(
+        &mut self,
+        messages: impl IntoIterator<Item = Bytes>,
+    ) -> Result<(), SessionError> {
         let mut messages = messages.into_iter().peekable();
         while messages.peek().is_some() {
             let body: Vec<Bytes> = messages.by_ref().take(FULL_BODY_LEN / MAX_MESSAGE_LEN).collect();
@@ -64,7 +81,7 @@ impl Requester {
     }
 
     /// Makes a request, and returns the body of its answer.
-    pub(super) async fn post(&mut self, body: Vec<u8>) -> Result<Bytes, Ended> {
+    pub(crate) async fn post(&mut self, body: Vec<u8>) -> Result<Bytes, SessionError> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
             None => {
@@ -77,7 +94,7 @@ impl Requester {
         self.closes_connections.fetch_or(response.is_err() && self.answered == 1, Relaxed);
         let response = response?;
         if !response.status.is_success() {
-            return Err(refusal(response.status.as_u16(), &response.body));
+            return Err(SessionError::Refused { status: response.status.as_u16(), body: response.body });
         }
         self.answered = self.answered.saturating_add(1);
         self.stream = (is_kept(&response) && !self.closes_connections.load(Relaxed)).then_some(stream);
