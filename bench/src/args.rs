@@ -18,6 +18,7 @@ use super::faults::FaultsArgs;
 use super::faults::kept::{KeptArgs, SenderArgs};
 use super::forgetful::ForgetfulArgs;
 use super::joins::JoinsArgs;
+use super::lines::LinesArgs;
 use super::logs::LogsArgs;
 use super::matrix::MatrixArgs;
 use super::members::MembersArgs;
@@ -72,6 +73,8 @@ pub enum Command {
     Upgrade(UpgradeArgs),
     /// Count the round trips of new connections over an existing path, and of leaving. Needs root.
     Connections(ConnectionsArgs),
+    /// Measure one stream on lossy, long and congested lines, beside TCP and iroh. Needs root, socat and tinyproxy.
+    Lines(LinesArgs),
     /// Let two members with a slow route between them speak, with a third one near to both. Needs root.
     Detours(DetoursArgs),
     /// Let a cluster of many processes behind NATs form, and kill some of them. Needs root.

@@ -6,7 +6,9 @@
 //! the requests for a neighbor's address go through at once.
 //!
 //! One pair of machines may have a slower route than all others. Frames that take equally long are passed on in the order in
-//! which they came. Nothing is lost on purpose.
+//! which they came. Only a [`Bottleneck`] loses frames on purpose.
+
+mod bottleneck;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::IoSliceMut;
@@ -27,6 +29,7 @@ use nix::sys::socket::{
 use nix::sys::time::TimeSpec;
 
 use super::{BenchError, run_command};
+pub use bottleneck::{Bottleneck, Line};
 
 /// The receive buffer of each port: room for a few thousand frames that the thread has not read yet.
 const BUFFER_BYTES: usize = 8 << 20;
@@ -56,6 +59,8 @@ const IPV4: [u8; 2] = [0x08, 0x00];
 const IPV4_ENDS: [std::ops::Range<usize>; 2] = [14 + 12..14 + 16, 14 + 16..14 + 20];
 
 type Mac = [u8; 6];
+/// Gives the delay of a frame that arrives now, or `None` if it is lost.
+type Delay = Box<dyn FnMut(Instant, &[u8]) -> Option<Duration> + Send>;
 
 /// An extra delay for IPv4 packets between two machines.
 #[derive(Debug, Clone, Copy)]
@@ -82,6 +87,16 @@ pub struct SlowSwitch {
 impl SlowSwitch {
     /// Slows down the public network between the machines that are there by now.
     pub fn replace(lab: &Lab, one_way: Duration, slower: Option<SlowRoute>) -> Result<Self, BenchError> {
+        let extra = move |frame: &[u8]| slower.filter(|slower| slower.is_for(frame)).map(|slower| slower.by);
+        Self::start(lab, Box::new(move |_, frame| Some(one_way + extra(frame).unwrap_or_default())))
+    }
+
+    /// Gives the public network a line's round trip, and one machine the rest of that line.
+    pub fn with_bottleneck(lab: &Lab, mut bottleneck: Bottleneck) -> Result<Self, BenchError> {
+        Self::start(lab, Box::new(move |now, frame| bottleneck.delay(now, frame)))
+    }
+
+    fn start(lab: &Lab, delay: Delay) -> Result<Self, BenchError> {
         for (machine, device) in lab.public_machines() {
             // With offloading a packet socket would see unfinished frames: missing checksums, and segments that are not split yet.
             run_command(machine.command(TOOL).args(["-K", device, "tx", "off"]))?;
@@ -93,7 +108,7 @@ impl SlowSwitch {
         }
         let sockets = ports.into_iter().map(|(_, socket)| socket).collect();
         let stop = Arc::new(AtomicBool::new(false));
-        let forwarder = Forwarder::new(sockets, one_way, slower, Arc::clone(&stop));
+        let forwarder = Forwarder::new(sockets, delay, Arc::clone(&stop));
         let thread = std::thread::spawn(move || forwarder.run());
         Ok(Self { stop, thread: Some(thread) })
     }
@@ -146,8 +161,7 @@ struct Frame {
 
 struct Forwarder {
     ports: Vec<OwnedFd>,
-    one_way: Duration,
-    slower: Option<SlowRoute>,
+    delay: Delay,
     /// The port behind which each address was seen.
     learnt: BTreeMap<Mac, usize>,
     /// In the order in which they are due.
@@ -156,8 +170,8 @@ struct Forwarder {
 }
 
 impl Forwarder {
-    fn new(ports: Vec<OwnedFd>, one_way: Duration, slower: Option<SlowRoute>, stop: Arc<AtomicBool>) -> Self {
-        Self { ports, one_way, slower, learnt: BTreeMap::new(), waiting: VecDeque::new(), stop }
+    fn new(ports: Vec<OwnedFd>, delay: Delay, stop: Arc<AtomicBool>) -> Self {
+        Self { ports, delay, learnt: BTreeMap::new(), waiting: VecDeque::new(), stop }
     }
 
     fn run(mut self) {
@@ -194,8 +208,8 @@ impl Forwarder {
             if is_own {
                 continue;
             }
-            let extra = self.slower.filter(|slower| slower.is_for(&bytes[..len])).map(|slower| slower.by);
-            let due = Instant::now() + self.one_way + extra.unwrap_or_default();
+            let now = Instant::now();
+            let Some(due) = (self.delay)(now, &bytes[..len]).map(|delay| now + delay) else { continue };
             let frame = Frame { due, from: port, bytes: bytes[..len].to_vec() };
             // Address resolution is not delayed: a packet on the internet does not wait for it either.
             if asks_for_an_address(&frame.bytes) {

@@ -18,6 +18,7 @@
 //! nodes idle behind NATs that forget mappings, `door` ([`door`]) measures public addresses beside tunnels and nginx,
 //! `upgrade` ([`upgrade`]) times the upgrade of a private cluster by a public seed,
 //! `connections` ([`connections`]) counts the round trips of new connections and of leaving,
+//! `lines` ([`lines`]) measures one stream on lossy, long and congested lines,
 //! and `sdk` ([`sdk`]) measures what a program adds that embeds the SDK.
 //!
 //! `run` and `compare` use IPv4 and UDP only. A server's processor time is that of its process. Work that the kernel
@@ -42,6 +43,7 @@ mod followers;
 pub mod forgetful;
 pub mod histogram;
 pub mod joins;
+pub mod lines;
 pub mod logs;
 pub mod matrix;
 pub mod members;

@@ -7,8 +7,8 @@ fn main() -> ExitCode {
     use clap::Parser as _;
     use meetpoint_bench::args::{Cli, Command};
     use meetpoint_bench::{
-        blocks, connections, detours, door, etcd, faults, forgetful, joins, logs, matrix, members, messages,
-        reach, run, sdk, services, socket, upgrade,
+        blocks, connections, detours, door, etcd, faults, forgetful, joins, lines, logs, matrix, members,
+        messages, reach, run, sdk, services, socket, upgrade,
     };
 
     let outcome = match Cli::parse().command {
@@ -25,6 +25,7 @@ fn main() -> ExitCode {
         Command::Matrix(args) => matrix::run(&args),
         Command::Upgrade(args) => upgrade::run(&args),
         Command::Connections(args) => connections::run(&args),
+        Command::Lines(args) => lines::run(&args),
         Command::Kills(args) => messages::kills::run(&args),
         Command::Member(args) => messages::kills::member(&args),
         Command::Members(args) => members::run(&args),

@@ -1,11 +1,14 @@
 //! The kinds of network access in the matrix, and the path that each pair of them allows.
 
 use std::fmt;
+use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
-use meetpoint_lab::{Host, Lab, LabError, NatKind, SERVER_ADDRS, SERVER_ADDRS_V6};
+use meetpoint_lab::{NatKind, SERVER_ADDRS, SERVER_ADDRS_V6};
 
 use super::HTTP_PORT;
+
+pub(super) const NAT64_PREFIX: Ipv6Addr = Ipv6Addr::new(0x64, 0xff9b, 0, 0, 0, 0, 0, 0);
 
 /// How a node is connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,41 +19,73 @@ pub enum Kind {
     DualStack,
     /// By IPv6 behind a firewall.
     Ipv6Only,
+    /// Only through tinyproxy.
+    ProxyOnly,
+    /// Only to the server's control port.
+    OnePort,
+    /// Only to port 443, at which nginx stands before the server.
+    ReverseProxy,
+    /// By IPv6 through tayga.
+    Nat64,
+    /// In one of two subnets of an office.
+    RoutedVlans,
+    /// By a public address, beside a private network.
+    Cloud,
+    /// By an uplink that drops long datagrams.
+    SmallMtu,
 }
 
 impl Kind {
     pub fn all() -> Vec<Self> {
-        NatKind::ALL.map(Self::Nat).into_iter().chain([Self::DualStack, Self::Ipv6Only]).collect()
-    }
-
-    /// A new host of this kind.
-    pub(super) fn host(self, lab: &mut Lab) -> Result<Host, LabError> {
-        match self {
-            Self::Nat(kind) => lab.node(kind),
-            Self::DualStack => {
-                let host = lab.node(NatKind::PortRestricted)?;
-                lab.add_ipv6(&host)?;
-                Ok(host)
-            }
-            Self::Ipv6Only => lab.ipv6_host(),
-        }
+        let others = [
+            Self::DualStack,
+            Self::Ipv6Only,
+            Self::ProxyOnly,
+            Self::OnePort,
+            Self::ReverseProxy,
+            Self::Nat64,
+            Self::RoutedVlans,
+            Self::Cloud,
+            Self::SmallMtu,
+        ];
+        NatKind::ALL.map(Self::Nat).into_iter().chain(others).collect()
     }
 
     /// The server, as such a node reaches it.
     pub(super) fn url(self) -> String {
-        if self.has_ipv4() {
-            format!("https://{}:{HTTP_PORT}", SERVER_ADDRS[0])
-        } else {
-            format!("https://[{}]:{HTTP_PORT}", SERVER_ADDRS_V6[0])
+        match self {
+            Self::Ipv6Only => format!("https://[{}]:{HTTP_PORT}", SERVER_ADDRS_V6[0]),
+            Self::ReverseProxy => format!("https://{}", SERVER_ADDRS[0]),
+            _ => format!("https://{}:{HTTP_PORT}", SERVER_ADDRS[0]),
         }
     }
 
-    pub(super) fn has_ipv4(self) -> bool {
-        self != Self::Ipv6Only
+    /// The server's address for `ping`.
+    pub(super) fn server(self) -> IpAddr {
+        match self {
+            Self::Ipv6Only => SERVER_ADDRS_V6[0].into(),
+            Self::Nat64 => {
+                IpAddr::V6((NAT64_PREFIX.to_bits() | u128::from(SERVER_ADDRS[0].to_bits())).into())
+            }
+            _ => SERVER_ADDRS[0].into(),
+        }
+    }
+
+    /// The NAT that this access amounts to for data by IPv4.
+    fn nat(self) -> Option<NatKind> {
+        match self {
+            Self::Nat(kind) => Some(kind),
+            Self::Ipv6Only => None,
+            Self::Cloud => Some(NatKind::Open),
+            Self::DualStack | Self::Nat64 | Self::RoutedVlans => Some(NatKind::PortRestricted),
+            Self::ProxyOnly | Self::OnePort | Self::ReverseProxy | Self::SmallMtu => {
+                Some(NatKind::UdpBlocked)
+            }
+        }
     }
 
     pub(super) fn passes_udp(self) -> bool {
-        self != Self::Nat(NatKind::UdpBlocked)
+        self.nat() != Some(NatKind::UdpBlocked)
     }
 }
 
@@ -98,12 +133,8 @@ pub enum Prospect {
 /// The oracle: it knows the two kinds of access, and nothing of Meetpoint.
 pub fn prospect(one: Kind, other: Kind) -> Prospect {
     match (one, other) {
-        (Kind::Nat(one), Kind::Nat(other)) => of_nats(one, other),
-        (Kind::Ipv6Only, Kind::Nat(_)) | (Kind::Nat(_), Kind::Ipv6Only) => Prospect::Relay,
-        (Kind::DualStack, Kind::Nat(kind)) | (Kind::Nat(kind), Kind::DualStack) => {
-            of_nats(NatKind::PortRestricted, kind)
-        }
         (Kind::DualStack | Kind::Ipv6Only, Kind::DualStack | Kind::Ipv6Only) => Prospect::Direct,
+        _ => one.nat().zip(other.nat()).map_or(Prospect::Relay, |(one, other)| of_nats(one, other)),
     }
 }
 

@@ -4,9 +4,8 @@ use std::fmt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use meetpoint_lab::Host;
-
 use super::kind::{Kind, Prospect, prospect};
+use super::machines::Machine;
 use meetpoint_tests::binary::Node;
 
 /// Timeout for a node to join and to discover its NAT.
@@ -27,8 +26,8 @@ pub(super) struct Setup<'a> {
 /// Two hosts that are to meet, each with its kind of access.
 pub(super) struct Pair<'a> {
     pub(super) number: usize,
-    pub(super) one: &'a (Kind, Host),
-    pub(super) other: &'a (Kind, Host),
+    pub(super) one: &'a Machine,
+    pub(super) other: &'a Machine,
 }
 
 /// The result of one meeting. Times count from the connect call, in milliseconds.
@@ -68,16 +67,26 @@ impl fmt::Display for Meeting {
 /// Has a pair meet once.
 pub(super) fn meet(setup: &Setup<'_>, pair: &Pair<'_>) -> Meeting {
     let (one, other) = (format!("one-{}", pair.number), format!("other-{}", pair.number));
-    let start = |side: &(Kind, Host), name: &str, args: &[&str]| {
-        Node::start(side.1.command(setup.program), &side.0.url(), name, Some(&setup.token), args)
+    let start = |side: &Machine, name: &str, args: &[&str]| {
+        Node::start(side.command(setup.program), &side.kind.url(), name, Some(&setup.token), args)
     };
     let mut waits = start(pair.other, &other, &["--echo"]);
-    warm_up(&mut waits, pair.other.0);
+    warm_up(&mut waits, pair.other.kind);
     let mut asks = start(pair.one, &one, &["--settle", "--connect", &other]);
-    warm_up(&mut asks, pair.one.0);
-    let allowed = prospect(pair.one.0, pair.other.0);
-    let (first_ms, direct_ms) = watch(&mut asks, allowed);
-    Meeting { one: pair.one.0, other: pair.other.0, first_ms, direct_ms }
+    warm_up(&mut asks, pair.one.kind);
+    let allowed = prospect(pair.one.kind, pair.other.kind);
+    let (first_ms, direct_ms) = match watch(&mut asks, allowed) {
+        _ if asks.next_event("echo", FIRST_PATH_TIMEOUT).is_err() => (None, None),
+        // A direct path that drops data is left again.
+        (first_ms, _) if ends_relayed(&mut asks) => (first_ms, None),
+        times => times,
+    };
+    Meeting { one: pair.one.kind, other: pair.other.kind, first_ms, direct_ms }
+}
+
+/// Whether the last path that a node has reported meanwhile is relayed.
+fn ends_relayed(node: &mut Node) -> bool {
+    std::iter::from_fn(|| node.take_passed("path")).last().is_some_and(|path| path["kind"] == "relayed")
 }
 
 /// Waits until a node has finished its discovery.

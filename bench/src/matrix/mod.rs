@@ -5,6 +5,7 @@
 //! that each round trip shows in the times, and that latency is measured first.
 
 mod kind;
+mod machines;
 mod meeting;
 mod report;
 
@@ -13,8 +14,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use meetpoint_lab::{Host, Lab, SERVER_ADDRS, SERVER_ADDRS_V6};
+use meetpoint_lab::{Lab, SERVER_ADDRS, SERVER_ADDRS_V6};
 
+use self::machines::Machine;
 use self::meeting::{Pair, Setup, meet};
 use super::BenchError;
 use super::meter::machine;
@@ -68,23 +70,14 @@ pub fn run(args: &MatrixArgs) -> Result<(), BenchError> {
     )))
 }
 
-/// A machine of each kind for either side of a meeting.
-struct Side(Vec<(Kind, Host)>);
-
-impl Side {
-    fn build(lab: &mut Lab, kinds: &[Kind]) -> Result<Self, BenchError> {
-        let hosts = kinds.iter().map(|kind| Ok((*kind, kind.host(lab)?)));
-        hosts.collect::<Result<_, BenchError>>().map(Self)
-    }
-}
-
 /// All meetings of all rounds.
 pub fn measure(program: &std::path::Path, args: &MatrixArgs) -> Result<Vec<Meeting>, BenchError> {
     let kinds = if args.only.is_empty() { Kind::all() } else { args.only.clone() };
     let mut lab = Lab::new()?;
     lab.enable_ipv6()?;
-    let (ones, others) = (Side::build(&mut lab, &kinds)?, Side::build(&mut lab, &kinds)?);
-    let _slow = slow_down(&lab, &ones, Duration::from_millis(args.round_trip))?;
+    let machines: Vec<[Machine; 2]> =
+        kinds.iter().map(|kind| Machine::two(&mut lab, *kind)).collect::<Result<_, _>>()?;
+    let _slow = slow_down(&lab, &machines, Duration::from_millis(args.round_trip))?;
     let data = tempfile::tempdir().map_err(BenchError::io("a directory for the server"))?;
     let server = serve(&lab, program, &data.path().join("data"));
     let setup = Setup { program, token: server.join_token() };
@@ -94,7 +87,11 @@ pub fn measure(program: &std::path::Path, args: &MatrixArgs) -> Result<Vec<Meeti
             let pairs: Vec<Pair<'_>> = (0..kinds.len())
                 .map(|first| {
                     let second = (first + shift) % kinds.len();
-                    Pair { number: meetings.len() + first, one: &ones.0[first], other: &others.0[second] }
+                    Pair {
+                        number: meetings.len() + first,
+                        one: &machines[first][0],
+                        other: &machines[second][1],
+                    }
                 })
                 .collect();
             let together = std::thread::scope(|scope| {
@@ -112,14 +109,17 @@ pub fn measure(program: &std::path::Path, args: &MatrixArgs) -> Result<Vec<Meeti
 }
 
 /// Adds the latency, and checks that the lab has the round trip that was asked for.
-fn slow_down(lab: &Lab, side: &Side, asked: Duration) -> Result<Option<SlowSwitch>, BenchError> {
+fn slow_down(
+    lab: &Lab,
+    machines: &[[Machine; 2]],
+    asked: Duration,
+) -> Result<Option<SlowSwitch>, BenchError> {
     if asked.is_zero() {
         return Ok(None);
     }
     let slow = SlowSwitch::replace(lab, asked / 2, None)?;
-    for (kind, host) in &side.0 {
-        let server = if kind.has_ipv4() { SERVER_ADDRS[0].into() } else { SERVER_ADDRS_V6[0].into() };
-        let measured = round_trip(host, server)?;
+    for [Machine { kind, host, .. }, _] in machines {
+        let measured = round_trip(host, kind.server())?;
         if measured < asked || measured > asked + TOLERANCE {
             let detail = format!("{kind}: a round trip of {measured:?} instead of {asked:?}");
             return Err(BenchError::Unexpected(detail));
@@ -135,6 +135,18 @@ fn serve(lab: &Lab, program: &std::path::Path, data: &std::path::Path) -> Server
     let stun: Vec<String> = stun.map(|ip| SocketAddr::new(ip, STUN_PORT).to_string()).collect();
     let (stun, seed, relay) = (stun.join(","), format!("main@{first}:{HTTP_PORT}"), first.to_string());
     let http = format!("[::]:{HTTP_PORT}");
-    let args = ["--http", &http, "--stun", &stun, "--seed", &seed, "--relay-ip", &relay, "--admit-relayed"];
+    let args = [
+        "--http",
+        &http,
+        "--stun",
+        &stun,
+        "--seed",
+        &seed,
+        "--relay-ip",
+        &relay,
+        "--admit-relayed",
+        "--trusted-proxy",
+        "127.0.0.1",
+    ];
     Server::start(lab.server().command(program), data, &args)
 }

@@ -59,7 +59,7 @@ fn summary(meetings: &[Meeting], round_trip: Duration) -> String {
         (Prospect::Direct, "where a direct path is certain"),
         (Prospect::Likely, "where one is likely"),
         (Prospect::Unlikely, "where one is unlikely"),
-        (Prospect::Relay, "where UDP is blocked, or no family of addresses is common to both"),
+        (Prospect::Relay, "where UDP carries no data, or no family of addresses is common to both"),
     ] {
         let of_kind: Vec<&Meeting> = meetings.iter().filter(|m| prospect(m.one, m.other) == kind).collect();
         let times: Vec<f64> = of_kind.iter().filter_map(|meeting| meeting.direct_ms).collect();

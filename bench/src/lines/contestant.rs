@@ -1,0 +1,204 @@
+//! The lab of one contestant. Each has a program whose standard input and output are a stream to the same TCP service.
+
+use std::io::{self, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Instant;
+
+use meetpoint_lab::{Host, Lab, NatKind, Process, SERVER_ADDRS};
+use meetpoint_tests::binary::Server;
+use meetpoint_tests::command::{shell, started};
+use meetpoint_tests::lab::runtime_on;
+use meetpoint_tests::networks::{PROXY_PORT, Site, without_proxy};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Runtime;
+
+use super::Case;
+use crate::BenchError;
+use crate::delay::{Bottleneck, SlowSwitch};
+
+/// The first byte of a stream, which chooses the service's work.
+pub(super) const ECHO: u8 = b'e';
+pub(super) const DOWNLOAD: u8 = b'd';
+const SERVICE_PORT: u16 = 9000;
+const SERVER_PORT: u16 = 8080;
+const BUFFER_LEN: usize = 64 << 10;
+
+pub(super) enum Contestant {
+    Tcp,
+    Meetpoint(PathBuf),
+    Iroh(PathBuf),
+}
+
+impl Contestant {
+    pub(super) const fn name(&self) -> &'static str {
+        match self {
+            Self::Tcp => "TCP",
+            Self::Meetpoint(_) => "Meetpoint",
+            Self::Iroh(_) => "iroh",
+        }
+    }
+}
+
+pub(super) struct Rig<'a> {
+    contestant: &'a Contestant,
+    case: Case,
+    processes: Vec<Process>,
+    server: Option<Server>,
+    site: Site,
+    far: Host,
+    _service: Runtime,
+    _switch: SlowSwitch,
+    lab: Lab,
+}
+
+impl<'a> Rig<'a> {
+    pub(super) fn new(contestant: &'a Contestant, case: Case, seed: usize) -> Result<Self, BenchError> {
+        let mut lab = Lab::new()?;
+        let site = Site::new(&mut lab);
+        let far = lab.node(NatKind::Open)?;
+        for (host, device) in lab.public_machines() {
+            shell(host, &format!("ip route replace 20.0.0.0/24 dev {device} congctl cubic"));
+        }
+        let switch =
+            SlowSwitch::with_bottleneck(&lab, Bottleneck::new(case.line(), site.gateway.addr(), seed))?;
+        let service = runtime_on(&far);
+        let listener = service.block_on(service.spawn(TcpListener::bind(("0.0.0.0", SERVICE_PORT))))?;
+        service.spawn(accept(listener.map_err(BenchError::io("the service's port"))?));
+        let mut processes = Vec::new();
+        match case {
+            Case::Proxy => {
+                site.filter("drop");
+                processes
+                    .push(site.tinyproxy(&format!("ConnectPort {SERVER_PORT}\nConnectPort {SERVICE_PORT}")));
+            }
+            Case::StartRelayed => site.filter("meta l4proto udp drop"),
+            _ => {}
+        }
+        let mut rig = Self {
+            contestant,
+            case,
+            processes,
+            server: None,
+            site,
+            far,
+            _service: service,
+            _switch: switch,
+            lab,
+        };
+        rig.offer();
+        Ok(rig)
+    }
+
+    /// Starts the contestant's server, and its end at the service.
+    fn offer(&mut self) {
+        let port = SERVICE_PORT.to_string();
+        match self.contestant {
+            Contestant::Tcp => {}
+            Contestant::Meetpoint(program) => {
+                let data = self.site.folder.path().join("data");
+                self.server = Some(Server::start(
+                    self.lab.server().command(program),
+                    &data,
+                    &["--public", &server_addr()],
+                ));
+                let args = ["up", "--name", "far", "--offer", &format!("data={port}")];
+                self.processes.push(started(&mut self.command(&self.far, program, &args), "far offers"));
+            }
+            Contestant::Iroh(program) => {
+                let relay = started(
+                    &mut self.command(self.lab.server(), program, &["relay", &server_addr()]),
+                    "ready",
+                );
+                let offer = started(
+                    &mut self.command(&self.far, program, &["offer", &server_addr(), &port]),
+                    "ready",
+                );
+                self.processes.extend([relay, offer]);
+            }
+        }
+    }
+
+    fn command(&self, host: &Host, program: &Path, args: &[&str]) -> Command {
+        let mut command = without_proxy(host.command(program));
+        command.args(args).env("XDG_CONFIG_HOME", self.site.folder.path().join(host.namespace()));
+        command.env("MEETPOINT_RENDEZVOUS", format!("https://{}", server_addr()));
+        command.envs(self.server.as_ref().map(|server| ("MEETPOINT_JOIN_TOKEN", server.join_token())));
+        command
+    }
+
+    /// Starts a process at the laptop, and waits for the answer to its first byte.
+    pub(super) fn open(&self, work: u8) -> io::Result<Pipe> {
+        let laptop = &self.site.host;
+        let service = format!("{}:{SERVICE_PORT}", self.far.addr());
+        let mut command = match self.contestant {
+            Contestant::Tcp if self.case == Case::Proxy => {
+                let target = format!("PROXY:{}:{service},proxyport={PROXY_PORT}", self.site.gateway.addr());
+                self.command(laptop, Path::new("socat"), &["-", &target])
+            }
+            Contestant::Tcp => self.command(laptop, Path::new("socat"), &["-", &format!("TCP:{service}")]),
+            Contestant::Meetpoint(program) => self.command(laptop, program, &["pipe", "far:data"]),
+            Contestant::Iroh(program) => self.command(laptop, program, &["pipe", &server_addr()]),
+        };
+        command.envs((self.case == Case::Proxy).then(|| ("HTTPS_PROXY", self.site.proxy("http://"))));
+        let mut pipe = Pipe(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
+        pipe.exchange(work)?;
+        Ok(pipe)
+    }
+}
+
+fn server_addr() -> String {
+    format!("{}:{SERVER_PORT}", SERVER_ADDRS[0])
+}
+
+async fn accept(listener: TcpListener) {
+    while let Ok((stream, _)) = listener.accept().await {
+        tokio::spawn(serve(stream));
+    }
+}
+
+async fn serve(mut stream: TcpStream) -> io::Result<()> {
+    while stream.read_u8().await? == ECHO {
+        stream.write_u8(ECHO).await?;
+    }
+    let zeros = vec![0; BUFFER_LEN];
+    loop {
+        stream.write_all(&zeros).await?;
+    }
+}
+
+/// A process with a stream to the service.
+pub(super) struct Pipe(Child);
+
+impl Pipe {
+    /// Sends a byte, and waits for one.
+    pub(super) fn exchange(&mut self, byte: u8) -> io::Result<()> {
+        self.0.stdin.as_mut().expect("a pipe").write_all(&[byte])?;
+        self.read(&mut [0]).map(drop)
+    }
+
+    /// Returns the number of bytes that arrive until then.
+    pub(super) fn read_until(&mut self, end: Instant) -> io::Result<usize> {
+        let mut buffer = vec![0; BUFFER_LEN];
+        let mut bytes = 0;
+        while Instant::now() < end {
+            bytes += self.read(&mut buffer)?;
+        }
+        Ok(bytes)
+    }
+
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self.0.stdout.as_mut().expect("a pipe").read(buffer)? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            len => Ok(len),
+        }
+    }
+}
+
+impl Drop for Pipe {
+    fn drop(&mut self) {
+        // The process may have ended by itself.
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
