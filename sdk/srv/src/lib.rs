@@ -9,12 +9,15 @@
 use std::net::IpAddr;
 
 use hickory_resolver::TokioResolver;
+use hickory_resolver::lookup::Lookup;
 use hickory_resolver::net::NetError;
-use hickory_resolver::proto::rr::RData;
+use hickory_resolver::proto::rr::{IntoName as _, Name, RData, RecordType};
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::srv::{self, Rank};
 use thiserror::Error;
 
+#[cfg(target_os = "linux")]
+mod resolv_conf;
 #[cfg(feature = "testing")]
 pub mod testing;
 
@@ -25,6 +28,8 @@ const SERVICE: &str = "_meetpoint._tcp";
 /// number; a node knows 32 servers.
 const MAX_RECORDS: usize = 256;
 const MAX_TARGETS: usize = 32;
+/// The longest chain of aliases that is followed.
+const MAX_ALIASES: usize = 8;
 
 /// Why a domain's servers are not known.
 #[derive(Debug, Error)]
@@ -70,7 +75,10 @@ impl Resolver {
     /// # Errors
     /// [`LookUpError::Dns`] if the machine's configuration can't be read.
     pub fn system() -> Result<Self, LookUpError> {
-        Ok(Self(TokioResolver::builder_tokio()?.build()?))
+        let builder = TokioResolver::builder_tokio();
+        #[cfg(target_os = "linux")]
+        let builder = builder.or_else(|_| resolv_conf::local_resolver());
+        Ok(Self(builder?.build()?))
     }
 
     /// The servers that a domain names, in the order in which they are to be tried: by priority, and drawn by weight
@@ -80,13 +88,13 @@ impl Resolver {
     /// # Errors
     /// [`LookUpError`]; an `Ok` has at least one target.
     pub async fn targets(&self, domain: &str) -> Result<Vec<Target>, LookUpError> {
-        let found = self.0.srv_lookup(format!("{SERVICE}.{domain}")).await.map_err(|error| {
+        let found = self.records(domain).await.map_err(|error| {
             let domain = domain.trim_end_matches('.');
             if error.is_no_records_found() { LookUpError::NoRecords(domain.to_owned()) } else { error.into() }
         })?;
         let target = |record: &hickory_resolver::proto::rr::Record| {
             let RData::SRV(srv) = &record.data else { return None };
-            let host = srv.target.to_utf8();
+            let host = srv.target.to_ascii();
             // The lone dot is no host name either.
             let Ok(Host::Dns(host)) = host.trim_end_matches('.').parse() else { return None };
             let rank = Rank { priority: srv.priority, weight: srv.weight };
@@ -98,6 +106,28 @@ impl Resolver {
         let mut ordered = srv::order(targets, |target| target.rank, random);
         ordered.truncate(MAX_TARGETS);
         if ordered.is_empty() { Err(LookUpError::NotOffered) } else { Ok(ordered) }
+    }
+
+    /// A domain's SRV records. The library discards those that come behind an alias (CNAME), so they are asked for by their own name.
+    async fn records(&self, domain: &str) -> Result<Lookup, NetError> {
+        let mut name = format!("{SERVICE}.{domain}").into_name()?;
+        for _ in 0..MAX_ALIASES {
+            match self.0.srv_lookup(name.clone()).await {
+                Err(error) if error.is_no_records_found() => {
+                    name = self.alias_target(name).await.ok_or(error)?;
+                }
+                outcome => return outcome,
+            }
+        }
+        self.0.srv_lookup(name).await
+    }
+
+    async fn alias_target(&self, alias: Name) -> Option<Name> {
+        let found = self.0.lookup(alias, RecordType::CNAME).await.ok()?;
+        found.answers().iter().find_map(|record| match &record.data {
+            RData::CNAME(target) => Some(target.0.clone()),
+            _ => None,
+        })
     }
 
     /// A host's addresses, of both families.
@@ -167,5 +197,22 @@ mod tests {
         let resolver = names.resolver();
         assert_eq!(resolver.addresses("one.example.net").await.unwrap(), [IpAddr::from([20, 0, 0, 1])]);
         assert!(resolver.addresses("two.example.net").await.is_err());
+    }
+
+    #[tokio::test]
+    async fn records_behind_aliases_are_found() {
+        let names = NameServer::start(&[(1, 1, 1, "one.example.net."), (2, 1, 1, "two.example.net.")]).await;
+        let expected = names.resolver().targets("example.org").await.unwrap();
+        for domain in ["alias.example.org", "alias.alias.example.org"] {
+            assert_eq!(names.resolver().targets(domain).await.unwrap(), expected, "{domain}");
+        }
+        let too_long = format!("{}example.org", "alias.".repeat(MAX_ALIASES + 1));
+        assert!(names.resolver().targets(&too_long).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn international_target_keeps_its_ascii_form() {
+        let names = NameServer::start(&[(1, 1, 1, "xn--bcher-kva.example.")]).await;
+        assert_eq!(names.resolver().targets("example.org").await.unwrap()[0].host, "xn--bcher-kva.example");
     }
 }

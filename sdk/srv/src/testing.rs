@@ -9,7 +9,7 @@ use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig, ResolverOpts};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::op::{Message, OpCode};
-use hickory_resolver::proto::rr::rdata::{A, SRV};
+use hickory_resolver::proto::rr::rdata::{A, CNAME, SRV};
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
 use parking_lot::Mutex;
 use tokio::net::UdpSocket;
@@ -28,7 +28,8 @@ struct Zone {
     addresses: Vec<AddressRecord>,
 }
 
-/// Answers for `_meetpoint._tcp.example.org` and for the hosts that it was told of, until its test ends.
+/// Answers for `_meetpoint._tcp.example.org` and for the hosts that it was told of, until its test ends. A name with the label
+/// `alias` is an alias of the name without that label.
 #[derive(Debug)]
 pub struct NameServer {
     port: u16,
@@ -92,10 +93,19 @@ async fn serve(socket: UdpSocket, zone: Arc<Mutex<Zone>>, asked: Arc<AtomicUsize
         let query = question.queries[0].clone();
         let mut answer = Message::response(question.metadata.id, OpCode::Query);
         answer.add_query(query.clone());
+        let mut owner = query.name().clone();
+        while owner.to_ascii().contains(".alias.") {
+            let target = Name::from_ascii(owner.to_ascii().replacen(".alias.", ".", 1)).unwrap();
+            answer.add_answer(Record::from_rdata(owner, 60, RData::CNAME(CNAME(target.clone()))));
+            owner = target;
+            if query.query_type() == RecordType::CNAME {
+                break;
+            }
+        }
         let mut add = |data| {
-            answer.add_answer(Record::from_rdata(query.name().clone(), 60, data));
+            answer.add_answer(Record::from_rdata(owner.clone(), 60, data));
         };
-        let asked = query.name().to_utf8();
+        let asked = owner.to_ascii();
         match query.query_type() {
             RecordType::SRV if asked == "_meetpoint._tcp.example.org." => {
                 for (priority, weight, port, target) in &zone.lock().targets {
