@@ -93,8 +93,7 @@ impl Notifier {
         now: UnixMs,
     ) -> Result<Vec<(Channel, Result<(), Failure>)>, ServiceError> {
         let (settings, notification) = (self.settings(), self.notification(now, Content::test())?);
-        let attempt =
-            async |to: &Channel| channel::connect(to, &settings.roots).await?.send(&notification).await;
+        let attempt = |to| channel::test(to, &settings.roots, &notification);
         let outcomes = join_all(settings.channels.iter().map(attempt)).await;
         Ok(settings.channels.iter().cloned().zip(outcomes).collect())
     }
@@ -184,7 +183,7 @@ impl Notifier {
                 Some((channel, (number, notification, Duration::ZERO))) => {
                     let Some(outcome) = self.attempt(channel, &settings, number, &notification, stop).await
                     else {
-                        return;
+                        continue;
                     };
                     let state = self.ledger.lock().outbox.finish(UnixMs::now(), number, &outcome);
                     if let (Err(Failure { reason, .. }), Some(state)) = (&outcome, state) {
@@ -203,7 +202,7 @@ impl Notifier {
         }
     }
 
-    /// Makes one attempt. `None` if the server ends before anything is sent.
+    /// Makes one attempt. `None` if the server ends or the settings change before anything is sent.
     async fn attempt(
         &self,
         channel: &Channel,
@@ -212,7 +211,14 @@ impl Notifier {
         notification: &Notification,
         stop: &CancellationToken,
     ) -> Option<Result<(), Failure>> {
-        let connection = match stop.run_until_cancelled(channel::connect(channel, &settings.roots)).await? {
+        let mut changes = self.settings.subscribe();
+        let replaced =
+            async { drop(changes.wait_for(|current| !std::ptr::eq(current.as_ref(), settings)).await) };
+        let connected = tokio::select! {
+            connected = stop.run_until_cancelled(channel::connect(channel, &settings.roots)) => connected?,
+            () = replaced => return None,
+        };
+        let connection = match connected {
             Ok(connection) => connection,
             Err(failure) => return Some(Err(failure)),
         };

@@ -5,20 +5,28 @@
 
 mod decoder;
 mod request;
+#[cfg(feature = "retry-after")]
+mod retry;
 #[cfg(test)]
 mod tests;
 
 use std::borrow::Cow;
 use std::io::{self, Read, Write};
+use std::time::Duration;
 
 pub use bytes::Bytes;
 pub use http::{HeaderMap, Method, StatusCode};
 pub use request::Request;
+#[cfg(feature = "retry-after")]
+pub use retry::retry_after;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use decoder::{Body, Decoder, Head};
 
+/// How long Meetpoint's HTTP servers keep a connection without a request. A request that crosses the close is lost, so this is no usual
+/// polling interval, and exceeds the 60 or 90 seconds for which proxies and libraries keep their connections.
+pub const IDLE_TIMEOUT: Duration = Duration::from_secs(97);
 /// Bytes that are read at once: the largest TLS record.
 const READ_BYTES: usize = 16 << 10;
 

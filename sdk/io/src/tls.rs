@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -43,6 +43,25 @@ where
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth())
+}
+
+/// A configuration that trusts the machine's roots, and the `given` authorities or self-signed certificates. Reads files.
+///
+/// # Errors
+/// As [`client_config`].
+pub fn client_config_trusting(given: Vec<CertificateDer<'static>>) -> Result<ClientConfig, Error> {
+    let mut roots = native_roots();
+    roots.add_parsable_certificates(given.clone());
+    let algorithms = ring::default_provider().signature_verification_algorithms.all;
+    client_config(move |shown| {
+        // A self-signed certificate usually calls itself an authority, and the check of chains refuses such a one for a server.
+        if given.contains(shown.end_entity) {
+            return Ok(());
+        }
+        let own = ParsedCertificate::try_from(shown.end_entity)?;
+        verify_server_cert_signed_by_trust_anchor(&own, &roots, shown.intermediates, shown.now, algorithms)?;
+        verify_server_name(&own, shown.server_name)
+    })
 }
 
 /// The machine's root certificates, without those that can't be parsed.

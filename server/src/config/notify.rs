@@ -36,7 +36,7 @@ pub struct NotifyArgs {
     #[arg(long, env = "MEETPOINT_NOTIFY_NTFY_TOKEN", value_name = "TOKEN", hide_env_values = true)]
     #[arg(requires = "notify_ntfy")]
     notify_ntfy_token: Option<Secret>,
-    /// URL of an incoming webhook of Slack, or of a service that takes Slack's format.
+    /// URL of an incoming webhook of Slack or Discord, or of a service that takes Slack's format.
     #[arg(long, env = "MEETPOINT_NOTIFY_SLACK", value_name = "URL", hide_env_values = true)]
     notify_slack: Option<Secret>,
     /// URL of a Matrix homeserver, as in `https://matrix.example.org`.

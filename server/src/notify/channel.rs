@@ -18,10 +18,12 @@ use super::notification::Notification;
 use super::outbox::{Failure, Retry};
 use crate::config::Channel;
 
-/// Timeout for DNS, TCP, TLS and the login together.
+/// Timeout for DNS and TCP together, and for TLS to a web server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for the receiver's answer, and for a command: the shortest that Standard Webhooks recommends.
+/// Timeout for a web server's answer, and for a command: the shortest that Standard Webhooks recommends.
 const SEND_TIMEOUT: Duration = Duration::from_secs(15);
+/// Timeout for a test, whose caller waits. Only a mail server may take longer.
+const TEST_TIMEOUT: Duration = CONNECT_TIMEOUT.saturating_add(SEND_TIMEOUT);
 
 /// A receiver that is ready for one notification.
 pub(super) enum Connection<'a> {
@@ -35,15 +37,32 @@ pub(super) async fn connect<'a>(
     channel: &'a Channel,
     roots: &[CertificateDer<'static>],
 ) -> Result<Connection<'a>, Failure> {
-    let connecting = async {
-        Ok(match channel {
-            Channel::Http { url, authorization, format } => {
-                Connection::Http(http::connect(url, authorization.as_deref(), format, roots).await?)
-            }
-            Channel::Email(email) => Connection::Email(Box::new(email::connect(email, roots).await?)),
-            Channel::Command(program) => Connection::Command(program),
-        })
-    };
+    Ok(match channel {
+        Channel::Http { url, authorization, format } => Connection::Http(
+            connect_in_time(http::connect(url, authorization.as_deref(), format, roots)).await?,
+        ),
+        Channel::Email(email) => {
+            let tcp = connect_in_time(stream::tcp(&email.host, email.port)).await?;
+            Connection::Email(Box::new(Box::pin(email::connect(tcp, email, roots)).await?))
+        }
+        Channel::Command(program) => Connection::Command(program),
+    })
+}
+
+/// Makes both steps of an attempt for a caller that waits.
+pub(super) async fn test(
+    channel: &Channel,
+    roots: &[CertificateDer<'static>],
+    notification: &Notification,
+) -> Result<(), Failure> {
+    let attempt = async { connect(channel, roots).await?.send(notification).await };
+    timeout(TEST_TIMEOUT, attempt).await.unwrap_or_else(|_| {
+let seconds = TEST_TIMEOUT.as_secs();
+Err(Failure::new(format!("the receiver has not finished within the {seconds} s of a test; check the port, unless the receiver is known to be slow")))
+})
+}
+
+async fn connect_in_time<T>(connecting: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(|_| {
         let seconds = CONNECT_TIMEOUT.as_secs();
         Err(Failure::new(format!("no connection within {seconds} s; check host, port and firewall")))
@@ -53,6 +72,7 @@ pub(super) async fn connect<'a>(
 impl Connection<'_> {
     /// Hands the notification over, and waits for the confirmation.
     pub(super) async fn send(self, notification: &Notification) -> Result<(), Failure> {
+        let limit = if matches!(self, Self::Email(_)) { email::MESSAGE_TIMEOUT } else { SEND_TIMEOUT };
         let sending = async {
             match self {
                 Self::Http(connection) => connection.send(notification).await,
@@ -60,8 +80,8 @@ impl Connection<'_> {
                 Self::Command(program) => command::run(program, notification).await,
             }
         };
-        timeout(SEND_TIMEOUT, sending).await.unwrap_or_else(|_| {
-            let reason = format!("the receiver has not finished within {} s", SEND_TIMEOUT.as_secs());
+        timeout(limit, sending).await.unwrap_or_else(|_| {
+            let reason = format!("the receiver has not finished within {} s", limit.as_secs());
             Err(Failure::new(reason).retry(Retry::IfIdempotent))
         })
     }

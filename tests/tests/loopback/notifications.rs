@@ -178,6 +178,27 @@ fn test_reaches_each_channel_and_explains_failures_without_logging_secrets() {
     );
 }
 
+#[test]
+fn reload_ends_the_wait_for_a_silent_mail_server() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let config = folder.path().join("config.toml");
+    let configure = |mail: &Mock<_>| {
+        let settings = "notify-email = 'ada@example.org'\nnotify-disk-below = '1000000G'";
+        std::fs::write(&config, format!("{settings}\nnotify-smtp = 'smtp://{}'", mail.addr)).expect("a file");
+    };
+    let first = Mock::silent();
+    configure(&first);
+    let server =
+        Server::on_loopback(&folder.path().join("data"), &["--config", config.to_str().expect("a path")]);
+    let _open = first.next();
+    let second = Mock::silent();
+    configure(&second);
+    assert_eq!(server.operate_here("POST", "/v1/reload", "").0, 200);
+    let _open = second.next();
+    let (_, list) = server.operate_here("GET", "/v1/notifications", "");
+    assert_eq!(list["deliveries"][0]["attempts"], 0, "no attempt has timed out: {list}");
+}
+
 fn notifications(server: &Server, args: &[&str]) -> std::process::Output {
     let mut command = Command::new(meetpoint());
     command.arg("notifications").args(args).args([

@@ -1,8 +1,8 @@
-//! Delivery by HTTP: webhooks, ntfy, Slack and Matrix.
+//! Delivery by HTTP: webhooks, ntfy, Slack, Discord and Matrix.
 //!
 //! Redirects are not followed, because they would take token and notification to another host, or turn the request into a `GET`.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use data_encoding::BASE64;
 use hmac::{Hmac, KeyInit as _, Mac as _};
@@ -24,6 +24,8 @@ use crate::notify::outbox::{Failure, Retry};
 /// How long the body of a refusal may take. It only adds to the explanation.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const JSON: &str = "application/json";
+/// Discord refuses a message of more than 2,000 characters. The rest is room for the code block.
+const MAX_DISCORD_BYTES: usize = 1990;
 
 /// A connection for one request.
 pub(in crate::notify) struct Connection<'a> {
@@ -62,8 +64,8 @@ impl Connection<'_> {
         if response.status.is_success() {
             return Ok(());
         }
-        let wait_s = response.header("retry-after").and_then(|seconds| seconds.parse().ok());
-        let failure = refusal(response.status, Duration::from_secs(wait_s.unwrap_or(0)));
+        let wait = http::retry_after(&response.headers, SystemTime::now()).unwrap_or_default();
+        let failure = refusal(self.format, response.status, wait);
         match timeout(BODY_TIMEOUT, response.chunk()).await {
             Ok(Ok(Some(body))) => Err(failure.answer(&String::from_utf8_lossy(&body))),
             _ => Err(failure),
@@ -71,11 +73,16 @@ impl Connection<'_> {
     }
 }
 
-fn refusal(status: StatusCode, retry_after: Duration) -> Failure {
+fn refusal(format: &HttpFormat, status: StatusCode, retry_after: Duration) -> Failure {
     let (remedy, retry) = match status.as_u16() {
         300..400 => ("; give the URL that it redirects to", Retry::After(retry_after)),
+        401 if matches!(format, HttpFormat::Matrix { .. }) => (
+            "; a token that is copied from a client expires, so get one by a login: see docs/notifications.md",
+            Retry::After(retry_after),
+        ),
         401 | 403 => ("; check the token or password, and its rights", Retry::After(retry_after)),
-        404 | 405 | 410 => ("; check the URL", Retry::After(retry_after)),
+        410 => ("; the URL is no longer valid, so give a new one", Retry::Never),
+        404 | 405 => ("; check the URL", Retry::After(retry_after)),
         400 | 413 | 422 => ("", Retry::Never),
         _ => ("", Retry::After(retry_after)),
     };
@@ -89,6 +96,12 @@ fn request(now: UnixMs, url: &Url, format: &HttpFormat, notification: &Notificat
     let post = Request::new(Method::POST, host, &url[Position::BeforePath..Position::AfterQuery]);
     let message = format!("{title}\n{text}");
     match format {
+        // In a code block, the names that nodes claim are no markup and no links.
+        HttpFormat::Webhook { .. } | HttpFormat::Slack if is_discord(url) => {
+            let text = message[..message.floor_char_boundary(MAX_DISCORD_BYTES)].replace('`', "'");
+            let body = json!({ "content": format!("```\n{text}\n```"), "allowed_mentions": { "parse": [] } });
+            post.header("Content-Type", JSON).body(body.to_string())
+        }
         HttpFormat::Webhook { key } => {
             let (body, timestamp) = (notification.json(), now.0 / 1000);
             let mut post = post.header("webhook-id", id).header("webhook-timestamp", timestamp);
@@ -119,10 +132,75 @@ fn request(now: UnixMs, url: &Url, format: &HttpFormat, notification: &Notificat
     }
 }
 
+/// True for a webhook's URL as Discord shows it. With `/slack` at its end, Discord takes Slack's format instead.
+fn is_discord(url: &Url) -> bool {
+    let labels: Vec<&str> = url.domain().unwrap_or_default().split('.').collect();
+    let segments: Vec<&str> = url.path().split_terminator('/').collect();
+    matches!(labels[..], [.., "discord" | "discordapp", "com"])
+        && matches!(segments[..], [.., "webhooks", _, _])
+}
+
 /// The symmetric signature of Standard Webhooks.
 fn signature(key: &[u8], id: &str, timestamp: i64, body: &str) -> String {
     #[allow(clippy::expect_used, reason = "HMAC takes keys of any length")]
     let mac = Hmac::<Sha256>::new_from_slice(key).expect("a key of any length");
     let mac = mac.chain_update(format!("{id}.{timestamp}.{body}"));
     format!("v1,{}", BASE64.encode(&mac.finalize().into_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
+
+    use super::*;
+    use crate::notify::notification::Content;
+
+    /// Sends a long, hostile text to a receiver that answers with `head`. Returns the request's body and the outcome.
+    async fn exchange(url: &str, format: &HttpFormat, head: &str) -> (Value, Result<(), Failure>) {
+        let mut notification = Notification::new("id".to_owned(), UnixMs(0), "server", Content::test());
+        notification.text = "``` @everyone é".repeat(200);
+        let (near, mut far) = duplex(1 << 16);
+        far.write_all(format!("HTTP/1.1 {head}\r\nContent-Length: 0\r\n\r\n").as_bytes()).await.unwrap();
+        let url = &url.parse().unwrap();
+        let outcome =
+            Connection { stream: Box::new(near), url, authorization: None, format }.send(&notification).await;
+        let mut request = String::new();
+        far.read_to_string(&mut request).await.unwrap();
+        (serde_json::from_str(request.split_once("\r\n\r\n").unwrap().1).unwrap(), outcome)
+    }
+
+    #[tokio::test]
+    async fn discord_gets_plain_text_in_its_own_format() {
+        for (url, format) in [
+            ("https://discord.com/api/webhooks/1/key", HttpFormat::Webhook { key: None }),
+            ("https://ptb.discordapp.com/api/v10/webhooks/1/key/?thread_id=2", HttpFormat::Slack),
+        ] {
+            let (body, _) = exchange(url, &format, "200 OK").await;
+            let content = body["content"].as_str().unwrap();
+            assert!(content.starts_with("```\nTest notification") && content.len() <= 2000, "{content}");
+            assert_eq!(content.matches("```").count(), 2);
+            assert_eq!(body["allowed_mentions"], json!({ "parse": [] }));
+        }
+        for url in ["https://discord.com/api/webhooks/1/key/slack", "https://example.org/api/webhooks/1/key"]
+        {
+            assert!(exchange(url, &HttpFormat::Slack, "200 OK").await.0["text"].is_string(), "{url}");
+        }
+    }
+
+    #[tokio::test]
+    async fn refusal_decides_the_next_attempt_and_the_remedy() {
+        const DATED: &str =
+            "503 Busy\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT\r\nRetry-After: Thu, 01 Jan 2026 00:10:00 GMT";
+        let matrix = HttpFormat::Matrix { room: "!room".to_owned() };
+        for (head, retry, part) in [
+            (DATED, Retry::After(Duration::from_secs(600)), "503"),
+            ("410 Gone", Retry::Never, "no longer valid"),
+            ("401 Unauthorized", Retry::After(Duration::ZERO), "expires"),
+        ] {
+            let failure = exchange("https://example.org", &matrix, head).await.1.unwrap_err();
+            assert!(failure.reason.contains(part), "{failure:?}");
+            assert_eq!(failure.clone().retry(retry), failure);
+        }
+    }
 }

@@ -75,6 +75,13 @@ impl Request {
     }
 }
 
+impl Mock<TcpStream> {
+    /// A server that sends nothing, and passes on its connections.
+    pub(super) fn silent() -> Self {
+        Self::start(|tcp, received| received.send(tcp).map_err(io::Error::other))
+    }
+}
+
 impl Mock<String> {
     /// A mail server that demands STARTTLS, and passes on the client's lines after it. Its certificate is written to `ca`.
     pub(super) fn mail(ca: &Path) -> Self {
