@@ -1,20 +1,23 @@
 //! Exports traces by OTLP over HTTP, if OpenTelemetry's variables name a collector.
 //!
 //! OpenTelemetry's SDK samples, and queues spans for a thread of its own; when the queue is full they are dropped. A batch that the collector
-//! does not take is dropped too. Settings that can't be used only cause a warning: the variables are often set for a whole machine.
+//! does not take in time is dropped too. Settings that can't be used only cause a warning: the variables are often set for a whole machine.
 
 mod collector;
 mod otlp;
+mod tls;
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use meetpoint_proto::ClusterNetwork;
-use opentelemetry::{Key, KeyValue, global};
+use opentelemetry::{KeyValue, global};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
 use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::resource::TelemetryResourceDetector;
 use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
+use percent_encoding::percent_decode_str;
 use tokio::runtime::{self, Runtime};
 
 use self::collector::Collector;
@@ -70,7 +73,7 @@ impl Exporter {
         Ok(Some(Self {
             collector,
             is_sealed,
-            resource: resource(service),
+            resource: resource(service, |name| std::env::var(name).ok()),
             runtime,
             is_failing: false.into(),
         }))
@@ -88,13 +91,20 @@ fn declared_cluster_type(command: &Command) -> Option<ClusterNetwork> {
     }
 }
 
-/// The attributes of this process. `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` take precedence over `service`.
-fn resource(service: &'static str) -> Resource {
-    let given = Resource::builder().build().get(&Key::new("service.name"));
-    let is_named = given.is_some_and(|name| !name.as_str().starts_with("unknown_service"));
-    let builder =
-        Resource::builder().with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")));
-    if is_named { builder.build() } else { builder.with_service_name(service).build() }
+/// The attributes of this process. `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` take precedence over the defaults.
+fn resource(service: &'static str, variable: impl Fn(&str) -> Option<String>) -> Resource {
+    // OpenTelemetry's SDK reads the list too, but leaves it percent-encoded.
+    let decode = |text: &str| percent_decode_str(text.trim()).decode_utf8_lossy().into_owned();
+    let list = variable("OTEL_RESOURCE_ATTRIBUTES").unwrap_or_default();
+    let pairs = list.split(',').filter_map(|pair| pair.split_once('='));
+    let name = variable("OTEL_SERVICE_NAME").filter(|name| !name.is_empty());
+    Resource::builder_empty()
+        .with_detector(Box::new(TelemetryResourceDetector))
+        .with_service_name(service)
+        .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
+        .with_attributes(pairs.map(|(key, value)| KeyValue::new(decode(key), decode(value))))
+        .with_attributes(name.map(|name| KeyValue::new("service.name", name)))
+        .build()
 }
 
 impl SpanExporter for Exporter {
@@ -109,5 +119,24 @@ impl SpanExporter for Exporter {
             _ => {}
         }
         outcome.map_err(OTelSdkError::InternalFailure)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn variables_are_decoded_and_replace_the_default_attributes() {
+        for (list, name, key, expected) in [
+            ("", "", "service.name", "default"),
+            ("service.name=a%20b", "", "service.name", "a b"),
+            ("service.name=listed", "named", "service.name", "named"),
+            ("a=b, service.version = 7", "", "service.version", "7"),
+        ] {
+            let variable =
+                |variable: &str| Some(if variable == "OTEL_SERVICE_NAME" { name } else { list }.to_owned());
+            assert_eq!(resource("default", variable).get(&key.into()).unwrap().as_str(), expected);
+        }
     }
 }

@@ -1,23 +1,45 @@
 //! The collector, as the variables of OpenTelemetry's exporter specification name it, and the request to it.
 
-use std::time::Duration;
+use std::io::Read as _;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
+use flate2::Compression;
+use flate2::read::GzEncoder;
 use hyper::Uri;
 use meetpoint::{ServerUrl, open_private_stream, open_stream};
-use meetpoint_io::http::{self, Method, Request};
+use meetpoint_io::http::{self, Method, Request, StatusCode};
+use meetpoint_io::{ByteStream, dial, proxy};
 use percent_encoding::percent_decode_str;
-use tokio::time::timeout;
+use rustls::ClientConfig;
+use tokio::time::{Instant, sleep, timeout};
 
+use super::tls;
+
+/// The wait before the first repetition of a batch. It doubles with each further one.
+const FIRST_BACKOFF: Duration = Duration::from_millis(500);
 /// The timeout of an export, unless a variable sets another.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where spans go.
 #[derive(Debug)]
 pub(super) struct Collector {
-    server: ServerUrl,
+    endpoint: Endpoint,
+    tls: Option<Arc<ClientConfig>>,
+    is_gzip: bool,
     /// Without its body. Its `Debug` leaves out the headers, which hold keys.
     request: Request,
     timeout: Duration,
+}
+
+/// The parts of a collector's URL.
+#[derive(Debug)]
+struct Endpoint {
+    is_tls: bool,
+    host: String,
+    port: u16,
+    /// Host and port with the scheme `http`, to which the SDK connects without its own TLS.
+    tcp: ServerUrl,
 }
 
 impl Collector {
@@ -42,56 +64,109 @@ impl Collector {
             return Err("OTEL_EXPORTER_OTLP_PROTOCOL: gRPC is not supported; give http/protobuf and the collector's HTTP port, usually 4318".to_owned());
         }
         let is_base = get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT").is_none();
-        let (server, target) = parse_endpoint(&endpoint, is_base).ok_or(
+        let (endpoint, target) = parse_endpoint(&endpoint, is_base).ok_or(
             "OTEL_EXPORTER_OTLP_ENDPOINT: expected a URL without user and password, such as http://localhost:4318",
         )?;
-        let request = Request::new(Method::POST, server.authority(), target)
+        let mut request = Request::new(Method::POST, endpoint.tcp.authority(), target)
             .header("Content-Type", "application/x-protobuf")
             .header("User-Agent", concat!("meetpoint/", env!("CARGO_PKG_VERSION")))
             .close();
+        let is_gzip = is(setting("COMPRESSION"), "gzip") == Some(true);
+        if is_gzip {
+            request = request.header("Content-Encoding", "gzip");
+        }
         let request = with_headers(request, &setting("HEADERS").unwrap_or_default())
             .ok_or("OTEL_EXPORTER_OTLP_HEADERS: expected NAME=VALUE, with commas between them")?;
         let timeout_ms = setting("TIMEOUT").and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
-        Ok(Some(Self { server, request, timeout: timeout_ms.map_or(EXPORT_TIMEOUT, Duration::from_millis) }))
+        let timeout = timeout_ms.map_or(EXPORT_TIMEOUT, Duration::from_millis);
+        let tls = endpoint.is_tls.then(|| tls::config(setting)).transpose()?;
+        Ok(Some(Self { endpoint, tls, is_gzip, request, timeout }))
     }
 
-    /// Sends one batch. A sealed node reaches a collector only in the private network.
+    /// Sends one batch, and repeats it within the timeout while the collector is busy.
     pub(super) async fn post(&self, body: Vec<u8>, is_sealed: bool) -> Result<(), String> {
-        let server = &self.server;
-        let exchange = async {
-            let stream = match is_sealed {
-                true => open_private_stream(server).await,
-                false => open_stream(server, None, true).await,
-            };
-            let request = self.request.clone().body(body);
-            let response = http::send(stream.map_err(|error| error.to_string())?, &request).await;
-            match response
-                .map_err(|error| format!("{server}: {error}; is that the collector's port for HTTP?"))?
-                .status
-            {
-                status if status.is_success() => Ok(()),
-                status if status.as_u16() == 404 => Err(format!(
-                    "{server} answered {status}: /v1/traces is added to OTEL_EXPORTER_OTLP_ENDPOINT, but not to OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
-                )),
-                status => Err(format!("{server} answered {status}")),
+        let server = self.endpoint.tcp.authority();
+        let request = self.request.clone().body(if self.is_gzip { gzip(&body)? } else { body });
+        let start = Instant::now();
+        let remaining = || self.timeout.saturating_sub(start.elapsed());
+        let mut backoff = FIRST_BACKOFF;
+        loop {
+            let answer = timeout(remaining(), Box::pin(self.exchange(&request, is_sealed))).await;
+            let (status, retry_after) = answer.map_err(|_| format!("{server} did not answer in time"))??;
+            let jitter =
+                backoff.mul_f64(f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX));
+            let wait = retry_after.max(backoff + jitter);
+            match status.as_u16() {
+                200..300 => return Ok(()),
+                // OTLP allows a repetition only for these.
+                429 | 502..=504 if wait < remaining() => sleep(wait).await,
+                404 => {
+                    return Err(format!(
+                        "{server} answered {status}: /v1/traces is added to OTEL_EXPORTER_OTLP_ENDPOINT, but not to OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
+                    ));
+                }
+                _ => return Err(format!("{server} answered {status}")),
             }
-        };
-        timeout(self.timeout, exchange)
-            .await
-            .unwrap_or_else(|_| Err(format!("{server} did not answer in time")))
+            backoff *= 2;
+        }
+    }
+
+    /// Makes one request. Returns the status, and the wait that the collector asks for.
+    async fn exchange(&self, request: &Request, is_sealed: bool) -> Result<(StatusCode, Duration), String> {
+        let mut stream = self.endpoint.connect(is_sealed).await?;
+        if let Some(config) = &self.tls {
+            stream = tls::handshake(config, &self.endpoint.host, stream).await?;
+        }
+        let response = http::send(stream, request).await.map_err(|error| {
+            format!("{}: {error}; is that the collector's port for HTTP?", self.endpoint.tcp.authority())
+        })?;
+        Ok((response.status, http::retry_after(&response.headers, SystemTime::now()).unwrap_or_default()))
     }
 }
 
-/// The server and the request's target. A base URL, which is for all signals, gets the path for traces.
-fn parse_endpoint(endpoint: &str, is_base: bool) -> Option<(ServerUrl, String)> {
-    let uri: Uri = endpoint.parse().ok()?;
-    let server = format!("{}://{}", uri.scheme_str()?, uri.authority()?).parse().ok()?;
+impl Endpoint {
+    /// Connects by TCP. A sealed node reaches a collector only in the private network.
+    async fn connect(&self, is_sealed: bool) -> Result<Box<dyn ByteStream>, String> {
+        let opened = if is_sealed {
+            open_private_stream(&self.tcp).await
+        } else if self.is_tls {
+            // The SDK would choose the proxy for plain HTTP.
+            let dial = |host: String, port| async move { dial::connect(&host, port).await };
+            let connected = proxy::connect(&self.host, self.port, true, dial).await;
+            return connected.map_err(|error| format!("no connection to {}: {error}", self.tcp.authority()));
+        } else {
+            open_stream(&self.tcp, None, true).await
+        };
+        Ok(Box::new(opened.map_err(|error| error.to_string())?))
+    }
+}
+
+fn gzip(body: &[u8]) -> Result<Vec<u8>, String> {
+    let mut compressed = Vec::new();
+    GzEncoder::new(body, Compression::fast())
+        .read_to_end(&mut compressed)
+        .map_err(|error| error.to_string())?;
+    Ok(compressed)
+}
+
+/// The endpoint and the request's target. A base URL, which is for all signals, gets the path for traces.
+fn parse_endpoint(url: &str, is_base: bool) -> Option<(Endpoint, String)> {
+    let uri: Uri = url.parse().ok()?;
+    let server: ServerUrl = format!("{}://{}", uri.scheme_str()?, uri.authority()?).parse().ok()?;
+    let authority = server.authority();
+    let (host, port) = authority.rsplit_once(':')?;
+    let endpoint = Endpoint {
+        is_tls: uri.scheme_str() != Some("http"),
+        host: host.trim_matches(['[', ']']).to_owned(),
+        port: port.parse().ok()?,
+        tcp: format!("http://{authority}").parse().ok()?,
+    };
     let path = if is_base {
         format!("{}/v1/traces", uri.path().trim_end_matches('/'))
     } else {
         uri.path().to_owned()
     };
-    Some((server, uri.query().map_or_else(|| path.clone(), |query| format!("{path}?{query}"))))
+    Some((endpoint, uri.query().map_or_else(|| path.clone(), |query| format!("{path}?{query}"))))
 }
 
 /// Adds headers from a list of `NAME=VALUE` with percent-encoded values.
@@ -104,42 +179,4 @@ fn with_headers(mut request: Request, list: &str) -> Option<Request> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn variables_name_the_collector() {
-        const BASE: &str = "ENDPOINT=http://c:4318";
-        // The variables without `OTEL_EXPORTER_OTLP_`, and a part of the request or the error.
-        let cases: [(&[&str], &str); 13] = [
-            (&[], "off"),
-            (&["ENDPOINT= "], "off"),
-            (&[BASE, "OTEL_SDK_DISABLED=TRUE"], "off"),
-            (&[BASE, "OTEL_TRACES_EXPORTER=none"], "off"),
-            (&[BASE], "POST /v1/traces HTTP/1.1\r\nHost: c:4318\r\n"),
-            (&["ENDPOINT=\"https://c/otlp/\""], "POST /otlp/v1/traces HTTP/1.1\r\nHost: c:443\r\n"),
-            (&[BASE, "TRACES_ENDPOINT=http://[::1]:1"], "POST / HTTP/1.1\r\nHost: [::1]:1\r\n"),
-            (&["TRACES_ENDPOINT=http://c/in?a=1"], "POST /in?a=1 "),
-            (
-                &[BASE, "HEADERS=Authorization=Basic%20YQ==, x = 1,"],
-                "\r\nAuthorization: Basic YQ==\r\nx: 1\r\n",
-            ),
-            (&[BASE, "HEADERS=x=1%0D%0Ay: 2"], "expected NAME=VALUE"),
-            (&[BASE, "PROTOCOL=grpc"], "4318"),
-            (&["ENDPOINT=c:4318"], "expected a URL"),
-            (&["ENDPOINT=http://user:word@c"], "without user and password"),
-        ];
-        for (variables, expect) in cases {
-            let variable = |name: &str| {
-                let name = name.trim_start_matches("OTEL_EXPORTER_OTLP_");
-                variables.iter().find_map(|set| Some(set.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
-            };
-            let found = match Collector::named_by(variable) {
-                Ok(Some(collector)) => String::from_utf8(collector.request.encode().unwrap()).unwrap(),
-                Ok(None) => "off".to_owned(),
-                Err(error) => error,
-            };
-            assert!(found.contains(expect), "{variables:?}: {found}");
-        }
-    }
-}
+mod tests;

@@ -1,0 +1,55 @@
+//! TLS to the collector, with the files that OpenTelemetry's variables name.
+
+use std::sync::Arc;
+
+use meetpoint_io::ByteStream;
+use meetpoint_io::tls::client_config_trusting;
+use rustls::ClientConfig;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio_rustls::TlsConnector;
+
+/// Reads the files. `setting` gives a variable's value by the end of its name.
+pub(super) fn config(setting: impl Fn(&str) -> Option<String>) -> Result<Arc<ClientConfig>, String> {
+    let read = |name| setting(name).map(|path| certificates(name, &path)).transpose();
+    let mut config = client_config_trusting(read("CERTIFICATE")?.unwrap_or_default())
+        .map_err(|error| error.to_string())?;
+    match (read("CLIENT_CERTIFICATE")?, setting("CLIENT_KEY")) {
+        (None, None) => {}
+        (Some(chain), Some(path)) => {
+            // The parser's errors may quote the file.
+            let key = PrivateKeyDer::from_pem_file(path).map_err(
+                |_| "OTEL_EXPORTER_OTLP_CLIENT_KEY: expected a readable PEM file with an unencrypted key",
+            )?;
+            let identity = CertifiedKey::from_der(chain, key, config.crypto_provider()).map_err(|error| {
+                format!("OTEL_EXPORTER_OTLP_CLIENT_KEY: {error}; give the key of the client's certificate")
+            })?;
+            config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
+        }
+        _ => {
+            return Err("give both OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and OTEL_EXPORTER_OTLP_CLIENT_KEY"
+                .to_owned());
+        }
+    }
+    Ok(Arc::new(config))
+}
+
+fn certificates(name: &str, path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    let found: Option<Vec<_>> = CertificateDer::pem_file_iter(path).and_then(Iterator::collect).ok();
+    found
+        .filter(|found| !found.is_empty())
+        .ok_or_else(|| format!("OTEL_EXPORTER_OTLP_{name}: expected a readable PEM file with certificates"))
+}
+
+pub(super) async fn handshake(
+    config: &Arc<ClientConfig>,
+    host: &str,
+    tcp: Box<dyn ByteStream>,
+) -> Result<Box<dyn ByteStream>, String> {
+    let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("{host}: {error}"))?;
+    let stream = TlsConnector::from(Arc::clone(config)).connect(name, tcp).await.map_err(|error| {
+format!("TLS to {host} failed: {error}; check the port, and name an authority of your own by OTEL_EXPORTER_OTLP_CERTIFICATE")
+})?;
+    Ok(Box::new(stream))
+}
