@@ -82,6 +82,8 @@ pub(crate) struct StateMachine {
     pub(crate) handover: Handover,
     /// The last change in the registry.
     newest: Arc<SyncMutex<Option<LogId>>>,
+    /// Held while a snapshot is built or installed. Openraft runs both at once, and the older snapshot must not replace the newer.
+    snapshot_lock: Arc<Mutex<()>>,
     /// The folder of the snapshots.
     folder: PathBuf,
 }
@@ -94,6 +96,7 @@ impl StateMachine {
             registry,
             handover: Handover::default(),
             newest: Arc::default(),
+            snapshot_lock: Arc::default(),
             folder: folder.to_path_buf(),
         }
     }
@@ -226,6 +229,7 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
     type SnapshotData = PathBuf;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, PathBuf>, io::Error> {
+        let _exclusive = self.snapshot_lock.lock().await;
         let (draft, unrecorded, copied) = loop {
             let draft = self.draft()?;
             let unrecorded = self.unrecorded().await?;
@@ -292,6 +296,7 @@ impl RaftStateMachine<Types> for StateMachine {
         meta: &SnapshotMetaOf<Types>,
         snapshot: PathBuf,
     ) -> Result<(), io::Error> {
+        let _exclusive = self.snapshot_lock.lock().await;
         let taken = self.take(meta.last_log_id, meta.last_membership.clone(), &snapshot)?;
         let snapshot = self.folder.join(&taken.file);
         let newest = self.registry.position_of(&snapshot).await?;
@@ -312,6 +317,12 @@ impl RaftStateMachine<Types> for StateMachine {
 
 #[cfg(test)]
 mod tests {
+    use std::future::poll_fn;
+    use std::pin::pin;
+    use std::task::Poll;
+    use std::time::Duration;
+
+    use futures_util::future::maybe_done;
     use openraft::StorageError;
     use openraft::entry::RaftEntry as _;
     use openraft::testing::log::{StoreBuilder, Suite};
@@ -380,5 +391,34 @@ mod tests {
         let had: Option<Confirmed> = log.note(HAD).await.expect("a note");
         assert_eq!(had.and_then(|had| had.last), Some(log_id(4)));
         assert!(snapshot.exists() && !unused.exists());
+    }
+
+    #[tokio::test]
+    async fn snapshot_that_is_being_built_does_not_replace_a_newer_one() {
+        let (_leader_dir, _, mut leader) = Fresh.build().await.expect("a server");
+        apply(&mut leader, 9, true).await;
+        let newer = leader.build_snapshot().await.expect("a snapshot");
+        let (dir, _, mut machine) = Fresh.build().await.expect("a server");
+        apply(&mut machine, 1, true).await;
+
+        // The builder pauses when it has renamed its draft, and has not recorded it yet.
+        let mut builder = machine.clone();
+        let mut building = pin!(maybe_done(builder.build_snapshot()));
+        poll_fn(|cx| {
+            let progress = building.as_mut().poll(cx);
+            let mut files = std::fs::read_dir(dir.path()).expect("a folder").flatten();
+            let is_renamed =
+                files.any(|file| file.file_name().to_string_lossy().starts_with(SNAPSHOT_PREFIX));
+            if is_renamed { Poll::Ready(()) } else { progress }
+        })
+        .await;
+        let mut installer = machine.clone();
+        let mut installing = pin!(maybe_done(installer.install_snapshot(&newer.meta, newer.snapshot)));
+        // The installation gets a chance to overtake.
+        let _ = tokio::time::timeout(Duration::from_millis(500), installing.as_mut()).await;
+        tokio::join!(building, installing);
+
+        let current = machine.get_current_snapshot().await.expect("a note").expect("a snapshot");
+        assert_eq!(current.meta.last_log_id, Some(log_id(9)));
     }
 }
