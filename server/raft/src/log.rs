@@ -56,6 +56,8 @@ impl Log {
             .create_if_missing(true)
             .journal_mode(SqliteJournalMode::Wal)
             .synchronous(SqliteSynchronous::Full)
+            // On macOS, a plain sync leaves the data in the disk's cache.
+            .pragma("fullfsync", "ON")
             // The system's temporary folder may be full.
             .pragma("temp_store", "MEMORY")
             .busy_timeout(BUSY_TIMEOUT)
@@ -293,5 +295,13 @@ mod tests {
                 (Some(place(purged)), Some(place(last)))
             );
         }
+    }
+
+    #[tokio::test]
+    async fn commits_flush_the_cache_of_the_disk() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let log = Log::open(&dir.path().join("log.db")).await.expect("a log");
+        let is_on: bool = sqlx::query_scalar("PRAGMA fullfsync").fetch_one(&log.pool).await.expect("a value");
+        assert!(is_on);
     }
 }

@@ -160,6 +160,7 @@ pub(crate) async fn adopt(path: &Path) -> Result<SqliteConnection, OpenError> {
         .filename(path)
         .journal_mode(SqliteJournalMode::Delete)
         .synchronous(SqliteSynchronous::Full)
+        .pragma("fullfsync", "ON")
         .foreign_keys(true)
         .disable_statement_logging();
     let mut conn = options.connect().await?;

@@ -205,6 +205,8 @@ impl Store {
             .filename(path)
             .journal_mode(SqliteJournalMode::Wal)
             .synchronous(if replicas.is_some() { replica::SYNC } else { SqliteSynchronous::Full })
+            // On macOS, a plain sync leaves the data in the disk's cache.
+            .pragma("fullfsync", "ON")
             .foreign_keys(true)
             // Keys that were dropped are overwritten.
             .pragma("secure_delete", "ON")

@@ -21,6 +21,7 @@ pub(crate) async fn open(path: &Path) -> Result<SqliteConnection, OpenError> {
         .create_if_missing(true)
         .journal_mode(SqliteJournalMode::Wal)
         .synchronous(SYNC)
+        .pragma("fullfsync", "ON")
         .foreign_keys(false)
         .pragma("secure_delete", "ON")
         .pragma("temp_store", space::TEMP_STORE)

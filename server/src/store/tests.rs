@@ -191,10 +191,11 @@ async fn writer_uses_durable_settings_and_readers_are_read_only() {
             let journal: String = sqlx::query_scalar("PRAGMA journal_mode").fetch_one(&mut **tx).await?;
             let synchronous: i64 = sqlx::query_scalar("PRAGMA synchronous").fetch_one(&mut **tx).await?;
             let foreign_keys: i64 = sqlx::query_scalar("PRAGMA foreign_keys").fetch_one(&mut **tx).await?;
-            Ok::<_, StoreError>((journal, synchronous, foreign_keys))
+            let fullfsync: i64 = sqlx::query_scalar("PRAGMA fullfsync").fetch_one(&mut **tx).await?;
+            Ok::<_, StoreError>((journal, synchronous, foreign_keys, fullfsync))
         })
     });
-    assert_eq!(settings.await.unwrap(), ("wal".to_owned(), 2, 1));
+    assert_eq!(settings.await.unwrap(), ("wal".to_owned(), 2, 1, 1));
     let write = sqlx::query("DELETE FROM t").execute(store.reads()).await;
     assert!(write.is_err(), "readers can't write");
 }
