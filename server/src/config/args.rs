@@ -178,7 +178,7 @@ pub struct RelayArgs {
     /// this then can't use time-limited credentials. Meetpoint's own nodes are not affected.
     #[arg(long, env = "MEETPOINT_RELAY_USERNAME_ANONYMITY")]
     pub relay_username_anonymity: bool,
-    /// Relay busy UDP channels in the network driver, by XDP. Needs Linux 5.18 and the capabilities BPF and NET_ADMIN; the log says
+    /// Relay busy UDP channels in the network driver, by XDP. Needs Linux and the capabilities BPF and NET_ADMIN; the log says
     /// whether it works. These packets pass no firewall rule, traffic shaping or packet capture of this machine.
     #[arg(long, env = "MEETPOINT_RELAY_KERNEL")]
     pub relay_kernel: bool,
@@ -389,7 +389,14 @@ impl std::fmt::Debug for Secret {
 }
 
 pub(super) fn socket(text: &str) -> Result<SocketAddr, String> {
-    text.parse().map_err(|_| "expected IP:PORT, for example 0.0.0.0:8080 or [::]:8080".to_owned())
+    text.parse().map_err(|_| {
+        let cause = match text.rsplit_once(':') {
+            _ if ip(text).is_ok() => "the port is missing; ",
+            Some((host, _)) if ip(host).is_err() => "the part before the port is no IP address; ",
+            _ => "",
+        };
+        format!("{cause}expected IP:PORT, for example 0.0.0.0:8080 or [::]:8080")
+    })
 }
 
 /// The address of a seed, without its name.
@@ -414,7 +421,7 @@ pub(super) fn port(text: &str) -> Result<u16, String> {
 fn time_or_zero(text: &str) -> Result<Duration, String> {
     match text {
         "0s" => Ok(Duration::ZERO),
-        _ => crate::limits::time(text).map_err(|error| error.to_string()),
+        _ => crate::limits::time(text).map_err(|error| format!("{error}; or 0s")),
     }
 }
 

@@ -4,7 +4,10 @@
 // left. Every other packet goes on unchanged, and so reaches the server: fragments, IP options, extension headers, VLAN tags, packets
 // that are too long for their path, and all that is malformed.
 //
-// Packets are read and written by helpers only, because direct access would need CAP_PERFMON on older kernels.
+// Without CAP_PERFMON, older verifiers restrict the program in three ways. tests/kernels tries them.
+// * Packets are read and written by helpers only.
+// * No loop may remain, because the verifier also follows mispredicted branches, on which a loop never ends.
+// * The stack is written in words of 64 bits only: Linux 6.1 takes a second, narrower store into a word for damage to a pointer.
 
 typedef unsigned char u8;
 typedef unsigned short u16;
@@ -14,6 +17,8 @@ typedef unsigned long long u64;
 #define SECTION(name) __attribute__((section(name), used))
 #define INLINE static inline __attribute__((always_inline))
 #define VOLATILE(field) (*(volatile typeof(field) *)&(field))
+// Hides from the compiler what it knows of a value.
+#define OPAQUE(value) asm volatile("" : "+r"(value))
 #define swap16(value) __builtin_bswap16(value)
 
 // The kernel's interface (linux/bpf.h).
@@ -104,6 +109,39 @@ struct datagram {
     u32 frame_len, payload_offset, payload_len;
 };
 
+// Helpers get copies in whole words. The structures themselves then need no address, and the compiler keeps their fields apart.
+
+enum { MAX_WORDS = (sizeof(struct ipv6) + sizeof(struct udp)) / 8 };
+
+INLINE void copy_to_words(u64 *words, const void *from, u32 len) {
+    u64 padded[MAX_WORDS] = {0};
+    __builtin_memcpy(padded, from, len);
+#pragma unroll
+    for (u32 word = 0; word < MAX_WORDS; word++)
+        if (word * 8 < len)
+            VOLATILE(words[word]) = padded[word];
+}
+
+INLINE long load(struct xdp_md *frame, u32 offset, void *to, u32 len) {
+    u64 words[MAX_WORDS];
+    copy_to_words(words, to, len);
+    long error = xdp_load_bytes(frame, offset, words, len);
+    __builtin_memcpy(to, words, len);
+    return error;
+}
+
+INLINE long store(struct xdp_md *frame, u32 offset, const void *from, u32 len) {
+    u64 words[MAX_WORDS];
+    copy_to_words(words, from, len);
+    return xdp_store_bytes(frame, offset, words, len);
+}
+
+INLINE struct rule *rule_of(const struct flow *flow) {
+    u64 words[MAX_WORDS];
+    copy_to_words(words, flow, sizeof(*flow));
+    return map_lookup_elem(&rules, words);
+}
+
 // Checksums (RFC 1071).
 
 INLINE u16 fold(u64 sum) {
@@ -132,15 +170,16 @@ INLINE u64 headers_sum(const struct flow *flow, const struct udp *udp, const str
 
 INLINE u16 read_sum(struct xdp_md *frame, u32 offset, u64 len) {
     u32 sum = 0;
-    for (int turn = 0; turn <= MAX_FRAME_LEN / SUM_CHUNK_LEN; turn++) {
+#pragma unroll
+    for (u32 start = 0; start < MAX_FRAME_LEN; start += SUM_CHUNK_LEN) {
         u64 chunk[SUM_CHUNK_LEN / 8] = {0};
-        u64 chunk_len = len < SUM_CHUNK_LEN ? len : SUM_CHUNK_LEN;
-        len -= chunk_len;
-        // Keeps the compiler from merging the bounds checks into a form that the verifier can't follow.
-        asm volatile("" : "+r"(chunk_len));
-        if (chunk_len < 1 || chunk_len > SUM_CHUNK_LEN)
+        long long last = len - start - 1;
+        OPAQUE(last);
+        if (last < 0)
             break;
-        xdp_load_bytes(frame, offset + turn * SUM_CHUNK_LEN, chunk, chunk_len);
+        // All bits are set if the payload goes on behind this chunk. Older verifiers follow a mask, but not every comparison.
+        last |= (SUM_CHUNK_LEN - 1 - last) >> 63;
+        xdp_load_bytes(frame, offset + start, chunk, (last & (SUM_CHUNK_LEN - 1)) + 1);
         sum = csum_diff(0, 0, chunk, sizeof(chunk), sum);
     }
     return fold(sum);
@@ -158,7 +197,7 @@ INLINE u16 payload_sum(struct xdp_md *frame, const struct datagram *in) {
 
 INLINE int read_ipv4(struct xdp_md *frame, struct datagram *in) {
     struct { struct ipv4 ip; struct udp udp; } head = {0};
-    if (xdp_load_bytes(frame, sizeof(struct ethernet), &head, sizeof(head)) || head.ip.protocol != PROTOCOL_UDP)
+    if (load(frame, sizeof(struct ethernet), &head, sizeof(head)) || head.ip.protocol != PROTOCOL_UDP)
         return 0;
     in->flow.version = IPV4;
     in->flow.source[0] = head.ip.source;
@@ -171,7 +210,7 @@ INLINE int read_ipv4(struct xdp_md *frame, struct datagram *in) {
 
 INLINE int read_ipv6(struct xdp_md *frame, struct datagram *in) {
     struct { struct ipv6 ip; struct udp udp; } head = {0};
-    if (xdp_load_bytes(frame, sizeof(struct ethernet), &head, sizeof(head)) || head.ip.protocol != PROTOCOL_UDP)
+    if (load(frame, sizeof(struct ethernet), &head, sizeof(head)) || head.ip.protocol != PROTOCOL_UDP)
         return 0;
     in->flow.version = IPV6;
     __builtin_memcpy(in->flow.source, head.ip.source, sizeof(head.ip.source));
@@ -182,7 +221,7 @@ INLINE int read_ipv6(struct xdp_md *frame, struct datagram *in) {
 }
 
 INLINE int read_datagram(struct xdp_md *frame, struct datagram *in) {
-    if (xdp_load_bytes(frame, 0, &in->ethernet, sizeof(in->ethernet)))
+    if (load(frame, 0, &in->ethernet, sizeof(in->ethernet)))
         return 0;
     u16 type = swap16(in->ethernet.type);
     if (!(type == ETHER_IPV4 ? read_ipv4(frame, in) : type == ETHER_IPV6 && read_ipv6(frame, in)))
@@ -197,14 +236,14 @@ INLINE int read_datagram(struct xdp_md *frame, struct datagram *in) {
 
 // Reads the ChannelData header, if the datagram has a correct one. The padding has to be zeros, which do not change the checksum.
 INLINE int read_channel(struct xdp_md *frame, const struct datagram *in, struct channel_header *header) {
-    if (in->payload_len < sizeof(*header) || xdp_load_bytes(frame, in->payload_offset, header, sizeof(*header)))
+    if (in->payload_len < sizeof(*header) || load(frame, in->payload_offset, header, sizeof(*header)))
         return 0;
     u32 padding_len = in->payload_len - sizeof(*header) - swap16(header->len), last = 0;
     if (swap16(header->number) >> 14 != 1 || padding_len > MAX_CHANNEL_PADDING)
         return 0;
     if (padding_len == 0)
         return 1;
-    xdp_load_bytes(frame, in->payload_offset + in->payload_len - sizeof(last), &last, sizeof(last));
+    load(frame, in->payload_offset + in->payload_len - sizeof(last), &last, sizeof(last));
     return last >> (32 - 8 * padding_len) == 0;
 }
 
@@ -213,7 +252,7 @@ INLINE struct rule *find_rule(struct xdp_md *frame, struct datagram *in) {
     struct channel_header header = {0};
     if (read_channel(frame, in, &header)) {
         in->flow.channel = header.number;
-        struct rule *rule = map_lookup_elem(&rules, &in->flow);
+        struct rule *rule = rule_of(&in->flow);
         if (rule) {
             in->channel = header;
             in->payload_offset += sizeof(header);
@@ -222,13 +261,14 @@ INLINE struct rule *find_rule(struct xdp_md *frame, struct datagram *in) {
         }
         in->flow.channel = 0;
     }
-    return map_lookup_elem(&rules, &in->flow);
+    return rule_of(&in->flow);
 }
 
 // Slots.
 
 INLINE struct slot *slot_of(const struct rule *rule) {
-    u32 index = rule->slot;
+    // The key is the lower half.
+    u64 index = rule->slot;
     struct slot *slot = map_lookup_elem(&slots, &index);
     return slot && VOLATILE(slot->generation) == rule->generation ? slot : 0;
 }
@@ -266,12 +306,12 @@ INLINE long write_ip(struct xdp_md *frame, const struct flow *out, u32 udp_len) 
         struct ipv4 ip = {.version = IPV4_WITHOUT_OPTIONS, .len = swap16(sizeof(ip) + udp_len), .id = get_prandom_u32(),
                           .hop_limit = HOP_LIMIT, .protocol = PROTOCOL_UDP, .source = out->source[0], .destination = out->destination[0]};
         ip.checksum = ~ipv4_sum(&ip);
-        return xdp_store_bytes(frame, sizeof(struct ethernet), &ip, sizeof(ip));
+        return store(frame, sizeof(struct ethernet), &ip, sizeof(ip));
     }
     struct ipv6 ip = {.version = IPV6 << 4, .payload_len = swap16(udp_len), .protocol = PROTOCOL_UDP, .hop_limit = HOP_LIMIT};
     __builtin_memcpy(ip.source, out->source, sizeof(ip.source));
     __builtin_memcpy(ip.destination, out->destination, sizeof(ip.destination));
-    return xdp_store_bytes(frame, sizeof(struct ethernet), &ip, sizeof(ip));
+    return store(frame, sizeof(struct ethernet), &ip, sizeof(ip));
 }
 
 // Replaces the headers in front of the payload.
@@ -294,12 +334,12 @@ INLINE int rewrite(struct xdp_md *frame, const struct datagram *in, const struct
         return XDP_PASS;
     int trailer_len = in->frame_len - in->payload_offset - in->payload_len;
     long error = trailer_len ? xdp_adjust_tail(frame, -trailer_len) : 0;
-    error |= xdp_store_bytes(frame, 0, &ethernet, sizeof(ethernet));
+    error |= store(frame, 0, &ethernet, sizeof(ethernet));
     error |= write_ip(frame, out, len);
     if (out->channel)
-        error |= xdp_store_bytes(frame, udp_offset, &head, sizeof(head));
+        error |= store(frame, udp_offset, &head, sizeof(head));
     else
-        error |= xdp_store_bytes(frame, udp_offset, &head.udp, sizeof(head.udp));
+        error |= store(frame, udp_offset, &head.udp, sizeof(head.udp));
     return error ? XDP_DROP : XDP_TX;
 }
 
