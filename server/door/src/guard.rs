@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use hyper::header::{AUTHORIZATION, COOKIE, HeaderValue};
 use hyper::http::request::Parts;
+use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use meetpoint_proto::rate::FixedWindow;
 use meetpoint_relay::Source;
 use parking_lot::Mutex;
@@ -46,6 +47,7 @@ impl AccessKeys {
     pub fn new(secret: &[u8], offer: &str, password: Option<&str>, takes_links: bool) -> Self {
         let mut key = [0; 32];
         key.copy_from_slice(sign(secret, offer.to_lowercase().as_bytes()).as_ref());
+        let password = password.map(|password| ComposingNormalizerBorrowed::new_nfc().normalize(password));
         let password =
             password.map(|password| sign(&key, &password_text(password.as_bytes())).as_ref().to_vec());
         Self { key, password, takes_links }
@@ -85,8 +87,15 @@ impl AccessKeys {
         (is_genuine && now_s < until_s).then_some(until_s)
     }
 
+    /// Compares in Unicode's normal form C (RFC 7617, section 2.1). Nodes of earlier releases have signed the form in their file.
     fn is_password(&self, given: &[u8]) -> bool {
-        self.password.as_ref().is_some_and(|mac| verify(&self.key, &password_text(given), mac))
+        let Some(mac) = &self.password else { return false };
+        let Ok(given) = str::from_utf8(given) else { return false };
+        let composed = ComposingNormalizerBorrowed::new_nfc().normalize(given);
+        let decomposed = DecomposingNormalizerBorrowed::new_nfd().normalize(given);
+        [&*composed, &*decomposed, given]
+            .iter()
+            .any(|form| verify(&self.key, &password_text(form.as_bytes()), mac))
     }
 }
 
@@ -263,6 +272,17 @@ mod tests {
         assert_eq!(passed.headers[AUTHORIZATION], headers[1].1);
         let changed = Guard::new(keys(Some("new"), true));
         assert_eq!(check(&changed, at, "/", &headers).unwrap_err(), Denial::PasswordNeeded);
+    }
+
+    #[test]
+    fn password_is_compared_in_normal_form() {
+        let forms = ["\u{E4}\u{E9}", "a\u{308}e\u{301}", "\u{E4}e\u{301}"];
+        let mut earlier = keys(None, false);
+        earlier.password = Some(sign(&earlier.key, &password_text(forms[1].as_bytes())).as_ref().to_vec());
+        for keys in forms.map(|form| keys(Some(form), false)).into_iter().chain([earlier]) {
+            assert_eq!(forms.map(|typed| keys.is_password(typed.as_bytes())), [true; 3]);
+            assert!(!keys.is_password(b"ae"));
+        }
     }
 
     #[test]
