@@ -43,7 +43,7 @@ info:
     # Logs
 
     `GET /v1/clusters/{cluster}/logs/{log}/socket` opens a WebSocket with the admin token, and creates the log if it is new. Every text frame is
-    an object with a `type`, of up to 2 MiB. Each frame of the client gets one answer, in their order; it need not wait for that. With `from`
+    an object with a `type`, of up to 9 MiB. Each frame of the client gets one answer, in their order; it need not wait for that. With `from`
     the server also sends all entries from that number on. With `group` it sends jobs, and the client has to answer the WebSocket's pings
     within a second, or its jobs go to other readers.
 

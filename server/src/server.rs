@@ -32,7 +32,7 @@ use crate::blocks::Blocks;
 use crate::broker_channel::{self, BrokerEnd, BrokerHandle};
 use crate::broker_task::{BrokerTask, StunEnds};
 use crate::clock::UnixMs;
-use crate::config::ServeConfig;
+use crate::config::{AccessLimits, ServeConfig};
 use crate::config_reload::{ConfigReloader, ConfigSource};
 use crate::data_dir::DataDir;
 use crate::data_dir::files;
@@ -166,7 +166,7 @@ impl Server {
             raft_group,
             keys,
         });
-        let listeners = listeners(&app, http, metrics_socket, config.access_limits.head_timeout)?;
+        let listeners = listeners(&app, http, metrics_socket, &config.access_limits)?;
         let background = Background::new(&config, &app, &decision.verdict, listen_addrs, &data, started);
         // Logged before the caller prints anything, so that the operator finds the dashboard's address below the warnings.
         missing_relay::log(&app);
@@ -375,14 +375,14 @@ fn listeners(
     app: &App,
     http: TcpListener,
     metrics: Option<TcpListener>,
-    head_timeout: Duration,
+    limits: &AccessLimits,
 ) -> Result<Vec<Listener>, StartError> {
     let tls = || app.keys.identity.server_config(&PROTOCOLS);
     let http = tokio::net::TcpListener::from_std(http)?;
-    let mut listeners = vec![Listener::for_clients(app, http, tls()?, head_timeout)];
+    let mut listeners = vec![Listener::for_clients(app, http, tls()?, limits)];
     if let Some(metrics) = metrics {
         let metrics = tokio::net::TcpListener::from_std(metrics)?;
-        listeners.push(Listener::for_metrics(app, metrics, tls()?, head_timeout));
+        listeners.push(Listener::for_metrics(app, metrics, tls()?, limits));
     }
     Ok(listeners)
 }

@@ -4,6 +4,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use clap::Args;
+use meetpoint_io::http::IDLE_TIMEOUT;
 use meetpoint_turn::Cidr;
 
 use super::ConfigError;
@@ -11,7 +12,7 @@ use crate::limits::{Block, Policy, Quota};
 
 /// The most networks of `--trusted-proxy`. Each forwarded address is compared with all of them.
 const MAX_TRUSTED_PROXIES: usize = 64;
-/// Time for the head of a request. An idle connection is closed after the same time.
+/// Time for the head of a connection's first request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Rate limits. A request counts against its authenticated principal (an operator's token, a node's key), else
@@ -80,8 +81,10 @@ pub struct AccessLimits {
     pub connections_per_source: usize,
     /// Open control connections of one source whose nodes have not joined yet.
     pub joins_per_source: usize,
-    /// The longest time from a connection's first byte, or the end of one request, to the complete head of the next one.
+    /// The longest time from a connection's first byte to the complete head of its first request.
     pub head_timeout: Duration,
+    /// The longest time from the end of one request to the complete head of the next one.
+    pub idle_timeout: Duration,
     /// The networks of the proxies that are trusted to name their clients.
     pub trusted_proxies: Vec<Cidr>,
 }
@@ -104,6 +107,7 @@ impl LimitArgs {
             connections_per_source: self.limit_connections.get() as usize,
             joins_per_source: self.limit_joins.get() as usize,
             head_timeout: HEAD_TIMEOUT,
+            idle_timeout: IDLE_TIMEOUT,
             trusted_proxies: self.trusted_proxies,
         })
     }

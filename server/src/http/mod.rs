@@ -53,6 +53,7 @@ mod refusals;
 mod relay;
 mod retry_after;
 mod revocations;
+mod right;
 mod secrets;
 mod seed_invitations;
 pub(crate) mod seed_links;
@@ -73,7 +74,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::error_handling::HandleErrorLayer;
-use axum::extract::Request;
+use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
@@ -100,8 +101,9 @@ pub(crate) use self::state::App;
 const MAX_BODY_BYTES: usize = 64 * 1024;
 /// The largest body of a request that syncs blocks.
 const MAX_SYNC_BYTES: usize = meetpoint_proto::directory::sync::MAX_QUESTION_LEN;
-/// The largest body or WebSocket message with an entry of a log, whose payload may be base64.
-const MAX_ENTRY_BYTES: usize = 2 * meetpoint_proto::logs::MAX_PAYLOAD_LEN;
+/// The largest body or WebSocket message with an entry of a log. JSON may spell each character in six bytes, which makes eight
+/// for each byte of a payload in base64.
+const MAX_ENTRY_BYTES: usize = 9 * meetpoint_proto::logs::MAX_PAYLOAD_LEN;
 /// Time from the request's headers to the response's headers. The body does not count, so event streams stay open.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Concurrent requests, each counted until its response begins. They are short, so further ones are refused instead of queued.
@@ -132,6 +134,7 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(nodes::list, nodes::forget))
         .routes(routes!(nodes::get, nodes::rename, nodes::remove))
         .routes(routes!(nodes::end_session))
+        .routes(routes!(nodes::replace))
         .routes(routes!(members::list))
         .routes(routes!(paths::list::list))
         .routes(routes!(paths::explain))
@@ -186,6 +189,12 @@ fn api() -> OpenApiRouter<App> {
         .routes(routes!(servers::remove))
         .routes(routes!(servers::restart))
         .routes(routes!(audit::list))
+        .merge(relay_api())
+}
+
+/// The part of [`api`] about the relay.
+fn relay_api() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
         .routes(routes!(relay::create_credentials))
         .routes(routes!(relay::users::list))
         .routes(routes!(relay::users::put, relay::users::remove))
@@ -307,7 +316,7 @@ fn bounded<S: Clone + Send + Sync + 'static>(
         .layer(GlobalConcurrencyLimitLayer::new(at_once))
         .layer(TimeoutLayer::with_status_code(StatusCode::REQUEST_TIMEOUT, time))
         .layer(RequestBodyLimitLayer::new(body_bytes));
-    router.layer(bounds)
+    router.layer(DefaultBodyLimit::disable()).layer(bounds)
 }
 
 /// Sets a header that a handler has not set itself.

@@ -5,19 +5,22 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::ConnectInfo;
 use axum::http::Request;
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use meetpoint_relay::{RelayHandle, STUN_REQUEST, StreamKind, TLS_HANDSHAKE, TURN_ALPN};
 use tokio::io::AsyncBufReadExt as _;
 use tokio::net::TcpListener;
+use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
@@ -33,12 +36,15 @@ use super::plain::PlainHttp;
 use super::probes;
 use super::tls::TlsTerminator;
 use super::write_timeout::TimeoutWriter;
+use crate::config::AccessLimits;
 use crate::trusted_proxies::TrustedProxies;
 
 /// Concurrent HTTP connections: all nodes that the broker admits may reconnect together, and the operator still gets through.
 pub(super) const MAX_CONNECTIONS: usize = 22_000;
 /// Timeout from accept to the end of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the rest of a refused request's body is read and discarded.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The largest request head that is read. Beyond it the connection ends with a bare 431; a head that is somewhat smaller but still too
 /// long gets a problem detail.
 pub(super) const MAX_HEAD_BYTES: usize = 48 * 1024;
@@ -63,8 +69,10 @@ pub(crate) struct Listener {
     handoff: Handoff<Arrival>,
     /// Takes the connections of TURN clients, if this port serves them.
     relay: Option<RelayHandle>,
-    /// Timeout for a request's head, and so for an idle keep-alive connection.
+    /// Timeout for the head of a connection's first request.
     head_timeout: Duration,
+    /// Timeout for the head of each further request.
+    idle_timeout: Duration,
 }
 
 #[derive(Clone)]
@@ -75,6 +83,7 @@ struct Shared {
     router: Router,
     relay: Option<RelayHandle>,
     head_timeout: Duration,
+    idle_timeout: Duration,
     /// The listener's address.
     local: SocketAddr,
     stop: CancellationToken,
@@ -86,7 +95,7 @@ impl Listener {
         app: &App,
         socket: TcpListener,
         tls: Arc<rustls::ServerConfig>,
-        head_timeout: Duration,
+        limits: &AccessLimits,
     ) -> Self {
         let (router, handoff) = (super::router(app.clone()), app.raft_group.handoff.clone());
         Self {
@@ -96,7 +105,8 @@ impl Listener {
             router,
             handoff,
             relay: Some(app.stun.machines.clone()),
-            head_timeout,
+            head_timeout: limits.head_timeout,
+            idle_timeout: limits.idle_timeout,
         }
     }
 
@@ -105,10 +115,19 @@ impl Listener {
         app: &App,
         socket: TcpListener,
         tls: Arc<rustls::ServerConfig>,
-        head_timeout: Duration,
+        limits: &AccessLimits,
     ) -> Self {
         let (router, handoff) = (super::metrics_router(app.clone()), Handoff::default());
-        Self { app: app.clone(), socket, tls, router, handoff, relay: None, head_timeout }
+        Self {
+            app: app.clone(),
+            socket,
+            tls,
+            router,
+            handoff,
+            relay: None,
+            head_timeout: limits.head_timeout,
+            idle_timeout: limits.idle_timeout,
+        }
     }
 
     /// Accepts connections until the shutdown begins.
@@ -123,6 +142,7 @@ impl Listener {
             router: self.router,
             relay: self.relay,
             head_timeout: self.head_timeout,
+            idle_timeout: self.idle_timeout,
             local,
             stop: lifecycle.shutdown.clone(),
         };
@@ -187,10 +207,10 @@ impl Shared {
         if !is_proxy && matches!(security, Security::Plain) {
             self.plain.note(Instant::now(), source.ip());
         }
-        let (router, cork) = (self.router, Cork::default());
+        let cork = Cork::default();
         let stream = CorkedStream::new(TimeoutWriter::new(stream), cork.clone());
-        let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
-            probes::trim_slash(&mut request);
+        self.serve_http(stream, move |request| {
+            probes::trim_slash(request);
             request.extensions_mut().insert(ConnectInfo(source));
             request.extensions_mut().insert(arrived_at);
             request.extensions_mut().insert(cork.clone());
@@ -200,24 +220,47 @@ impl Shared {
             if let Security::Terminated(Some(binding)) = security {
                 request.extensions_mut().insert(binding);
             }
-            router.clone().oneshot(request.map(Body::new))
+        })
+        .await
+    }
+
+    /// Answers the requests of a connection. `prepare` completes each one for the router.
+    async fn serve_http(
+        &self,
+        stream: CorkedStream<TimeoutWriter<Stream>>,
+        prepare: impl Fn(&mut Request<Incoming>) + Send + Sync,
+    ) -> io::Result<()> {
+        let requested = Notify::new();
+        let has_body = AtomicBool::new(false);
+        let service = hyper::service::service_fn(|mut request: Request<Incoming>| {
+            requested.notify_one();
+            has_body.store(!request.body().is_end_stream(), Ordering::Relaxed);
+            prepare(&mut request);
+            self.router.clone().oneshot(request.map(Body::new))
         });
-        let connection = http1::Builder::new()
+        let mut connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(self.head_timeout)
+            .header_read_timeout(self.idle_timeout)
             .max_buf_size(MAX_HEAD_BYTES)
             .max_headers(MAX_HEADERS)
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
-        tokio::pin!(connection);
+        let mut serving = Pin::new(&mut connection);
         let served = tokio::select! {
-            served = &mut connection => served,
+            biased;
             () = self.stop.cancelled() => {
-                connection.as_mut().graceful_shutdown();
-                connection.await
+                serving.as_mut().graceful_shutdown();
+                serving.await
             }
+            served = &mut serving => served,
+            Err(late) = timeout(self.head_timeout, requested.notified()) => return Err(late.into()),
         };
-        served.map_err(io::Error::other)
+        served.map_err(io::Error::other)?;
+        let unread = connection.into_parts().filter(|_| has_body.load(Ordering::Relaxed));
+        let Some(mut stream) = unread.map(|parts| parts.io.into_inner()) else { return Ok(()) };
+        // Closing with unread data resets the connection, and a client that still sends would miss the answer (RFC 9112, section 9.6).
+        let discard = async { tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop) };
+        timeout(LINGER_TIMEOUT, self.stop.run_until_cancelled(discard)).await?.unwrap_or(Ok(()))
     }
 
     /// The transport of a client that speaks TURN. Not all of them say so by ALPN, so the first byte decides.

@@ -345,6 +345,7 @@ async fn incomplete_request_head_times_out() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = config(dir.path(), &[]);
     config.access_limits.head_timeout = Duration::from_millis(200);
+    config.access_limits.idle_timeout = Duration::from_millis(200);
     let server = Running::start(config).await.unwrap();
     let mut stream = connected(server.info.http).await;
     stream.write_all(b"GET /v1/status HTTP/1.1\r\nHost: x\r\n").await.unwrap();
@@ -359,6 +360,39 @@ async fn incomplete_request_head_times_out() {
     let mut stream = connected(server.info.http).await;
     stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
     assert!(until_closed(&mut stream).await.starts_with("HTTP/1.1 200"));
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn used_connection_outlasts_the_timeout_for_a_first_head() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = config(dir.path(), &[]);
+    config.access_limits.head_timeout = Duration::from_millis(200);
+    let server = Running::start(config).await.unwrap();
+    let mut kept = connected(server.info.http).await;
+    kept.write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
+    kept.read_u8().await.unwrap();
+    let mut slow = connected(server.info.http).await;
+    slow.write_all(b"GET /").await.unwrap();
+    until_closed(&mut slow).await;
+    kept.write_all(b"GET /nowhere HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await.unwrap();
+    assert!(until_closed(&mut kept).await.contains("HTTP/1.1 404"));
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn client_that_sends_its_whole_body_first_gets_the_refusal() {
+    let (server, _dir) = Running::fresh(&[]).await;
+    for (path, len, status) in
+        [(CLUSTERS, 32 << 20, 413), ("/v1/clusters/default/logs/a/entries", 8 << 20, 401)]
+    {
+        let mut stream = connected(server.info.http).await;
+        let head = format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {len}\r\n\r\n");
+        stream.write_all(head.as_bytes()).await.unwrap();
+        stream.write_all(&vec![0; len]).await.unwrap();
+        let answer = until_closed(&mut stream).await;
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
+    }
     server.stop().await.unwrap();
 }
 

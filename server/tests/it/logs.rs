@@ -65,6 +65,18 @@ impl Client {
 }
 
 #[tokio::test]
+async fn largest_entry_is_accepted_with_every_character_escaped() {
+    let (server, _dir) = Running::fresh(&[]).await;
+    let text = "\u{1}".repeat(1 << 20);
+    assert_eq!(append(&server, &json!({"text": text})).await.json()["number"], 1);
+    let mut client = Client::open(&server, "").await;
+    client.say(json!({"type": "append", "text": text})).await;
+    assert_eq!(client.next("appended").await["number"], 2);
+    drop(client);
+    server.stop().await.unwrap();
+}
+
+#[tokio::test]
 async fn entries_are_appended_and_read_by_rest() {
     let (server, dir) = Running::fresh(&[]).await;
     get(ORDERS).viewer(&server).await.assert_problem(404, "unknown_log");

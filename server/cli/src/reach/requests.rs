@@ -6,7 +6,6 @@ use std::convert::Infallible;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use http_body_util::combinators::BoxBody;
@@ -16,6 +15,7 @@ use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::service::service_fn;
 use hyper::{Request, Response, Uri, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use meetpoint_io::http::IDLE_TIMEOUT;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, join};
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
@@ -28,8 +28,6 @@ const HTTP_PORT: u16 = 80;
 const MAX_HEADERS: usize = 1_000;
 /// The proxy's name in `Via` (RFC 9110, section 7.6.3).
 const PSEUDONYM: &str = "meetpoint";
-/// A client may take this long for the head of its next request.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Hop-by-hop headers (RFC 9110, section 7.6.1), beside those that `Connection` names. The framing of the body is set anew.
 const HOP_BY_HOP_HEADERS: [HeaderName; 8] = [
     header::CONNECTION,

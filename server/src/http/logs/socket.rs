@@ -18,10 +18,12 @@ use self::translator::{Output, Translator};
 use super::entries::create;
 use super::query::SocketQuery;
 use super::session::UNSENT_ANSWERS;
+use crate::api_tokens::VerifiedToken;
 use crate::http::control::NoUpgrade;
 use crate::http::extract::{Admin, Path, Query};
 use crate::http::frames::{self, End};
 use crate::http::problem::{Problem, ProblemCode};
+use crate::http::right::Right;
 use crate::http::{App, MAX_ENTRY_BYTES};
 
 /// The end of a socket whose server has begun or stopped to lead.
@@ -38,6 +40,7 @@ const ROLE_CHANGED: End = End::Close(close_code::RESTART, "the leading server ch
 )]
 pub(in crate::http) async fn open(
     _: Admin,
+    token: VerifiedToken,
     State(app): State<App>,
     Path((cluster, log)): Path<(String, String)>,
     Query(query): Query<SocketQuery>,
@@ -63,7 +66,8 @@ pub(in crate::http) async fn open(
     let served = app.clone();
     Ok(frames::upgrade(upgrade, &app, MAX_ENTRY_BYTES, async move |mut socket| {
         let _permit = permit;
-        let end = serve(&served, caller, &mut socket, translator).await;
+        let connection = serve(&served, caller, &mut socket, translator);
+        let end = Right::Token(token).limit(served.clone(), connection).await.unwrap_or(frames::REVOKED);
         frames::close(socket, end).await;
     }))
 }
@@ -114,7 +118,7 @@ async fn carry(
                     return Err(End::Close(close_code::NORMAL, ""));
                 }
                 Some(Ok(Message::Binary(_))) => return Err(End::Close(close_code::UNSUPPORTED, "messages are text")),
-                Some(Err(error)) if frames::is_too_long(&error) => return Err(End::Close(close_code::SIZE, "a message has at most 2 MiB")),
+                Some(Err(error)) if frames::is_too_long(&error) => return Err(End::Close(close_code::SIZE, "a message has at most 9 MiB")),
                 Some(Err(_)) | None => return Err(End::Gone),
             },
             _ = pings.tick() => socket.send(Message::Ping(Vec::new().into())).await.map_err(|_| End::Gone)?,
