@@ -51,7 +51,7 @@ pub enum KeyError {
     /// Others may read the file.
     #[error(
         "the key file {} can be read by others (mode {mode:04o}); run: chmod 600 {}",
-        path.display(), path.display()
+        path.display(), meetpoint_proto::shell::path(path)
     )]
     Exposed {
         /// The file.

@@ -156,7 +156,7 @@ function finish(dialog, outcome) {
 
 /** The command with these words, quoted for a POSIX shell. */
 function commandLine(store, words) {
-  const quoted = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+  const quoted = (word) => (/^(?![=@])[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
   const { name } = store.cluster;
   return ['meetpoint', words, flag('cluster', name !== 'default' && name)].flat(2).map(quoted).join(' ');
 }

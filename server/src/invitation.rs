@@ -75,7 +75,7 @@ impl Lines {
 
     fn login_command(&self) -> String {
         let cluster = self.cluster.as_ref().map(|cluster| format!(" --cluster {cluster}"));
-        format!("meetpoint login {}{}", self.server.url, cluster.unwrap_or_default())
+        format!("meetpoint login {}{}", word(&self.server.url), cluster.unwrap_or_default())
     }
 
     /// The line that gets the server's script and runs it.

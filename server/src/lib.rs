@@ -70,7 +70,6 @@ mod seed_link;
 mod seeds;
 mod server;
 mod service;
-pub mod shell;
 mod store;
 mod text_file;
 mod token_fault;
@@ -85,9 +84,9 @@ pub use audit_chain::{
 pub use config::{
     AccessArgs, AccessLimits, ClusterArgs, ConfigError, ForeignCluster, GivenToken, Invocation, LayerError,
     Layered, LimitArgs, ListenArgs, MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN, NotifyArgs, NotifySettings,
-    Origin, PortRange, ProgramSources, PublicAddr, PublicArgs, PublicSettings, QuotaArgs, RaftArgs,
-    RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelaySettings, Secret, SeedArgs, SeedTiming, ServeArgs,
-    ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles, parse_size,
+    Origin, PortRange, ProgramSources, PublicAddr, PublicArgs, PublicProxy, PublicSettings, QuotaArgs,
+    RaftArgs, RaftSettings, RegisterWith, RelayAddr, RelayArgs, RelaySettings, Secret, SeedArgs, SeedTiming,
+    ServeArgs, ServeConfig, Setting, StreamAddr, StreamAddrs, TlsArgs, TlsFiles, parse_size,
 };
 pub use config_reload::{ConfigSource, ReloadedConfig};
 pub use data_dir::{DataError, give_to_owner_of, is_of_server};
@@ -96,6 +95,7 @@ pub use embedded::ClusterSecrets;
 pub use http::node::Member;
 pub use identity::IdentityError;
 pub use limits::{Block, ParsePolicyError, Policy, Quota};
+pub use meetpoint_proto::shell;
 pub use meetpoint_relay::{StunError, machine_ips};
 pub use notify::COMMAND_METADATA;
 pub use reload_handle::ReloadHandle;
@@ -104,7 +104,7 @@ pub use restore::{BackupError, BackupInfo, Restored, restore, verify_backup};
 pub use secrets::SecretsError;
 pub use seed::Seed;
 pub use server::{Info, RunError, Server, StartError};
-pub use service::{AuditError, verify_audit};
+pub use service::{AuditError, is_temporary_name, verify_audit};
 pub use store::{OpenError, newest_schema};
 pub use text_file::{read_secret, read_text};
 pub use unverified_tls::unverified_connector;

@@ -30,6 +30,7 @@ use crate::secrets::{self, SecretsError};
 use crate::seed_link::homes::{Homes, credential_secret};
 use crate::seed_link::invitation::SeedInvitation;
 use crate::server::{RunError, StartError};
+use crate::shell;
 use crate::text_file::read_secret;
 use crate::uplink::uplink_ips;
 use home::Home;
@@ -114,7 +115,7 @@ impl Seed {
             Some(ip) => SocketAddr::new(ip, self.http.port()).to_string(),
             None => format!("PUBLIC_ADDRESS:{}", self.http.port()),
         };
-        Some(format!("meetpoint seeds put --cluster {cluster} {name}@{at}"))
+        Some(format!("meetpoint seeds put --cluster {cluster} {}", shell::word(&format!("{name}@{at}"))))
     }
 
     /// Serves until `shutdown`.

@@ -14,7 +14,7 @@
 //! * [`directory`][]: which node has which block. [`logs`][]: logs and kept messages.
 //! * [`explain`][]: why two nodes are connected as they are, in a sentence.
 //! * [`text`][]: text as people type and save it; [`shown`][]: secrets hidden in messages; [`number`][]: numbers as other languages
-//!   write them.
+//!   write them; [`shell`][]: words of printed command lines.
 //! * [`timers`][]: deadlines in order, for the pure machines; [`rate`][]: rate limiters.
 //! * [`code`][]: the stable reason codes, each with a hint for people.
 //!
@@ -38,6 +38,7 @@ pub mod reachability;
 pub mod rules;
 pub mod secret;
 pub mod seed;
+pub mod shell;
 pub mod shown;
 pub mod srv;
 pub mod stun;

@@ -105,7 +105,9 @@ pub(crate) fn table(settings: &[Setting]) -> String {
 pub(crate) fn completions(args: &CompletionsArgs) -> Result<(), Failure> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "meetpoint", &mut script);
-    output::print(String::from_utf8_lossy(&script).trim_end())
+    // The generated list of files splits names at spaces and ends at a folder. Without a list, bash completes the path itself.
+    let script = String::from_utf8_lossy(&script).replace(r#"$(compgen -f "${cur}")"#, "");
+    output::print(script.trim_end())
 }
 
 /// `meetpoint man`.

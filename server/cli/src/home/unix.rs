@@ -9,6 +9,7 @@ use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
 use meetpoint_io::file::folder_of;
+use meetpoint_proto::shell;
 use meetpoint_server::give_to_owner_of;
 use nix::unistd::{Uid, User};
 use rustix::fs::{Access, access};
@@ -38,7 +39,7 @@ pub(crate) fn sudo_remedy() -> Option<String> {
         format!(
             "{} is logged in, but sudo has changed HOME: begin the command with `sudo XDG_CONFIG_HOME={}`",
             user.name,
-            config.display()
+            shell::path(&config)
         )
     })
 }
@@ -75,7 +76,9 @@ pub(crate) fn unusable(file: &Path, error: &io::Error) -> String {
     let (own, owner) = (Uid::effective(), Uid::from_raw(owner));
     let home = User::from_uid(own).ok().flatten().map(|user| user.dir);
     let remedy = match home.filter(|home| home.is_dir()) {
-        Some(home) if path.starts_with(&home) => format!("as root, run `chown -R {own} {}`", path.display()),
+        Some(home) if path.starts_with(&home) => {
+            format!("as root, run `chown -R {own} {}`", shell::path(path))
+        }
         // For example after `sudo -E -u`.
         Some(home) => format!("this command runs as {} with another HOME than {}", name(own), home.display()),
         None => format!("set HOME or XDG_CONFIG_HOME to a folder of {}", name(own)),

@@ -8,6 +8,7 @@ use std::io::IsTerminal;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use meetpoint_proto::shell;
 use meetpoint_server::{Info, ServeConfig};
 
 use crate::log::LogFormat;
@@ -69,7 +70,8 @@ fn tokens(info: &Info) -> Vec<String> {
     let mut lines = vec![format!("API documentation: http://{}/docs", near(info.http))];
     lines.extend(info.new_admin_token.as_ref().map(|token| format!("admin token: {}", token.reveal())));
     lines.extend(info.join_token.as_ref().map(|token| {
-        let (url, token) = (&info.url, token.reveal());
+        let url = shell::word(&info.url);
+let token = shell::word(token.reveal());
         format!(
             "\nto join from another machine:\n  meetpoint node --rendezvous {url} --name NAME --join-token {token}"
         )
@@ -99,15 +101,16 @@ fn next_steps(info: &Info, files: &TokenFiles) -> Vec<String> {
 fn invite(http: SocketAddr, fingerprint: &str, admin_token: &Path) -> String {
     let mut command = "meetpoint invite".to_owned();
     let near = near(http);
+    let url = |scheme: &str| shell::word(&format!("{scheme}://{near}"));
     if !near.ip().is_loopback() {
         // No certificate authority vouches for the server, and plain HTTP is for loopback only.
-        command += &format!(" --server https://{near} --fingerprint {fingerprint}");
-    } else if format!("http://{near}") != DEFAULT_SERVER {
-        command += &format!(" --server http://{near}");
+        command += &format!(" --server {} --fingerprint {fingerprint}", url("https"));
+    } else if url("http") != DEFAULT_SERVER {
+        command += &format!(" --server {}", url("http"));
     }
     let token = admin_token.strip_prefix(".").unwrap_or(admin_token);
     if token != Path::new(DEFAULT_DATA).join("admin-token") {
-        command += &format!(" --admin-token-file {}", admin_token.display());
+        command += &format!(" --admin-token-file {}", shell::path(admin_token));
     }
     command
 }
@@ -136,7 +139,8 @@ mod tests {
         check("0.0.0.0:8080", "./meetpoint-data", "");
         check("0.0.0.0:8080", "meetpoint-data", "");
         check("0.0.0.0:9090", "./meetpoint-data", " --server http://127.0.0.1:9090");
-        check("[::]:8080", "/data", " --server http://[::1]:8080 --admin-token-file /data/admin-token");
+        check("[::]:8080", "/data", " --server \"http://[::1]:8080\" --admin-token-file /data/admin-token");
+        check("0.0.0.0:8080", "/my data", " --admin-token-file '/my data/admin-token'");
         let https = " --server https://20.0.0.7:8080 --fingerprint abc";
         check("20.0.0.7:8080", "./meetpoint-data", https);
     }

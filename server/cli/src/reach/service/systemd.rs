@@ -117,8 +117,7 @@ fn unit(unit: &Unit, program: &Path, words: &[String], config: &Path, is_root: b
     let Unit { description, command: installer, .. } = unit;
     let network = if is_root { "Wants=network-online.target\nAfter=network-online.target\n" } else { "" };
     let target = if is_root { "multi-user.target" } else { "default.target" };
-    let program = program.display().to_string();
-    let command = format!("{} {}", line(&[program]), line(words));
+    let command = format!("{} {}", executable(&program.to_string_lossy()), line(words));
     let config = quoted(&format!("XDG_CONFIG_HOME={}", config.display()));
     format!(
         "# Written by `meetpoint {installer} --install`, which replaces this file.\n\
@@ -129,6 +128,16 @@ fn unit(unit: &Unit, program: &Path, words: &[String], config: &Path, is_root: b
     )
 }
 
+/// The start of a command in a unit file. systemd expands no variable in a program's path, and refuses some characters there: a shell
+/// starts such a program.
+fn executable(path: &str) -> String {
+    if path.contains(|c: char| c.is_ascii_control() || "\"'\\*?[$".contains(c)) {
+        line(&["/bin/sh", "-c", r#"exec "$0" "$@""#, path].map(str::to_owned))
+    } else {
+        quoted(path)
+    }
+}
+
 /// Words of a command in a unit file (systemd.service(5)).
 fn line(words: &[String]) -> String {
     words.iter().map(|word| quoted(word).replace('$', "$$")).collect::<Vec<_>>().join(" ")
@@ -136,12 +145,36 @@ fn line(words: &[String]) -> String {
 
 /// One word of a unit file (systemd.syntax(7)).
 fn quoted(word: &str) -> String {
-    format!("\"{}\"", word.replace('\\', r"\\").replace('"', "\\\"").replace('%', "%%"))
+    let word = word.replace('\\', r"\\").replace('"', "\\\"").replace('%', "%%");
+    format!("\"{}\"", word.replace('\n', r"\n").replace('\r', r"\r"))
 }
 
 #[cfg(test)]
 mod tests {
+    use meetpoint_tests::lab::{is_installed, skip};
+
     use super::*;
+
+    #[test]
+    fn systemd_accepts_any_folder_name() {
+        if !is_installed("systemd-analyze") {
+            return skip("systemd_accepts_any_folder_name", "needs systemd-analyze");
+        }
+        let top = tempfile::tempdir().unwrap();
+        let mut verify = Command::new("systemd-analyze");
+        verify.arg("verify");
+        for (index, name) in ["é 100%", "o'brien", "a$b", "a\"b\\c", "two\nlines"].iter().enumerate() {
+            let folder = top.path().join(name);
+            let program = folder.join("meetpoint");
+            std::fs::create_dir(&folder).unwrap();
+            std::os::unix::fs::symlink("/bin/true", &program).unwrap();
+            let file = top.path().join(format!("up{index}.service"));
+            std::fs::write(&file, unit(&UP, &program, &[format!("--inbox={name}")], &folder, false)).unwrap();
+            verify.arg(file);
+        }
+        let output = verify.output().unwrap();
+        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    }
 
     #[test]
     fn arguments_are_quoted_for_systemd() {
