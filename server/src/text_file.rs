@@ -3,14 +3,15 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use meetpoint_io::file::read_small;
 use meetpoint_proto::text;
 
 /// Reads a text file. Accepts UTF-16 and byte order marks.
 ///
 /// # Errors
-/// The file can't be read, or is not text.
+/// The file can't be read, is too large, or is not text.
 pub fn read_text(path: &Path) -> io::Result<String> {
-    let bytes = std::fs::read(path)?;
+    let bytes = read_small(path)?;
     let text = text::decode(&bytes).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
     Ok(text.into_owned())
 }
@@ -28,6 +29,6 @@ pub fn read_secret(path: &Path) -> io::Result<String> {
 
 /// True if a path can never be read: it is not just missing or unreadable at present.
 pub(crate) fn is_wrong_path(error: &io::Error) -> bool {
-    use ErrorKind::{InvalidFilename, InvalidInput, IsADirectory, NotADirectory};
-    matches!(error.kind(), InvalidFilename | InvalidInput | IsADirectory | NotADirectory)
+    use ErrorKind::{FileTooLarge, InvalidFilename, InvalidInput, IsADirectory, NotADirectory};
+    matches!(error.kind(), FileTooLarge | InvalidFilename | InvalidInput | IsADirectory | NotADirectory)
 }

@@ -3,12 +3,15 @@
 //! The content goes to a temporary file beside the target. A commit syncs that file, gives it the target's name, and syncs the folder.
 
 use std::fs::{self, File, Metadata};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
 #[cfg_attr(unix, path = "file/unix.rs")]
 #[cfg_attr(windows, path = "file/windows.rs")]
 mod system;
+
+/// The largest file of settings, in MiB. A bundle of all public certificate authorities has less than one.
+const MAX_SETTINGS_MIB: u64 = 2;
 
 /// The permissions of a new file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +41,23 @@ impl Mode {
 /// The error of the file system.
 pub fn open_private(path: &Path) -> io::Result<File> {
     system::open_private(path)
+}
+
+/// Reads a file that a setting names, such as a token or a certificate. The limit also applies to pipes and devices.
+///
+/// # Errors
+/// [`ErrorKind::FileTooLarge`] above 2 MiB, or the error of the file system.
+pub fn read_small(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let mut file = File::open(path)?.take((MAX_SETTINGS_MIB << 20) + 1);
+    file.read_to_end(&mut bytes)?;
+    if file.limit() == 0 {
+        let reason = format!(
+            "the file has more than {MAX_SETTINGS_MIB} MiB, too much for this setting: check its name"
+        );
+        return Err(io::Error::new(ErrorKind::FileTooLarge, reason));
+    }
+    Ok(bytes)
 }
 
 /// Creates a folder and its missing parents, to which only the owner has access. An existing folder stays as it is.

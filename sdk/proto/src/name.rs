@@ -30,7 +30,8 @@ pub enum NameError {
     },
     /// A character outside letters, digits, `.`, `_` and `-`.
     #[error(
-        "a name has only letters, digits, '.', '_' and '-', and starts with a letter or digit; the character at position {position} is none of these"
+        "a name has only ASCII letters, digits, '.', '_' and '-', and starts with a letter or digit; the character at position {} is none of these",
+        position + 1
     )]
     BadCharacter {
         /// Zero-based, in characters.

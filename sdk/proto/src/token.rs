@@ -100,7 +100,9 @@ pub enum ParseTokenError {
         len: usize,
     },
     /// White space or control characters.
-    #[error("a join token has only visible ASCII characters")]
+    #[error(
+        "a join token has only visible ASCII characters, this one has a space, a line break or another character"
+    )]
     BadCharacter,
     /// The text begins like a minted token, and a part is missing or wrong.
     #[error("the join token is incomplete or has a typing error; copy all of it again")]

@@ -88,11 +88,10 @@ fn run_with_stack(args: Vec<OsString>) -> ExitCode {
 
 fn run(args: Vec<OsString>) -> ExitCode {
     let invocation = Invocation::new(help::command(&args), args);
-    let (cli, layered) = match parse(&invocation) {
-        Ok(parsed) => parsed,
+    let (cli, layered, log) = match start(&invocation) {
+        Ok(started) => started,
         Err(error) => return config::complain(error),
     };
-    let log = Log::start(cli.log_format, &cli.log_level);
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return Failure::failed(format!("no async runtime: {error}")).report(cli.log_format),
@@ -161,6 +160,17 @@ fn run(args: Vec<OsString>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(cli.log_format),
     }
+}
+
+/// Parses the settings and starts the log. Unknown variables are named also before an error, which they may have caused.
+fn start(invocation: &Invocation) -> Result<(Cli, Layered, Log), LayerError> {
+    let warnings = invocation.unknown_variables();
+    let (cli, layered) = parse(invocation).inspect_err(|_| warnings.iter().for_each(output::complain))?;
+    let log = Log::start(cli.log_format, &cli.log_level);
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    Ok((cli, layered, log))
 }
 
 /// Parses flags, environment and, for `serve`, the configuration file.

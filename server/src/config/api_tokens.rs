@@ -38,10 +38,17 @@ pub(crate) fn read_api_token(flag: &'static str, path: &Path) -> Result<Secret, 
 
 fn checked_api_token(flag: &'static str, secret: Secret) -> Result<Secret, ConfigError> {
     let text = secret.reveal();
-    let long_enough = (MIN_ADMIN_TOKEN_LEN..=MAX_ADMIN_TOKEN_LEN).contains(&text.len());
-    if long_enough && text.bytes().all(|b| b.is_ascii_graphic()) {
+    if let Some((index, found)) = text.char_indices().find(|(_, c)| !c.is_ascii_graphic()) {
+        let kind = match found {
+            ' ' => "a space",
+            '\r' | '\n' => "a line break",
+            _ => "not visible ASCII",
+        };
+        return Err(ConfigError::TokenCharacter { flag, position: index + 1, kind });
+    }
+    if (MIN_ADMIN_TOKEN_LEN..=MAX_ADMIN_TOKEN_LEN).contains(&text.len()) {
         Ok(secret)
     } else {
-        Err(ConfigError::AdminToken { flag, len: text.chars().count() })
+        Err(ConfigError::AdminToken { flag, len: text.len() })
     }
 }

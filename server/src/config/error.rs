@@ -154,7 +154,19 @@ pub enum ConfigError {
         /// True if no seed is given at all. Else a name may resolve, or an address may be here, later.
         is_final: bool,
     },
-    /// A malformed token of the REST interface.
+    /// A token of the REST interface with a character that a header can't carry.
+    #[error(
+        "{flag}: character {position} of the token is {kind}; expected {MIN_ADMIN_TOKEN_LEN} to {MAX_ADMIN_TOKEN_LEN} visible ASCII characters"
+    )]
+    TokenCharacter {
+        /// The flag that set it.
+        flag: &'static str,
+        /// The character's position, counted from 1.
+        position: usize,
+        /// The kind of the character.
+        kind: &'static str,
+    },
+    /// A token of the REST interface that is too short or too long.
     #[error(
         "{flag}: expected {MIN_ADMIN_TOKEN_LEN} to {MAX_ADMIN_TOKEN_LEN} visible ASCII characters; the given token has {len} characters"
     )]

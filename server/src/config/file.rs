@@ -19,8 +19,20 @@ pub(super) fn read(path: &Path) -> Result<toml::Table, LayerError> {
     text.parse::<toml::Table>().map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let line = 1 + before.matches('\n').count();
-        LayerError::Syntax { path: path.to_path_buf(), line, reason: error.message().to_owned() }
+        let advice = advice(text.lines().nth(line - 1).unwrap_or_default());
+        LayerError::Syntax { path: path.to_path_buf(), line, reason: format!("{}{advice}", error.message()) }
     })
+}
+
+/// The likely remedy for a line that is not TOML.
+fn advice(line: &str) -> &'static str {
+    if line.contains(['\u{2018}', '\u{2019}', '\u{201C}', '\u{201D}']) {
+        "; the line has typographic quotes: use straight ones"
+    } else if line.contains('\\') {
+        r"; write a path with backslashes in single quotes, as in 'C:\data'"
+    } else {
+        ""
+    }
 }
 
 /// Converts a value of the file to arguments.

@@ -10,6 +10,9 @@
 
 mod argv;
 mod error;
+mod mistakes;
+mod paths;
+mod unknown;
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -17,7 +20,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use clap::builder::Resettable;
-use clap::error::{ContextKind, ErrorKind};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use meetpoint_proto::shown::{HIDDEN, may_be_secret, without_passwords};
@@ -39,7 +42,7 @@ const HELP_FLAGS: [&str; 2] = ["help", "version"];
 pub struct Invocation {
     /// The command for the help, which names the variables.
     command: Command,
-    /// A copy of the command whose parser does not read the environment.
+    /// A copy of the command whose parser expands `~` and does not read the environment.
     parser: Command,
     argv: Vec<OsString>,
     /// The variables of all flags that are set and not empty.
@@ -108,7 +111,7 @@ impl Invocation {
         argv: impl IntoIterator<Item = OsString>,
         variable: impl Fn(&OsStr) -> Option<OsString>,
     ) -> Self {
-        let mut parser = without_variables(command.clone());
+        let mut parser = parser_of(command.clone());
         // This copies global flags to the subcommands.
         command.build();
         parser.build();
@@ -119,6 +122,16 @@ impl Invocation {
         let variables = set.filter(|(_, value)| is_setting(value)).collect();
         let argv = argv::normalize(&command, argv);
         Self { parser, argv, variables, command }
+    }
+
+    /// A warning for each variable of this process that begins with `MEETPOINT_` and that no command knows.
+    #[must_use]
+    pub fn unknown_variables(&self) -> Vec<String> {
+        let mut known = Vec::new();
+        variables_of(&self.command, &mut known);
+        std::env::vars_os()
+            .filter_map(|(name, value)| unknown::warning(name.to_str()?, &value.to_string_lossy(), &known))
+            .collect()
     }
 
     /// Reads the present file, and combines it with flags and environment.
@@ -178,7 +191,7 @@ impl Invocation {
             };
             additions.push(variable_addition(arg, long, &name.to_string_lossy(), value)?);
             if long == CONFIG_FLAG {
-                config = Some(value.into());
+                config = paths::expand(value.into()).ok();
             }
         }
         let Some(path) = config else { return Ok(additions) };
@@ -196,6 +209,10 @@ impl Invocation {
             }
             let addition = file_addition(arg, &path, key, &value)?;
             if !is_given(arg) && additions.iter().all(|known| known.key != addition.key) {
+                if let Some(Err(reason)) = value.as_str().map(|text| check_path(arg, trim(text))) {
+                    let value = shown_path(&addition.shown);
+                    return Err(LayerError::Value { path, key: addition.key, value, reason });
+                }
                 additions.push(addition);
             }
         }
@@ -208,8 +225,8 @@ fn unquoted(value: OsString) -> OsString {
     text.unwrap_or(value)
 }
 
-fn without_variables(command: Command) -> Command {
-    command.mut_args(|arg| arg.env(Resettable::Reset)).mut_subcommands(without_variables)
+fn parser_of(command: Command) -> Command {
+    command.mut_args(|arg| paths::expanding(arg.env(Resettable::Reset))).mut_subcommands(parser_of)
 }
 
 fn variables_of<'a>(command: &'a Command, names: &mut Vec<&'a OsStr>) {
@@ -231,8 +248,25 @@ fn shown(arg: &Arg, value: impl std::fmt::Display) -> String {
     }
 }
 
+/// Checks the value of a flag that takes a path. A key in place of its file's name gets a better message when the file is opened.
+fn check_path(arg: &Arg, text: &str) -> Result<(), String> {
+    if paths::is_path(arg) && !text.contains("-----BEGIN ") { paths::check(text) } else { Ok(()) }
+}
+
+fn shown_path(text: &str) -> String {
+    if may_be_secret(unquote(text)) { HIDDEN } else { text }.to_owned()
+}
+
 fn variable_addition(arg: &Arg, long: &str, name: &str, value: &OsStr) -> Result<Addition, LayerError> {
     let (key, name, shown) = (long.to_owned(), name.to_owned(), shown(arg, value.display()));
+    if let Some(Err(reason)) = value.to_str().map(|text| check_path(arg, text)) {
+        return Err(LayerError::Variable {
+            name,
+            flag: format!("--{long}"),
+            value: shown_path(&shown),
+            reason,
+        });
+    }
     let args = if !matches!(arg.get_action(), ArgAction::SetTrue) {
         match value.to_str().map(|text| file::normalize(arg, text)) {
             // `${FIRST},${SECOND}`, both empty.
@@ -291,16 +325,21 @@ fn setting(arg: &Arg, long: &str, matches: &ArgMatches, additions: &[Addition]) 
 }
 
 /// Turns a parser's error about a value of a variable or of the file into one that names the variable or the key.
-fn attribute_error(error: clap::Error, additions: &[Addition]) -> LayerError {
+fn attribute_error(mut error: clap::Error, additions: &[Addition]) -> LayerError {
     let flag = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
     let about = flag.trim_start_matches("--").split([' ', '=', '[']).next().unwrap_or_default();
     let is_about_value = matches!(error.kind(), ErrorKind::InvalidValue | ErrorKind::ValueValidation);
+    let mistake = mistakes::of(&error).filter(|_| is_about_value);
     let Some(addition) = additions.iter().find(|addition| is_about_value && addition.key == about) else {
+        if let Some(mistake) = mistake {
+            error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![mistake.into()]));
+        }
         return LayerError::Usage(error);
     };
     let allowed = error.get(ContextKind::ValidValue).map(|values| format!("expected one of: {values}"));
     let reason = error.source().map(ToString::to_string).or(allowed);
     let reason = reason.unwrap_or_else(|| error.kind().to_string());
+    let reason = mistake.map(|mistake| mistake + "; ").unwrap_or_default() + &reason;
     let (key, value) = (addition.key.clone(), addition.shown.clone());
     match &addition.origin {
         Origin::File(path) => LayerError::Value { path: path.clone(), key, value, reason },

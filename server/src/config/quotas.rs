@@ -104,9 +104,9 @@ fn grace(text: &str) -> Result<Duration, String> {
 /// # Errors
 /// A text that names the allowed values.
 pub fn parse_size(text: &str) -> Result<u64, String> {
-    bytes(text)
-        .map(NonZeroU64::get)
-        .map_err(|_| "expected bytes, at least 1, for example 500M or 20G".to_owned())
+    bytes(text).map(NonZeroU64::get).map_err(|_| {
+        "expected bytes, at least 1, with no unit but k, M or G, for example 500M or 20G".to_owned()
+    })
 }
 
 /// A number of bytes with an optional decimal suffix: `500k`, `12.5M`.
@@ -125,7 +125,10 @@ pub(super) fn bytes(text: &str) -> Result<NonZeroU64, String> {
         whole.checked_mul(unit)?.checked_add(fraction * unit / 1_000_000_000)
     });
     let value = value.flatten().and_then(NonZeroU64::new);
-    value.ok_or_else(|| "expected bytes per second, at least 1, for example 500k, 12.5M or 1G".to_owned())
+    value.ok_or_else(|| {
+        "expected bytes per second, at least 1, with no unit but k, M or G, for example 500k, 12.5M or 1G"
+            .to_owned()
+    })
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use meetpoint_io::file::read_small;
 use meetpoint_proto::text;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -14,7 +15,7 @@ const MAX_LABEL_LEN: usize = 40;
 
 /// Reads a PEM file. The text around its sections may have any encoding.
 pub(super) fn read(path: &Path) -> io::Result<String> {
-    let bytes = std::fs::read(path)?;
+    let bytes = read_small(path)?;
     match text::decode(&bytes) {
         Ok(text) => Ok(text.into_owned()),
         Err(_) if bytes.first() == Some(&DER_SEQUENCE) => {

@@ -5,7 +5,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use meetpoint_cluster_machine::Config;
-use meetpoint_proto::text::is_service_link;
+use meetpoint_io::file::read_small;
+use meetpoint_proto::text::{decode, is_service_link};
 
 use super::{Builder, Secrets};
 use crate::error::StartError;
@@ -133,8 +134,10 @@ fn secrets(find: impl Fn(&[&'static str]) -> Variable) -> Result<Secrets, StartE
         return Ok(Secrets(vec![secret]));
     }
     let Some((name, file)) = find(SECRET_FILE) else { return Ok(Secrets::default()) };
-    let text = std::fs::read_to_string(&file).map_err(|error| wrong(name, format!("{file}: {error}")))?;
-    Secrets::of_file(&text).map_err(|error| wrong(name, format!("{file}: {error}")))
+    let unusable = |error: &dyn Display| wrong(name, format!("{file}: {error}"));
+    let bytes = read_small(file.as_ref()).map_err(|error| unusable(&error))?;
+    let text = decode(&bytes).map_err(|error| unusable(&error))?;
+    Secrets::of_file(&text).map_err(|error| unusable(&error))
 }
 
 /// Reads `500ms`, `2s` or `2`.

@@ -6,4 +6,6 @@ mod output;
 mod running;
 mod scratch;
 mod secrets;
+mod shells;
+mod typed;
 mod unit;

@@ -161,7 +161,7 @@ fn errors_name_the_variable() {
     check(
         "MEETPOINT_EXTERNAL_IP",
         "x y",
-        "MEETPOINT_EXTERNAL_IP=x y: expected an IP address, or a name that leads to it (--external-ip <IP|NAME>)",
+        "MEETPOINT_EXTERNAL_IP=x y: the value has a space; expected an IP address, or a name that leads to it (--external-ip <IP|NAME>)",
     );
     check("MEETPOINT_OPEN_JOIN", "2", "MEETPOINT_OPEN_JOIN=2: expected true or false (--open-join)");
 }

@@ -90,11 +90,15 @@ fn renames(admin: &mut Operator) {
     admin.click("Rename");
     admin.fill("name", "the attic");
     admin.click("Rename");
-    admin.sees("dialog [role=alert]", "a name has only letters");
+    admin.sees("dialog [role=alert]", "a name has only ASCII letters");
     admin.fill("name", "attic");
     admin.confirm("whoever is called nas next", "nodes rename nas attic", "Rename");
     admin.is_told("nas is now attic.", &[format!("node.rename default/{id}")]);
     assert_eq!(admin.find("nodes", "id", &id)["name"], "attic");
     admin.sees("h1", "attic");
     admin.sees("section[aria-label=Events]", "nas was renamed to attic");
+    admin.click("Replace");
+    admin.confirm("The old machine is locked out", "nodes replace attic", "Replace");
+    admin.sees("dialog [role=alert]", "has logged in as attic");
+    admin.click("Cancel");
 }

@@ -1,0 +1,27 @@
+//! Names the usual typing mistakes in a refused value. A flag's own parser says only what it expects.
+
+use clap::error::{ContextKind, ContextValue};
+
+pub(super) const COMMENT: &str = "the comment is part of the value: move it to a line of its own";
+
+/// Whether a comment follows the value. systemd and `docker run --env-file` pass it on.
+pub(super) fn has_comment(text: &str) -> bool {
+    text.split(char::is_whitespace).skip(1).any(|word| word.starts_with(['#', ';']))
+}
+
+/// The mistake in the value of a parser's error, from which secrets have been removed.
+pub(super) fn of(error: &clap::Error) -> Option<String> {
+    let Some(ContextValue::String(text)) = error.get(ContextKind::InvalidValue) else { return None };
+    if has_comment(text) {
+        return Some(COMMENT.to_owned());
+    }
+    let port = text.rsplit_once(':').and_then(|(_, port)| port.parse::<u64>().ok());
+    if let Some(port) = port.filter(|port| *port > u64::from(u16::MAX)) {
+        return Some(format!("the port {port} is above {}", u16::MAX));
+    }
+    Some(match text.chars().find(|c| !c.is_ascii_graphic() || *c == ';')? {
+        ' ' => "the value has a space".to_owned(),
+        ';' => "the value has a semicolon, but lists take commas".to_owned(),
+        other => format!("the value has the character {other:?} (U+{:04X})", u32::from(other)),
+    })
+}

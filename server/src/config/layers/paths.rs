@@ -1,0 +1,52 @@
+//! Paths in settings. No shell has read a variable of a service or the configuration file, and a misread `--data` would start an empty
+//! server with a new key. A path that exists is always taken as it is written.
+
+use std::any::TypeId;
+use std::path::{Path, PathBuf};
+
+use clap::Arg;
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
+
+use super::mistakes::{COMMENT, has_comment};
+
+/// Whether the values of an argument are paths.
+pub(super) fn is_path(arg: &Arg) -> bool {
+    arg.get_value_parser().type_id() == TypeId::of::<PathBuf>()
+}
+
+/// Makes an argument that takes paths expand `~`.
+pub(super) fn expanding(arg: Arg) -> Arg {
+    if is_path(&arg) { arg.value_parser(PathBufValueParser::new().try_map(expand)) } else { arg }
+}
+
+/// Replaces a leading `~` with the user's home.
+pub(super) fn expand(path: PathBuf) -> Result<PathBuf, &'static str> {
+    match path.strip_prefix("~") {
+        Ok(rest) if !path.exists() => {
+            let home = std::env::home_dir().filter(|home| home.is_absolute());
+            Ok(home.ok_or("this user has no home for `~`: write the whole path")?.join(rest))
+        }
+        _ => Ok(path),
+    }
+}
+
+/// Refuses a path of a variable or of the file whose missing part looks like a mistake.
+pub(super) fn check(text: &str) -> Result<(), String> {
+    let path = expand(text.into())?;
+    let existing = path.ancestors().find(|folder| folder.exists()).unwrap_or(Path::new(""));
+    let missing = path.strip_prefix(existing).unwrap_or(&path).to_string_lossy();
+    let mistake = if has_comment(&missing) {
+        COMMENT
+    } else if missing.contains(char::is_control) {
+        "the path has a control character, as TOML makes of \\t or \\n in double quotes: use single quotes"
+    } else if missing.starts_with(['~', '$', '%']) || missing.contains("${") {
+        "variables and `~user` are not expanded here: write the whole path"
+    } else if missing.starts_with(['"', '\'', '\u{2018}', '\u{201C}', '\u{201E}']) || missing.ends_with('"') {
+        "a quotation mark is part of the path: remove it"
+    } else if cfg!(unix) && missing.contains('\\') {
+        "a backslash is part of the name on this system: separate folders with /, and write spaces as they are"
+    } else {
+        return Ok(());
+    };
+    Err(format!("{mistake}. If this name is intended, create it first"))
+}
