@@ -1,6 +1,9 @@
 //! `meetpoint ssh-config`: writes entries for OpenSSH, so that plain `ssh home` reaches a machine.
 //!
 //! The entries stand at the top of the configuration, because the first value counts (ssh_config(5)). The rest of the file is unchanged.
+//! Machines choose their own names, so a name that the user has for another host gets no entry.
+
+mod own_entries;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -9,7 +12,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use meetpoint_io::file::{AtomicFile, Mode};
-use meetpoint_proto::name::is_same_name;
+use meetpoint_proto::name::{NodeName, is_same_name};
 
 use super::list::{Machine, machines};
 use crate::args::SshConfigArgs;
@@ -17,6 +20,7 @@ use crate::exit::Failure;
 use crate::home;
 use crate::output;
 use crate::program;
+use own_entries::{Claim, OwnEntries};
 
 /// The offer that is an SSH server.
 const OFFER: &str = "ssh";
@@ -40,15 +44,24 @@ pub(crate) async fn ssh_config(args: SshConfigArgs) -> Result<(), Failure> {
     };
     let (known, rest) = split(&text);
     let named: BTreeSet<String> = args.nodes.iter().cloned().collect();
-    let hosts = match (args.remove, named.is_empty()) {
+    let own = OwnEntries::read(&rest, &home::of_openssh().unwrap_or_default());
+    let mut hosts = match (args.remove, named.is_empty()) {
         (true, true) => BTreeSet::new(),
         (true, false) => {
             let is_named = |host: &String| named.iter().any(|name| is_same_name(name, host));
             known.into_iter().filter(|host| !is_named(host)).collect()
         }
-        (false, true) => &known | &offered(&args).await?,
-        (false, false) => &known | &named,
+        (false, true) => {
+            let mut found = &offered(&args).await? - &known;
+            found.retain(|host| passes(check(host, &own).and_then(|()| check_unnamed(host, &own))));
+            &known | &found
+        }
+        (false, false) => {
+            named.iter().try_for_each(|host| check(host, &own)).map_err(Failure::usage)?;
+            &known | &named
+        }
     };
+    hosts.retain(|host| passes(check(host, &own)));
     let block = if hosts.is_empty() { String::new() } else { block(&program::path()?, &hosts) };
     write(&file, &format!("{block}{rest}")).map_err(unusable)?;
     let hosts: Vec<String> = hosts.iter().map(|host| format!("`ssh {host}`")).collect();
@@ -57,6 +70,34 @@ pub(crate) async fn ssh_config(args: SshConfigArgs) -> Result<(), Failure> {
     } else {
         format!("{} works from now on, by {}", hosts.join(", "), file.display())
     })
+}
+
+/// Checks that OpenSSH can read a name, and that the user does not lead it elsewhere.
+fn check(host: &str, own: &OwnEntries) -> Result<(), String> {
+    host.parse::<NodeName>().map_err(|error| format!("{host:?} gets no entry: {error}"))?;
+    if own.claim(host) == Claim::Route {
+        return Err(format!(
+            "{host} gets no entry, because your own entry says where that name leads: remove yours, or rename the machine"
+        ));
+    }
+    Ok(())
+}
+
+/// Checks that a machine which the user has not named can't be mistaken for another host.
+fn check_unnamed(host: &str, own: &OwnEntries) -> Result<(), String> {
+    let reason = if own.claim(host) != Claim::None {
+        "you have your own entry for that name"
+    } else if host.contains('.') || is_same_name(host, "localhost") {
+        "a host outside the cluster may have that name"
+    } else {
+        return Ok(());
+    };
+    Err(format!("{host} gets no entry, because {reason}: `meetpoint ssh-config {host}` adds one"))
+}
+
+/// Whether a check has passed. A failure is reported.
+fn passes(checked: Result<(), String>) -> bool {
+    checked.map_err(output::complain).is_ok()
 }
 
 /// The machines that offer SSH now.

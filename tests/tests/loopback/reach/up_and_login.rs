@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use meetpoint_lab::Process;
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
+use meetpoint_tests::command::{fails, succeeds};
 use meetpoint_tests::port::free_port;
 use nix::unistd::Uid;
 
@@ -207,6 +208,30 @@ fn the_generated_ssh_configuration_connects() {
     assert_eq!(said(&run(ssh, b"SSH-2.0")), "0.2-HSS");
     assert!(!write(&["--remove", "nas"]).contains("nas"));
     assert_eq!(write(&["--remove"]), own);
+}
+
+#[test]
+fn ssh_config_leaves_the_users_hosts_alone_and_checks_names() {
+    let cluster = Cluster::start();
+    let home = tempfile::tempdir().expect("a directory");
+    cluster.log_in(home.path(), "laptop");
+    let names = ["home", "nas", "pi", "git.example.com"];
+    let _machines = names.map(|name| cluster.up(name, &["--offer", "ssh=22"]));
+    let file = home.path().join("config");
+    std::fs::write(&file, "Host nas\n  HostName 192.0.2.7\nHost pi\n  User ada\n").expect("a file");
+    let command = |args: &[&str]| at_home(home.path(), &[&["ssh-config", "--file", "config"], args].concat());
+    let text = || std::fs::read_to_string(&file).expect("a file");
+    let entries = || names.map(|name| text().contains(&format!("pipe {name}:ssh")));
+    let told = succeeds(&mut command(&[]));
+    assert_eq!(entries(), [true, false, false, false]);
+    assert_eq!(told.matches("gets no entry").count(), 3, "{told}");
+    for name in ["nas", "*", "Ada's PC", "a\nb", ""] {
+        fails(&mut command(&[name]), "gets no entry");
+    }
+    succeeds(&mut command(&["pi", "git.example.com"]));
+    std::fs::write(&file, text() + "Host home\n  ProxyJump nas\n").expect("a file");
+    succeeds(&mut command(&[]));
+    assert_eq!(entries(), [false, false, true, true]);
 }
 
 /// A service can't ask a user, so it accepts files from machines that it knows by name.
