@@ -29,6 +29,8 @@ pub(super) enum Ask {
     Files,
     /// Receive files from this stream. A file that fails does not stop the others.
     EachFile,
+    /// As `EachFile`, with empty folders and links in the list. Earlier releases would store those as empty files.
+    Tree,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,13 +3,15 @@
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::net::UnixListener;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, UNIX_EPOCH};
 
 use meetpoint_tests::binary::{STEP_TIMEOUT, send_signal};
+use meetpoint_tests::command::succeeds;
 use meetpoint_tests::poll::poll;
 use nix::sys::signal::Signal;
 use nix::unistd::Uid;
@@ -162,5 +164,38 @@ fn file_names_and_modification_times_are_preserved() {
     for name in names {
         let arrived = folder.path().join("inbox/papers").join(OsStr::from_bytes(name));
         assert_eq!(fs::read(&arrived).unwrap_or_else(|error| panic!("{arrived:?}: {error}")), name);
+    }
+}
+
+#[test]
+fn links_and_empty_folders_arrive_and_whatever_is_left_out_is_named() {
+    let cluster = Cluster::start();
+    let (folder, _home) = prepare(&cluster);
+    let papers = folder.path().join("papers");
+    let arrived = folder.path().join("inbox/papers");
+    fs::create_dir_all(papers.join("refs/tags")).expect("a folder");
+    set_mode(&papers.join("refs/tags"), 0o700);
+    fs::write(papers.join("text"), "text").expect("a file");
+    symlink("../text", papers.join("refs/link")).expect("a link");
+    let send = || cluster.command(&["send", "--as", "laptop", &papers.display().to_string(), "home"]);
+    for _ in 0..2 {
+        succeeds(&mut send());
+        assert_eq!(arrived.join("refs/link").read_link().expect("a link"), Path::new("../text"));
+        assert_eq!(arrived.join("refs/tags").metadata().expect("a folder").permissions().mode(), 0o40_700);
+    }
+
+    symlink("..", papers.join("outward")).expect("a link");
+    symlink(&papers, papers.join("absolute")).expect("a link");
+    UnixListener::bind(papers.join("socket")).expect("a socket");
+    fs::remove_file(papers.join("text")).expect("a file");
+    symlink("refs", papers.join("text")).expect("a link");
+    let output = send().output().expect("it runs");
+    let why = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(1) && why.contains("4 of 6 files"), "{why}");
+    for name in ["outward", "absolute", "socket", "text"] {
+        assert!(
+            why.contains(&format!("{name} is not sent")) && !arrived.join(name).is_symlink(),
+            "{name}: {why}"
+        );
     }
 }

@@ -5,7 +5,7 @@ use std::io::{Read as _, Write as _};
 
 use meetpoint::{Node, RecvStream, SendStream};
 use meetpoint_tests::binary::STEP_TIMEOUT;
-use meetpoint_tests::command::started;
+use meetpoint_tests::command::{fails, started};
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
@@ -107,6 +107,9 @@ async fn todays_commands_reach_a_released_machine_and_send_it_files() {
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
         assert!(output.stdout.starts_with(said.as_bytes()), "{}", String::from_utf8_lossy(&output.stdout));
     }
+    let empty = tempfile::tempdir().expect("a directory");
+    let mut send = cluster.command(&["send", &empty.path().display().to_string(), &film, "former"]);
+    block_in_place(|| fails(&mut send, "empty folders: update it\nmeetpoint: 1 of 2 files were not sent"));
     let mut proxy = cluster.command(&["proxy", "--listen", "127.0.0.1:0", "--via", "former"]);
     block_in_place(|| started(&mut proxy, "by way of").expect_log("of an earlier release", STEP_TIMEOUT))
         .expect("a warning");

@@ -5,6 +5,7 @@
 //! that can't be read or stored does not stop the others; the first releases transfer all or none. Both sides block, and run on threads of
 //! their own.
 
+mod links;
 mod names;
 mod prompt;
 mod receive;
@@ -37,6 +38,16 @@ pub(super) enum TransferMode {
     Each,
 }
 
+/// An entry of the list that has no content.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Special {
+    /// A folder that no other entry is in.
+    Folder,
+    /// A symbolic link with this target, whose names are separated by `/`.
+    Link(Vec<u8>),
+}
+
 /// One file, as the sender has it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
@@ -53,6 +64,9 @@ struct Entry {
     /// The permissions of the folders and of the file, unless everybody may read them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     modes: Vec<u32>,
+    /// `None` for a regular file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    special: Option<Special>,
 }
 
 impl Entry {

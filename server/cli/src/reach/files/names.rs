@@ -93,6 +93,12 @@ pub(super) fn partial(place: &Path) -> PathBuf {
     place.with_file_name(partial)
 }
 
+/// Whether [`partial`] could return this path, also where case is ignored.
+pub(super) fn is_partial(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().as_encoded_bytes().to_ascii_lowercase();
+    name.starts_with(b".") && name.ends_with(b".part")
+}
+
 #[cfg(all(test, unix))]
 mod tests {
     use std::ffi::OsStr;

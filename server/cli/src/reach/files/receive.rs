@@ -21,8 +21,8 @@ use super::names::{folded, partial, place};
 use super::segments::Segments;
 use super::system::{self, mode, set_mode};
 use super::{
-    BUFFER_LEN, Entry, ExistingPart, Hash, Reply, TransferMode, copy, hash_start, prompt, read_json,
-    write_json,
+    BUFFER_LEN, Entry, ExistingPart, Hash, Reply, Special, TransferMode, copy, hash_start, links, prompt,
+    read_json, write_json,
 };
 
 /// Longest wait for an interrupted transfer to release its file.
@@ -141,6 +141,9 @@ impl Inbox {
             return Err(io::Error::other(format!("two files are called {name:?}")));
         }
         system::check_links(&self.folder, &place)?;
+        if entry.special.is_some() {
+            return Ok(Target { entry, place, is_there: false, known: ExistingPart::default(), allowed: 0 });
+        }
         let found = fs::symlink_metadata(&place).ok();
         let is_there = match &found {
             Some(found) if found.is_file() && found.len() == entry.len => true,
@@ -209,6 +212,11 @@ impl Inbox {
         let Target { entry, place, is_there, known, allowed } = target;
         let name = entry.label();
         let named = |error| named(&name, error);
+        // Earlier entries may have added links since the list was checked.
+        system::check_links(&self.folder, place)?;
+        if let Some(special) = &entry.special {
+            return self.create_special(target, special).map_err(named);
+        }
         let mut start = [0; 8];
         from.read_exact(&mut start)?;
         let start = u64::from_be_bytes(start);
@@ -255,6 +263,33 @@ impl Inbox {
             ErrorKind::AlreadyExists => exists(&name),
             _ => named(error),
         })
+    }
+
+    /// Creates an empty folder or a link, unless it exists.
+    fn create_special(&self, target: &Target, special: &Special) -> io::Result<()> {
+        let Target { entry, place, .. } = target;
+        self.create_folders(target)?;
+        let created = match special {
+            Special::Folder if place.is_dir() => Ok(()),
+            Special::Folder => {
+                system::create_folder(place, entry.allowed(entry.path.len().saturating_sub(1)) | 0o700)
+            }
+            Special::Link(bytes) => self.create_link(place, &system::link_target(bytes)?),
+        };
+        created.map_err(
+            |error| if error.kind() == ErrorKind::AlreadyExists { exists(&entry.label()) } else { error },
+        )
+    }
+
+    fn create_link(&self, place: &Path, target: &Path) -> io::Result<()> {
+        links::check_new(&self.folder, place, target)?;
+        if place.read_link().is_ok_and(|former| former == target) {
+            return Ok(());
+        }
+        if self.replaces && place.symlink_metadata().is_ok_and(|found| !found.is_dir()) {
+            fs::remove_file(place)?;
+        }
+        system::symlink(target, place)
     }
 
     /// Opens the partial file. From its first byte on, it has no wider permissions than the complete file.

@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Seek as _, SeekFrom, Write};
-use std::path::{Path, PathBuf};
+use std::path::{Path, PathBuf, is_separator};
 use std::time::{Instant, UNIX_EPOCH};
 
 use sha2::{Digest as _, Sha256};
@@ -17,8 +17,8 @@ use super::super::wire::{self, Ask};
 use super::names::spell;
 use super::segments::ContentWriter;
 use super::{
-    BUFFER_LEN, Entry, ExistingPart, Hash, MAX_LIST_LEN, Reply, TransferMode, copy, hash_start, read_json,
-    system, write_json,
+    BUFFER_LEN, Entry, ExistingPart, Hash, MAX_LIST_LEN, Reply, Special, TransferMode, copy, hash_start,
+    read_json, system, write_json,
 };
 use crate::args::SendFilesArgs;
 use crate::exit::Failure;
@@ -126,20 +126,14 @@ fn fitting(files: &[(PathBuf, Entry)]) -> usize {
 async fn deliver(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) -> Result<Sent, Failure> {
     let mut left_out = 0;
     loop {
-        let (stream, verdict, transfer_mode) = ask(access, node).await?;
-        if transfer_mode == TransferMode::Together {
-            files.retain(|(path, _)| {
-                let is_short = path.file_name().is_none_or(|name| name.len() <= MAX_FORMER_NAME_LEN);
-                if !is_short {
-                    leave_out(
-                        &mut left_out,
-                        path.display(),
-                        "its name is too long for the program there: update it",
-                    );
-                }
-                is_short
-            });
-        }
+        let has_special = files.iter().any(|(_, entry)| entry.special.is_some());
+        let (stream, verdict, accepted) = ask(access, node, has_special).await?;
+        let transfer_mode = if accepted == Ask::Files { TransferMode::Together } else { TransferMode::Each };
+        files.retain(|(path, entry)| {
+            let Some(why) = unsupported(&accepted, path, entry) else { return true };
+            leave_out(&mut left_out, path.display(), why);
+            false
+        });
         let (to, from) = (SyncIoBridge::new(stream.send), SyncIoBridge::new(stream.recv));
         let sending = tokio::task::spawn_blocking(move || {
             let outcome = transfer(&files, transfer_mode, to, from);
@@ -159,27 +153,39 @@ async fn deliver(access: &Access, node: &str, mut files: Vec<(PathBuf, Entry)>) 
     }
 }
 
-/// Opens a stream for files, and finds out which mode of transfer the other node supports.
-async fn ask(access: &Access, node: &str) -> Result<(Stream, Option<StreamOutcome>, TransferMode), Failure> {
-    let open = async |ask: Ask| {
+/// The reason why a node that has accepted this request can't take an entry.
+fn unsupported(accepted: &Ask, path: &Path, entry: &Entry) -> Option<&'static str> {
+    if entry.special.is_some() && *accepted != Ask::Tree {
+        return Some("the program there takes no links or empty folders: update it");
+    }
+    let is_long = path.file_name().is_some_and(|name| name.len() > MAX_FORMER_NAME_LEN);
+    (is_long && *accepted == Ask::Files).then_some("its name is too long for the program there: update it")
+}
+
+/// Opens a stream for files, and returns it with the request that the other node has accepted.
+async fn ask(
+    access: &Access,
+    node: &str,
+    has_special: bool,
+) -> Result<(Stream, Option<StreamOutcome>, Ask), Failure> {
+    let mut ask = if has_special { Ask::Tree } else { Ask::EachFile };
+    loop {
         let (mut stream, verdict) = access.stream(node).await?;
         let opened = async {
             wire::write(&mut stream.send, &ask).await?;
             wire::opened(&mut stream.recv).await
         };
-        Ok::<_, Failure>((opened.await, stream, verdict))
-    };
-    let (opened, stream, verdict) = open(Ask::EachFile).await?;
-    match opened {
-        // The first releases do not know this request, and end the stream.
-        Err(error) if error.kind() == ErrorKind::UnexpectedEof => {}
-        opened => return opened.map(|()| (stream, verdict, TransferMode::Each)).map_err(Failure::failed),
+        let Err(error) = opened.await else { return Ok((stream, verdict, ask)) };
+        // A release that does not know a request breaks the stream off; the first releases end it.
+        ask = match ask {
+            Ask::Tree if error.kind() != ErrorKind::ConnectionRefused => Ask::EachFile,
+            Ask::EachFile if error.kind() == ErrorKind::UnexpectedEof => Ask::Files,
+            _ => return Err(Failure::failed(error)),
+        };
     }
-    let (opened, stream, verdict) = open(Ask::Files).await?;
-    opened.map(|()| (stream, verdict, TransferMode::Together)).map_err(Failure::failed)
 }
 
-/// All regular files that can be read, with their names at the other side.
+/// All files, links and empty folders that can be read, with their names at the other side.
 fn list(paths: &[PathBuf]) -> List {
     let mut list = List::default();
     for path in paths.iter().flat_map(|path| system::expand(path)) {
@@ -207,22 +213,39 @@ impl List {
     fn try_add(&mut self, path: &Path, folders: &[(OsString, u32)], name: OsString) -> io::Result<()> {
         let found = fs::symlink_metadata(path)?;
         let names = [folders, &[(name, system::mode(&found) & 0o777)]].concat();
+        let special = |special| (path.to_owned(), Entry { special: Some(special), ..entry(&names, 0) });
         if found.is_dir() {
             let mut inside: Vec<_> = fs::read_dir(path)?.collect::<Result<_, _>>()?;
             inside.sort_by_key(fs::DirEntry::file_name);
+            let count = self.files.len();
             for entry in inside {
                 self.add(&entry.path(), &names, entry.file_name());
             }
+            if self.files.len() == count {
+                self.files.push(special(Special::Folder));
+            }
+        } else if found.is_symlink() {
+            self.files.push(special(link(path)?));
         } else if found.is_file() {
             File::open(path)?;
             let modified = found.modified().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
             let entry = Entry { modified_s: modified.map(|at| at.as_secs()), ..entry(&names, found.len()) };
             self.files.push((path.to_owned(), entry));
         } else {
-            output::complain(format_args!("{} is not sent: it is no regular file", path.display()));
+            return Err(io::Error::other("it is no regular file, folder or link"));
         }
         Ok(())
     }
+}
+
+/// Reads a link. Absolute paths differ between systems, so the receiver could not recognise all of them.
+fn link(path: &Path) -> io::Result<Special> {
+    let target = path.read_link()?;
+    if target.has_root() {
+        return Err(io::Error::other("the link has an absolute target: make it relative"));
+    }
+    let portable = |byte: &u8| if is_separator(char::from(*byte)) { b'/' } else { *byte };
+    Ok(Special::Link(target.as_os_str().as_encoded_bytes().iter().map(portable).collect()))
 }
 
 /// The entry of a file. `names` has its folders, and last its own name.
@@ -242,6 +265,7 @@ fn entry(names: &[(OsString, u32)], len: u64) -> Entry {
         executable: file & 0o100 != 0,
         modes: if is_open { Vec::new() } else { modes },
         modified_s: None,
+        special: None,
     }
 }
 
@@ -298,6 +322,7 @@ fn send_all(
         let mut outlet = ContentWriter::new(to, transfer_mode);
         let written = match &known.refused {
             Some(reason) => Err(io::Error::other(reason.clone())),
+            None if entry.special.is_some() => Ok(()),
             None => send_file(path, entry, &known, &mut outlet, |start, count| {
                 done += start + count as u64;
                 sent.bytes += count as u64;

@@ -4,9 +4,11 @@ use std::ffi::OsString;
 use std::fs::{DirBuilder, File, Metadata, Permissions};
 use std::io;
 use std::os::unix::ffi::OsStringExt as _;
+pub(super) use std::os::unix::fs::symlink;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+pub(super) use super::links::check_path as check_links;
 use super::names::spell;
 
 /// A received name, as this system can store it. macOS takes UTF-8 only.
@@ -19,9 +21,9 @@ pub(super) fn is_folder_of_settings(name: &[u8]) -> bool {
     cfg!(target_os = "macos") && name.eq_ignore_ascii_case(b"Library")
 }
 
-/// The links in an inbox are its owner's choice.
-pub(super) fn check_links(_inbox: &Path, _place: &Path) -> io::Result<()> {
-    Ok(())
+/// The target of a received link, as this system can store it.
+pub(super) fn link_target(bytes: &[u8]) -> io::Result<PathBuf> {
+    Ok(name(bytes.to_vec()).into())
 }
 
 /// The files that a word of the command line stands for. The shell has replaced wildcards.

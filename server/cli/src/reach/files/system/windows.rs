@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
+pub(super) use std::os::windows::fs::symlink_file as symlink;
 use std::path::{Path, PathBuf};
 
 use meetpoint_io::file::{Mode, create_private_folder};
@@ -34,6 +35,11 @@ pub(super) fn check_links(inbox: &Path, place: &Path) -> io::Result<()> {
         Some(_) => Err(io::Error::other("a folder on its path is a link")),
         None => Ok(()),
     }
+}
+
+/// Refuses a received link: only privileged users can create one.
+pub(super) fn link_target(_bytes: &[u8]) -> io::Result<PathBuf> {
+    Err(io::Error::other("an inbox on Windows takes no links"))
 }
 
 /// A service's private files could be the system's alone, so they take the access list of the inbox.
