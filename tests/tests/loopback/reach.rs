@@ -14,6 +14,7 @@ mod closing;
 mod files;
 mod inbox;
 mod install;
+mod localhost;
 mod operated;
 mod order;
 mod own_offers;

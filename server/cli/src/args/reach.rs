@@ -380,7 +380,7 @@ impl FromStr for Offer {
 fn host_and_port(text: &str) -> Option<String> {
     let page = ["http://", "https://"].into_iter().find_map(|scheme| text.strip_prefix(scheme));
     let text = page.map_or(text, |page| page.strip_suffix('/').unwrap_or(page));
-    let (host, port) = text.rsplit_once(':').unwrap_or(("127.0.0.1", text));
+    let (host, port) = text.rsplit_once(':').unwrap_or(("localhost", text));
     let is_port = port.parse::<u16>().is_ok_and(|port| port > 0);
     let is_host = !host.is_empty() && host.chars().all(|c| c.is_alphanumeric() || "-._:[]%".contains(c));
     (is_port && is_host).then(|| format!("{host}:{port}"))
@@ -467,6 +467,8 @@ impl fmt::Display for Target {
 pub(crate) struct Route {
     pub(crate) target: Target,
     pub(crate) listen: SocketAddr,
+    /// Whether the user has named no IP address, so that the port is also opened at `::1`.
+    pub(crate) is_localhost: bool,
     pub(crate) is_udp: bool,
 }
 
@@ -482,12 +484,12 @@ impl ForwardArgs {
             };
             let (listen, is_udp) =
                 listen.strip_prefix("udp:").map_or((&**listen, false), |addr| (addr, true));
-            let port = listen.parse::<u16>().map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-            let at_localhost = listen.strip_prefix("localhost:").map(|port| format!("127.0.0.1:{port}"));
-            let addr = port.or_else(|_| at_localhost.as_deref().unwrap_or(listen).parse());
+            let port = listen.strip_prefix("localhost:").unwrap_or(listen).parse::<u16>().ok();
+            let addr =
+                port.map_or_else(|| listen.parse(), |port| Ok(SocketAddr::from(([127, 0, 0, 1], port))));
             let listen =
                 addr.map_err(|_| format!("{target}: {listen:?} is no port or IP:PORT to listen at"))?;
-            Ok(Route { target: target.parse()?, listen, is_udp })
+            Ok(Route { target: target.parse()?, listen, is_localhost: port.is_some(), is_udp })
         };
         self.routes.chunks(2).map(route).collect()
     }
@@ -501,19 +503,19 @@ mod tests {
     fn offers_are_ports_addresses_or_sockets() {
         let tcp = |address: &str| Some(Address::Tcp(address.to_owned()));
         for (text, address) in [
-            ("ssh=22", tcp("127.0.0.1:22")),
+            ("ssh=22", tcp("localhost:22")),
             ("web = nas.local:8080", tcp("nas.local:8080")),
             ("web=[::1]:8080", tcp("[::1]:8080")),
             ("web=http://localhost:8080/", tcp("localhost:8080")),
             ("web=*:8080", None),
             ("web=http://localhost/a:80", None),
             ("db=unix:/run/db.sock", Some(Address::Unix("/run/db.sock".into()))),
-            ("dns=udp:53", Some(Address::Udp("127.0.0.1:53".to_owned()))),
+            ("dns=udp:53", Some(Address::Udp("localhost:53".to_owned()))),
             ("dns=udp:[::1]:53", Some(Address::Udp("[::1]:53".to_owned()))),
             ("dns=udp:", None),
             (" Internet", Some(Address::Network(Network::Internet))),
             ("lan", Some(Address::Network(Network::Lan))),
-            ("internet=3128", tcp("127.0.0.1:3128")),
+            ("internet=3128", tcp("localhost:3128")),
             ("ssh", None),
             ("ssh=", None),
             ("ssh=0", None),
@@ -543,6 +545,7 @@ mod tests {
         let route = |node: &str, offer: &str, listen: &str| Route {
             target: Target { node: node.to_owned(), offer: offer.to_owned() },
             listen: listen.parse().expect("an address"),
+            is_localhost: listen.starts_with("127."),
             is_udp: offer == "dns",
         };
         let four = [

@@ -1,11 +1,12 @@
 //! The request handlers of `meetpoint up`: they serve the streams that other nodes open.
 
 use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint::{Connection, Node};
-use meetpoint_io::local;
+use meetpoint_io::{dial, local};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -57,7 +58,7 @@ async fn answer(table: &Arc<OfferTable>, node: &Node, guest: &Guest, mut stream:
             Err(reason) => refuse(&mut stream.send, reason).await?,
         },
         Ask::Files => return take_files(table, guest, stream, TransferMode::Together).await,
-        Ask::EachFile => return take_files(table, guest, stream, TransferMode::Each).await,
+        Ask::EachFile | Ask::Tree => return take_files(table, guest, stream, TransferMode::Each).await,
     }
     wire::finish(&mut stream.send).await;
     Ok(())
@@ -114,7 +115,8 @@ pub(super) type Local = Either<TcpStream, local::Stream>;
 pub(super) async fn connect(address: &Address) -> io::Result<Local> {
     match address {
         Address::Tcp(address) => {
-            let stream = TcpStream::connect(address).await?;
+            let (host, port) = split_address(address).ok_or(io::ErrorKind::InvalidInput)?;
+            let stream = connect_tcp(host, port).await?;
             stream.set_nodelay(true)?;
             Ok(Local::Left(stream))
         }
@@ -124,6 +126,28 @@ pub(super) async fn connect(address: &Address) -> io::Result<Local> {
         }
         Address::Network(_) => Err(io::Error::other("it is no port: use it by `meetpoint proxy --via`")),
     }
+}
+
+/// Connects to a host. [`dial`] starts its attempts as tasks, which overtake each other, so addresses that need no look-up are tried
+/// here: connections then reach the service in their order.
+async fn connect_tcp(host: &str, port: u16) -> io::Result<TcpStream> {
+    if let Ok(ip) = host.parse::<IpAddr>() {
+        return TcpStream::connect((ip, port)).await;
+    }
+    if !host.eq_ignore_ascii_case("localhost") {
+        return dial::connect(host, port).await;
+    }
+    match TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await {
+        // The first error is reported, because the machine may lack IPv6.
+        Err(error) => TcpStream::connect((Ipv6Addr::LOCALHOST, port)).await.or(Err(error)),
+        connected => connected,
+    }
+}
+
+/// The host, without brackets, and the port of an offer's HOST:PORT.
+pub(super) fn split_address(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some((host.trim_matches(['[', ']']), port.parse().ok()?))
 }
 
 async fn splice_local(local: Local, stream: Stream) -> io::Result<()> {

@@ -1,6 +1,7 @@
 //! `meetpoint forward`: forwards local ports to the offers of other nodes.
 
 use std::io;
+use std::net::{Ipv6Addr, SocketAddr};
 
 use tokio::net::TcpStream;
 
@@ -9,6 +10,7 @@ use super::connections::{Connections, WaitFor};
 use super::listen::{Destination, Listener, listen, unavailable};
 use crate::args::{ForwardArgs, Target};
 use crate::exit::Failure;
+use crate::output;
 
 /// Listens until it is stopped.
 pub(crate) async fn forward(args: ForwardArgs) -> Result<(), Failure> {
@@ -17,9 +19,26 @@ pub(crate) async fn forward(args: ForwardArgs) -> Result<(), Failure> {
         let bound = Listener::bind(route.listen, route.is_udp).await;
         let listener = bound.map_err(|error| unavailable(route.listen, &error))?;
         told.push(format!("{} leads to {}", listener.label().map_err(Failure::failed)?, route.target));
+        if route.is_localhost {
+            let second =
+                bind_ipv6_loopback(listener.addr().map_err(Failure::failed)?.port(), route.is_udp).await;
+            leads.extend(second.map(|second| (Destination::Offer(route.target.clone()), second)));
+        }
         leads.push((Destination::Offer(route.target), listener));
     }
     listen(&args.guest, "forward", &told.join("\n"), leads).await
+}
+
+/// Opens a port at the second address of `localhost`, which a machine without IPv6 lacks.
+async fn bind_ipv6_loopback(port: u16, is_udp: bool) -> Option<Listener> {
+    let addr = SocketAddr::from((Ipv6Addr::LOCALHOST, port));
+    let bound = Listener::bind(addr, is_udp).await;
+    if bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse) {
+        output::complain(format_args!(
+            "another program listens at {addr}, so `localhost` may lead there: use 127.0.0.1:{port}, or choose another port"
+        ));
+    }
+    bound.ok()
 }
 
 /// Connects a local connection to an offer.

@@ -40,12 +40,17 @@ impl Listener {
         }
     }
 
+    pub(super) fn addr(&self) -> io::Result<SocketAddr> {
+        match self {
+            Self::Tcp(listener) => listener.local_addr(),
+            Self::Udp(socket) => socket.local_addr(),
+        }
+    }
+
     /// The listener's address, as the user writes it.
     pub(super) fn label(&self) -> io::Result<String> {
-        Ok(match self {
-            Self::Tcp(listener) => listener.local_addr()?.to_string(),
-            Self::Udp(socket) => format!("udp:{}", socket.local_addr()?),
-        })
+        let prefix = if matches!(self, Self::Udp(_)) { "udp:" } else { "" };
+        Ok(format!("{prefix}{}", self.addr()?))
     }
 }
 

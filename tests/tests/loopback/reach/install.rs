@@ -95,7 +95,7 @@ fn the_installed_service_runs_the_same_command() {
     assert_eq!(String::from_utf8_lossy(&output.stdout), "home offers back, web\n");
     let unit = std::fs::read_to_string(home.path().join(".config/systemd/user/meetpoint-up.service"));
     let unit = unit.expect("a unit file");
-    assert!(unit.contains("\"--offer=web=127.0.0.1:9001\" \"--allow=web=laptop\""), "{unit}");
+    assert!(unit.contains("\"--offer=web=localhost:9001\" \"--allow=web=laptop\""), "{unit}");
     assert!(unit.contains("\"--port=0\""), "{unit}");
     assert!(calls().ends_with("systemctl --user daemon-reload\n"), "{}", calls());
 }

@@ -8,15 +8,14 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use if_addrs::IfAddr;
 use meetpoint::Node;
+use meetpoint_io::dial;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::host_port::HostPort;
 use super::zone::{Prefix, Zone, zone};
@@ -28,8 +27,6 @@ use crate::reach::wire::{self, Answer, Cause, ExitError};
 
 /// Timeout for resolving a name and connecting to it.
 pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Head start of an address over the next one (RFC 8305, section 8).
-const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// Most addresses of a name that are tried.
 const MAX_ATTEMPTS: usize = 8;
 /// Idle time before TCP probes a host. Without probes, a host that has vanished would keep its connection for ever.
@@ -106,15 +103,8 @@ async fn resolve(to: HostPort, observed: Vec<SocketAddr>) -> io::Result<Vec<(Soc
 /// The addresses to try, in order: the families alternate, from that of the resolver's first choice (RFC 8305, section 4).
 fn allowed(found: &[(SocketAddr, Zone)], widest: Network) -> Vec<SocketAddr> {
     let is_allowed = |zone| zone == Zone::Internet || (zone, widest) == (Zone::Lan, Network::Lan);
-    let mut counts = [0, 0];
-    let mut ranked = Vec::new();
-    for (addr, _) in found.iter().filter(|(_, zone)| is_allowed(*zone)) {
-        let count = &mut counts[usize::from(addr.is_ipv6())];
-        *count += 1;
-        ranked.push((*count, *addr));
-    }
-    ranked.sort_by_key(|(rank, _)| *rank);
-    ranked.into_iter().map(|(_, addr)| addr).take(MAX_ATTEMPTS).collect()
+    let addresses = found.iter().filter(|(_, zone)| is_allowed(*zone)).map(|(addr, _)| *addr);
+    dial::interleave(addresses).into_iter().take(MAX_ATTEMPTS).collect()
 }
 
 /// Why no address of a host is allowed. The text names none of them: they are not for this guest.
@@ -129,22 +119,7 @@ fn refusal(name: &str, guest: &Guest, host: &str, found: &[(SocketAddr, Zone)]) 
 
 /// The first connection that is made. An address is tried when an attempt fails, or the previous one has had its head start.
 async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
-    let mut waiting = addresses.into_iter();
-    let mut attempts = FuturesUnordered::new();
-    let mut failure = io::Error::from(io::ErrorKind::HostUnreachable);
-    let tcp = loop {
-        attempts.extend(waiting.next().map(TcpStream::connect));
-        tokio::select! {
-            ended = attempts.next() => match ended {
-                Some(Ok(tcp)) => break tcp,
-                // A host's refusal says more than the lack of a route for its other family.
-                Some(Err(_)) if failure.kind() == io::ErrorKind::ConnectionRefused => {}
-                Some(Err(error)) => failure = error,
-                None => return Err(failure),
-            },
-            () = sleep(ATTEMPT_DELAY), if waiting.len() > 0 => {}
-        }
-    };
+    let tcp = dial::first(&addresses, TcpStream::connect).await?;
     tcp.set_nodelay(true)?;
     SockRef::from(&tcp).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_TIME))?;
     Ok(tcp)

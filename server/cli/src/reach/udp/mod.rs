@@ -6,13 +6,14 @@
 //! Each program that sends to the port is a flow, with a number, and with a socket of its own on the offering machine. So the offered
 //! service can tell the programs apart, and answer each.
 //!
-//! * `listen`: the local port. `offer`: the offering side.
+//! * `listen`: the local port. `offer`: the offering side. `service`: its socket for a flow.
 //! * `parts`: fragments of datagrams that are too large for QUIC. `flows`: the table of flows and their expiry.
 
 mod flows;
 mod listen;
 mod offer;
 mod parts;
+mod service;
 
 use std::io;
 use std::net::SocketAddr;

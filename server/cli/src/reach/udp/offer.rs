@@ -1,19 +1,18 @@
 //! The side that offers a UDP port.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 
 use meetpoint::Connection;
 use parking_lot::Mutex;
-use tokio::net::{UdpSocket, lookup_host};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{interval, timeout};
 
 use super::flows::Flows;
 use super::parts::Reassembler;
-use super::{FlowSender, IDLE_CHECK_INTERVAL, MAX_LEN, bind};
+use super::service::{Addresses, ServiceSocket};
+use super::{FlowSender, IDLE_CHECK_INTERVAL, MAX_LEN};
 use crate::args::Address;
 use crate::reach::answer::{ANSWER_TIMEOUT, refuse};
 use crate::reach::offer_table::OfferTable;
@@ -32,7 +31,7 @@ async fn serve(table: &Arc<OfferTable>, guest: &Connection) -> io::Result<()> {
         return refuse(&mut send, "only an offer can be asked for here".to_owned()).await;
     };
     let opened = match table.take(&guest.into(), &offer) {
-        Ok((in_use, Address::Udp(address))) => match resolve(&address).await {
+        Ok((in_use, Address::Udp(address))) => match Addresses::resolve(&address).await {
             Some(found) => Ok((in_use, found)),
             None => Err(format!("{offer} can't be reached: no address is known of {address}")),
         },
@@ -48,17 +47,12 @@ async fn serve(table: &Arc<OfferTable>, guest: &Connection) -> io::Result<()> {
     }
 }
 
-/// Resolves HOST:PORT to one address, since nothing shows whether datagrams arrive. IPv4 is preferred: more services listen there.
-async fn resolve(address: &str) -> Option<SocketAddr> {
-    lookup_host(address).await.ok()?.min_by_key(SocketAddr::is_ipv6)
-}
-
 /// The flows of a guest, each with a socket of its own.
 type Sockets = Flows<Socket>;
 
 /// The socket of a flow. Dropping this aborts the task that forwards its answers.
 struct Socket {
-    socket: Arc<UdpSocket>,
+    socket: Arc<ServiceSocket>,
     answers: AbortHandle,
 }
 
@@ -69,7 +63,7 @@ impl Drop for Socket {
 }
 
 /// Passes datagrams on until the connection ends.
-async fn carry(guest: &Connection, address: SocketAddr) -> io::Result<()> {
+async fn carry(guest: &Connection, addresses: Addresses) -> io::Result<()> {
     let (out, flows) = (Arc::new(FlowSender::new(guest)), Arc::new(Mutex::new(Sockets::default())));
     let (mut answers, mut reassembler) = (JoinSet::new(), Reassembler::default());
     let mut idle_check = interval(IDLE_CHECK_INTERVAL);
@@ -79,15 +73,14 @@ async fn carry(guest: &Connection, address: SocketAddr) -> io::Result<()> {
                 let part = part?;
                 let Some((flow, payload)) = reassembler.take(&part) else { continue };
                 if !flows.lock().has(flow) {
-                    let Ok(socket) = connect(address).await else { continue };
+                    let Ok(socket) = ServiceSocket::open(addresses).await else { continue };
                     let socket = Arc::new(socket);
                     let answers = answers.spawn(answer(flow, socket.clone(), flows.clone(), out.clone()));
                     flows.lock().begin(Instant::now(), flow, Socket { socket, answers });
                 }
                 let socket = flows.lock().heard(Instant::now(), flow).map(|known| known.socket.clone());
                 if let Some(socket) = socket {
-                    // An error refers to an earlier datagram: the port is closed.
-                    let _ = socket.send(&payload).await;
+                    socket.send(&payload).await;
                 }
             }
             _ = idle_check.tick() => {
@@ -99,24 +92,14 @@ async fn carry(guest: &Connection, address: SocketAddr) -> io::Result<()> {
 }
 
 /// Forwards the offered service's answers to a flow.
-async fn answer(flow: u32, socket: Arc<UdpSocket>, flows: Arc<Mutex<Sockets>>, out: Arc<FlowSender>) {
+async fn answer(flow: u32, socket: Arc<ServiceSocket>, flows: Arc<Mutex<Sockets>>, out: Arc<FlowSender>) {
     let mut payload = Vec::with_capacity(MAX_LEN);
     loop {
         payload.clear();
-        // An error refers to an earlier datagram: the port is closed.
-        if socket.recv_buf(&mut payload).await.is_ok() {
-            flows.lock().heard(Instant::now(), flow);
-            if out.send(flow, &payload).is_err() {
-                return;
-            }
+        socket.receive(&mut payload).await;
+        flows.lock().heard(Instant::now(), flow);
+        if out.send(flow, &payload).is_err() {
+            return;
         }
     }
-}
-
-async fn connect(address: SocketAddr) -> io::Result<UdpSocket> {
-    let own: SocketAddr =
-        if address.is_ipv4() { (Ipv4Addr::UNSPECIFIED, 0).into() } else { (Ipv6Addr::UNSPECIFIED, 0).into() };
-    let socket = bind(own).await?;
-    socket.connect(address).await?;
-    Ok(socket)
 }
