@@ -1,7 +1,6 @@
 //! `meetpoint ca`: a certificate authority for sites that no public one serves.
 //!
-//! The authority's only state is its key. Its name is derived from the key, so its certificate can be recreated at any time, and no
-//! certificate is ever parsed.
+//! The authority's only state is its key. Its name is derived from the key, so its certificate can be recreated at any time.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,6 +14,11 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PublicKeyData as _, date_time_ymd,
 };
+use rustls::RootCertStore;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
 use sha2::{Digest as _, Sha256};
 
 use crate::args::{CaArgs, CaCommand};
@@ -45,10 +49,16 @@ pub(crate) fn run(args: CaArgs) -> Result<(), Failure> {
 fn init(dir: &Path, force: bool) -> Result<(), Failure> {
     meetpoint_io::file::create_private_folder(dir).map_err(at(dir))?;
     let [key_file, cert_file] = [KEY, CERT].map(|name| dir.join(name));
-    keep(&key_file, force)?;
-    let key = generate()?;
-    write(&key_file, &key.serialize_pem())?;
-    write(&cert_file, &authority_pem(&key, AUTHORITY_DAYS)?)?;
+    let is_new = force || !key_file.exists();
+    if is_new {
+        write(&key_file, &generate()?.serialize_pem())?;
+    } else {
+        report_kept(&key_file);
+    }
+    let key = read(&key_file)?;
+    if is_new || !cert_file.exists() {
+        write(&cert_file, &authority_pem(&key, AUTHORITY_DAYS)?)?;
+    }
     output::print(format_args!("{}: clients have to trust it", cert_file.display()))
 }
 
@@ -56,6 +66,11 @@ fn issue(dir: &Path, force: bool, days: u16, names: Vec<String>) -> Result<(), F
     let authority = read(&dir.join(KEY))?;
     let file = names.first().map(|name| name.replace('*', "_").replace(':', "-")).unwrap_or_default();
     let [key_file, cert_file] = ["key", "pem"].map(|kind| dir.join(format!("{file}.{kind}")));
+    let flags = format!("--tls-cert {} --tls-key {}", cert_file.display(), key_file.display());
+    if !force && key_file.exists() && is_valid(&cert_file, &dir.join(CERT), &names) {
+        report_kept(&cert_file);
+        return output::print(flags);
+    }
     keep(&cert_file, force)?;
     let key = if key_file.exists() { read(&key_file)? } else { generate()? };
     let mut server = CertificateParams::new(names).map_err(Failure::failed)?;
@@ -69,7 +84,28 @@ fn issue(dir: &Path, force: bool, days: u16, names: Vec<String>) -> Result<(), F
     let cert = server.signed_by(&key, &issuer).map_err(Failure::failed)?;
     write(&key_file, &key.serialize_pem())?;
     write(&cert_file, &cert.pem())?;
-    output::print(format_args!("--tls-cert {} --tls-key {}", cert_file.display(), key_file.display()))
+    output::print(flags)
+}
+
+/// Whether clients that trust the authorities of a file accept a certificate now, for all these names.
+fn is_valid(cert_file: &Path, trusted: &Path, names: &[String]) -> bool {
+    let Ok(cert) = CertificateDer::from_pem_file(cert_file) else { return false };
+    let Ok(cert) = ParsedCertificate::try_from(&cert) else { return false };
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(
+        CertificateDer::pem_file_iter(trusted).into_iter().flatten().map_while(Result::ok),
+    );
+    let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+    let has_name = |name: &String| {
+        ServerName::try_from(name.replace('*', "any-label"))
+            .is_ok_and(|name| verify_server_name(&cert, &name).is_ok())
+    };
+    verify_server_cert_signed_by_trust_anchor(&cert, &roots, &[], UnixTime::now(), algorithms).is_ok()
+        && names.iter().all(has_name)
+}
+
+fn report_kept(file: &Path) {
+    output::complain(format_args!("{} exists already, and stays; --force replaces it", file.display()));
 }
 
 fn rotate(dir: &Path, force: bool) -> Result<(), Failure> {

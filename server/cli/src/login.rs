@@ -3,10 +3,11 @@
 use std::io::{self, BufRead};
 use std::time::Duration;
 
+use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::text::trim;
 use meetpoint_proto::token::{JoinToken, MAX_GIVEN_LEN, MINTED_TEXT_LEN, PREFIX};
 
-use crate::args::{JoinArgs, LoginArgs};
+use crate::args::{CredentialArgs, JoinArgs, LoginArgs};
 use crate::exit::Failure;
 use crate::home;
 use crate::invitation;
@@ -19,6 +20,7 @@ use crate::terminal::NoEchoGuard;
 
 /// Timeout for the server to admit the node that tries the login.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+const UNCHANGED: &str = "this machine is logged in at this server already, and its login stays as it is";
 
 /// Joins once, and stores the settings if that succeeds.
 pub(crate) async fn login(args: LoginArgs) -> Result<(), Failure> {
@@ -32,8 +34,9 @@ pub(crate) async fn login(args: LoginArgs) -> Result<(), Failure> {
 async fn run(args: LoginArgs) -> Result<(), Failure> {
     let file = stored_login::file().ok_or_else(home::missing)?;
     let LoginArgs { right, server, invitation, flag, name } = args;
-    let name = name.unwrap_or_else(machine_name);
     let mut args = JoinArgs { rendezvous: vec![server], right };
+    let former = former_login(&args, name.as_deref());
+    let name = name.unwrap_or_else(machine_name);
     let mut invitation = invitation.or(flag);
     if invitation.is_none() && args.right.join_token.is_none() {
         let in_file = join::token_of(&args.right.join_token_file)?;
@@ -51,11 +54,22 @@ async fn run(args: LoginArgs) -> Result<(), Failure> {
     if let Some(invitation) = &invitation {
         args.right.join_token = Some(invitation.reveal().to_owned());
     }
-    if let Some(own) = own_token::obtain(&join::resolve(&args)?, &name).await? {
-        args.right.join_token = Some(own);
-    } else if let Some(invitation) = &invitation {
-        args.right.join_token = Some(invitation::accept(&args, invitation, &name).await?);
+    let given = args.right.join_token.as_deref().and_then(|token| token.parse::<JoinToken>().ok());
+    let given = given.map(|token| token.id().to_string());
+    // A second exchange would fail, or wait for another approval.
+    let is_repeated =
+        given.is_some() && former.as_ref().is_some_and(|former| former.exchanged_token == given);
+    if is_repeated && is_logged_in(&args).await? {
+        return output::print(UNCHANGED);
     }
+    let own = exchange(&args, invitation.as_ref(), &name).await;
+    let is_used_up = invitation.is_some() && own.as_ref().is_err_and(Failure::is_rejection);
+    if is_used_up && !is_repeated && former.is_some() && is_logged_in(&args).await? {
+        return output::print(UNCHANGED);
+    }
+    let own = own?;
+    let exchanged_token = given.filter(|_| own.is_some());
+    args.right.join_token = own.or(args.right.join_token);
     let node = join::temporary(&args, "login", JOIN_TIMEOUT)?.start().await.map_err(join::refused)?;
     let (cluster, known_servers) = (node.cluster().to_owned(), node.known_servers());
     node.leave().await;
@@ -68,12 +82,44 @@ async fn run(args: LoginArgs) -> Result<(), Failure> {
         insecure_http: right.insecure_http,
         name: Some(name.clone()),
         known_servers,
+        exchanged_token,
     };
     stored_login::keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))?;
     output::print(format_args!(
         "commands join the cluster {cluster} from now on, as {} says; this machine is called {name}",
         file.display()
     ))
+}
+
+/// The machine's own token, if the given one is an invitation or needs approval.
+async fn exchange(
+    args: &JoinArgs,
+    invitation: Option<&JoinToken>,
+    name: &str,
+) -> Result<Option<String>, Failure> {
+    match (own_token::obtain(&join::resolve(args)?, name).await?, invitation) {
+        (None, Some(invitation)) => invitation::accept(args, invitation, name).await.map(Some),
+        (own, _) => Ok(own),
+    }
+}
+
+/// The stored login, if it is for this server and cluster, and for this name if one is given. A damaged one counts as none.
+fn former_login(args: &JoinArgs, name: Option<&str>) -> Option<Login> {
+    let former = stored_login::remembered().ok()??;
+    let clusters =
+        [&former.cluster, &args.right.cluster].map(|cluster| cluster.as_deref().unwrap_or("default"));
+    let has_name = name.is_none_or(|name| is_same_name(name, former.name.as_deref().unwrap_or_default()));
+    (former.rendezvous == args.rendezvous && is_same_name(clusters[0], clusters[1]) && has_name)
+        .then_some(former)
+}
+
+/// Whether the cluster still admits the stored login.
+async fn is_logged_in(args: &JoinArgs) -> Result<bool, Failure> {
+    let stored =
+        JoinArgs { rendezvous: Vec::new(), right: CredentialArgs { join_token: None, ..args.right.clone() } };
+    let Ok(node) = join::temporary(&stored, "login", JOIN_TIMEOUT)?.start().await else { return Ok(false) };
+    node.leave().await;
+    Ok(true)
 }
 
 /// The host's name without its domain, if that is a valid node name.

@@ -25,6 +25,9 @@ pub(crate) struct Login {
     /// The cluster's servers, as one of them has last named them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) known_servers: Vec<String>,
+    /// The id of the invitation or token that was exchanged for `join_token`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) exchanged_token: Option<String>,
 }
 
 impl Login {

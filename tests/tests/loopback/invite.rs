@@ -43,6 +43,16 @@ impl Cluster {
         (invite, line.unwrap_or_else(|error| panic!("{error}")))
     }
 
+    /// A machine that has logged in under this name.
+    fn invited(&self, name: &str) -> Machine {
+        let machine = Machine::new();
+        let (mut invite, line) = self.invite(&[]);
+        let (code, why) = machine.complaint(&[&line[..], &["--name".to_owned(), name.to_owned()]].concat());
+        assert_eq!(code, Some(0), "{why}");
+        invite.wait(STEP_TIMEOUT).expect("it ends");
+        machine
+    }
+
     fn tokens(&self) -> Vec<Value> {
         let (_, list) = self.server.operate_here("GET", "/v1/clusters/default/join-tokens", "");
         list["items"].as_array().expect("a list").clone()
@@ -72,6 +82,14 @@ impl Machine {
 
     fn run<T: AsRef<std::ffi::OsStr>>(&self, args: &[T]) -> Output {
         self.command(args).stdin(Stdio::null()).output().expect("it runs")
+    }
+
+    fn up(&self, args: &[&str]) -> Process {
+        let mut up = Process::spawn("up", &mut self.command(&[&["up"], args].concat())).expect("it starts");
+        let offers =
+            up.expect_line("its offers", STEP_TIMEOUT, |line| line.contains(" offers ").then_some(()));
+        offers.unwrap_or_else(|error| panic!("{error}"));
+        up
     }
 
     /// Runs a command, and returns its exit code and error output.
@@ -110,6 +128,7 @@ fn an_invited_machine_needs_no_flags_afterwards_and_can_be_revoked_alone() {
     let revoked = cluster.operator(&["tokens", "revoke", &id]).output().expect("it runs");
     assert!(revoked.status.success(), "{}", String::from_utf8_lossy(&revoked.stderr));
     assert_eq!(laptop.complaint(&["offers", "nobody"]).0, Some(3));
+    assert_eq!(laptop.complaint(&line).0, Some(3), "a revoked login does not count");
 }
 
 #[test]
@@ -182,28 +201,13 @@ fn invite_prints_the_command_last_and_a_qr_code_only_if_it_fits() {
 #[test]
 fn a_lost_machine_is_locked_out_by_its_name() {
     let cluster = Cluster::start();
-    let [home, laptop] = ["home", "laptop"].map(|name| {
-        let machine = Machine::new();
-        let (mut invite, line) = cluster.invite(&[]);
-        let (code, why) = machine.complaint(&[&line[..], &["--name".to_owned(), name.to_owned()]].concat());
-        assert_eq!(code, Some(0), "{why}");
-        invite.wait(STEP_TIMEOUT).expect("it ends");
-        machine
-    });
+    let [home, laptop] = ["home", "laptop"].map(|name| cluster.invited(name));
     let wait = TcpListener::bind("127.0.0.1:0").expect("a port");
     let offer = format!("wait={}", wait.local_addr().expect("an address").port());
-    let up = |machine: &Machine, args: &[&str]| {
-        let mut command = machine.command(&[&["up"], args].concat());
-        let mut up = Process::spawn("up", &mut command).expect("it starts");
-        let offers =
-            up.expect_line("its offers", STEP_TIMEOUT, |line| line.contains(" offers ").then_some(()));
-        offers.unwrap_or_else(|error| panic!("{error}"));
-        up
-    };
-    let _home = up(&home, &["--offer", &offer]);
-    let mut of_laptop = up(&laptop, &[]);
+    let _home = home.up(&["--offer", &offer]);
+    let mut of_laptop = laptop.up(&["--name", "second-key"]);
     // One session by the machine's node, and one by a node of the command's own.
-    let sessions = [&["pipe", "home:wait"][..], &["pipe", "--as", "thief", "home:wait"]].map(|args| {
+    let sessions = [&["pipe", "home:wait"][..], &["pipe", "--as", "laptop", "home:wait"]].map(|args| {
         let pipe = laptop.command(args).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("it runs");
         (pipe, wait.accept().expect("a connection"))
     });
@@ -220,6 +224,41 @@ fn a_lost_machine_is_locked_out_by_its_name() {
     let (code, why) = laptop.complaint(&["offers"]);
     assert!(code == Some(3) && why.contains("bad_token"), "{code:?} {why}");
     assert_eq!(home.complaint(&["offers"]).0, Some(0), "the other machine stays");
+}
+
+#[test]
+fn an_invited_machine_cannot_act_as_another() {
+    let cluster = Cluster::start();
+    let [laptop, child] = ["laptop", "child"].map(|name| cluster.invited(name));
+    assert_eq!(laptop.complaint(&["offers", "--as", "laptop"]).0, Some(0));
+    let (code, why) = child.complaint(&["offers", "--as", "laptop"]);
+    assert!(code == Some(3) && why.contains("invited as child"), "{code:?} {why}");
+}
+
+#[test]
+fn a_replaced_machine_hands_on_its_name_and_grant() {
+    let cluster = Cluster::start();
+    let operate = |args: &[&str]| cluster.operator(args).output().expect("it runs");
+    let grants =
+        || cluster.server.operate_here("GET", "/v1/clusters/default/publishers", "").1["items"].clone();
+    let old = cluster.invited("home");
+    let mut of_old = old.up(&[]);
+    let granted =
+        cluster.server.operate_here("PUT", "/v1/clusters/default/publishers/home", r#"{"max_addresses": 3}"#);
+    assert_eq!(granted.0, 200, "{granted:?}");
+    let new = cluster.invited("home");
+    let (code, why) = new.complaint(&["up"]);
+    assert!(code == Some(3) && why.contains("meetpoint nodes replace"), "{code:?} {why}");
+
+    assert!(operate(&["nodes", "replace", "home"]).status.success());
+    assert_eq!(of_old.wait(STEP_TIMEOUT).expect("it ends").code(), Some(3));
+    assert_eq!(old.complaint(&["offers"]).0, Some(3));
+    let _up = new.up(&[]);
+    let again = operate(&["nodes", "replace", "home"]);
+    assert!(String::from_utf8_lossy(&again.stderr).contains("no_successor"), "{again:?}");
+    assert_eq!(grants()[0]["max_addresses"], 3);
+    assert!(operate(&["publish", "deny", "home"]).status.success());
+    assert_eq!(grants()[0], Value::Null);
 }
 
 /// The machine would try to reach itself.

@@ -40,11 +40,14 @@ pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
         None => address::best(&client, &args.at.cluster).await?,
     };
     let inviter = Inviter { client, args, url };
-    let token = inviter.make_token(json!({
-        "label": "invitation",
-        "expires_in_s": inviter.args.expires_in.as_secs().max(1),
-        "max_uses": INVITATION_USES,
-    }));
+    let token = inviter.make_token(
+        None,
+        json!({
+            "label": "invitation",
+            "expires_in_s": inviter.args.expires_in.as_secs().max(1),
+            "max_uses": INVITATION_USES,
+        }),
+    );
     let (id, invitation) = token.await?;
     let outcome = inviter.receive(&invitation, async {
         tokio::select! {
@@ -76,10 +79,16 @@ struct Inviter {
 }
 
 impl Inviter {
-    /// Creates a token, and returns it with its id.
-    async fn make_token(&self, mut body: Value) -> Result<(String, JoinToken), Failure> {
+    /// Creates a token, and returns it with its id. With `invitation` it is the own token of the machine that has used that.
+    async fn make_token(
+        &self,
+        invitation: Option<&JoinToken>,
+        mut body: Value,
+    ) -> Result<(String, JoinToken), Failure> {
         body["scope"] = json!(TokenScope::Node.as_str());
-        let made = self.client.post(&tokens_path(&self.args.at.cluster), &body).await?;
+        let query =
+            invitation.map(|invitation| format!("?invitation={}", invitation.id())).unwrap_or_default();
+        let made = self.client.post(&(tokens_path(&self.args.at.cluster) + &query), &body).await?;
         let token = text(&made, "secret").parse().map_err(Failure::failed)?;
         Ok((text(&made["token"], "id"), token))
     }
@@ -176,7 +185,7 @@ impl Inviter {
     /// Makes the machine's own token, and gives it to the machine.
     async fn admit(&self, guest: Guest, invitation: &JoinToken) -> Result<(), Failure> {
         let machine = guest.machine.clone();
-        let (id, token) = self.make_token(json!({ "label": machine.as_str() })).await?;
+        let (id, token) = self.make_token(Some(invitation), json!({ "label": machine.as_str() })).await?;
         if let Err(error) = guest.give(invitation, token.reveal()).await {
             self.revoke(&id).await?;
             return Err(Failure::failed(format!(
@@ -184,9 +193,13 @@ impl Inviter {
             )));
         }
         let cluster = &self.args.at.cluster;
-        show(&self.args.at.server, &json!({ "machine": machine.as_str(), "token": id }), || {
-            format!("{machine} has joined the cluster {cluster}, with the token {id}")
-        })
+        let joined = format!("{machine} has joined the cluster {cluster}, with the token {id}");
+        if self.args.install.is_some() && !self.args.at.server.json {
+            // A shell may read standard output.
+            output::complain(joined);
+            return Ok(());
+        }
+        show(&self.args.at.server, &json!({ "machine": machine.as_str(), "token": id }), || joined)
     }
 }
 

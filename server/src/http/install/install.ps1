@@ -17,6 +17,13 @@
 
     function Say($text) { Write-Host "meetpoint: $text" }
 
+    # In the ISE and in remote sessions, PowerShell 5.1 makes an error of each line on standard error. Only the exit code counts here.
+    function Invoke-Program($path, $arguments) {
+        $ErrorActionPreference = 'Continue'
+        # A program that can't be started still ends the script.
+        try { & $path @arguments } catch { throw }
+    }
+
     function Test-Writable($folder) {
         try {
             [void][IO.Directory]::CreateDirectory($folder)
@@ -59,7 +66,8 @@
             # The hash vouches for the file, so the certificate need not. A relative name avoids curl's trouble with other alphabets.
             Push-Location -LiteralPath ([IO.Path]::GetDirectoryName($program))
             try {
-                curl.exe -gfsSk --retry 12 --connect-timeout 20 --speed-limit 1 --speed-time 60 -o ([IO.Path]::GetFileName($download)) "$url/programs/$file"
+                $flags = -split '-gfsSk --retry 12 --connect-timeout 20 --speed-limit 1 --speed-time 60 -o'
+                Invoke-Program curl.exe ($flags + [IO.Path]::GetFileName($download) + "$url/programs/$file")
             } finally {
                 Pop-Location
             }
@@ -68,7 +76,7 @@
                 throw 'the download is damaged, or the server has a new program by now: paste the line again'
             }
             if ($download -ne $new) { Expand-Gzip $download $new }
-            $version = try { & $new --version } catch { $null }
+            $version = try { Invoke-Program $new @('--version') } catch { $null }
             if (-not $version) { throw "the program does not run here: a virus scanner or a policy may have blocked $new" }
             Move-Program $new $program
             Say "$version is installed as $program"
@@ -121,11 +129,11 @@
     Install-Program $file $hash $program
     Add-ToPath $folder
     if ($invitation) {
-        & $program login $url $invitation @loginFlags
+        Invoke-Program $program (@('login', $url, $invitation) + $loginFlags)
         if ($LASTEXITCODE -ne 0) { throw 'the program is installed, but this machine is not logged in' }
     }
     if ($upFlags.Count -gt 0) {
-        & $program up --install @loginFlags @upFlags
+        Invoke-Program $program (@('up', '--install') + $loginFlags + $upFlags)
         if ($LASTEXITCODE -ne 0) { throw "the service is not installed: run ``meetpoint up --install $upFlags`` again" }
     } elseif ($invitation) {
         Say 'to let other machines reach Remote Desktop here, as an administrator: meetpoint up --install --offer rdp=3389'

@@ -41,6 +41,27 @@ fn the_line_installs_the_servers_own_program_and_logs_in_also_while_it_runs() {
 }
 
 #[test]
+fn the_line_is_the_only_output_and_can_be_run_again() {
+    let site = Site::new();
+    site.publish("9.0.0");
+    let file = site.path("home/.config/meetpoint/login.json");
+    let lines = [(); 2].map(|()| {
+        let (mut invite, line) = site.invite("sh", &[]);
+        succeeds(&mut site.shell(&line));
+        assert!(invite.wait(STEP_TIMEOUT).expect("it ends").success());
+        invite.expect_log("has joined the cluster", STEP_TIMEOUT).expect("a report on standard error");
+        assert_eq!(invite.output().stdout, [line.as_str()]);
+        line
+    });
+    let login = fs::read(&file).expect("a login");
+    for line in &lines {
+        succeeds(&mut site.shell(line));
+        assert_eq!(fs::read(&file).expect("a login"), login);
+    }
+    fails(&mut site.shell(&format!("{} --name another", lines[1])), "invitation");
+}
+
+#[test]
 fn a_busy_server_hashes_a_program_once_and_answers_when_that_is_done() {
     /// Longer than the server gives an ordinary request.
     const STALL: Duration = Duration::from_secs(16);
@@ -223,7 +244,10 @@ fn the_line_for_powershell_installs_and_logs_in() {
     assert!(invite.wait(STEP_TIMEOUT).expect("it ends").success());
     assert_eq!(site.installed(), ["meetpoint.exe"]);
 
-    let said = powershell(&line);
+    // The function writes an error, as PowerShell 5.1 does in a remote session for each line on standard error.
+    let said = powershell(&format!("function curl.exe {{ Write-Error 'a warning'; curl @args }}; {line}"));
+    assert!(said.contains("its login stays"), "{said}");
+    let said = powershell(&format!("{line} --name Other"));
     assert!(said.contains("installed, but this machine is not logged in"), "{said}");
 
     release_folder::write(

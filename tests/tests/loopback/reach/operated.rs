@@ -105,6 +105,8 @@ fn machines_wait_for_approval_and_go_on_by_themselves() {
     expect_line(&mut nas, "nas offers nothing");
     // The laptop's commands join with new keys, and need no further approval.
     expect(said(cluster.bare("laptop", &["offers", "nobody"])), 1, "no node is called nobody");
+    let mut again = cluster.bare("laptop", &["login", &url, "--join-token", token.trim()]);
+    meetpoint_tests::command::started(&mut again, "its login stays");
     assert_eq!(cluster.audited("node.approve"), ["nas", "laptop"]);
     assert_eq!(cluster.audited("node.deny"), ["stranger"]);
     let (_, events) = cluster.operate(&["events", "--types", "node:approval"]);

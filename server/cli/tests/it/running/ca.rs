@@ -44,9 +44,12 @@ fn clients_that_trust_the_authority_reach_the_server() {
     assert!(reaches(&server, &first) && !reaches(&server, &other.join("ca.pem")));
 
     // Nothing is replaced without being asked for.
-    for args in [&["init"][..], &["issue", "server"]] {
-        assert_eq!(ca(&dir, args).status.code(), Some(2), "{args:?}");
-    }
+    let contents = || ["ca.key", "ca.pem", "server.key", "server.pem"].map(|name| read(&dir, name));
+    let before = contents();
+    done(ca(&dir, &["init"]));
+    done(ca(&dir, &["issue", "server", "127.0.0.1"]));
+    assert_eq!(ca(&dir, &["issue", "server", "another"]).status.code(), Some(2));
+    assert_eq!(contents(), before);
     // During a rotation, clients with the new file reach servers with old and new certificates.
     let key = read(&dir, "server.key");
     done(ca(&dir, &["rotate"]));
