@@ -60,6 +60,7 @@ fn a_launchd_agent_runs_keeps_new_offers_restarts_for_an_upgrade_and_is_removed(
     let start = || Process::spawn("service", &mut site.as_user(&words[1..])).expect("it starts");
     let mut service = start();
     assert!(installing.wait(STEP_TIMEOUT).expect("it ends").success());
+    installing.expect_log("Local Network", STEP_TIMEOUT).expect("a note on the consent");
     let changed = succeeds(&mut site.as_user(&["offer", "web=8080"]));
     assert!(changed.contains("web") && !changed.contains("until"), "{changed}");
 

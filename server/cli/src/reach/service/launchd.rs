@@ -80,6 +80,11 @@ impl Manager for Launchd {
                 "this user is not logged in at the desktop, so launchd runs no agent: run this command with sudo",
             ));
         }
+        if !self.is_root {
+            output::complain(
+                "from macOS 15 on, the service reaches the local network only if you allow that: System Settings, Privacy & Security, Local Network",
+            );
+        }
         Settings { folder: self.folder.clone(), log: self.log_file(), words }.write(&self.settings_file())?;
         let (file, text) = (self.plist_file(), plist(program, &self.settings_file()));
         if self.is_running() && std::fs::read_to_string(&file).is_ok_and(|former| former == text) {

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ use windows_service::service::{
     ServiceErrorControl, ServiceExitCode, ServiceFailureActions, ServiceFailureResetPeriod, ServiceInfo,
     ServiceStartType, ServiceState, ServiceStatus, ServiceType, UserEventCode,
 };
-use windows_service::service_control_handler::{self, ServiceControlHandlerResult};
+use windows_service::service_control_handler::{self, ServiceControlHandlerResult, ServiceStatusHandle};
 use windows_service::service_manager::{ServiceManager, ServiceManagerAccess};
 use windows_service::{Error, define_windows_service, service_dispatcher};
 
@@ -38,6 +39,8 @@ const RESTART_DELAY: Duration = Duration::from_secs(2);
 
 /// The command of this process, until the service's thread takes it.
 static COMMAND: Mutex<Option<Box<dyn FnOnce() -> ExitCode + Send>>> = Mutex::new(None);
+/// The handle by which this process reports its state.
+static STATUS: OnceLock<ServiceStatusHandle> = OnceLock::new();
 
 struct Services {
     folder: PathBuf,
@@ -209,6 +212,7 @@ fn service_main(_arguments: Vec<OsString>) {
     static IS_RESTARTING: AtomicBool = AtomicBool::new(false);
     let handler = |control| match control {
         ServiceControl::Stop | ServiceControl::Shutdown => {
+            report(ServiceState::StopPending, ServiceControlAccept::empty());
             signals::stop_service();
             ServiceControlHandlerResult::NoError
         }
@@ -224,23 +228,29 @@ fn service_main(_arguments: Vec<OsString>) {
     else {
         std::process::exit(1)
     };
-    let report = |current_state, controls_accepted| {
-        let status = ServiceStatus {
-            service_type: ServiceType::OWN_PROCESS,
-            current_state,
-            controls_accepted,
-            exit_code: ServiceExitCode::NO_ERROR,
-            checkpoint: 0,
-            wait_hint: Duration::ZERO,
-            process_id: None,
-        };
-        // If the manager can't be told, it ends this process.
-        let _ = manager.set_service_status(status);
-    };
+    STATUS.get_or_init(|| manager);
     report(ServiceState::Running, ServiceControlAccept::STOP | ServiceControlAccept::SHUTDOWN);
     if run() != ExitCode::SUCCESS || IS_RESTARTING.load(Ordering::Relaxed) {
         // Windows restarts a service whose process ends without reporting that it has stopped.
         std::process::exit(1);
     }
     report(ServiceState::Stopped, ServiceControlAccept::empty());
+}
+
+/// Tells the service manager the state of this process.
+fn report(current_state: ServiceState, controls_accepted: ServiceControlAccept) {
+    let is_pending = current_state == ServiceState::StopPending;
+    let status = ServiceStatus {
+        service_type: ServiceType::OWN_PROCESS,
+        current_state,
+        controls_accepted,
+        exit_code: ServiceExitCode::NO_ERROR,
+        checkpoint: u32::from(is_pending),
+        wait_hint: if is_pending { STOP_TIMEOUT } else { Duration::ZERO },
+        process_id: None,
+    };
+    if let Some(manager) = STATUS.get() {
+        // If the manager can't be told, it ends this process.
+        let _ = manager.set_service_status(status);
+    }
 }
