@@ -1,4 +1,4 @@
-# Makes a draft release from a tag vVERSION. docs/releasing.md describes the steps, the variable and the secret.
+# Makes a draft release from a tag vVERSION. docs/releasing.md describes the steps, the variables and the secret.
 name: release
 
 on:
@@ -12,6 +12,7 @@ env:
   # The same programs need the same compiler.
   RUSTUP_TOOLCHAIN: 1.95.0
   MEETPOINT_RELEASE_KEY: ${{ vars.MEETPOINT_RELEASE_KEY }}
+  MEETPOINT_MAINTAINER: ${{ vars.MEETPOINT_MAINTAINER }}
 
 jobs:
   # These jobs run the build scripts of dependencies, so they have only the public key.
@@ -33,15 +34,16 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
-      - name: Check the tag and the key
+      - name: Check the tag and the variables
         run: |
           grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml || { echo "the tag is not the version in Cargo.toml"; exit 1; }
           [ -n "$MEETPOINT_RELEASE_KEY" ] || { echo "the variable MEETPOINT_RELEASE_KEY is not set"; exit 1; }
+          [ -n "$MEETPOINT_MAINTAINER" ] || { echo "the variable MEETPOINT_MAINTAINER is not set"; exit 1; }
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - if: startsWith(matrix.system, 'windows')
         run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends gcc-mingw-w64-x86-64
       - run: packages/build --system ${{ matrix.system }} --only programs libraries --out dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.system }}
           path: dist
@@ -62,7 +64,7 @@ jobs:
         with:
           python-version: "3.11"
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with:
           path: dist
           merge-multiple: true

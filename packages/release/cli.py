@@ -151,7 +151,9 @@ def pack_programs(release: Release, programs: dict[System, bytes], steps: set[st
     if "handout" in steps:
         handout.write_archive(release, folder | licenses, published)
     linux = {system: program for system, program in programs.items() if system.os == "linux"}
-    if "debian" in steps:
+    if "debian" in steps and not release.maintainer:
+        left_out("the Debian packages", "MEETPOINT_MAINTAINER is not set to NAME <ADDRESS>")
+    elif "debian" in steps:
         for system, program in linux.items():
             debian.write_main(release, system, program, licenses, manuals, published)
         debian.write_programs(release, folder, licenses, published)

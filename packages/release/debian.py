@@ -10,12 +10,11 @@ import math
 from pathlib import Path
 
 from .archive import Entry, Tree, below, gz, tar
-from .product import PROGRAMS_FOLDER, PUBLISHER, SUMMARY, Release
+from .product import PROGRAMS_FOLDER, SUMMARY, Release
 from .shell import PACKAGES, ROOT, Failure
 from .systems import System
 
 SOURCES = PACKAGES / "debian"
-MAINTAINER = f"{PUBLISHER} <maintainers@meetpoint.example>"
 COMPLETIONS = {
     "completions/meetpoint.bash": "usr/share/bash-completion/completions/meetpoint",
     "completions/_meetpoint": "usr/share/zsh/vendor-completions/_meetpoint",
@@ -95,7 +94,7 @@ def documentation(release: Release, package: str, licenses: Tree) -> Tree:
     notice = f"Source: {release.repository}\nLicense: {release.license}\n\nThe Apache License is in /usr/share/common-licenses/Apache-2.0.\n\n"
     changelog = (
         f"meetpoint ({version(release)}) stable; urgency=medium\n\n  * See CHANGELOG.md in the source.\n\n"
-        f" -- {MAINTAINER}  {email.utils.formatdate(release.time).replace('-0000', '+0000')}\n"
+        f" -- {release.maintainer}  {email.utils.formatdate(release.time).replace('-0000', '+0000')}\n"
     )
     files = {
         "copyright": Entry(notice.encode() + (licenses["LICENSE-MIT"].data or b"")),
@@ -112,7 +111,7 @@ def write(release: Release, fields: dict[str, str], control: Tree, tree: Tree, o
         "Package": fields["Package"],
         **({} if fields["Package"] == "meetpoint" else {"Source": "meetpoint"}),
         "Version": version(release),
-        "Maintainer": MAINTAINER,
+        "Maintainer": release.maintainer,
         "Installed-Size": str(sum(math.ceil(len(data) / 1024) for data in files.values())),
         "Section": "net",
         "Priority": "optional",

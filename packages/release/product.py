@@ -1,6 +1,7 @@
 """What all packages say about the product, and the facts of the commit that is released."""
 
 import os
+import re
 import tomllib
 from dataclasses import dataclass
 
@@ -22,6 +23,8 @@ class Release:
     revision: str
     time: int
     is_dev: bool
+    # The name and address in the Debian packages; empty if none is set.
+    maintainer: str
 
     def url(self, file: str) -> str:
         """Where a file of this release is published."""
@@ -40,7 +43,10 @@ def current(is_dev: bool) -> Release:
     time = os.environ.get("SOURCE_DATE_EPOCH") or committed
     if not time.isdecimal():
         raise Failure(f"SOURCE_DATE_EPOCH is {time!r}, and not a number of seconds")
-    return Release(package["version"], package["license"], package["repository"], revision, int(time), is_dev)
+    maintainer = os.environ.get("MEETPOINT_MAINTAINER", "")
+    if maintainer and not re.fullmatch(r"[^<>\r\n]+ <[^<>@\s]+@[^<>@\s]+>", maintainer):
+        raise Failure(f"MEETPOINT_MAINTAINER is {maintainer!r}, and not of the form NAME <ADDRESS>")
+    return Release(package["version"], package["license"], package["repository"], revision, int(time), is_dev, maintainer)
 
 
 def require_clean_checkout() -> None:
