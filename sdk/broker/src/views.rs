@@ -38,6 +38,14 @@ impl Broker {
         self.presence(conn).map(|presence| presence.node)
     }
 
+    /// Whether the operator has removed a node from a cluster whose home this server is.
+    #[must_use]
+    pub fn is_removed(&self, cluster: &ClusterName, node: &NodeId) -> bool {
+        self.clusters
+            .get(cluster)
+            .is_some_and(|cluster| cluster.config.home.is_none() && cluster.revoked.contains_key(node))
+    }
+
     /// The cluster of the member whose connection this is, and the address from which it has come.
     #[must_use]
     pub fn origin(&self, conn: ConnId) -> Option<(&ClusterName, IpAddr)> {

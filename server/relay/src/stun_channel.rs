@@ -60,6 +60,17 @@ pub enum StunRequest {
     },
 }
 
+impl StunRequest {
+    /// The notice that the node of a presence was removed from its cluster, to be sent before [`Self::Ended`].
+    ///
+    /// The notice has the form of an introduction of the node to itself. Servers and seeds of earlier releases ignore that, whereas an
+    /// unknown variant would break their link.
+    #[must_use]
+    pub const fn removed(presence: PresenceId) -> Self {
+        Self::Introduced { a: presence, b: presence, lifetime: Duration::ZERO }
+    }
+}
+
 /// The broker's ends of the channels to and from the STUN server.
 pub struct StunChannels {
     /// From the STUN server to the broker.

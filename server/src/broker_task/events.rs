@@ -6,7 +6,7 @@ use std::time::Instant;
 use meetpoint_broker::Event;
 use meetpoint_proto::rules::Found;
 use meetpoint_proto::wire::TicketOutcome;
-use meetpoint_proto::{ClusterName, Code, NodeId};
+use meetpoint_proto::{ClusterName, Code, NodeId, PresenceId};
 use meetpoint_relay::StunRequest;
 use tracing::{debug, info, warn};
 
@@ -52,7 +52,7 @@ impl BrokerTask {
                 );
             }
             Event::Left { presence, cluster, node, graceful } => {
-                self.tell_relays(&cluster, StunRequest::Ended { presence });
+                self.end_at_relays(&cluster, node, presence);
                 info!(%cluster, %node, graceful, "left");
                 self.service.note_seen(now, &cluster, node);
                 self.publish(&cluster, Sender::Node(node), &events::Event::NodeLeave { node, graceful });
@@ -111,6 +111,13 @@ impl BrokerTask {
                 info!(%cluster, %ticket, direct_after_ms, "introduction ended");
             }
         }
+    }
+
+    fn end_at_relays(&mut self, cluster: &ClusterName, node: NodeId, presence: PresenceId) {
+        if self.broker.is_removed(cluster, &node) {
+            self.tell_relays(cluster, StunRequest::removed(presence));
+        }
+        self.tell_relays(cluster, StunRequest::Ended { presence });
     }
 
     fn judged_unfit(&self, cluster: &ClusterName, node: NodeId, status: &'static str, code: Code) {

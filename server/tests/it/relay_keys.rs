@@ -150,7 +150,8 @@ async fn a_static_user_comes_and_goes() {
     assert_eq!(status, 200);
     assert_eq!(bob.refresh().await, Some(401));
     bob.log_in("autumn barn");
-    assert_eq!(bob.refresh().await, None);
+    assert_eq!(bob.refresh().await, Some(437));
+    bob.allocate().await;
 
     put(&server, "carol", &json!({})).await;
     let first = get(&format!("{USERS}?limit=2")).admin(&server).await.json();

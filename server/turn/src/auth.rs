@@ -151,6 +151,11 @@ impl Credential {
         }
     }
 
+    /// The secret of a time-limited credential; `None` for a static user.
+    pub(crate) const fn secret(&self) -> Option<SecretId> {
+        self.secret
+    }
+
     /// True if both are the same credential, and not two of one user.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         self.username == other.username
@@ -178,8 +183,9 @@ impl Authenticator {
         self.secrets = secrets;
     }
 
-    pub(crate) fn set_users(&mut self, users: Users) {
-        self.users = users;
+    /// Returns the former users.
+    pub(crate) fn replace_users(&mut self, users: Users) -> Users {
+        std::mem::replace(&mut self.users, users)
     }
 
     /// Checks everything but the credentials themselves, for a request that is not anonymous.

@@ -108,6 +108,11 @@ pub enum Input<'a> {
         /// The presence.
         node: PresenceId,
     },
+    /// The node of a presence was removed from its cluster. Its allocations end, and it gets no new ones.
+    Removed {
+        /// The presence.
+        node: PresenceId,
+    },
     /// A connection of a stream listener has ended. Its allocation ends too, since nobody else can have its 5-tuple
     /// (RFC 8656, section 6).
     Disconnected {
@@ -157,6 +162,13 @@ pub enum Output {
         source: SocketAddr,
         /// The listener that received it.
         listener: ListenerId,
+    },
+    /// Close the connection of a client whose right to its allocation was revoked.
+    CloseStream {
+        /// The stream listener.
+        listener: ListenerId,
+        /// The client's address.
+        client: SocketAddr,
     },
     /// A node was granted an allocation.
     Allocated {

@@ -148,8 +148,9 @@ impl StunServer {
             Input::FromShard(message) => self.shard_message(now, message),
             Input::Wall { unix_ms } => self.wall = Some(WallClock { at: now, unix_ms }),
             Input::DialBack { to, nonce } => self.dial_back(now, to, nonce),
-            Input::Secrets(secrets) => self.auth.set_secrets(secrets),
-            Input::Users(users) => self.auth.set_users(users),
+            Input::Secrets(secrets) => self.set_secrets(secrets),
+            Input::Users(users) => self.set_users(&users),
+            Input::Removed { node } => self.remove_node(node),
         }
     }
 

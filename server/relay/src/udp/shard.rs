@@ -28,8 +28,8 @@ use crate::stun_channel::{StunObservation, StunRequest};
 const MAX_MESSAGES_PER_ROUND: usize = 256;
 /// The most errors read from a relay socket in one round.
 const MAX_ERRORS_PER_ROUND: usize = 16;
-/// How often the machine is told the wall time, by which credentials expire.
-const WALL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the machine is told the wall time, by which credentials expire, and changed keys.
+const WALL_INTERVAL: Duration = Duration::from_millis(500);
 /// A pause after an error of the poller, which could return at once again and again.
 const ERROR_PAUSE: Duration = Duration::from_millis(10);
 
@@ -187,6 +187,8 @@ impl RunningShard {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let unix_ms = u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX);
         self.machine.handle(now, Input::Wall { unix_ms });
+        // Revoked keys end allocations also while no client sends.
+        apply_changed_keys(&mut self.keys, &mut self.machine, now);
         self.next_wall = now + WALL_INTERVAL;
     }
 
@@ -320,6 +322,9 @@ impl RunningShard {
                     self.sockets.out.relay(&relay);
                 }
                 Output::OpenRelay { id, bind } => self.open_relay(now, id, bind),
+                Output::CloseStream { listener, client } => {
+                    self.sockets.out.streams.remove(&(listener, client));
+                }
                 Output::CloseRelay { id } => drop(self.take_relay(id)),
                 Output::StartOffload { id, offload } => {
                     if let Some(kernel) = &mut self.kernel {
@@ -468,6 +473,8 @@ fn apply_changed_keys(keys: &mut watch::Receiver<RelayKeys>, machine: &mut StunS
 fn input_of(now: Instant, request: StunRequest) -> Input<'static> {
     match request {
         StunRequest::DialBack { to, nonce, .. } => Input::DialBack { to, nonce: *nonce.as_bytes() },
+        // See `StunRequest::removed`.
+        StunRequest::Introduced { a, b, .. } if a == b => Input::Removed { node: a },
         StunRequest::Introduced { a, b, lifetime } => Input::Introduced { a, b, until: now + lifetime },
         StunRequest::Ended { presence } => Input::Parted { node: presence },
     }

@@ -128,7 +128,7 @@ pub(in crate::http) async fn add(
 
 /// Drops a secret at once.
 ///
-/// Credentials made with it become invalid, and allocations made with them can't be refreshed. Those of the other secrets are not
+/// Credentials made with it become invalid, and allocations made with them end. Those of the other secrets are not
 /// affected.
 #[utoipa::path(
     delete, path = "/v1/relay/secrets/{id}", tag = "relay", operation_id = "drop_relay_secret", security(("admin" = [])),

@@ -117,7 +117,7 @@ pub(in crate::http) async fn put(
 
 /// Removes a static user.
 ///
-/// Its allocations can no longer be refreshed; to end them at once, delete them.
+/// The user's allocations end.
 #[utoipa::path(
     delete, path = "/v1/relay/users/{name}", tag = "relay", operation_id = "remove_relay_user", security(("admin" = [])),
     params(("name" = String, Path, description = "The user's name")),

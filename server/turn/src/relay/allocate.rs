@@ -120,7 +120,9 @@ impl AllocationTable {
         let lifetime = read_lifetime(message)?.unwrap_or(DEFAULT_LIFETIME);
         let mobility = MobilitySecret::requested(message, request.listener.transport, random)?;
         let requested = self.read_allocate(message)?;
-        let holder = Holder::of(credential.user()).ok_or(TurnError::Forbidden)?;
+        let holder = Holder::of(credential.user())
+            .filter(|holder| !self.is_removed(*holder))
+            .ok_or(TurnError::Forbidden)?;
         let reserved = match requested {
             Requested::ReservedPort(token) => Some(self.find_reserved(token, credential.user())?),
             Requested::NewPorts { .. } => None,

@@ -43,6 +43,7 @@ mod ports;
 mod quota;
 mod rate;
 mod request;
+mod revocation;
 mod shard_messages;
 mod slab;
 mod table;

@@ -60,6 +60,7 @@ pub(super) enum Order {
     HandOver { id: RelayId, shard: ShardId, message: ShardMessage },
     StartOffload { id: OffloadId, offload: Box<Offload> },
     StopOffload { id: OffloadId },
+    CloseStream(FiveTuple),
 }
 
 /// The allocations of a shard.
@@ -76,6 +77,8 @@ pub(crate) struct AllocationTable {
     pub(super) reservations: BTreeMap<[u8; 8], Reservation>,
     pub(super) can_refuse_fragments: bool,
     pub(super) introductions: Introductions,
+    /// The presences of removed nodes, the oldest first.
+    pub(super) removed: VecDeque<PresenceId>,
     pub(super) offloads: Offloads,
     /// Number of the last indication, from which its transaction id is made. Indications get no response, so their ids only
     /// have to differ.
@@ -105,6 +108,7 @@ impl AllocationTable {
             reservations: BTreeMap::new(),
             can_refuse_fragments: config.dont_fragment,
             introductions: Introductions::default(),
+            removed: VecDeque::new(),
             offloads: Offloads::new(config.max_offloads),
             indications: 0,
             by_client: HashTable::new(),
@@ -145,6 +149,9 @@ impl AllocationTable {
             Order::HandOver { id, shard, message } => Output::HandOver { id, shard, message },
             Order::StartOffload { id, offload } => Output::StartOffload { id, offload },
             Order::StopOffload { id } => Output::StopOffload { id },
+            Order::CloseStream(FiveTuple { listener, client, .. }) => {
+                Output::CloseStream { listener, client }
+            }
         })
     }
 

@@ -181,6 +181,7 @@ fn a_removed_user_refreshes_nothing() {
     let mut turn = turn();
     let change = |turn: &mut TurnRig, passwords| {
         turn.rig.server.handle(turn.rig.now, Input::Users(users(passwords)));
+        turn.rig.outputs();
     };
     change(&mut turn, &PASSWORDS);
     let [alice, bob] = [0, 1].map(|at| {
@@ -200,11 +201,13 @@ fn a_removed_user_refreshes_nothing() {
     assert_eq!(turn.permit(&alice, "30.0.0.1:1"), Some(401));
     assert_eq!((turn.refresh(&bob, 600), turn.permit(&bob, "30.0.0.1:1")), (None, None));
 
-    // A new password is the same user.
+    assert_eq!(turn.rig.server.allocations(turn.rig.now).count(), 1);
+
+    // A new password ends the allocations of the old one.
     change(&mut turn, &[("bob", "autumn barn")]);
     assert_eq!(turn.refresh(&bob, 600), Some(401));
     let changed = Client { login: as_user(bob.login.clone(), "bob", "autumn barn"), ..bob };
-    assert_eq!(turn.refresh(&changed, 600), None);
+    assert_eq!(turn.refresh(&changed, 600), Some(437));
 }
 
 /// Dropping a secret invalidates the credentials minted with it, and no others.
@@ -213,6 +216,7 @@ fn dropped_secret_affects_only_its_own_credentials() {
     let mut turn = turn();
     let hold = |turn: &mut TurnRig, texts: &[&str]| {
         turn.rig.server.handle(turn.rig.now, Input::Secrets(secrets(texts)));
+        turn.rig.outputs();
     };
     let (one, two, three) = ("the first secret", "the other secret", "the third secret");
     let under = |turn: &mut TurnRig, source: &str, secret: &str| {
@@ -229,7 +233,7 @@ fn dropped_secret_affects_only_its_own_credentials() {
     assert_eq!(refreshed(&mut turn), [Some(401), None, None]);
     hold(&mut turn, &[three]);
     assert_eq!(refreshed(&mut turn), [Some(401), Some(401), None]);
-    assert_eq!(turn.rig.server.allocations(turn.rig.now).count(), 3, "they last until they run out");
+    assert_eq!(turn.rig.server.allocations(turn.rig.now).count(), 1);
 }
 
 /// A client that shares no code with us, down to key, hash and signature.

@@ -1,0 +1,59 @@
+//! Ends allocations, and the streams that carry them, when the right that made them is revoked.
+
+use meetpoint_proto::PresenceId;
+
+use crate::credentials::Secrets;
+use crate::holder::Holder;
+use crate::relay::allocation::Allocation;
+use crate::relay::table::{AllocationTable, Order};
+use crate::server::StunServer;
+use crate::users::Users;
+
+/// The presences of removed nodes that are remembered. Each Allocate of a node searches them.
+const MAX_REMOVED: usize = 1_024;
+
+impl StunServer {
+    /// Accepts only these secrets from now on.
+    pub(crate) fn set_secrets(&mut self, secrets: Secrets) {
+        self.revoke(|allocation| allocation.credential.secret().is_some_and(|secret| !secrets.holds(secret)));
+        self.auth.set_secrets(secrets);
+    }
+
+    /// Accepts only these static users, with these passwords, from now on.
+    pub(crate) fn set_users(&mut self, users: &Users) {
+        let former = self.auth.replace_users(users.clone());
+        self.revoke(|Allocation { credential, .. }| {
+            let key = |users: &Users| users.by_name(credential.user()).map(|user| user.keys().sha256);
+            credential.secret().is_none() && key(users) != key(&former)
+        });
+    }
+
+    /// Relays nothing for this presence from now on.
+    pub(crate) fn remove_node(&mut self, node: PresenceId) {
+        let Some(relay) = &mut self.relay else { return };
+        if relay.removed.len() >= MAX_REMOVED {
+            relay.removed.pop_front();
+        }
+        relay.removed.push_back(node);
+        self.revoke(|allocation| allocation.holder == Holder::Node(node));
+    }
+
+    fn revoke(&mut self, is_revoked: impl Fn(&Allocation) -> bool) {
+        let Some(relay) = &mut self.relay else { return };
+        let keys: Vec<_> =
+            relay.slab.iter().filter(|(_, allocation)| is_revoked(allocation)).map(|(key, _)| key).collect();
+        for key in keys {
+            let Some(allocation) = relay.remove(key) else { continue };
+            self.counters.relay.ended += 1;
+            if allocation.transport.is_stream() {
+                relay.order(Order::CloseStream(allocation.tuple));
+            }
+        }
+    }
+}
+
+impl AllocationTable {
+    pub(super) fn is_removed(&self, holder: Holder) -> bool {
+        matches!(holder, Holder::Node(node) if self.removed.contains(&node))
+    }
+}
