@@ -2,8 +2,8 @@
 //!
 //! Each token is in a file: one that the server created in the data directory, or one that a flag names. A token can be replaced while
 //! the server runs. Over REST, the server creates a new one, and the previous one stays valid for a while, so that other programs can
-//! be given the new one. If the operator writes the file and reloads, only the file's token is valid. In both cases, event streams that
-//! were opened with the old token continue.
+//! be given the new one. If the operator writes the file and reloads, only the file's token is valid. Connections end with the
+//! token that opened them.
 //!
 //! Only digests are kept in memory, and nothing else is kept of a replaced token. The audit entry is written first, so no token is
 //! replaced without one.
@@ -17,7 +17,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 use thiserror::Error;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, GivenToken, MIN_ADMIN_TOKEN_LEN, Secret, ServeConfig, read_api_token};
@@ -106,6 +106,13 @@ impl TokenDigest {
     }
 }
 
+/// A token that was valid when it was presented, without its value.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct VerifiedToken {
+    role: Role,
+    digest: TokenDigest,
+}
+
 /// A replaced token that stays valid until `until_ms`.
 #[derive(Debug, Clone, Copy)]
 struct PreviousToken {
@@ -114,6 +121,9 @@ struct PreviousToken {
 }
 
 impl PreviousToken {
+    /// Takes the place of a revoked token in its file: other servers learn of changed files, and not of deleted ones.
+    const ENDED: Self = Self { digest: TokenDigest([0; 32]), until_ms: 0 };
+
     fn parse(text: &str) -> Option<Self> {
         let (digest, until) = text.split_once(' ')?;
         let digest: Fingerprint = digest.parse().ok()?;
@@ -212,8 +222,18 @@ impl ApiTokens {
 
     /// The role of the presented token; `None` if it is not valid.
     pub(crate) fn role_of(&self, now: UnixMs, presented: &str) -> Option<Role> {
-        let presented = TokenDigest::of(presented);
-        Role::ALL.into_iter().find(|role| self.held(*role).is(now, presented))
+        self.verify(now, presented).map(|token| token.role)
+    }
+
+    /// The presented token, for later checks; `None` if it is not valid.
+    pub(crate) fn verify(&self, now: UnixMs, presented: &str) -> Option<VerifiedToken> {
+        let digest = TokenDigest::of(presented);
+        Role::ALL.into_iter().map(|role| VerifiedToken { role, digest }).find(|token| self.holds(now, *token))
+    }
+
+    /// Whether a token is still valid, with the same role.
+    pub(crate) fn holds(&self, now: UnixMs, token: VerifiedToken) -> bool {
+        self.slot(token.role).read().is(now, token.digest)
     }
 
     /// The state of both tokens, without their values.
@@ -247,6 +267,7 @@ impl ApiTokens {
         service.note(now, *actor, Action::ApiTokenReplace, role.as_str().to_owned(), detail).await?;
         self.write(role, Some(value.clone()), before).await?;
         self.set(role, |held| TokenState { digest: TokenDigest::of(&value), before, ..held });
+        share(service, now).await;
         Ok(Replacement { value, before_until_ms })
     }
 
@@ -265,6 +286,7 @@ impl ApiTokens {
         service.note(now, *actor, Action::ApiTokenDrop, role.as_str().to_owned(), json!({})).await?;
         self.write(role, None, None).await?;
         self.set(role, |held| TokenState { before: None, ..held });
+        share(service, now).await;
         Ok(())
     }
 
@@ -327,6 +349,7 @@ impl ApiTokens {
             self.write(role, None, None).await?;
         }
         self.set(role, |held| TokenState { digest, before: None, ..held });
+        share(service, now).await;
         Ok(true)
     }
 
@@ -339,10 +362,7 @@ impl ApiTokens {
     ) -> Result<(), ServiceError> {
         let data = Arc::clone(&self.data);
         let work = move || -> Result<(), SecretsError> {
-            match before {
-                Some(before) => data.write_secret(role.file_before(), &before.text())?,
-                None => data.remove(role.file_before())?,
-            }
+            data.write_secret(role.file_before(), &before.unwrap_or(PreviousToken::ENDED).text())?;
             match token {
                 Some(token) => Ok(data.write_secret(role.file(), &format!("{token}\n"))?),
                 None => Ok(()),
@@ -366,6 +386,13 @@ impl ApiTokens {
     fn set(&self, role: Role, change: impl FnOnce(TokenState) -> TokenState) {
         let mut held = self.slot(role).write();
         *held = change(held.clone());
+    }
+}
+
+/// Commits a transaction, which carries the changed files to the other servers. A failure must not keep the new token from its caller.
+async fn share(service: &Service, now: UnixMs) {
+    if let Err(error) = service.probe(now).await {
+        warn!(%error, "another server that takes the lead may accept the former token: replace it again there");
     }
 }
 

@@ -18,6 +18,7 @@ mod joining;
 mod logs;
 mod membership;
 mod notifications;
+mod rights;
 
 /// Numbers the fixtures, to give each its own loopback address.
 static COUNT: AtomicU8 = AtomicU8::new(1);
