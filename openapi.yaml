@@ -1092,6 +1092,7 @@ paths:
           - node.deny
           - node.rename
           - node.remove
+          - node.replace
           - node.forget
           - node.restore
           - node_session.end
@@ -1116,6 +1117,10 @@ paths:
           - relay_session.end
           - audit.shorten
           - lease.break
+          - decision.forget
+          - decision.overwrite
+          - member.remove
+          - quorum.set
           - log.configure
           - log.delete
           - log.trim
@@ -2163,6 +2168,7 @@ paths:
                   id: q3syxllr4vydoq5c
                   kind: plain
                   label: laptops
+                  machine: false
                   max_uses: 10
                   name_pattern: web-*
                   revoked_unix_ms: null
@@ -2205,6 +2211,13 @@ paths:
         schema:
           type: string
         example: default
+      - name: invitation
+        in: query
+        description: The id of the join token with which a machine was invited. The new token is then that machine's own, and `label` is its name.
+        required: false
+        schema:
+          type: string
+          pattern: ^[a-z2-7]{16}$
       requestBody:
         content:
           application/json:
@@ -2237,6 +2250,7 @@ paths:
                   id: q3syxllr4vydoq5c
                   kind: plain
                   label: laptops
+                  machine: false
                   max_uses: 10
                   name_pattern: web-*
                   revoked_unix_ms: null
@@ -2244,7 +2258,18 @@ paths:
                   state: active
                   uses: 0
         '400':
-          $ref: '#/components/responses/bad_json'
+          description: Bad Request
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                bad_json:
+                  $ref: '#/components/examples/bad_json'
+                bad_query:
+                  $ref: '#/components/examples/bad_query'
+                bad_token_id:
+                  $ref: '#/components/examples/bad_token_id'
         '401':
           $ref: '#/components/responses/unauthorized'
         '403':
@@ -2308,6 +2333,7 @@ paths:
                 id: q3syxllr4vydoq5c
                 kind: plain
                 label: laptops
+                machine: false
                 max_uses: 10
                 name_pattern: web-*
                 revoked_unix_ms: null
@@ -4221,6 +4247,69 @@ paths:
           $ref: '#/components/responses/unsupported_media_type'
         '422':
           $ref: '#/components/responses/invalid'
+        '429':
+          $ref: '#/components/responses/rate_limited'
+        '500':
+          $ref: '#/components/responses/internal-or-storage'
+        '503':
+          $ref: '#/components/responses/not_leading-or-overloaded'
+        '507':
+          $ref: '#/components/responses/disk_full'
+        default:
+          $ref: '#/components/responses/refused'
+      security:
+      - admin: []
+  /v1/clusters/{cluster}/nodes/{id}/replace:
+    post:
+      tags:
+      - nodes
+      summary: Replaces a machine by a newly invited one.
+      description: |-
+        The new machine has to have logged in under the node's name. The old one's keys and own join token are revoked, and the new one gets
+        its name and its grant to publish.
+      operationId: replace_node
+      parameters:
+      - name: cluster
+        in: path
+        description: The cluster's name
+        required: true
+        schema:
+          type: string
+        example: default
+      - name: id
+        in: path
+        description: The node's id
+        required: true
+        schema:
+          type: string
+          pattern: ^[a-z2-7]{51}[aq]$
+        example: 3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa
+      responses:
+        '204':
+          description: Replaced
+        '400':
+          $ref: '#/components/responses/bad_node_id'
+        '401':
+          $ref: '#/components/responses/unauthorized'
+        '403':
+          $ref: '#/components/responses/forbidden'
+        '404':
+          $ref: '#/components/responses/unknown_cluster-or-unknown_node'
+        '408':
+          $ref: '#/components/responses/timeout'
+        '409':
+          description: Conflict
+          content:
+            application/problem+json:
+              schema:
+                $ref: '#/components/schemas/Problem'
+              examples:
+                cluster_full:
+                  $ref: '#/components/examples/cluster_full'
+                foreign_cluster:
+                  $ref: '#/components/examples/foreign_cluster'
+                no_successor:
+                  $ref: '#/components/examples/no_successor'
         '429':
           $ref: '#/components/responses/rate_limited'
         '500':
@@ -7057,7 +7146,7 @@ paths:
       - relay
       summary: Drops a secret at once.
       description: |-
-        Credentials made with it become invalid, and allocations made with them can't be refreshed. Those of the other secrets are not
+        Credentials made with it become invalid, and allocations made with them end. Those of the other secrets are not
         affected.
       operationId: drop_relay_secret
       parameters:
@@ -7367,7 +7456,7 @@ paths:
       tags:
       - relay
       summary: Removes a static user.
-      description: Its allocations can no longer be refreshed; to end them at once, delete them.
+      description: The user's allocations end.
       operationId: remove_relay_user
       parameters:
       - name: name
@@ -11320,6 +11409,7 @@ components:
       - label
       - scope
       - kind
+      - machine
       - state
       - uses
       - created_unix_ms
@@ -11344,6 +11434,9 @@ components:
         label:
           type: string
           description: A label for people.
+        machine:
+          type: boolean
+          description: Whether this is the own token of an invited or approved machine, which `label` names.
         max_uses:
           type:
           - integer
@@ -12262,11 +12355,11 @@ components:
         title: Method Not Allowed
         type: /problems/method_not_allowed
     name_taken:
-      summary: choose another name, or have the operator delete the node that has it
+      summary: choose another name, or have the operator run `meetpoint nodes replace NAME`
       value:
         code: name_taken
         detail: the particulars of the case
-        hint: choose another name, or have the operator delete the node that has it
+        hint: choose another name, or have the operator run `meetpoint nodes replace NAME`
         status: 409
         title: Conflict
         type: /problems/name_taken
@@ -12279,6 +12372,15 @@ components:
         status: 422
         title: Unprocessable Entity
         type: /problems/no_seed_in_public_cluster
+    no_successor:
+      summary: run `meetpoint invite`, and log the new machine in with `--name` and this node's name
+      value:
+        code: no_successor
+        detail: the particulars of the case
+        hint: run `meetpoint invite`, and log the new machine in with `--name` and this node's name
+        status: 409
+        title: Conflict
+        type: /problems/no_successor
     no_token_before:
       summary: GET /v1/api-tokens shows whether a replaced token is still accepted
       value:

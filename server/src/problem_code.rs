@@ -372,7 +372,12 @@ problems! {
     NameTaken = CONFLICT, "name_taken" {
         meaning: "Another node of the cluster has this name.",
         causes: ["Two machines were given the same name.", "The node has a new key, because its disk was replaced."],
-        hint: "choose another name, or have the operator delete the node that has it",
+        hint: "choose another name, or have the operator run `meetpoint nodes replace NAME`",
+    }
+    NoSuccessor = CONFLICT, "no_successor" {
+        meaning: "No newly invited machine waits to take this node's place.",
+        causes: ["The new machine has not logged in yet, or under another name.", "The node has been replaced already."],
+        hint: "run `meetpoint invite`, and log the new machine in with `--name` and this node's name",
     }
     NotRenamable = CONFLICT, "not_renamable" {
         meaning: "The node would not take another name from the operator.",

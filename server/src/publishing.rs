@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use meetpoint_door::{
-    Absent, Address, ByteStream, CertificateStatus, Certificates, Door, Entrance, HostName, Mode, Outcome,
+    Absent, Address, ByteStream, CertificateStatus, Certificates, Door, Front, HostName, Mode, Outcome,
     Publication, Route, Tasks, Wire,
 };
 use meetpoint_proto::NodeId;
@@ -87,20 +87,19 @@ pub(crate) struct Published {
 
 impl Publishing {
     /// Makes the door, with the addresses that the registry has.
-    pub(crate) async fn open(settings: &PublicSettings, parts: Parts) -> io::Result<Arc<Self>> {
+    pub(crate) async fn open(settings: &PublicSettings, front: Front, parts: Parts) -> io::Result<Arc<Self>> {
         let own = parts.own_names.first().cloned().zip(parts.own_key.clone());
         let certificates = certificates::open(settings, &parts.service, parts.given.clone(), own);
         let certificates = certificates.await.map_err(io::Error::other)?;
-        let https_port = parts.sockets.addr(Entrance::Https).map(|addr| addr.port());
         let door = Door::new(
             Arc::clone(&certificates),
-            https_port,
+            front,
             settings.requests_per_source,
             parts.visitors.clone(),
         )?;
         let space = AddressSpace {
             domain: settings.domain.clone(),
-            has_https: https_port.is_some(),
+            has_https: settings.https.or(settings.http).is_some(),
             ports: settings.ports,
             own_names: parts.own_names.clone(),
         };
@@ -156,11 +155,26 @@ impl Publishing {
     ) {
         let publishing = Arc::clone(self);
         self.parts.tunnels.spawn(async move {
-            let served = async { publishing.sessions.serve((cluster, id), upgrade.await?).await };
+            let served = async {
+                tokio::select! {
+                    served = publishing.sessions.serve((cluster, id), upgrade.await?) => served,
+                    never = publishing.follow_registration(cluster, id) => match never {},
+                }
+            };
             if let Some(Err(error)) = publishing.parts.visitors.halt.run_until_cancelled(served).await {
                 debug!(node = %id, %error, "the connection of a tunnel has ended");
             }
         });
+    }
+
+    /// Asks for a settlement whenever a node's registration ends. The settlement closes its tunnel, unless it only has another name.
+    async fn follow_registration(&self, cluster: ClusterId, id: NodeId) -> std::convert::Infallible {
+        let service = &self.parts.service;
+        while let Ok(Some(machine)) = service.machine(cluster, id).await {
+            service.registration_ended(&machine).await;
+            service.cache().node_changed.notify_one();
+        }
+        std::future::pending().await
     }
 
     /// All published addresses.
@@ -284,6 +298,9 @@ impl Publishing {
     }
 
     fn set_certificate_names<'a>(&self, now: UnixMs, rows: impl Iterator<Item = &'a PublicationRow>) {
+        if self.parts.sockets.proxy_ends_tls() {
+            return;
+        }
         let is_recent = |row: &&PublicationRow| {
             row.away_since_ms.is_none_or(|since_ms| now.0 - since_ms < RENEW_WHILE_AWAY_MS)
         };
@@ -312,7 +329,9 @@ impl Publishing {
     }
 
     fn certificate(&self, address: &Address, mode: Mode) -> Option<CertificateStatus> {
-        tls_name(address, mode).map(|name| self.certificates.status(name))
+        tls_name(address, mode)
+            .filter(|_| !self.parts.sockets.proxy_ends_tls())
+            .map(|name| self.certificates.status(name))
     }
 
     fn url(&self, address: &Address) -> Option<String> {

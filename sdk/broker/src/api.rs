@@ -9,7 +9,7 @@ mod view;
 
 pub use event::{Event, TicketSide};
 pub use input::{AnnouncedNode, ClusterConfig, ConnId, Input, RelayAccess, Site, Stamp, StunCredential};
-pub use lease::{LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker};
+pub use lease::{Author, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker};
 pub use output::{AdmissionProof, AdmitRequest, Output, SecretProof, TokenProof};
 pub use seeds::{LinkedSeed, Seeds};
 pub use view::{

@@ -16,7 +16,7 @@ use meetpoint_proto::wire::{
 use meetpoint_proto::{ClusterName, Code, LeaseName};
 
 use crate::Broker;
-use crate::api::{ConnId, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, Output};
+use crate::api::{Author, ConnId, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, Output};
 use crate::state::{Expiry, Timer, Turn};
 
 /// Delay before the registry is asked again to free an expired lease.
@@ -110,7 +110,11 @@ impl Broker {
         asker: Option<(ConnId, u32)>,
         act: LeaseAct,
     ) {
-        let change = LeaseChange { cluster: cluster.clone(), name: name.clone(), asker, act };
+        let author = asker.and_then(|(conn, _)| {
+            let presence = self.presence(conn)?;
+            Some(Author { node: presence.node, name: presence.name.clone(), source: self.origin(conn)?.1 })
+        });
+        let change = LeaseChange { cluster: cluster.clone(), name: name.clone(), asker, author, act };
         self.outputs.push_back(Output::Lease(Box::new(change)));
     }
 
@@ -168,7 +172,7 @@ impl Broker {
         change: LeaseChange,
         result: Result<LeaseChanged, Code>,
     ) {
-        let LeaseChange { cluster, name, asker, act } = change;
+        let LeaseChange { cluster, name, asker, act, .. } = change;
         match act {
             LeaseAct::Take(taker) => self.lease_taken(now, &cluster, &name, taker, result),
             LeaseAct::Renew { .. }

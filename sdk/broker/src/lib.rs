@@ -63,8 +63,8 @@ use std::time::{Duration, Instant};
 
 pub use announcements::ANNOUNCED_FOR;
 pub use api::{
-    AdmissionProof, AdmitRequest, AnnouncedNode, Census, ClusterConfig, ConnId, Event, Forecast, Input,
-    LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, LinkedSeed, MemberState, MemberView,
+    AdmissionProof, AdmitRequest, AnnouncedNode, Author, Census, ClusterConfig, ConnId, Event, Forecast,
+    Input, LeaseAct, LeaseChange, LeaseChanged, LeaseHolder, LeaseTaker, LinkedSeed, MemberState, MemberView,
     NotAnnounced, Output, PairAttempt, PathView, PeerView, PresenceView, RefusedView, RelayAccess,
     SecretProof, Seeds, Site, Stamp, StunCredential, TicketSide, TokenProof,
 };

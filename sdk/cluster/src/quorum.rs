@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use meetpoint::{Code, Event as NodeEvent, Events, Lease, LeaseError};
 use meetpoint_cluster_machine::{Input, Membership, Quorum, QuorumRecord, QuorumRefusal, listed};
+use meetpoint_proto::wire::QUORUM_LEASE;
 use thiserror::Error;
 use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::time::{sleep, timeout};
@@ -15,7 +16,6 @@ use tokio::time::{sleep, timeout};
 use crate::core::Core;
 use crate::event::Event;
 
-const LEASE: &str = "meetpoint.quorum";
 /// How long a member that is killed while it holds the lease delays the others.
 const LEASE_TTL: Duration = Duration::from_secs(3);
 /// How long a member that starts waits for another one to tell it the rule.
@@ -154,12 +154,12 @@ async fn reconcile(member: &Weak<Core>) -> Result<(), QuorumError> {
 /// Takes the lease, and gives its record to the machine.
 async fn read(member: &Weak<Core>) -> Result<Lease, QuorumError> {
     let node = running(member).ok_or(QuorumRefusal::NotJoined)?.node.clone();
-    let lease = timeout(REGISTRY_TIMEOUT, node.lease(LEASE, LEASE_TTL)).await;
+    let lease = timeout(REGISTRY_TIMEOUT, node.lease(QUORUM_LEASE, LEASE_TTL)).await;
     let lease = lease.map_err(|_| QuorumError::NoServer)?.map_err(QuorumError::Registry)?;
     let record = QuorumRecord::decode(lease.state());
     if record.is_none() && !lease.state().is_empty() {
         tracing::warn!(
-            lease = LEASE,
+            lease = QUORUM_LEASE,
             "the registry has a quorum rule that this release can't read: set it again"
         );
     }

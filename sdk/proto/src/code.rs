@@ -62,7 +62,7 @@ codes! {
     /// No cluster of that name.
     UnknownCluster = "unknown_cluster", "the server has no cluster of this name; check it, and its capitals: `meetpoint status` lists the clusters";
     /// Another node holds the name.
-    NameTaken = "name_taken", "another node has this name; choose another name, use the key of the node that has it, or have the operator delete that node";
+    NameTaken = "name_taken", "another node has this name; choose another name, use the key of the node that has it, or, if this machine takes its place, have the operator run `meetpoint nodes replace NAME`";
     /// The signature does not fit the challenge.
     BadSignature = "bad_signature", "the signature is not by the key that hello names; check the node's key, and in an SDK of your own the transcript";
     /// The cluster is closed and no token was given.
@@ -72,7 +72,7 @@ codes! {
     /// The join token is for something else.
     TokenScope = "token_scope", "the join token is for seeds only, for nodes only, or an invitation; ask the operator for one of the other scope (`meetpoint tokens create`), or give an invitation to `meetpoint login` of the server's release";
     /// The join token does not allow this name.
-    NameNotAllowed = "name_not_allowed", "the join token does not allow this name; choose a name that fits its pattern, or ask the operator for a token without one";
+    NameNotAllowed = "name_not_allowed", "the join token does not allow this name; choose a name that it allows, or ask the operator for another token";
     /// None of the node's cluster secrets is in use.
     BadSecret = "bad_secret", "none of the node's cluster secrets is in use; ask the operator for the current one, and give it first";
     /// The operator ended the presence.

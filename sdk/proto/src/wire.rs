@@ -27,7 +27,8 @@ pub use self::handshake::{Challenge, Hello, Profile, ProfileError, Proof, Welcom
 pub use self::introduction::{Candidate, CandidateKind, Introduction, PortWindow};
 pub use self::lease::{
     DECISION_LIFE_MS, LEASE_TTL_MS, LeaseAnswer, LeaseAsk, LeaseRequest, LeaseState, MAX_DECISION_BYTES,
-    MAX_DECISIONS_AT_ONCE, MAX_FORGOTTEN, MAX_LEASE_REQUESTS, MAX_LEASE_STATE_BYTES,
+    MAX_DECISIONS_AT_ONCE, MAX_FORGOTTEN, MAX_LEASE_REQUESTS, MAX_LEASE_STATE_BYTES, QUORUM_LEASE,
+    REMOVAL_DECISION,
 };
 pub use self::offers::{MAX_OFFER_USERS, MAX_OFFERS, Offer};
 pub use self::report::{MAX_REPORTED_NODES, MAX_REPORTED_SERVICES, MemberReport, MemberWork, ServiceWork};

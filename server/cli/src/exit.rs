@@ -51,7 +51,11 @@ impl Failure {
 
     /// Exit code 3, with the server's reason.
     pub(crate) fn refused(refusal: &Refusal) -> Self {
-        Self::rejected(format!("rejected: {} ({})", refusal.code, refusal.hint))
+        // Only the detail tells which names the token allows.
+        let detail =
+            refusal.detail.as_ref().filter(|_| refusal.code == meetpoint_proto::Code::NameNotAllowed);
+        let reason = detail.unwrap_or(&refusal.hint).replace(char::is_control, " ");
+        Self::rejected(format!("rejected: {} ({reason})", refusal.code))
     }
 
     /// Exit code 4: no server answered.

@@ -23,19 +23,13 @@ const LOCAL_ADDR: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 8080);
 /// Timeout of a connection to the server on this machine.
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The builder of a node whose name is the command's with a random suffix.
+/// The builder of a node whose name is the command's with a random suffix. An invited machine may take such a name only if
+/// [`meetpoint_server::is_temporary_name`] knows the command.
 pub(crate) fn temporary(args: &JoinArgs, command: &str, start_timeout: Duration) -> Result<Builder, Failure> {
     let mut random = [0; NAME_LEN];
     getrandom::fill(&mut random).map_err(|error| Failure::failed(format!("no randomness: {error}")))?;
     let suffix: String = random.iter().map(|byte| char::from(b'a' + byte % 26)).collect();
     Ok(builder(args)?.name(format!("{command}-{suffix}")).start_timeout(start_timeout))
-}
-
-/// Whether this is the name of a command's temporary node. Such nodes have no offers.
-pub(crate) fn is_temporary(name: &str) -> bool {
-    const COMMANDS: [&str; 8] = ["invite", "login", "pipe", "forward", "proxy", "send", "offers", "ping"];
-    let parts = name.split_once('-');
-    parts.is_some_and(|(command, suffix)| COMMANDS.contains(&command) && suffix.len() >= NAME_LEN)
 }
 
 /// The builder of a node, without a name yet.

@@ -1,4 +1,4 @@
-// Changes to nodes: approving, denying and renaming one, removing it, locking out a lost machine, and lifting a removal.
+// Changes to nodes: approving, denying, renaming and replacing one, removing it, locking out a lost machine, and lifting a removal.
 
 import { all, change, seg, unlessGone } from '../api.js';
 import { confirm, field, notify } from '../dialog.js';
@@ -59,6 +59,24 @@ export function rename(store, { id, name: former }) {
   });
 }
 
+export function replace(store, node) {
+  confirm(store, {
+    title: `Replace ${isolated(node.name)}`,
+    effects: () => [
+      ['Invite the new machine first, and log it in under the name ', h('b', {}, node.name), '.'],
+      'The old machine is locked out. The new one gets its name and its grant to publish.',
+    ],
+    command: () => ['nodes', 'replace', node.name],
+    verb: 'Replace',
+    danger: true,
+    async run() {
+      await change('POST', `${store.base()}/nodes/${seg(node.id)}/replace`);
+      location.hash = '#/nodes';
+      return `${isolated(node.name)} is replaced.`;
+    },
+  });
+}
+
 export function remove(store, node) {
   confirm(store, {
     title: `Remove ${isolated(node.name)}`,
@@ -78,22 +96,23 @@ export function remove(store, node) {
 async function lockOutPlan(store, node) {
   const [nodes, tokens] = await Promise.all([all(`${store.base()}/nodes`), all(`${store.base()}/join-tokens`)]);
   // An invited machine's token has the machine's name.
-  const its = tokens.filter((one) => one.state !== 'revoked' && (one.id === node.join_token || one.label.toLowerCase() === node.name.toLowerCase()));
+  const its = tokens.filter((one) => (one.state !== 'revoked' || one.machine) && (one.id === node.join_token || one.label.toLowerCase() === node.name.toLowerCase()));
   const sharing = nodes.filter((other) => other.id !== node.id && its.some((one) => one.id === other.join_token));
-  return { tokens: its, temporary: sharing.filter((other) => other.ephemeral), others: sharing.filter((other) => !other.ephemeral) };
+  const goes = (other) => other.ephemeral || its.some((one) => one.machine && one.id === other.join_token);
+  return { tokens: its, further: sharing.filter(goes), others: sharing.filter((other) => !goes(other)) };
 }
 
 export async function lockOut(store, node) {
   const plan = await lockOutPlan(store, node).catch((error) => notify(`Nothing was changed: ${error.message}.`));
   if (!plan) return;
-  const { tokens, temporary, others } = plan;
+  const { tokens, further, others } = plan;
   confirm(store, {
     title: `Lock out ${isolated(node.name)}`,
     effects: () => [
       [h('b', {}, node.name), ` ${REMOVAL}`],
       ...tokens.map((one) => ['The join token ', h('b', {}, tokenName(one)), ' is revoked, and admits nobody any more.']),
       tokens.length === 0 && 'It came by no join token that still holds. If it knows a cluster secret, replace that.',
-      temporary.length > 0 && ['Temporary nodes that came by the same token are removed too: ', names(temporary), '.'],
+      further.length > 0 && ['Its other keys, and temporary nodes that came by the same token, are removed too: ', names(further), '.'],
       others.length > 0 && ['These came by the same token. They stay, but invite them anew: ', names(others), '.'],
     ],
     command: () => ['revocations', 'add', node.name],
@@ -101,9 +120,9 @@ export async function lockOut(store, node) {
     danger: true,
     async run() {
       // The tokens are revoked first, so that no node joins with them meanwhile.
-      for (const one of tokens) await change('DELETE', tokenPath(store, one));
-      // A temporary node may have left since, and an earlier attempt may have got halfway.
-      for (const one of [node, ...temporary]) await removeNode(store, one).catch(unlessGone);
+      for (const one of tokens) await change('DELETE', `${tokenPath(store, one)}${one.machine ? '/nodes' : ''}`);
+      // A node may have left or gone with its token, and an earlier attempt may have got halfway.
+      for (const one of [node, ...further]) await removeNode(store, one).catch(unlessGone);
       location.hash = '#/nodes';
       return `${isolated(node.name)} is locked out.`;
     },

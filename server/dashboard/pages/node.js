@@ -1,6 +1,6 @@
 // The page of one node.
 
-import { lockOut, remove, rename } from '../actions/nodes.js';
+import { lockOut, remove, rename, replace } from '../actions/nodes.js';
 import { get, seg } from '../api.js';
 import { action } from '../dialog.js';
 import { ago, card, facts, h, isolated, kind, ms, path, reachability, set, span } from '../dom.js';
@@ -38,7 +38,8 @@ export function node(store, [id]) {
     { title: 'Time to connect', right: true, minor: true, cell: (row) => ms(row.elapsed_ms) },
     { title: 'Reported', minor: true, cell: (row) => ago(row.said_unix_ms, store.skew) },
   ], 'No paths since this node connected.');
-  const changes = [!store.nodes.get(id)?.ephemeral && ['Rename', rename], ['Remove', remove], ['Lock out', lockOut]].filter(Boolean);
+  const ofMachines = store.nodes.get(id)?.ephemeral ? [] : [['Rename', rename], ['Replace', replace]];
+  const changes = [...ofMachines, ['Remove', remove], ['Lock out', lockOut]];
   const buttons = changes.map(([words, ask]) => action(store, words, () => ask(store, store.nodes.get(id)))).filter(Boolean);
   const element = [
     withActions(head(h('span', {}, h('span', { class: 'crumb' }, h('a', { href: '#/nodes' }, 'Nodes'), ' / '), title), sub), ...buttons), notes, refused,

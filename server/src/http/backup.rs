@@ -10,6 +10,8 @@ use super::App;
 use super::extract::Admin;
 use super::file_body::file_body;
 use super::problem::Problem;
+use super::right::Right;
+use crate::api_tokens::VerifiedToken;
 use crate::clock::UnixMs;
 
 /// RFC 9530, section 3: the digest of the whole.
@@ -27,7 +29,11 @@ const REPR_DIGEST: HeaderName = HeaderName::from_static("repr-digest");
             headers(("repr-digest" = String, description = "`sha-256=:BASE64:` (RFC 9530)")))
     )
 )]
-pub(super) async fn make(Admin(actor): Admin, State(app): State<App>) -> Result<Response, Problem> {
+pub(super) async fn make(
+    Admin(actor): Admin,
+    token: VerifiedToken,
+    State(app): State<App>,
+) -> Result<Response, Problem> {
     let (service, fingerprint) = (std::sync::Arc::clone(&app.service), app.keys.identity.fingerprint());
     let backup = async move { service.backup(UnixMs::now(), actor, fingerprint).await };
     let backup = app.finish(backup).await?;
@@ -39,5 +45,6 @@ pub(super) async fn make(Admin(actor): Admin, State(app): State<App>) -> Result<
         (CONTENT_DISPOSITION, HeaderValue::from_static("attachment; filename=\"meetpoint-backup.db\"")),
         (REPR_DIGEST, digest),
     ];
-    Ok((headers, file_body(backup.file.into(), backup.permit)).into_response())
+    let body = Right::Token(token).limit_body(app, file_body(backup.file.into(), backup.permit));
+    Ok((headers, body).into_response())
 }

@@ -30,8 +30,10 @@ use self::query::{WatchQuery, accepts_event_stream, wants_socket};
 use self::tickets::Tickets;
 use super::App;
 use super::control::NoUpgrade;
-use super::extract::{Denied, Query, Reader};
+use super::extract::{Denied, Query};
 use super::problem::{Problem, ProblemCode};
+use super::right::Right;
+use crate::api_tokens::VerifiedToken;
 use crate::clock::UnixMs;
 use crate::events::{Event, Frame, Subscription};
 use crate::service::ServiceError;
@@ -50,12 +52,12 @@ const NO_BUFFERING: (HeaderName, HeaderValue) =
 /// The limit on concurrent streams, and the tickets that open them.
 pub(super) struct Streams {
     permits: Arc<Semaphore>,
-    tickets: Tickets,
+    tickets: Tickets<VerifiedToken>,
 }
 
 impl Streams {
     pub(super) fn new() -> Self {
-        Self { permits: Arc::new(Semaphore::new(MAX_STREAMS)), tickets: Tickets::default() }
+        Self { permits: Arc::new(Semaphore::new(MAX_STREAMS)), tickets: Tickets::new() }
     }
 
     /// Takes a permit for one more stream.
@@ -75,24 +77,26 @@ pub(super) struct Ticket {
     expires_unix_ms: i64,
 }
 
-/// Extractor: the request has an API token, or opens a WebSocket with a ticket.
-pub(super) struct Watcher;
+/// Extractor: the request has an API token, or opens a WebSocket with a ticket, which stands for the token that has made it.
+pub(super) struct Watcher(pub(super) VerifiedToken);
 
 impl FromRequestParts<App> for Watcher {
-    type Rejection = Denied;
+    type Rejection = Response;
 
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Denied> {
-        let denied = match Reader::from_request_parts(parts, app).await {
-            Ok(Reader) => return Ok(Self),
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Response> {
+        let denied = match VerifiedToken::from_request_parts(parts, app).await {
+            Ok(token) => return Ok(Self(token)),
             Err(denied) => denied,
         };
         let query = axum::extract::Query::<WatchQuery>::try_from_uri(&parts.uri);
         let ticket = query.ok().and_then(|query| query.0.ticket);
         let Some(ticket) = ticket.filter(|_| wants_socket(&parts.headers)) else { return Err(denied) };
-        if app.access.streams.tickets.redeem(Instant::now(), &ticket) {
-            Ok(Self)
-        } else {
-            Err(Denied::Unauthorized("the ticket was used, has ended, or was never given"))
+        match app.access.streams.tickets.redeem(Instant::now(), &ticket) {
+            Some(token) if app.keys.api_tokens.holds(UnixMs::now(), token) => Ok(Self(token)),
+            _ => {
+                Err(Denied::Unauthorized("the ticket was used, has ended, or was never given")
+                    .into_response())
+            }
         }
     }
 }
@@ -107,10 +111,10 @@ impl FromRequestParts<App> for Watcher {
     )
 )]
 pub(super) async fn create_ticket(
-    _: Reader,
+    token: VerifiedToken,
     State(app): State<App>,
 ) -> Result<(StatusCode, Json<Ticket>), Problem> {
-    let ticket = app.access.streams.tickets.issue(Instant::now()).map_err(ServiceError::from)?;
+    let ticket = app.access.streams.tickets.issue(Instant::now(), token).map_err(ServiceError::from)?;
     let ticket =
         ticket.ok_or_else(|| Problem::new(ProblemCode::Overloaded, "too many tickets wait to be used"))?;
     let expires_unix_ms = UnixMs::now().plus(tickets::TICKET_LIFETIME).0;
@@ -130,7 +134,7 @@ pub(super) async fn create_ticket(
     )
 )]
 pub(super) async fn watch(
-    _: Watcher,
+    Watcher(token): Watcher,
     State(app): State<App>,
     Query(query): Query<WatchQuery>,
     headers: HeaderMap,
@@ -149,11 +153,12 @@ pub(super) async fn watch(
     };
     let mut stream = Stream::new(&app, events, permit);
     stream.over = query.lasts()?.map(|lasts| tokio::time::Instant::now() + lasts);
+    let right = Right::Token(token);
     if !is_socket {
-        return Ok(stream.into_response());
+        return Ok(stream.into_response().map(|body| right.limit_body(app, body)));
     }
     match upgrade {
-        Ok(upgrade) => Ok(socket::upgrade(upgrade, &app, stream)),
+        Ok(upgrade) => Ok(socket::upgrade(upgrade, &app, right, stream)),
         Err(error) => Ok(NoUpgrade(error.body_text()).into_response()),
     }
 }

@@ -29,6 +29,9 @@ pub(super) enum End {
 
 /// The end of a connection at the server's shutdown.
 pub(super) const STOPPING: End = End::Close(close_code::AWAY, "the server is going away");
+/// The end of a connection whose [right](super::right) has ended.
+pub(super) const REVOKED: End =
+    End::Close(close_code::POLICY, "the token was replaced, or the node was removed or renamed");
 
 /// Serves a WebSocket until it ends or the server halts.
 pub(super) fn upgrade<F: Future<Output = ()> + Send + 'static>(

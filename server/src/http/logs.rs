@@ -3,6 +3,7 @@
 //! * `entries`, `groups`, `mailboxes`: further routes. `query`, `views`: the parameters and the JSON of all of them.
 //! * `session`: the connection of the SDK. `socket`: the WebSocket of other programs.
 
+mod audit;
 pub(super) mod entries;
 pub(super) mod groups;
 pub(super) mod mailboxes;
@@ -18,14 +19,14 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use meetpoint_logs::ChangeError;
 use meetpoint_proto::logs::{Change, Limit, Refusal};
-use serde_json::{Value, json};
 
+use self::audit::Audited;
 use self::views::{LogPage, LogSettings, LogView};
 use super::App;
 use super::extract::{Admin, Body, PageQuery, Path, Query, Reader};
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
-use crate::service::{Action, Actor};
+use crate::service::Actor;
 
 /// Lists the logs of a cluster, with their groups.
 #[utoipa::path(
@@ -78,9 +79,7 @@ pub(super) async fn put(
     Path((cluster, log)): Path<(String, String)>,
     Body(settings): Body<LogSettings>,
 ) -> Result<Json<LogView>, Problem> {
-    let (detail, change) =
-        (json!(settings), Change::Configure { log: log.clone(), settings: settings.into() });
-    operate(&app, actor, (Action::LogConfigure, detail), (&cluster, &log), change).await?;
+    operate(&app, actor, &cluster, Change::Configure { log: log.clone(), settings: settings.into() }).await?;
     get(Reader, State(app), Path((cluster, log))).await
 }
 
@@ -94,29 +93,17 @@ pub(super) async fn delete(
     State(app): State<App>,
     Path((cluster, log)): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
-    operate(
-        &app,
-        actor,
-        (Action::LogDelete, json!({})),
-        (&cluster, &log),
-        Change::Delete { log: log.clone() },
-    )
-    .await
+    operate(&app, actor, &cluster, Change::Delete { log }).await
 }
 
 /// Makes an operator's change, and then writes its audit entry. Logs and registry have no common transaction.
-async fn operate(
-    app: &App,
-    actor: Actor,
-    (action, detail): (Action, Value),
-    (cluster, subject): (&str, &str),
-    change: Change,
-) -> Result<StatusCode, Problem> {
-    let (caller, target) =
-        (app.service.log_operator(cluster)?, format!("{}/{subject}", app.service.cluster(cluster)?.name));
+async fn operate(app: &App, actor: Actor, cluster: &str, change: Change) -> Result<StatusCode, Problem> {
+    let caller = app.service.log_operator(cluster)?;
+    let audited = Audited::of(app.service.cluster(cluster)?.name.as_str(), &change);
     let (logs, service) = (app.logs.clone(), Arc::clone(&app.service));
     let done = app.finish(async move {
         logs.change(&caller, change).await?;
+        let Some(Audited { action, target, detail }) = audited else { return Ok(()) };
         service.note(UnixMs::now(), actor, action, target, detail).await.map_err(Problem::from)
     });
     done.await.map(|()| StatusCode::NO_CONTENT)

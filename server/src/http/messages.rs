@@ -32,6 +32,8 @@ use super::extract::{Path, Query};
 use super::frames::{self, End, is_too_long, send};
 use super::path_alias::ClusterPath;
 use super::problem::{Problem, ProblemCode};
+use super::right::Right;
+use crate::api_tokens::VerifiedToken;
 use crate::clock::UnixMs;
 
 /// The longest message: the same as the longest REST body.
@@ -64,17 +66,19 @@ impl Default for UnsubscribedPermits {
 }
 
 /// The caller of a WebSocket: a node, by its signature of the request, or somebody with a token or a ticket.
-pub(super) struct WebSocketCaller(Option<NodeId>);
+pub(super) enum WebSocketCaller {
+    Node(NodeId),
+    Token(VerifiedToken),
+}
 
 impl FromRequestParts<App> for WebSocketCaller {
     type Rejection = Response;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Response> {
         if let Some(node) = app.access.signatures.asking_node(parts) {
-            return node.map(|node| Self(Some(node))).map_err(IntoResponse::into_response);
+            return node.map(Self::Node).map_err(IntoResponse::into_response);
         }
-        let watcher = Watcher::from_request_parts(parts, app).await;
-        watcher.map(|Watcher| Self(None)).map_err(IntoResponse::into_response)
+        Watcher::from_request_parts(parts, app).await.map(|Watcher(token)| Self::Token(token))
     }
 }
 
@@ -90,7 +94,7 @@ impl FromRequestParts<App> for WebSocketCaller {
     )
 )]
 pub(super) async fn open(
-    WebSocketCaller(node): WebSocketCaller,
+    caller: WebSocketCaller,
     State(app): State<App>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     Path(ClusterPath { cluster }): Path<ClusterPath>,
@@ -98,7 +102,11 @@ pub(super) async fn open(
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
     let types = query.types()?;
-    let cluster = app.blocks.open_to(&cluster, node).await?;
+    let cluster = app.service.cluster(&cluster)?.name.clone();
+    let right = match caller {
+        WebSocketCaller::Node(node) => Right::Node(app.service.registered(cluster.as_str(), node).await?),
+        WebSocketCaller::Token(token) => Right::Token(token),
+    };
     if app.raft_group.leaderless_since.is_some() {
         return Err(Problem::new(ProblemCode::NotLeading, "no server leads now"));
     }
@@ -112,10 +120,10 @@ pub(super) async fn open(
     } else {
         app.access.streams.permit()?
     };
-    let subscription = subscription::subscribe(&app, &cluster, node, &types);
+    let subscription = subscription::subscribe(&app, &cluster, &types);
     let (source, bucket) = (source.ip(), TokenBucket::new(MESSAGE_BURST, MESSAGE_INTERVAL));
     let connection = Connection { app: app.clone(), cluster, source, subscription, bucket, _permit: permit };
-    Ok(frames::upgrade(upgrade, &app, MAX_MESSAGE_BYTES, |socket| connection.serve(socket)))
+    Ok(frames::upgrade(upgrade, &app, MAX_MESSAGE_BYTES, |socket| connection.serve(right, socket)))
 }
 
 /// A WebSocket of a node or a program.
@@ -129,12 +137,16 @@ struct Connection {
 }
 
 impl Connection {
-    async fn serve(mut self, mut socket: WebSocket) {
-        let end = loop {
-            if let Err(end) = self.step(&mut socket).await {
-                break end;
+    async fn serve(mut self, right: Right, mut socket: WebSocket) {
+        let app = self.app.clone();
+        let steps = async {
+            loop {
+                if let Err(end) = self.step(&mut socket).await {
+                    break end;
+                }
             }
         };
+        let end = right.limit(app, steps).await.unwrap_or(frames::REVOKED);
         frames::close(socket, end).await;
     }
 
@@ -142,7 +154,7 @@ impl Connection {
     async fn step(&mut self, socket: &mut WebSocket) -> Result<(), End> {
         let message = tokio::select! {
             () = self.app.lifecycle.shutdown.cancelled() => return Err(frames::STOPPING),
-            Some(message) = self.subscription.next() => return send(socket, message?).await,
+            Some(message) = self.subscription.next() => return send(socket, message).await,
             message = socket.recv() => message,
         };
         if let Some(text) = text_of(message)?

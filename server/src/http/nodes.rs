@@ -353,6 +353,25 @@ pub(super) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// Replaces a machine by a newly invited one.
+///
+/// The new machine has to have logged in under the node's name. The old one's keys and own join token are revoked, and the new one gets
+/// its name and its grant to publish.
+#[utoipa::path(
+    post, path = "/v1/clusters/{cluster}/nodes/{id}/replace", tag = "nodes", operation_id = "replace_node", security(("admin" = [])),
+    responses(
+        (status = NO_CONTENT, description = "Replaced")
+    )
+)]
+pub(super) async fn replace(
+    Admin(actor): Admin,
+    State(app): State<App>,
+    Path((cluster, id)): Path<(String, String)>,
+) -> Result<StatusCode, Problem> {
+    app.service.replace_machine(UnixMs::now(), actor, &cluster, parse_id(&id)?).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 /// Disconnects a node and revokes its resume token.
 ///
 /// The node stays registered, and can come back with a join token or a cluster secret.

@@ -1,5 +1,7 @@
 //! REST: lists, creates and revokes join tokens.
 
+mod query;
+
 use axum::Json;
 use axum::extract::State;
 use axum::http::header::LOCATION;
@@ -9,6 +11,7 @@ use meetpoint_proto::id::TokenId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use self::query::OriginQuery;
 use super::App;
 use super::extract::{Admin, Body, PageQuery, Path, Query, Reader, whole};
 use super::nodes::RemovedNodes;
@@ -67,6 +70,8 @@ pub(super) struct TokenView {
     /// `plain`; `approval` if new machines wait for the operator's approval; or `invitation`.
     #[schema(example = "plain")]
     kind: &'static str,
+    /// Whether this is the own token of an invited or approved machine, which `label` names.
+    machine: bool,
     /// The names that the token allows; all if absent.
     #[schema(example = "web-*")]
     name_pattern: Option<String>,
@@ -119,6 +124,7 @@ impl TokenView {
             label: row.label,
             scope: row.scope.as_str(),
             kind: row.kind.as_str(),
+            machine: row.came_by.is_some(),
             name_pattern: row.names.map(|names| names.to_string()),
             state,
             uses: row.uses,
@@ -131,7 +137,7 @@ impl TokenView {
 }
 
 impl NewTokenBody {
-    fn check(self, now: UnixMs) -> Result<NewToken, Problem> {
+    fn check(self, now: UnixMs, came_by: Option<TokenId>) -> Result<NewToken, Problem> {
         let invalid = |detail: &str| Problem::new(ProblemCode::Invalid, detail);
         if self.label.chars().count() > MAX_LABEL_LEN || self.label.chars().any(char::is_control) {
             return Err(invalid("label: at most 100 characters, none of them a control character"));
@@ -160,6 +166,7 @@ impl NewTokenBody {
             names,
             expires_ms: lifetime_ms.map(|lifetime_ms| now.0.saturating_add(lifetime_ms)),
             max_uses: self.max_uses.map(i64::from),
+            came_by,
         })
     }
 }
@@ -189,6 +196,7 @@ pub(super) async fn list(
 /// Its secret is only in this answer.
 #[utoipa::path(
     post, path = "/v1/clusters/{cluster}/join-tokens", tag = "join-tokens", operation_id = "create_join_token", security(("admin" = [])),
+    params(OriginQuery),
     request_body = NewTokenBody,
     responses(
         (status = CREATED, body = CreatedToken, description = "The new join token", headers(("Location" = String, description = "The token's path")))
@@ -198,11 +206,12 @@ pub(super) async fn create(
     Admin(actor): Admin,
     State(app): State<App>,
     Path(cluster): Path<String>,
+    Query(OriginQuery { invitation }): Query<OriginQuery>,
     Body(body): Body<NewTokenBody>,
 ) -> Result<(StatusCode, [(HeaderName, String); 1], Json<CreatedToken>), Problem> {
     let now = UnixMs::now();
     let fingerprint = app.keys.identity.fingerprint();
-    let new = body.check(now)?;
+    let new = body.check(now, invitation.as_deref().map(parse_id).transpose()?)?;
     let (row, token) = app.service.create_token(now, &actor, &cluster, new, fingerprint).await?;
     let location = [(LOCATION, format!("/v1/clusters/{cluster}/join-tokens/{}", row.id))];
     let created = CreatedToken { token: TokenView::new(row, now), secret: token.reveal().to_owned() };

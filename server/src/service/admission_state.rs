@@ -10,7 +10,7 @@ use meetpoint_proto::id::TokenId;
 use meetpoint_proto::name::{folded_name, is_same_name};
 use meetpoint_proto::{NodeId, NodeName, TokenScope};
 
-use super::ServiceError;
+use super::{ServiceError, is_temporary_name};
 use crate::clock::UnixMs;
 use crate::store::nodes::{Holder, Resume, Standing};
 use crate::store::tokens::{TokenKind, TokenRow};
@@ -56,6 +56,7 @@ pub(super) struct AdmissionState {
     names: BTreeSet<(String, NodeId)>,
     tokens: BTreeMap<TokenId, TokenRow>,
     gone: BTreeSet<NodeId>,
+    renamed: BTreeSet<NodeId>,
     uses: BTreeMap<TokenId, i64>,
 }
 
@@ -73,6 +74,8 @@ pub(super) struct Admitted {
 pub(super) struct Changes {
     /// The absent ephemeral nodes whose names were taken over.
     pub(super) gone: BTreeSet<NodeId>,
+    /// The registered nodes that have come back under another name.
+    pub(super) renamed: BTreeSet<NodeId>,
     /// The requests that are admitted, by their index in the group. A node with two requests is there twice.
     pub(super) joined: Vec<(usize, Admitted)>,
     /// How many new nodes each token has let in.
@@ -90,13 +93,14 @@ impl AdmissionState {
             tokens: tokens.into_iter().map(|token| (token.id, token)).collect(),
             joined: BTreeMap::new(),
             gone: BTreeSet::new(),
+            renamed: BTreeSet::new(),
             uses: BTreeMap::new(),
         }
     }
 
     pub(super) fn changes(self) -> Changes {
         let joined = self.joined.into_iter().map(|(number, (_, admitted))| (number, admitted)).collect();
-        Changes { gone: self.gone, joined, uses: self.uses }
+        Changes { gone: self.gone, renamed: self.renamed, joined, uses: self.uses }
     }
 
     /// Admits or refuses a node. A use of a token is counted for each new node only.
@@ -143,6 +147,24 @@ impl AdmissionState {
         }
         self.join(number, request, resume, Admitted { token, given_name: given_name.clone() });
         Ok(given_name)
+    }
+
+    /// The machine's own token with which a node asks for a name that it does not have yet. `None` also if [`Self::judge`] has a graver refusal.
+    pub(super) fn naming_token(&self, request: &AdmitRequest, right: Right) -> Option<&TokenRow> {
+        let token = self.tokens.get(&right.token()?).filter(|token| token.came_by.is_some())?;
+        let is_naming = match self.holders.get(&request.node) {
+            Some(own) if own.renamed && request.renamable => false,
+            Some(own) => !is_same_name(own.name.as_str(), request.name.as_str()),
+            None => token.revoked_ms.is_none() && !self.revoked.contains(&request.node),
+        };
+        is_naming.then_some(token)
+    }
+
+    /// Whether one of the nodes in memory is a lasting key of this token's machine.
+    pub(super) fn has_lasting_key(&self, token: TokenId) -> bool {
+        self.holders.values().any(|node| {
+            node.token == Some(token) && !node.ephemeral && !is_temporary_name(node.name.as_str())
+        })
     }
 
     fn lacks_approval(&self, right: Right) -> bool {
@@ -224,7 +246,13 @@ impl AdmissionState {
         self.joined.insert(number, (holder.id, admitted));
         let key = holder.key();
         match self.holders.insert(holder.id, holder) {
-            Some(before) => drop(self.names.remove(&before.key())),
+            Some(before) => {
+                let former = before.key();
+                self.names.remove(&former);
+                if former != key {
+                    self.renamed.insert(before.id);
+                }
+            }
             None => self.nodes += 1,
         }
         self.names.insert(key);

@@ -1,8 +1,8 @@
 //! The audit log: who did what, when, from where.
 //!
 //! An entry is written in the same transaction as the change that it records. Entries are never changed; the oldest may be dropped
-//! (`--audit-retention`), which is recorded too. The log records operators' actions, the server's start and stop, and joins that were
-//! refused for a bad token. Successful joins are left out: they are many, and the registry and the events have them.
+//! (`--audit-retention`), which is recorded too. The log records operators' actions, nodes' destructive acts, the server's start and stop,
+//! and joins that were refused for a bad token. Successful joins are left out: they are many, and the registry and the events have them.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -89,7 +89,7 @@ impl Actor {
 macro_rules! actions {
     ($($variant:ident = $text:literal;)+) => {
         /// An audited action. Its text form is part of the contract.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub(crate) enum Action { $($variant),+ }
 
         impl Action {
@@ -118,6 +118,7 @@ actions! {
     NodeDeny = "node.deny";
     NodeRename = "node.rename";
     NodeRemove = "node.remove";
+    NodeReplace = "node.replace";
     NodeForget = "node.forget";
     NodeRestore = "node.restore";
     SessionEnd = "node_session.end";
@@ -142,6 +143,10 @@ actions! {
     RelaySessionEnd = "relay_session.end";
     AuditShorten = "audit.shorten";
     LeaseBreak = "lease.break";
+    DecisionForget = "decision.forget";
+    DecisionOverwrite = "decision.overwrite";
+    MemberRemove = "member.remove";
+    QuorumSet = "quorum.set";
     LogConfigure = "log.configure";
     LogDelete = "log.delete";
     LogTrim = "log.trim";

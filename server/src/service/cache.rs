@@ -13,6 +13,7 @@ use meetpoint_turn::{Secret, Secrets, Users};
 use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 
+use super::registration::Watchers;
 use super::relay_keys;
 use super::{Cluster, Clusters, DEFAULT_CLUSTER, Foreign, ForeignClusters, ServiceError};
 use crate::store::relay::SecretRow;
@@ -34,6 +35,7 @@ pub(crate) struct Cache {
     pub(crate) node_removed: Notify,
     /// Notified when a node was removed or renamed, or its session was ended, for its public addresses.
     pub(crate) node_changed: Notify,
+    pub(super) watchers: Watchers,
     stun: RwLock<Vec<StunServer>>,
 }
 
@@ -66,6 +68,7 @@ impl Cache {
             clusters_changed: watch::Sender::new(()),
             node_removed: Notify::new(),
             node_changed: Notify::new(),
+            watchers: Watchers::default(),
             stun: RwLock::new(stun),
         })
     }

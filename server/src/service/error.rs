@@ -69,6 +69,12 @@ pub(crate) enum ServiceError {
     TokenScope(TokenScope),
     #[error("the join token is for names like {0}")]
     NameNotAllowed(NamePattern),
+    #[error(
+        "this machine was invited as {0}, and can't take this name; the operator can rename it (`meetpoint nodes rename`)"
+    )]
+    NotOwnName(String),
+    #[error("no new machine has logged in as {0}")]
+    NoSuccessor(NodeName),
     #[error("the join token is an invitation, which only `meetpoint login` takes")]
     IsInvitation,
     #[error(
@@ -188,7 +194,8 @@ impl ServiceError {
             Self::TooManyNodes => (P::ClusterFull, Some(Code::ServerFull)),
             Self::BadToken(_) => (P::BadToken, Some(Code::BadToken)),
             Self::TokenScope(_) => (P::BadToken, Some(Code::TokenScope)),
-            Self::NameNotAllowed(_) => (P::BadToken, Some(Code::NameNotAllowed)),
+            Self::NoSuccessor(_) => (P::NoSuccessor, None),
+            Self::NameNotAllowed(_) | Self::NotOwnName(_) => (P::BadToken, Some(Code::NameNotAllowed)),
             Self::IsInvitation => (P::BadToken, Some(Code::TokenScope)),
             Self::ApprovalPending { .. } => (P::ApprovalPending, Some(Code::ApprovalPending)),
             Self::TooManyPending => (P::ClusterFull, Some(Code::ServerFull)),

@@ -18,12 +18,12 @@ use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant};
 use tokio_util::task::TaskTracker;
 
-use super::ServiceError;
 use super::admission_state::{AdmissionState, Changes, Right};
+use super::{ServiceError, machines};
 use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::{self, Holders, Join, Resume};
-use crate::store::{Job, Store, StoreError, Tx, tokens};
+use crate::store::{Change, Job, Store, StoreError, Tx, tokens};
 
 /// Joins of one cluster that wait for the writer: some seconds' worth. Further ones are refused, and their nodes try again.
 const MAX_WAITING: usize = 4096;
@@ -165,22 +165,36 @@ type Damaged = BTreeMap<usize, StoreError>;
 
 /// Decides on a group's joins, and writes the resulting changes.
 pub(super) async fn admit(
-    tx: &mut SqliteConnection,
+    tx: &mut Tx,
     cluster: ClusterId,
     applicants: &[&Applicant],
 ) -> Result<Outcomes, StoreError> {
     let (mut registered, damaged) = look_up(tx, cluster, applicants).await?;
-    let judge = |(number, applicant): (usize, &&Applicant)| {
-        let Applicant { request, right, resume, now } = applicant;
+    let mut outcomes = Vec::with_capacity(applicants.len());
+    for (number, Applicant { request, right, resume, now }) in applicants.iter().enumerate() {
         // A damaged row fails the joins that need it, and not the group.
-        match damaged.get(&number) {
+        let checked = match damaged.get(&number) {
             Some(error) => Err(error.clone().into()),
-            None => registered.judge(number, request, *right, *resume, *now),
-        }
-    };
-    let outcomes = applicants.iter().enumerate().map(judge).collect();
+            None => check_own_name(tx, cluster, &registered, request, *right).await,
+        };
+        outcomes.push(checked.and_then(|()| registered.judge(number, request, *right, *resume, *now)));
+    }
     write(tx, cluster, applicants, registered.changes()).await?;
     Ok(outcomes)
+}
+
+/// Refuses a machine that asks for a name that is not its own.
+async fn check_own_name(
+    tx: &mut Tx,
+    cluster: ClusterId,
+    registered: &AdmissionState,
+    request: &AdmitRequest,
+    right: Right,
+) -> Result<(), ServiceError> {
+    let Some(token) = registered.naming_token(request, right) else { return Ok(()) };
+    let is_own =
+        machines::may_take_name(tx, cluster, token, request, registered.has_lasting_key(token.id)).await?;
+    if is_own { Ok(()) } else { Err(ServiceError::NotOwnName(token.label.clone())) }
 }
 
 async fn look_up(
@@ -208,13 +222,16 @@ async fn look_up(
 }
 
 async fn write(
-    tx: &mut SqliteConnection,
+    tx: &mut Tx,
     cluster: ClusterId,
     applicants: &[&Applicant],
     changes: Changes,
 ) -> Result<(), StoreError> {
     for id in &changes.gone {
         nodes::delete(tx, cluster, id).await?;
+    }
+    for id in changes.renamed {
+        tx.mark_changed(Change::Registration(Some(id)));
     }
     for (id, uses) in changes.uses {
         tokens::count_uses(tx, cluster, &id, uses).await?;

@@ -3,12 +3,16 @@
 //! The registry stays bounded whatever names nodes invent: a free lease is forgotten unless it has a stored state. Of those with a
 //! state, the one that was taken longest ago is forgotten when a new lease finds no room.
 
+use std::sync::Arc;
+
 use meetpoint_broker::{LeaseAct, LeaseChange, LeaseChanged, LeaseTaker};
-use meetpoint_proto::LeaseName;
-use meetpoint_proto::wire::{DECISION_LIFE_MS, LeaseState};
-use serde_json::json;
+use meetpoint_proto::wire::{DECISION_LIFE_MS, LeaseState, QUORUM_LEASE, REMOVAL_DECISION};
+use meetpoint_proto::{LeaseName, NodeId};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
 
 use super::audit::{Action, Actor, record};
+use super::node_acts::RecentDecisions;
 use super::{Service, ServiceError};
 use crate::clock::UnixMs;
 use crate::page::Page;
@@ -31,34 +35,24 @@ impl Service {
         }
         let cluster = self.cluster(change.cluster.as_str())?.id;
         let (name, act) = (change.name.clone(), change.act.clone());
+        let mut request = Request {
+            cluster,
+            node: change.author.as_ref().map(|author| author.node),
+            recent: Arc::clone(&self.recent_decisions),
+            audited: Vec::new(),
+        };
         let work = self.store.write(move |tx| {
-            Box::pin(async move {
-                let is_done = match act {
-                    LeaseAct::Take(taker) => return take(tx, cluster, &name, &taker).await,
-                    LeaseAct::Renew { token } => leases::renew(tx, cluster, &name, token, None).await?,
-                    LeaseAct::Write { token, state } => {
-                        leases::renew(tx, cluster, &name, token, Some(&state.0)).await?
-                    }
-                    LeaseAct::Decide { wanted, forget } => {
-                        for name in &forget {
-                            decisions::forget(tx, cluster, name).await?;
-                        }
-                        let mut values = Vec::with_capacity(wanted.len());
-                        for (name, value) in wanted {
-                            values.push(decide(tx, cluster, &name, value).await?);
-                        }
-                        return Ok(LeaseChanged::Decided(values));
-                    }
-                    LeaseAct::End { token } => {
-                        // Ending a lease that has ended already succeeds.
-                        leases::end(tx, cluster, &name, token).await?;
-                        true
-                    }
-                };
-                if is_done { Ok(LeaseChanged::Done) } else { Err(ServiceError::LeaseLost) }
-            })
+            Box::pin(
+                async move { request.apply(tx, &name, act).await.map(|changed| (changed, request.audited)) },
+            )
         });
-        work.await
+        let (changed, audited) = work.await?;
+        if let Some(author) = &change.author {
+            for (action, subject, detail) in audited {
+                self.note_act(author, action, format!("{}/{subject}", change.cluster), detail);
+            }
+        }
+        Ok(changed)
     }
 
     /// At most `limit` leases with a name after `after`.
@@ -96,22 +90,99 @@ impl Service {
     }
 }
 
-async fn decide(
-    tx: &mut Tx,
+/// One request of the broker.
+struct Request {
     cluster: ClusterId,
-    name: &LeaseName,
-    value: LeaseState,
-) -> Result<LeaseState, ServiceError> {
-    if let Some(value) = decisions::find(tx, cluster, name).await? {
-        return Ok(LeaseState(value));
+    node: Option<NodeId>,
+    recent: Arc<Mutex<RecentDecisions>>,
+    /// The action, subject and detail of the audit entries that are due after the commit.
+    audited: Vec<(Action, String, Value)>,
+}
+
+impl Request {
+    async fn apply(
+        &mut self,
+        tx: &mut Tx,
+        name: &LeaseName,
+        act: LeaseAct,
+    ) -> Result<LeaseChanged, ServiceError> {
+        let cluster = self.cluster;
+        let is_done = match act {
+            LeaseAct::Take(taker) => return take(tx, cluster, name, &taker).await,
+            LeaseAct::Renew { token } => leases::renew(tx, cluster, name, token, None).await?,
+            LeaseAct::Write { token, state } => {
+                if name.as_str() == QUORUM_LEASE {
+                    self.audit_quorum(&leases::state(tx, cluster, name).await?, &state.0);
+                }
+                leases::renew(tx, cluster, name, token, Some(&state.0)).await?
+            }
+            LeaseAct::Decide { wanted, forget } => {
+                for name in &forget {
+                    self.forget(tx, name).await?;
+                }
+                let mut values = Vec::with_capacity(wanted.len());
+                for (name, value) in wanted {
+                    values.push(self.decide(tx, &name, value).await?);
+                }
+                return Ok(LeaseChanged::Decided(values));
+            }
+            LeaseAct::End { token } => {
+                // Ending a lease that has ended already succeeds.
+                leases::end(tx, cluster, name, token).await?;
+                true
+            }
+        };
+        if is_done { Ok(LeaseChanged::Done) } else { Err(ServiceError::LeaseLost) }
     }
-    let now = UnixMs::now();
-    decisions::forget_older(tx, cluster, UnixMs(now.0 - DECISION_LIFE_MS as i64)).await?;
-    if decisions::count(tx, cluster).await? >= MAX_DECISIONS {
-        return Err(ServiceError::TooManyDecisions);
+
+    /// Audits a new quorum rule. A record begins with its version and its rule; both stay when another member stores the end of the change.
+    fn audit_quorum(&mut self, former: &[u8], new: &[u8]) {
+        let [former, new] =
+            [former, new].map(|record| postcard::from_bytes::<(u64, Option<&str>)>(record).ok());
+        if former != new {
+            let detail = json!({ "rule": new.and_then(|(_, rule)| rule) });
+            self.audited.push((Action::QuorumSet, QUORUM_LEASE.to_owned(), detail));
+        }
     }
-    decisions::add(tx, cluster, name, &value.0, now).await?;
-    Ok(value)
+
+    async fn forget(&mut self, tx: &mut Tx, name: &LeaseName) -> Result<(), StoreError> {
+        let is_own = self.recent.lock().is_by(self.cluster, name, self.node);
+        if !is_own && decisions::find(tx, self.cluster, name).await?.is_some() {
+            self.audited.push((Action::DecisionForget, name.to_string(), json!({})));
+        }
+        decisions::forget(tx, self.cluster, name).await
+    }
+
+    async fn decide(
+        &mut self,
+        tx: &mut Tx,
+        name: &LeaseName,
+        value: LeaseState,
+    ) -> Result<LeaseState, ServiceError> {
+        let cluster = self.cluster;
+        if name.as_str() == REMOVAL_DECISION {
+            self.audited.push((
+                Action::MemberRemove,
+                String::from_utf8_lossy(&value.0).into_owned(),
+                json!({}),
+            ));
+            return Ok(value);
+        }
+        if let Some(value) = decisions::find(tx, cluster, name).await? {
+            return Ok(LeaseState(value));
+        }
+        let now = UnixMs::now();
+        decisions::forget_older(tx, cluster, UnixMs(now.0 - DECISION_LIFE_MS as i64)).await?;
+        if decisions::count(tx, cluster).await? >= MAX_DECISIONS {
+            return Err(ServiceError::TooManyDecisions);
+        }
+        decisions::add(tx, cluster, name, &value.0, now).await?;
+        let former = self.recent.lock().insert(cluster, name.clone(), self.node, value.clone());
+        if former.is_some_and(|former| former != value) {
+            self.audited.push((Action::DecisionOverwrite, name.to_string(), json!({})));
+        }
+        Ok(value)
+    }
 }
 
 async fn take(

@@ -113,7 +113,7 @@ async fn exchange(
     }
     pending::delete(tx, cluster.id, &id).await?;
     tokens::count_uses(tx, cluster.id, &shown.id, 1).await?;
-    let own = NewToken::unlimited(request.machine.as_str()).row(now, request.own_token, request.own_key);
-    super::tokens::add(tx, now, &actor, cluster, &own, Some(&shown.id)).await?;
+    let own = NewToken { came_by: Some(shown.id), ..NewToken::unlimited(request.machine.as_str()) };
+    super::tokens::add(tx, now, &actor, cluster, &own.row(now, request.own_token, request.own_key)).await?;
     Ok(true)
 }

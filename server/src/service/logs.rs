@@ -1,10 +1,10 @@
 //! The registry's part in logs and kept messages: which cluster is meant, and who asks. The rules are in `meetpoint-logs`.
 
 use meetpoint_logs::{Caller, ClusterKey, Member};
-use meetpoint_proto::NodeId;
 
 use super::clusters::Cluster;
 use super::{Service, ServiceError};
+use crate::store::publishing::Machine;
 
 impl Service {
     /// An operator who asks about the logs of a cluster whose home this server is.
@@ -13,9 +13,9 @@ impl Service {
     }
 
     /// A registered node that asks about the logs of its cluster.
-    pub(crate) async fn log_member(&self, cluster: &str, id: NodeId) -> Result<Caller, ServiceError> {
-        let name = self.node(cluster, &id).await?.name.to_string();
-        Ok(Caller { member: Some(Member { id: *id.as_bytes(), name }), ..self.log_operator(cluster)? })
+    pub(crate) fn log_member(&self, cluster: &str, node: &Machine) -> Result<Caller, ServiceError> {
+        let member = Member { id: *node.id.as_bytes(), name: node.name.to_string() };
+        Ok(Caller { member: Some(member), ..self.log_operator(cluster)? })
     }
 
     /// Whether the logs with this key belong to a cluster that still exists.

@@ -21,10 +21,13 @@ mod joins;
 mod leases;
 mod logins;
 mod logs;
+mod machines;
+mod node_acts;
 mod notifications;
 mod publisher;
 mod publishing;
 mod register;
+mod registration;
 mod registry;
 mod relay;
 pub(crate) mod relay_keys;
@@ -54,6 +57,7 @@ pub(crate) use clusters::{Cluster, Clusters, Established, establish_cluster, est
 pub(crate) use error::ServiceError;
 pub(crate) use foreign::{Foreign, ForeignClusters, establish_foreign};
 pub(crate) use logins::{Invitation, LoginOutcome};
+pub use machines::is_temporary_name;
 pub(crate) use register::Registrant;
 pub(crate) use relay::{
     DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN, MAX_PASSWORD_LEN, MAX_SECRET_LEN,
@@ -92,6 +96,8 @@ pub(crate) struct Service {
     joins: joins::Joins,
     write_behind: write_behind::WriteBehind,
     token_keys: token_keys::TokenKeys,
+    act_budgets: node_acts::Budgets,
+    recent_decisions: Arc<parking_lot::Mutex<node_acts::RecentDecisions>>,
     events: Hub,
     /// One backup at a time: each takes as much disk space as the registry.
     backups: Arc<Semaphore>,
@@ -182,6 +188,8 @@ impl Service {
             joins: joins::Joins::new(tasks.clone()),
             write_behind: write_behind::WriteBehind::new(tasks.clone()),
             token_keys: token_keys::TokenKeys::default(),
+            act_budgets: node_acts::Budgets::default(),
+            recent_decisions: Arc::default(),
             events,
             backups: Arc::new(Semaphore::new(1)),
             registry_fault: OnceLock::new(),

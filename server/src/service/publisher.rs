@@ -87,6 +87,7 @@ impl Publisher {
                 self.cache.node_changed.notify_one();
             }
             Rows::Node(cluster, node, change) => self.node(cluster, node, change).await,
+            Rows::Registration(node) => self.cache.watchers.wake(node),
             Rows::Leases(rows) => {
                 let holder = |(cluster, name, holder)| {
                     Some(Input::Lease { cluster: self.cluster(cluster)?, name, holder })

@@ -5,7 +5,7 @@ use meetpoint_proto::NodeId;
 use serde_json::json;
 
 use super::audit::{Action, Actor, record};
-use super::{Service, ServiceError};
+use super::{Service, ServiceError, machines};
 use crate::clock::UnixMs;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes;
@@ -57,7 +57,7 @@ impl Service {
         work.await
     }
 
-    /// Takes a grant back.
+    /// Takes a grant back. For a node this includes the grant of its machine's own token.
     pub(crate) async fn deny_publisher(
         &self,
         now: UnixMs,
@@ -69,7 +69,13 @@ impl Service {
         let (target, cluster) = (format!("{cluster}/{subject}"), self.cluster(cluster)?.id);
         let work = self.store.write(move |tx| {
             Box::pin(async move {
-                if !publishing::delete_publisher(tx, cluster, subject).await? {
+                let mut was_granted = publishing::delete_publisher(tx, cluster, subject).await?;
+                if let Subject::Node(node) = subject
+                    && let Some(token) = machines::own_token(tx, cluster, &node).await?
+                {
+                    was_granted |= publishing::delete_publisher(tx, cluster, Subject::Token(token)).await?;
+                }
+                if !was_granted {
                     return Err(ServiceError::UnknownPublisher);
                 }
                 record(tx, now, &actor, Action::PublisherRemove, &target, json!({})).await
@@ -85,7 +91,7 @@ impl Service {
         }
     }
 
-    /// A node that may have a tunnel: it is registered, and the operator has not ended its session.
+    /// A node that is registered, and whose session the operator has not ended.
     pub(crate) async fn machine(
         &self,
         cluster: ClusterId,

@@ -16,7 +16,7 @@ use super::{CERTIFICATE_LIFETIME_S, Cluster, Service, ServiceError};
 use crate::clock::UnixMs;
 use crate::page::Page;
 use crate::store::revocations::{self, RevocationRow};
-use crate::store::{leases, nodes, pending};
+use crate::store::{Tx, leases, nodes, pending};
 
 /// Removed nodes of one cluster: as many as it may have nodes.
 pub(super) const MAX_REVOCATIONS: i64 = 100_000;
@@ -49,31 +49,11 @@ impl Service {
         cluster: &str,
         ids: Vec<NodeId>,
     ) -> Result<u64, ServiceError> {
-        let (actor, name) = (*actor, cluster.to_owned());
-        let cluster = self.cluster(cluster)?.id;
-        let until_s = now.0 / 1000 + CERTIFICATE_LIFETIME_S as i64;
-        let work = self.store.write(move |tx| {
-            Box::pin(async move {
-                let mut removed = 0;
-                let known = revocations::count(tx, cluster).await?;
-                for id in ids {
-                    let Some(node) = nodes::find(&mut **tx, cluster, &id).await? else { continue };
-                    removed += 1;
-                    if known + removed > MAX_REVOCATIONS {
-                        return Err(ServiceError::ClusterFull);
-                    }
-                    nodes::delete(tx, cluster, &id).await?;
-                    pending::delete(tx, cluster, &id).await?;
-                    leases::end_all_of(tx, cluster, &id).await?;
-                    let detail = json!({ "name": node.name.as_str() });
-                    record(tx, now, &actor, Action::NodeRemove, &format!("{name}/{id}"), detail).await?;
-                    let row = RevocationRow { node: id, name: node.name, revoked_ms: now.0, until_s };
-                    revocations::put(tx, cluster, &row).await?;
-                }
-                Ok(removed.unsigned_abs())
-            })
-        });
-        work.await
+        let actor = *actor;
+        let cluster = self.cluster(cluster)?;
+        self.store
+            .write(move |tx| Box::pin(async move { remove(tx, now, &actor, &cluster, ids).await }))
+            .await
     }
 
     /// The revocations whose certificates may still be valid, signed, by cluster. Clusters without any are left out.
@@ -177,4 +157,32 @@ impl Service {
         });
         work.await
     }
+}
+
+/// Removes nodes, each with its entry in the audit log. Returns how many there were.
+pub(super) async fn remove(
+    tx: &mut Tx,
+    now: UnixMs,
+    actor: &Actor,
+    cluster: &Cluster,
+    ids: Vec<NodeId>,
+) -> Result<u64, ServiceError> {
+    let until_s = now.0 / 1000 + CERTIFICATE_LIFETIME_S as i64;
+    let mut removed = 0;
+    let known = revocations::count(tx, cluster.id).await?;
+    for id in ids {
+        let Some(node) = nodes::find(&mut **tx, cluster.id, &id).await? else { continue };
+        removed += 1;
+        if known + removed > MAX_REVOCATIONS {
+            return Err(ServiceError::ClusterFull);
+        }
+        nodes::delete(tx, cluster.id, &id).await?;
+        pending::delete(tx, cluster.id, &id).await?;
+        leases::end_all_of(tx, cluster.id, &id).await?;
+        let detail = json!({ "name": node.name.as_str() });
+        record(tx, now, actor, Action::NodeRemove, &format!("{}/{id}", cluster.name), detail).await?;
+        let row = RevocationRow { node: id, name: node.name, revoked_ms: now.0, until_s };
+        revocations::put(tx, cluster.id, &row).await?;
+    }
+    Ok(removed.unsigned_abs())
 }

@@ -38,6 +38,7 @@ const NEW_TOKEN: NewToken = NewToken {
     names: None,
     expires_ms: None,
     max_uses: None,
+    came_by: None,
 };
 pub(crate) const CLUSTER: &str = DEFAULT_CLUSTER;
 pub(crate) const NOW: UnixMs = UnixMs(1_800_000_000_000);

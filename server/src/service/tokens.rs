@@ -39,17 +39,27 @@ pub(crate) struct NewToken {
     pub(crate) names: Option<NamePattern>,
     pub(crate) expires_ms: Option<i64>,
     pub(crate) max_uses: Option<i64>,
+    /// See [`TokenRow::came_by`].
+    pub(crate) came_by: Option<TokenId>,
 }
 
 impl NewToken {
     /// A token for any number of nodes, without an end.
     pub(crate) fn unlimited(label: impl Into<String>) -> Self {
         let (scope, kind) = (TokenScope::Node, TokenKind::Plain);
-        Self { label: label.into(), scope, kind, names: None, expires_ms: None, max_uses: None }
+        Self {
+            label: label.into(),
+            scope,
+            kind,
+            names: None,
+            expires_ms: None,
+            max_uses: None,
+            came_by: None,
+        }
     }
 
     pub(super) fn row(self, now: UnixMs, id: TokenId, public_key: PublicKey) -> TokenRow {
-        let Self { label, scope, kind, names, expires_ms, max_uses } = self;
+        let Self { label, scope, kind, names, expires_ms, max_uses, came_by } = self;
         let (created_ms, uses, revoked_ms) = (now.0, 0, None);
         TokenRow {
             id,
@@ -63,6 +73,7 @@ impl NewToken {
             max_uses,
             uses,
             revoked_ms,
+            came_by,
         }
     }
 }
@@ -98,7 +109,7 @@ impl Service {
                 if let Some(known) = tokens::find(&mut **tx, cluster.id, &row.id).await? {
                     return Ok(known);
                 }
-                add(tx, now, &actor, &cluster, &row, None).await?;
+                add(tx, now, &actor, &cluster, &row).await?;
                 Ok(row)
             })
         });
@@ -179,21 +190,20 @@ impl Service {
     }
 }
 
-/// Stores a new token with its entry in the audit log. A machine may have got it in exchange for the token `came_by`.
+/// Stores a new token with its entry in the audit log.
 pub(super) async fn add(
     tx: &mut SqliteConnection,
     now: UnixMs,
     actor: &Actor,
     cluster: &Cluster,
     row: &TokenRow,
-    came_by: Option<&TokenId>,
 ) -> Result<(), ServiceError> {
     if tokens::count(tx, cluster.id).await? >= MAX_TOKENS
         && tokens::forget_ended(tx, cluster.id, now.0, TOKEN_OF_START, TOKENS_PER_FORGET).await? == 0
     {
         return Err(ServiceError::ClusterFull);
     }
-    tokens::insert(tx, cluster.id, row, came_by).await?;
+    tokens::insert(tx, cluster.id, row).await?;
     let mut detail = json!({
         "label": row.label,
         "scope": row.scope.as_str(),
@@ -204,7 +214,7 @@ pub(super) async fn add(
     if row.kind != TokenKind::Plain {
         detail["kind"] = row.kind.as_str().into();
     }
-    if let Some(came_by) = came_by {
+    if let Some(came_by) = row.came_by {
         detail["came_by"] = came_by.to_string().into();
     }
     record(tx, now, actor, Action::TokenCreate, &format!("{}/{}", cluster.name, row.id), detail).await

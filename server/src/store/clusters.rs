@@ -6,7 +6,7 @@ use sqlx::SqliteExecutor;
 use super::{Change, StoreError, Tx, Unparsed, bytes, parse_rows, parse_text, with_name};
 
 /// A cluster's number inside the registry.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ClusterId(pub(crate) i64);
 
 /// A registered cluster.

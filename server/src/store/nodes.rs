@@ -478,6 +478,7 @@ pub(crate) async fn forget_resume_token(
     cluster: ClusterId,
     id: &NodeId,
 ) -> Result<bool, StoreError> {
+    tx.mark_changed(Change::Registration(Some(*id)));
     tx.mark_changed(Change::SessionEnd(cluster, *id));
     let id = id.as_bytes().as_slice();
     let done = sqlx::query!(
@@ -498,6 +499,7 @@ pub(crate) async fn rename(
     name: &NodeName,
 ) -> Result<(), StoreError> {
     let change = NodeChange::Renamed { name: name.clone(), former: node.name.clone() };
+    tx.mark_changed(Change::Registration(Some(node.id)));
     tx.mark_changed(Change::Node(cluster, node.id, change));
     let (id, name) = (node.id.as_bytes().as_slice(), name.as_str());
     sqlx::query!(
@@ -524,7 +526,7 @@ pub(crate) struct Note {
 
 /// Stores a batch of updates with at most two statements. Nodes that are not registered are skipped.
 pub(crate) async fn note(
-    db: &mut SqliteConnection,
+    tx: &mut Tx,
     cluster: ClusterId,
     notes: &[((ClusterId, NodeId), Note)],
 ) -> Result<(), StoreError> {
@@ -554,17 +556,20 @@ pub(crate) async fn note(
                      (note.value ->> 'class', note.value ->> 'evidence', note.value ->> 'observed'))",
             changed
         )
-        .execute(&mut *db)
+        .execute(&mut **tx)
         .await?;
     }
     if gone != NO_ROWS {
+        for ((_, id), _) in notes.iter().filter(|(_, note)| note.is_gone) {
+            tx.mark_changed(Change::Registration(Some(*id)));
+        }
         sqlx::query!(
             "DELETE FROM nodes WHERE cluster_id = ? AND ephemeral = 1
                  AND node_id IN (SELECT unhex(note.value ->> 'id') FROM json_each(?) AS note)",
             cluster.0,
             gone
         )
-        .execute(db)
+        .execute(&mut **tx)
         .await?;
     }
     Ok(())
@@ -573,14 +578,11 @@ pub(crate) async fn note(
 const NO_ROWS: &str = "[]";
 
 /// Forgets a node. False if there is none.
-pub(crate) async fn delete(
-    db: &mut SqliteConnection,
-    cluster: ClusterId,
-    id: &NodeId,
-) -> Result<bool, StoreError> {
+pub(crate) async fn delete(tx: &mut Tx, cluster: ClusterId, id: &NodeId) -> Result<bool, StoreError> {
+    tx.mark_changed(Change::Registration(Some(*id)));
     let id = id.as_bytes().as_slice();
     let done = sqlx::query!("DELETE FROM nodes WHERE cluster_id = ? AND node_id = ?", cluster.0, id)
-        .execute(db)
+        .execute(&mut **tx)
         .await?;
     Ok(done.rows_affected() > 0)
 }
@@ -608,11 +610,14 @@ pub(crate) async fn unseen(
 
 /// Deletes each of these nodes that was last seen before a time. Returns their number.
 pub(crate) async fn forget(
-    db: &mut SqliteConnection,
+    tx: &mut Tx,
     cluster: ClusterId,
     before_ms: i64,
     ids: &[NodeId],
 ) -> Result<u64, StoreError> {
+    for id in ids {
+        tx.mark_changed(Change::Registration(Some(*id)));
+    }
     let ids = text_of(&ids.iter().map(|id| HEXLOWER.encode(id.as_bytes())).collect::<Vec<_>>())?;
     let done = sqlx::query!(
         "DELETE FROM nodes WHERE cluster_id = ? AND last_seen_ms < ?
@@ -621,15 +626,18 @@ pub(crate) async fn forget(
         before_ms,
         ids
     )
-    .execute(db)
+    .execute(&mut **tx)
     .await?;
     Ok(done.rows_affected())
 }
 
 /// Forgets the ephemeral nodes that were last seen before a time.
-pub(crate) async fn forget_unseen(db: &mut SqliteConnection, before_ms: i64) -> Result<u64, StoreError> {
+pub(crate) async fn forget_unseen(tx: &mut Tx, before_ms: i64) -> Result<u64, StoreError> {
     let done = sqlx::query!("DELETE FROM nodes WHERE ephemeral = 1 AND last_seen_ms < ?", before_ms)
-        .execute(db)
+        .execute(&mut **tx)
         .await?;
+    if done.rows_affected() > 0 {
+        tx.mark_changed(Change::Registration(None));
+    }
     Ok(done.rows_affected())
 }

@@ -1,7 +1,8 @@
 //! Join tokens. The registry holds a token's public key, which checks it, and never the secret that it is used with.
 
 use meetpoint_proto::id::TokenId;
-use meetpoint_proto::{NamePattern, PublicKey, TokenScope};
+use meetpoint_proto::name::folded_name;
+use meetpoint_proto::{NamePattern, NodeName, PublicKey, TokenScope};
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
@@ -50,6 +51,8 @@ pub(crate) struct TokenRow {
     pub(crate) max_uses: Option<i64>,
     pub(crate) uses: i64,
     pub(crate) revoked_ms: Option<i64>,
+    /// Set for a machine's own token, whose label is the machine's name: the invitation or token for which it was exchanged.
+    pub(crate) came_by: Option<TokenId>,
 }
 
 struct Raw {
@@ -64,6 +67,7 @@ struct Raw {
     max_uses: Option<i64>,
     uses: i64,
     revoked_ms: Option<i64>,
+    came_by: Option<Vec<u8>>,
 }
 
 impl TryFrom<Raw> for TokenRow {
@@ -82,6 +86,11 @@ impl TryFrom<Raw> for TokenRow {
             max_uses: raw.max_uses,
             uses: raw.uses,
             revoked_ms: raw.revoked_ms,
+            came_by: raw
+                .came_by
+                .map(|id| bytes("join_tokens.came_by", &id))
+                .transpose()?
+                .map(TokenId::from_bytes),
         })
     }
 }
@@ -95,7 +104,7 @@ pub(crate) async fn find(
     let id = id.as_bytes().as_slice();
     let row = sqlx::query_as!(
         Raw,
-        "SELECT token_id, public_key, label, scope, kind, name_pattern, created_ms, expires_ms, max_uses, uses, revoked_ms
+        "SELECT token_id, public_key, label, scope, kind, name_pattern, created_ms, expires_ms, max_uses, uses, revoked_ms, came_by
          FROM join_tokens WHERE cluster_id = ? AND token_id = ?",
         cluster.0,
         id
@@ -117,7 +126,7 @@ pub(crate) async fn page(
     let (after, wanted) = (after.map(|id| id.as_bytes().to_vec()).unwrap_or_default(), limit + 1);
     let rows = sqlx::query_as!(
         Raw,
-        "SELECT token_id, public_key, label, scope, kind, name_pattern, created_ms, expires_ms, max_uses, uses, revoked_ms
+        "SELECT token_id, public_key, label, scope, kind, name_pattern, created_ms, expires_ms, max_uses, uses, revoked_ms, came_by
          FROM join_tokens WHERE cluster_id = ? AND token_id > ? ORDER BY token_id LIMIT ?",
         cluster.0,
         after,
@@ -177,14 +186,31 @@ pub(crate) async fn exchanged_for(
     Ok(row.and_then(|row| Some((TokenId::from_bytes(row.token_id.try_into().ok()?), row.label))))
 }
 
-/// Adds a token, which a machine may have got in exchange for the token `came_by`. An existing token stays unchanged.
+/// The valid own tokens of the machines that have logged in under this name, the newest first.
+pub(crate) async fn of_machine(
+    db: &mut SqliteConnection,
+    cluster: ClusterId,
+    name: &NodeName,
+) -> Result<Vec<TokenId>, StoreError> {
+    let name = folded_name(name.as_str());
+    let ids = sqlx::query_scalar!(
+        "SELECT token_id FROM join_tokens WHERE cluster_id = ? AND came_by IS NOT NULL AND revoked_ms IS NULL
+             AND rtrim(label, '.') = ? COLLATE NOCASE ORDER BY created_ms DESC",
+        cluster.0,
+        name
+    )
+    .fetch_all(db)
+    .await?;
+    Ok(ids.into_iter().filter_map(|id| id.try_into().ok().map(TokenId::from_bytes)).collect())
+}
+
+/// Adds a token. An existing token stays unchanged.
 pub(crate) async fn insert(
     db: &mut SqliteConnection,
     cluster: ClusterId,
     token: &TokenRow,
-    came_by: Option<&TokenId>,
 ) -> Result<(), StoreError> {
-    let (kind, came_by) = (token.kind.as_str(), came_by.map(|id| id.as_bytes().as_slice()));
+    let (kind, came_by) = (token.kind.as_str(), token.came_by.as_ref().map(|id| id.as_bytes().as_slice()));
     let (id, key) = (token.id.as_bytes().as_slice(), token.public_key.as_bytes().as_slice());
     let (scope, names) = (token.scope.as_str(), token.names.as_ref().map(NamePattern::as_str));
     sqlx::query!(

@@ -48,6 +48,8 @@ pub(crate) enum Change {
     SessionEnd(ClusterId, NodeId),
     /// A node's name, or the approval that it waits for.
     Node(ClusterId, NodeId, NodeChange),
+    /// A node has lost its row, its name or its session; `None`: any node may have.
+    Registration(Option<NodeId>),
     /// All leases that are held.
     Leases,
     /// The holder of one lease.
@@ -81,6 +83,8 @@ pub(crate) enum Rows {
     SessionEnd(ClusterId, NodeId),
     /// A node's name, or the approval that it waits for.
     Node(ClusterId, NodeId, NodeChange),
+    /// See [`Change::Registration`].
+    Registration(Option<NodeId>),
     /// The holders of these leases; `None` for a free lease.
     Leases(Vec<(ClusterId, LeaseName, Option<LeaseHolder>)>),
 }
@@ -156,6 +160,7 @@ async fn read(conn: &mut SqliteConnection, change: Change) -> Result<Rows, Store
         }
         Change::SessionEnd(cluster, node) => Rows::SessionEnd(cluster, node),
         Change::Node(cluster, node, change) => Rows::Node(cluster, node, change),
+        Change::Registration(node) => Rows::Registration(node),
         Change::Leases => {
             let held = leases::held(conn).await?;
             Rows::Leases(held.into_iter().map(|row| (row.cluster, row.name, row.holder)).collect())

@@ -27,6 +27,7 @@ mod paths;
 mod relay;
 mod relay_keys;
 mod rest;
+mod rights;
 mod rotation;
 mod running;
 mod saved;

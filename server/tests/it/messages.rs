@@ -30,6 +30,12 @@ fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
 }
 
+/// The header by which a node signs a request.
+pub(crate) fn authorization(key: &SigningKey, request: String) -> String {
+    let signed = serde_json::to_vec(&Signed::new(key, now_ms(), request)).unwrap();
+    format!("Node {}", BASE64URL_NOPAD.encode(&signed))
+}
+
 /// The JSON of a message of the key's node.
 fn message(key: &SigningKey, kind: &str, data: &Value) -> String {
     let sender = format!("node:{}", NodeId::from(key));
@@ -52,8 +58,7 @@ impl MessageClient {
 
     /// As a node, which signs the request.
     async fn of_node(server: &Running, key: &SigningKey, path: &str) -> Self {
-        let signed = serde_json::to_vec(&Signed::new(key, now_ms(), format!("GET {path}"))).unwrap();
-        Self::open(server, path, &format!("Node {}", BASE64URL_NOPAD.encode(&signed))).await
+        Self::open(server, path, &authorization(key, format!("GET {path}"))).await
     }
 
     async fn of_operator(server: &Running, path: &str) -> Self {

@@ -1,5 +1,6 @@
 //! Changes of leases, which the broker asks of the registry, and their results.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use meetpoint_proto::wire::LeaseState;
@@ -31,8 +32,21 @@ pub struct LeaseChange {
     pub name: LeaseName,
     /// The connection that asked, and the number of its request. `None`: the broker itself.
     pub asker: Option<(ConnId, u32)>,
+    /// The node of that connection.
+    pub author: Option<Author>,
     /// The change.
     pub act: LeaseAct,
+}
+
+/// The node that asks for a change.
+#[derive(Debug, Clone)]
+pub struct Author {
+    /// The node.
+    pub node: NodeId,
+    /// The node's name.
+    pub name: NodeName,
+    /// The source address of its connection.
+    pub source: IpAddr,
 }
 
 /// A change of a lease.

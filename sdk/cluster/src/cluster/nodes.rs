@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use meetpoint::NodeId;
+use meetpoint_proto::wire::REMOVAL_DECISION;
 use thiserror::Error;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Cluster;
 use super::restart::{ENDING, Ending};
@@ -14,6 +15,8 @@ use crate::seeds;
 
 /// Timeout for a member to leave. A member needs up to ten seconds to hand over its sessions, and as long for its messages.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a removal waits for the server to note it.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why [`Cluster::add_node`] can't give the settings for a new member.
@@ -73,18 +76,31 @@ impl Cluster {
     /// [`RemoveError`].
     pub async fn remove_node(&self, member: &str) -> Result<(), RemoveError> {
         if let Some(dead) = self.dead(member) {
+            self.report_removal(member).await;
             self.core().give_up(dead).await;
             return self.has_left(dead).await;
         }
         let id = self.messenger().find(member).map_err(SendError::from).map_err(RequestError::from)?;
         let ending = Message::encode(ENDING, &Ending::Leave).map_err(RequestError::from)?;
+        self.report_removal(member).await;
         match self.messenger().request(id, ending, REQUEST_TIMEOUT).await {
             // The member may be gone before it has answered.
-            Ok(_) | Err(RequestError::MemberLost | RequestError::Send(SendError::NotSent(NotSent::Left))) => {
-            }
+            Ok(_)
+            | Err(
+                RequestError::MemberLost
+                | RequestError::Send(SendError::Unknown | SendError::NotSent(NotSent::Left)),
+            ) => {}
             Err(error) => return Err(error.into()),
         }
         self.has_left(id).await
+    }
+
+    /// Tells the server, for its audit log. Members can be removed without a server too, so a failure is only logged.
+    async fn report_removal(&self, member: &str) {
+        let report = self.core().node.decide(REMOVAL_DECISION, member.as_bytes(), &[]);
+        if !matches!(timeout(REPORT_TIMEOUT, report).await, Ok(Ok(_))) {
+            tracing::info!(member, "no server has confirmed this removal for its audit log");
+        }
     }
 
     /// The dead member of this name or id.

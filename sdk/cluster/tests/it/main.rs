@@ -1,6 +1,7 @@
 //! Members of a cluster with real connections, a real server, and processes that are killed.
 #![cfg(target_os = "linux")]
 
+mod audit;
 mod common;
 mod embedding;
 mod kept;

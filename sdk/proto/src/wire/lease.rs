@@ -25,6 +25,10 @@ pub const MAX_FORGOTTEN: usize = 64;
 pub const DECISION_LIFE_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 /// Requests about leases that one node may have open.
 pub const MAX_LEASE_REQUESTS: usize = 128;
+/// The lease whose state is the quorum rule of a cluster's members. The server audits changes of the rule.
+pub const QUORUM_LEASE: &str = "meetpoint.quorum";
+/// The decision by which a member reports that it removes the member named in the value. The server audits it, and does not store it.
+pub const REMOVAL_DECISION: &str = "meetpoint.removal";
 
 /// Asks for something about a lease. Only for servers whose welcome offers leases.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -85,6 +85,16 @@ pub(crate) enum NodesCommand {
         #[arg(value_name = "MACHINE")]
         machine: String,
     },
+    /// Let a newly invited machine take the place of the one that has its name: the old one is locked out, and its grants stay.
+    // The refusal `name_taken` of earlier releases tells the operator to delete the node.
+    #[command(alias = "delete")]
+    Replace {
+        #[command(flatten)]
+        at: ClusterArgs,
+        /// Name or id of the old machine's node.
+        #[arg(value_name = "NODE")]
+        node: String,
+    },
     /// Give a machine another name, which it keeps whatever `--name` it is started with. Its connections go on.
     Rename {
         #[command(flatten)]

@@ -70,8 +70,8 @@ pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Locks a machine out: its node, the token that it joined with, and the temporary nodes of commands that joined with that token. These
-/// have names of their own, and only the token shows which machine they belong to.
+/// Locks a machine out: its node, its tokens, and all other keys that came by a token of its own. Of a token that others share, only the
+/// temporary nodes of commands are removed too.
 struct LockOut {
     client: Client,
     cluster: String,
@@ -86,6 +86,8 @@ struct LockedOut {
     nodes: Vec<String>,
     /// Ids of the tokens.
     tokens: Vec<String>,
+    /// Names of the machine's further lasting keys.
+    aliases: Vec<String>,
     /// Names of other machines that joined with the same tokens. They remain members.
     others: Vec<String>,
 }
@@ -103,27 +105,44 @@ impl LockOut {
         let came_by = node.and_then(|node| node["join_token"].as_str());
         // An invited machine's token has the machine's name.
         let is_its = |token: &&Value| {
-            token["state"] != "revoked"
+            (token["state"] != "revoked" || token["machine"] == true)
                 && (token["id"].as_str() == came_by
                     || token["label"].as_str().is_some_and(|label| label.eq_ignore_ascii_case(word)))
         };
         let mut locked = LockedOut::default();
-        for token in self.tokens.iter().filter(is_its).map(|token| text(token, "id")) {
-            // The token is revoked first, so that no node joins with it meanwhile.
-            self.delete("join-tokens", &token).await?;
-            locked.tokens.push(token);
+        let mut own = Vec::new();
+        // The tokens are revoked first, so that no node joins with them meanwhile.
+        for token in self.tokens.iter().filter(is_its) {
+            let id = text(token, "id");
+            if token["machine"] == true {
+                // The server also finds the keys that have joined since the list was read.
+                self.client
+                    .delete(&format!("{}/{}/nodes", path(&self.cluster, "join-tokens"), segment(&id)))
+                    .await?;
+                own.push(id.clone());
+            } else {
+                self.delete("join-tokens", &id).await?;
+            }
+            locked.tokens.push(id);
         }
+        let is_own = |node: &Value| own.contains(&text(node, "join_token"));
         let by_tokens = self.nodes.iter().filter(|other| locked.tokens.contains(&text(other, "join_token")));
-        let (temporary, others): (Vec<&Value>, Vec<&Value>) =
-            by_tokens.filter(|other| Some(*other) != node).partition(|other| other["ephemeral"] == true);
+        let (further, others): (Vec<&Value>, Vec<&Value>) = by_tokens
+            .filter(|other| Some(*other) != node)
+            .partition(|other| is_own(other) || other["ephemeral"] == true);
+        locked.aliases =
+            further.iter().filter(|key| key["ephemeral"] != true).map(|key| text(key, "name")).collect();
         locked.others = others.into_iter().map(|other| text(other, "name")).collect();
         if locked.tokens.is_empty() {
             // No token has this name, so it is an error unless a node has it.
             named(&self.nodes, word)?;
         }
-        for node in node.into_iter().chain(temporary).map(|node| text(node, "id")) {
-            self.delete("nodes", &node).await?;
-            locked.nodes.push(node);
+        for node in node.into_iter().chain(further) {
+            let id = text(node, "id");
+            if !is_own(node) {
+                self.delete("nodes", &id).await?;
+            }
+            locked.nodes.push(id);
         }
         Ok(locked)
     }
@@ -153,7 +172,12 @@ impl LockedOut {
                 self.others.join(", ")
             )
         };
-        format!("{word} is locked out{tokens}{others}")
+        let aliases = if self.aliases.is_empty() {
+            String::new()
+        } else {
+            format!("\nIts other keys are locked out too: {}", self.aliases.join(", "))
+        };
+        format!("{word} is locked out{tokens}{aliases}{others}")
     }
 }
 

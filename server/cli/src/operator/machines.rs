@@ -1,4 +1,4 @@
-//! `meetpoint nodes pending`, `approve`, `deny` and `rename`.
+//! `meetpoint nodes pending`, `approve`, `deny`, `replace` and `rename`.
 
 use meetpoint_io::http::Method;
 use meetpoint_proto::name::is_same_name;
@@ -22,6 +22,7 @@ pub(super) async fn run(command: NodesCommand) -> Result<(), Failure> {
         }
         NodesCommand::Approve { at, machine } => decide(&at, &machine, "approve", "approved").await,
         NodesCommand::Deny { at, machine } => decide(&at, &machine, "deny", "denied").await,
+        NodesCommand::Replace { at, node } => replace(&at, &node).await,
         NodesCommand::Rename { at, node, name } => rename(&at, &node, &name).await,
     }
 }
@@ -59,6 +60,18 @@ fn waiting<'a>(list: &'a [Value], word: &str) -> Result<&'a Value, Failure> {
             several.iter().map(|machine| described(machine)).collect::<Vec<_>>().join(", ")
         ))),
     }
+}
+
+async fn replace(at: &ClusterArgs, word: &str) -> Result<(), Failure> {
+    let client = Client::new(&at.server, Access::Change)?;
+    let nodes = path(at, "nodes");
+    let list = client.list(&nodes, PAGE_SIZE).await?;
+    let node = named(&list, word)?;
+    let [id, name] = ["id", "name"].map(|field| text(node, field));
+    client.call(Method::POST, &format!("{nodes}/{}/replace", segment(&id)), None).await?;
+    show(&at.server, &json!({ "id": id, "name": name, "replaced": true }), || {
+        format!("{name} is replaced: start `meetpoint up` on the new machine")
+    })
 }
 
 async fn rename(at: &ClusterArgs, word: &str, name: &str) -> Result<(), Failure> {

@@ -14,7 +14,6 @@ use super::manage::Machines;
 use super::wire::{self, Answer, Ask};
 use crate::args::{GuestArgs, OffersArgs};
 use crate::exit::Failure;
-use crate::join;
 use crate::operator::table::Table;
 use crate::output;
 
@@ -72,7 +71,7 @@ async fn of_all(args: &OffersArgs) -> Result<(), Failure> {
 pub(super) async fn machines(guest: &GuestArgs, command: &str) -> Result<Vec<Machine>, Failure> {
     let access = Access::new(guest, command, "").await?;
     let Machines { own, offers, others } = access.machines().await?;
-    let others = others.into_iter().filter(|name| !join::is_temporary(name));
+    let others = others.into_iter().filter(|name| !meetpoint_server::is_temporary_name(name));
     let asked = others.map(|name| {
         let access = &access;
         async move {

@@ -36,6 +36,7 @@ const PARAMETERS: [(&str, &str); 11] = [
 const NODE: &str = "3l5qpr3rruk74dcs34nfahojpa5calfpay52ntq2vgptymwasesa";
 const IDS: &[(&str, &str)] = &[
     ("/nodes/{id}", NODE),
+    ("/nodes/{id}/replace", NODE),
     ("/nodes/{id}/session", NODE),
     ("/revocations/{id}", NODE),
     ("/pending/{id}/approve", NODE),
@@ -136,7 +137,6 @@ fn of_operation(id: &str) -> &'static [ProblemCode] {
         "restart_server" => &[P::UnknownServer, P::NotLeading],
         "list_nodes"
         | "list_join_tokens"
-        | "create_join_token"
         | "list_cluster_secrets"
         | "list_seeds"
         | "list_leases"
@@ -241,6 +241,8 @@ fn of_admission(id: &str) -> &'static [ProblemCode] {
         "list_pending" => &[P::ForeignCluster],
         "approve_pending" => &[P::BadNodeId, P::UnknownPending, P::ForeignCluster],
         "deny_pending" => &[P::BadNodeId, P::UnknownPending, P::ClusterFull, P::ForeignCluster],
+        "create_join_token" => &[P::BadQuery, P::BadTokenId, P::ForeignCluster],
+        "replace_node" => &[P::BadNodeId, P::UnknownNode, P::NoSuccessor, P::ClusterFull, P::ForeignCluster],
         "rename_node" => &[P::BadNodeId, P::UnknownNode, P::NameTaken, P::NotRenamable, P::ForeignCluster],
         _ => of_logs(id),
     }

@@ -10,6 +10,7 @@ use super::Stream;
 use crate::events::{Event, Kind};
 use crate::http::App;
 use crate::http::frames::{self, End, send};
+use crate::http::right::Right;
 
 /// The longest message from a client: a whole envelope, in case it echoes a ping.
 const MAX_MESSAGE_BYTES: usize = 4 * 1024;
@@ -23,12 +24,14 @@ struct ClientMessage {
     kind: String,
 }
 
-pub(super) fn upgrade(upgrade: WebSocketUpgrade, app: &App, stream: Stream) -> Response {
-    frames::upgrade(upgrade, app, MAX_MESSAGE_BYTES, |socket| serve(socket, stream))
+pub(super) fn upgrade(upgrade: WebSocketUpgrade, app: &App, right: Right, stream: Stream) -> Response {
+    let served = app.clone();
+    frames::upgrade(upgrade, app, MAX_MESSAGE_BYTES, |socket| serve(served, right, socket, stream))
 }
 
-async fn serve(mut socket: WebSocket, mut stream: Stream) {
-    let end = match send_events(&mut socket, &mut stream).await {
+async fn serve(app: App, right: Right, mut socket: WebSocket, mut stream: Stream) {
+    let sent = right.limit(app, send_events(&mut socket, &mut stream)).await;
+    let end = match sent.unwrap_or(Err(frames::REVOKED)) {
         Ok(()) if !stream.shutdown.is_cancelled() => End::Close(close_code::NORMAL, "the time is over"),
         Ok(()) => frames::STOPPING,
         Err(end) => end,

@@ -15,26 +15,30 @@ pub(super) const TICKET_LIFETIME: Duration = Duration::from_secs(30);
 const MAX_TICKETS: usize = 1024;
 
 /// The unused tickets, by digest, so that the time of a lookup does not reveal how much of a guess is right.
-#[derive(Default)]
-pub(super) struct Tickets(Mutex<BTreeMap<[u8; 32], Instant>>);
+/// Each has its expiry, and the right `R` of the client that has asked for it.
+pub(super) struct Tickets<R>(Mutex<BTreeMap<[u8; 32], (Instant, R)>>);
 
-impl Tickets {
+impl<R> Tickets<R> {
+    pub(super) fn new() -> Self {
+        Self(Mutex::default())
+    }
+
     /// A new ticket, if there is room for one.
-    pub(super) fn issue(&self, now: Instant) -> Result<Option<String>, getrandom::Error> {
+    pub(super) fn issue(&self, now: Instant, right: R) -> Result<Option<String>, getrandom::Error> {
         let ticket = random::text()?;
         let mut waiting = self.0.lock();
-        waiting.retain(|_, until| *until > now);
+        waiting.retain(|_, (until, _)| *until > now);
         if waiting.len() >= MAX_TICKETS {
             return Ok(None);
         }
-        waiting.insert(digest(&ticket), now + TICKET_LIFETIME);
+        waiting.insert(digest(&ticket), (now + TICKET_LIFETIME, right));
         Ok(Some(ticket))
     }
 
-    /// Uses a ticket up. False if there is no such ticket any more.
-    pub(super) fn redeem(&self, now: Instant, ticket: &str) -> bool {
-        let until = self.0.lock().remove(&digest(ticket));
-        until.is_some_and(|until| until > now)
+    /// Uses a ticket up, and returns its right. `None` if there is no such ticket any more.
+    pub(super) fn redeem(&self, now: Instant, ticket: &str) -> Option<R> {
+        let (until, right) = self.0.lock().remove(&digest(ticket))?;
+        (until > now).then_some(right)
     }
 }
 
@@ -48,26 +52,26 @@ mod tests {
 
     #[test]
     fn ticket_is_single_use_and_expires() {
-        let (tickets, now) = (Tickets::default(), Instant::now());
-        let issue = |at| tickets.issue(at).unwrap().unwrap();
+        let (tickets, now) = (Tickets::new(), Instant::now());
+        let issue = |at| tickets.issue(at, ()).unwrap().unwrap();
         let ticket = issue(now);
-        assert!(!tickets.redeem(now, ""));
-        assert!(!tickets.redeem(now, &ticket[1..]));
-        assert!(tickets.redeem(now, &ticket));
-        assert!(!tickets.redeem(now, &ticket));
+        assert_eq!(tickets.redeem(now, ""), None);
+        assert_eq!(tickets.redeem(now, &ticket[1..]), None);
+        assert_eq!(tickets.redeem(now, &ticket), Some(()));
+        assert_eq!(tickets.redeem(now, &ticket), None);
         let late = issue(now);
-        assert!(!tickets.redeem(now + TICKET_LIFETIME, &late));
+        assert_eq!(tickets.redeem(now + TICKET_LIFETIME, &late), None);
         let in_time = issue(now);
-        assert!(tickets.redeem(now + TICKET_LIFETIME - Duration::from_millis(1), &in_time));
+        assert_eq!(tickets.redeem(now + TICKET_LIFETIME - Duration::from_millis(1), &in_time), Some(()));
     }
 
     #[test]
     fn tickets_are_limited_and_expired_ones_make_room() {
-        let (tickets, now) = (Tickets::default(), Instant::now());
+        let (tickets, now) = (Tickets::new(), Instant::now());
         for _ in 0..MAX_TICKETS {
-            assert!(tickets.issue(now).unwrap().is_some());
+            assert!(tickets.issue(now, ()).unwrap().is_some());
         }
-        assert!(tickets.issue(now).unwrap().is_none());
-        assert!(tickets.issue(now + TICKET_LIFETIME).unwrap().is_some());
+        assert!(tickets.issue(now, ()).unwrap().is_none());
+        assert!(tickets.issue(now + TICKET_LIFETIME, ()).unwrap().is_some());
     }
 }

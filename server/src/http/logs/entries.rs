@@ -8,7 +8,6 @@ use axum::http::StatusCode;
 use meetpoint_logs::{Caller, ChangeError, Logs};
 use meetpoint_proto::logs::{Append, Change, MAX_PAGE_ENTRIES, Read, Refusal, Settings, Source};
 use serde::Serialize;
-use serde_json::json;
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
@@ -18,7 +17,6 @@ use super::views::{AppendedView, EntryView, NewEntry};
 use crate::http::App;
 use crate::http::extract::{Admin, Body, Path, Query};
 use crate::http::problem::{Problem, ProblemCode};
-use crate::service::Action;
 
 /// The entries of a page if the request has no `limit`.
 const DEFAULT_LIMIT: u32 = 100;
@@ -118,6 +116,6 @@ pub(in crate::http) async fn trim(
     Path((cluster, log)): Path<(String, String)>,
     Query(TrimQuery { before }): Query<TrimQuery>,
 ) -> Result<StatusCode, Problem> {
-    let change = Change::Trim { log: log.clone(), before };
-    operate(&app, actor, (Action::LogTrim, json!({ "before": before })), (&cluster, &log), change).await
+    let change = Change::Trim { log, before };
+    operate(&app, actor, &cluster, change).await
 }

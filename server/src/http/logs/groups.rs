@@ -5,7 +5,6 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use meetpoint_proto::logs::{Aside, Change};
 use serde::Serialize;
-use serde_json::json;
 use utoipa::ToSchema;
 
 use super::operate;
@@ -13,7 +12,6 @@ use super::query::AsideQuery;
 use crate::http::App;
 use crate::http::extract::{Admin, PageQuery, Path, Query};
 use crate::http::problem::Problem;
-use crate::service::Action;
 
 /// Deletes a group.
 ///
@@ -27,8 +25,7 @@ pub(in crate::http) async fn delete(
     State(app): State<App>,
     Path((cluster, log, group)): Path<(String, String, String)>,
 ) -> Result<StatusCode, Problem> {
-    let audit = (Action::LogDeleteGroup, json!({ "group": group }));
-    operate(&app, actor, audit, (&cluster, &log), Change::DeleteGroup { log: log.clone(), group }).await
+    operate(&app, actor, &cluster, Change::DeleteGroup { log, group }).await
 }
 
 /// An entry on which a group has failed too often.
@@ -86,8 +83,7 @@ pub(in crate::http) async fn retry(
     Path((cluster, log, group)): Path<(String, String, String)>,
     Query(AsideQuery { number }): Query<AsideQuery>,
 ) -> Result<StatusCode, Problem> {
-    let audit = (Action::LogRetry, json!({ "group": group, "number": number }));
-    operate(&app, actor, audit, (&cluster, &log), Change::Retry { log: log.clone(), group, number }).await
+    operate(&app, actor, &cluster, Change::Retry { log, group, number }).await
 }
 
 /// Counts entries that are set aside as done.
@@ -102,6 +98,5 @@ pub(in crate::http) async fn dismiss(
     Path((cluster, log, group)): Path<(String, String, String)>,
     Query(AsideQuery { number }): Query<AsideQuery>,
 ) -> Result<StatusCode, Problem> {
-    let audit = (Action::LogDismiss, json!({ "group": group, "number": number }));
-    operate(&app, actor, audit, (&cluster, &log), Change::Dismiss { log: log.clone(), group, number }).await
+    operate(&app, actor, &cluster, Change::Dismiss { log, group, number }).await
 }

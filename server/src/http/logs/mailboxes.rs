@@ -6,14 +6,12 @@ use axum::http::StatusCode;
 use meetpoint_logs::MailboxInfo;
 use meetpoint_proto::logs::Change;
 use serde::Serialize;
-use serde_json::json;
 use utoipa::ToSchema;
 
 use super::operate;
 use crate::http::App;
 use crate::http::extract::{Admin, PageQuery, Path, Query, Reader};
 use crate::http::problem::Problem;
-use crate::service::Action;
 
 /// The messages of one name that are kept for one member.
 #[derive(Serialize, ToSchema)]
@@ -84,6 +82,6 @@ pub(in crate::http) async fn delete(
     State(app): State<App>,
     Path((cluster, member)): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
-    let change = Change::DeleteMailboxes { member: member.clone() };
-    operate(&app, actor, (Action::MailboxDelete, json!({})), (&cluster, &member), change).await
+    let change = Change::DeleteMailboxes { member };
+    operate(&app, actor, &cluster, change).await
 }

@@ -3,36 +3,36 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::future::ready;
+use std::net::SocketAddr;
 use std::pin::pin;
-use std::time::Duration;
 
 use axum::Extension;
 use axum::body::Bytes;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
-use axum::extract::{FromRequestParts, State};
+use axum::extract::{ConnectInfo, FromRequestParts, State};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{Sink, SinkExt as _, Stream, StreamExt as _, stream};
+use meetpoint_broker::Author;
 use meetpoint_logs::{Caller, ClusterKey};
 use meetpoint_proto::NodeId;
 use meetpoint_proto::logs::frames::{Decoder, Encoder, MAX_MESSAGE_LEN};
-use meetpoint_proto::logs::{self as wire, Request};
+use meetpoint_proto::logs::{self as wire, Ask, Request};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+use super::audit::Audited;
 use crate::http::control::NoUpgrade;
 use crate::http::extract::Path;
 use crate::http::polling_sessions::PollingSessions;
 use crate::http::problem::{Problem, ProblemCode};
+use crate::http::right::Right;
 use crate::http::{App, frames, signed};
-use crate::service::ServiceError;
+use crate::store::publishing::Machine;
 
-/// How long the check of a node's registration holds. A node that was removed or renamed makes no request after that.
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The sessions of one node. It uses one; earlier ones may not have been noticed to be broken yet.
 const MAX_SESSIONS_PER_NODE: usize = 2;
 /// The batches of answers that wait for the network.
@@ -66,7 +66,7 @@ pub(in crate::http) struct NodeSessions(Mutex<HashMap<(ClusterKey, NodeId), Vec<
 
 impl NodeSessions {
     /// Runs a session until it ends, or until its node has too many newer ones.
-    async fn run(&self, node: (ClusterKey, NodeId), session: impl Future<Output = ()>) {
+    async fn run(&self, node: (ClusterKey, NodeId), session: impl Future) {
         let over = CancellationToken::new();
         {
             let mut all = self.0.lock();
@@ -89,9 +89,9 @@ impl NodeSessions {
 pub(in crate::http) struct Session {
     app: App,
     cluster: String,
-    node: NodeId,
+    node: Machine,
+    author: Author,
     caller: Caller,
-    checked: Instant,
     decoder: Decoder,
 }
 
@@ -105,13 +105,16 @@ impl FromRequestParts<App> for Session {
         };
         let signature = signed::signature(&parts.headers).ok_or_else(unsigned)?;
         let node = signed::signer(signature, &format!("{} {}", parts.method, parts.uri.path()))?;
-        let caller = app.service.log_member(&cluster, node).await?;
+        let node = app.service.registered(&cluster, node).await?;
+        let source = parts.extensions.get::<ConnectInfo<SocketAddr>>();
+        let source =
+            source.ok_or_else(|| Problem::new(ProblemCode::Internal, "the request has no source"))?;
         Ok(Self {
             app: app.clone(),
-            cluster,
+            caller: app.service.log_member(&cluster, &node)?,
+            cluster: app.service.cluster(&cluster)?.name.to_string(),
+            author: Author { node: node.id, name: node.name.clone(), source: source.ip().to_canonical() },
             node,
-            caller,
-            checked: Instant::now(),
             decoder: Decoder::default(),
         })
     }
@@ -129,15 +132,17 @@ pub(in crate::http) async fn open_polled(
 impl Session {
     /// Serves the session over messages of [`meetpoint_proto::logs::frames`].
     pub(super) async fn serve(self, messages: impl Stream<Item = Bytes> + Unpin, sink: impl Sink<Bytes>) {
-        let (app, node) = (self.app.clone(), (self.caller.cluster, self.node));
-        app.access.node_sessions.run(node, self.carry(messages, sink)).await;
+        let app = self.app.clone();
+        let key = (self.caller.cluster, self.node.id);
+        let session = Right::Node(self.node.clone()).limit(app.clone(), Box::pin(self.carry(messages, sink)));
+        app.access.node_sessions.run(key, session).await;
     }
 
     async fn carry(self, messages: impl Stream<Item = Bytes> + Unpin, sink: impl Sink<Bytes>) {
-        let (app, caller, node, pong) = (self.app.clone(), self.caller.clone(), self.node, &Notify::new());
+        let (app, caller, node, pong) = (self.app.clone(), self.caller.clone(), self.node.id, &Notify::new());
         let (responses, unsent) = mpsc::channel(UNSENT_ANSWERS);
         let requests = stream::unfold((self, messages), |(mut session, mut messages)| async move {
-            let requests = session.requests(&messages.next().await?).await?;
+            let requests = session.requests(&messages.next().await?)?;
             if requests.is_empty() {
                 pong.notify_one();
             }
@@ -157,22 +162,17 @@ impl Session {
     }
 
     /// The requests that a message completes. `None` if the session has to end.
-    async fn requests(&mut self, message: &[u8]) -> Option<Vec<Request>> {
-        let requests = self.decoder.push(message).ok()?;
-        (requests.is_empty() || self.is_registered().await).then_some(requests)
-    }
-
-    async fn is_registered(&mut self) -> bool {
-        if self.checked.elapsed() < CHECK_INTERVAL {
-            return true;
+    fn requests(&mut self, message: &[u8]) -> Option<Vec<Request>> {
+        let requests: Vec<Request> = self.decoder.push(message).ok()?;
+        for request in &requests {
+            // The request is audited and not its answer, for which a node need not wait.
+            if let Ask::Change { change, .. } = &request.ask
+                && let Some(Audited { action, target, detail }) = Audited::of(&self.cluster, change)
+            {
+                self.app.service.note_act(&self.author, action, target, detail);
+            }
         }
-        self.checked = Instant::now();
-        match self.app.service.log_member(&self.cluster, self.node).await {
-            Ok(now) => now == self.caller,
-            // A registry that can't be read does not hold up the logs.
-            Err(ServiceError::Store(_)) => true,
-            Err(_) => false,
-        }
+        Some(requests)
     }
 }
 

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::body::Bytes;
-use axum::extract::ws::close_code;
 use futures_util::StreamExt;
 use futures_util::stream::{BoxStream, SelectAll, select_all, unfold};
-use meetpoint_proto::{ClusterName, NodeId};
+use meetpoint_proto::ClusterName;
 use serde::Serialize;
 use serde_json::json;
 use tokio::sync::broadcast::error::RecvError;
@@ -19,13 +18,11 @@ use crate::events::{Filter, Kind};
 use crate::http::App;
 use crate::http::blocks::MetadataView;
 use crate::http::events::PING_INTERVAL;
-use crate::http::frames::End;
-use crate::service::ServiceError;
 
 const GAP: &str = "system:gap";
 
-/// The messages that are pushed to a connection. An error ends the connection.
-pub(super) type Subscription = SelectAll<BoxStream<'static, Result<Bytes, End>>>;
+/// The messages that are pushed to a connection.
+pub(super) type Subscription = SelectAll<BoxStream<'static, Bytes>>;
 
 /// A block whose metadata has changed.
 #[derive(Serialize)]
@@ -36,13 +33,8 @@ struct Changed<'a> {
 }
 
 /// Subscribes a connection to the messages of these types about a cluster.
-pub(super) fn subscribe(
-    app: &App,
-    cluster: &ClusterName,
-    node: Option<NodeId>,
-    types: &BTreeSet<&'static str>,
-) -> Subscription {
-    let mut sources = vec![pings(app, cluster, node)];
+pub(super) fn subscribe(app: &App, cluster: &ClusterName, types: &BTreeSet<&'static str>) -> Subscription {
+    let mut sources = vec![pings()];
     let kinds: BTreeSet<Kind> = types.iter().filter_map(|word| word.parse().ok()).collect();
     if !kinds.is_empty() {
         sources.push(nodes(app, cluster, kinds));
@@ -58,56 +50,40 @@ pub(super) fn subscribe(
     select_all(sources)
 }
 
-/// Pings, the first one at once. They end the connection when its node has been removed.
-fn pings(app: &App, cluster: &ClusterName, node: Option<NodeId>) -> BoxStream<'static, Result<Bytes, End>> {
+/// Pings, the first one at once.
+fn pings() -> BoxStream<'static, Bytes> {
     let mut ticks = interval(PING_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let state = (ticks, Arc::clone(&app.service), cluster.clone());
-    let pings = unfold(state, move |(mut ticks, service, cluster)| async move {
+    let pings = unfold(ticks, |mut ticks| async move {
         ticks.tick().await;
-        let known = match node {
-            Some(node) => service.node(cluster.as_str(), &node).await.map(drop),
-            None => Ok(()),
-        };
-        let ping = match known {
-            Err(ServiceError::UnknownNode | ServiceError::UnknownCluster) => {
-                Err(End::Close(close_code::POLICY, "the node was removed"))
-            }
-            // If the registry fails, the answer to the node's next message reports it.
-            Ok(()) | Err(_) => Ok(text(PING, json!({}), None)),
-        };
-        Some((ping, (ticks, service, cluster)))
+        Some((text(PING, json!({}), None), ticks))
     });
     pings.boxed()
 }
 
 /// Node events, in the format of the event stream.
-fn nodes(app: &App, cluster: &ClusterName, kinds: BTreeSet<Kind>) -> BoxStream<'static, Result<Bytes, End>> {
+fn nodes(app: &App, cluster: &ClusterName, kinds: BTreeSet<Kind>) -> BoxStream<'static, Bytes> {
     let types: Vec<&str> = kinds.iter().map(|kind| kind.as_str()).collect();
     let filter = Filter { kinds, cluster: Some(cluster.clone()) };
     let events = unfold(app.service.events().subscribe(None, filter), |mut events| async move {
         let event = events.next().await;
         Some((event, events))
     });
-    events.map(move |event| Ok(if event.kind() == Kind::Gap { gap(&types) } else { event.json() })).boxed()
+    events.map(move |event| if event.kind() == Kind::Gap { gap(&types) } else { event.json() }).boxed()
 }
 
 /// Blocks that become rare, and those that are no longer.
-fn rare(app: &App, cluster: &ClusterName) -> BoxStream<'static, Result<Bytes, End>> {
+fn rare(app: &App, cluster: &ClusterName) -> BoxStream<'static, Bytes> {
     let watch = RareWatch::new(Arc::clone(&app.blocks), cluster.clone());
     let changes = unfold(watch, |mut watch| async move {
         let block = watch.next().await;
         Some((block, watch))
     });
-    changes.map(|block| Ok(text(BLOCK_LOCATION, block, None))).boxed()
+    changes.map(|block| text(BLOCK_LOCATION, block, None)).boxed()
 }
 
 /// Metadata and temperatures that have changed.
-fn news(
-    app: &App,
-    cluster: &ClusterName,
-    types: Vec<&'static str>,
-) -> BoxStream<'static, Result<Bytes, End>> {
+fn news(app: &App, cluster: &ClusterName, types: Vec<&'static str>) -> BoxStream<'static, Bytes> {
     let news = unfold(app.blocks.listen(cluster), |mut news| async move {
         match news.recv().await {
             Ok(one) => Some((one, news)),
@@ -119,13 +95,13 @@ fn news(
     let tell = move |news: Arc<BlockChange>| match &*news {
         BlockChange::Metadata(id, metadata) if types.contains(&METADATA_UPDATE) => {
             let changed = Changed { block_id: id.as_str(), metadata: metadata.clone().into() };
-            Some(Ok(text(METADATA_UPDATE, changed, None)))
+            Some(text(METADATA_UPDATE, changed, None))
         }
         BlockChange::Temperature(id, temperature) if types.contains(&BLOCK_TEMPERATURE) => {
             let hot = json!({"blockId": id.as_str(), "temperature": temperature});
-            Some(Ok(text(BLOCK_TEMPERATURE, hot, None)))
+            Some(text(BLOCK_TEMPERATURE, hot, None))
         }
-        BlockChange::Missed => Some(Ok(gap(&types))),
+        BlockChange::Missed => Some(gap(&types)),
         BlockChange::Metadata(..) | BlockChange::Temperature(..) => None,
     };
     news.filter_map(move |news| std::future::ready(tell(news))).boxed()

@@ -11,7 +11,13 @@ use crate::service::tests::{CLUSTER, NOW, service};
 use crate::store::StoreError;
 
 fn change(name: &str, act: LeaseAct) -> LeaseChange {
-    LeaseChange { cluster: CLUSTER.parse().unwrap(), name: name.parse().unwrap(), asker: None, act }
+    LeaseChange {
+        cluster: CLUSTER.parse().unwrap(),
+        name: name.parse().unwrap(),
+        asker: None,
+        author: None,
+        act,
+    }
 }
 
 fn taker(node: u8, request: u32) -> LeaseTaker {

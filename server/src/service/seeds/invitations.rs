@@ -76,7 +76,7 @@ impl Service {
         let stored = self.store.write(move |tx| {
             Box::pin(async move {
                 withdraw(tx, cluster.id, &act.seed, now).await?;
-                add(tx, now, &act.actor, &cluster, &row, None).await?;
+                add(tx, now, &act.actor, &cluster, &row).await?;
                 if let Some(addr) = addr {
                     let edit = |seeds: &mut Seeds| list(cluster.kind, seeds, addr, &ips, now);
                     let detail = act.detail(&apply(tx, cluster.id, cluster.kind, now, edit).await?);

@@ -85,6 +85,36 @@ async fn the_list_has_those_who_still_ask_and_is_bounded_for_each_token() {
 }
 
 #[tokio::test]
+async fn an_invited_machine_takes_only_its_own_names() {
+    let (service, _dir) = service(EffectiveNetwork::Private).await;
+    for (machine, name) in [(1, "child"), (2, "Laptop"), (3, "proxy-frontend")] {
+        let (_, invitation) =
+            service.invite(NOW, &Actor::SERVER, CLUSTER, MINUTE, FINGERPRINT).await.unwrap();
+        let login = LoginRequest::new(name.parse().unwrap(), &invitation, &own_token(machine));
+        service.log_in(NOW, [10, 0, 0, 1].into(), CLUSTER, login).await.unwrap();
+    }
+    for (key, name, ephemeral, is_admitted) in [
+        (1, "laptop", true, false),
+        (1, "LAPTOP.", false, false),
+        (1, "proxy-frontend", true, false),
+        (1, "free", true, false),
+        (2, "pipe-abcdefgh", true, true),
+        (2, "laptop", true, false),
+        (3, "send-abcdefgh", false, true),
+        // The first lasting key chooses a name, and keeps it.
+        (4, "tablet", false, true),
+        (4, "tablet", false, true),
+        (4, "free", false, false),
+        (5, "free", false, false),
+        (5, "Child", true, true),
+    ] {
+        let joined =
+            outcome(&service, NOW, AdmitRequest { ephemeral, ..request(key, name, &own_token(1)) }).await;
+        assert_eq!(joined, is_admitted.then_some(()).ok_or(Code::NameNotAllowed), "{key} as {name}");
+    }
+}
+
+#[tokio::test]
 async fn an_invitation_gives_one_machine_a_token_and_admits_no_node() {
     let (service, _dir) = service(EffectiveNetwork::Private).await;
     let invite = async || service.invite(NOW, &Actor::SERVER, CLUSTER, MINUTE, FINGERPRINT).await.unwrap().1;

@@ -18,7 +18,7 @@ fn an_admin_invites_approves_and_renames_machines() {
     let _nas = approves_and_denies(&mut admin, &server);
     renames(&mut admin);
     // The temporary node of `login` may be gone before the page reads it.
-    admin.check_console(&[404, 422]);
+    admin.check_console(&[404, 409, 422]);
 }
 
 /// Returns the id of the invitation.

@@ -1,0 +1,136 @@
+//! Machines with a join token of their own: the names that they may take, and replacing one by another.
+//!
+//! A machine has the name of its login, and its commands have temporary names. People often log in under the host's name and then run
+//! `meetpoint up --name home`, so a machine's first lasting key may have another name, unless that is another machine's.
+
+use meetpoint_broker::AdmitRequest;
+use meetpoint_proto::NodeId;
+use meetpoint_proto::id::TokenId;
+use meetpoint_proto::name::is_same_name;
+use serde_json::json;
+
+use super::audit::{Action, Actor, record};
+use super::{Cluster, Service, ServiceError, revocations};
+use crate::clock::UnixMs;
+use crate::store::clusters::ClusterId;
+use crate::store::nodes::{self, NodeRow};
+use crate::store::publishing::{self, Subject};
+use crate::store::tokens::{self, TokenRow};
+use crate::store::{StoreError, Tx};
+
+/// Whether this is the name of a command's temporary node: the command with eight random letters, or `invite` with a token's id.
+#[must_use]
+pub fn is_temporary_name(name: &str) -> bool {
+    match name.rsplit_once('-') {
+        Some(("invite", id)) => id.parse::<TokenId>().is_ok(),
+        Some(("login" | "pipe" | "forward" | "proxy" | "send" | "offers" | "ping", suffix)) => {
+            suffix.len() == 8 && suffix.bytes().all(|byte| byte.is_ascii_lowercase())
+        }
+        _ => false,
+    }
+}
+
+/// Whether the machine that owns `token` may take the name of this request. `is_named`: a join that is not stored yet has named it.
+pub(super) async fn may_take_name(
+    tx: &mut Tx,
+    cluster: ClusterId,
+    token: &TokenRow,
+    request: &AdmitRequest,
+    is_named: bool,
+) -> Result<bool, StoreError> {
+    if is_same_name(&token.label, request.name.as_str()) {
+        return Ok(true);
+    }
+    if !tokens::of_machine(tx, cluster, &request.name).await?.is_empty() {
+        return Ok(false);
+    }
+    Ok(is_temporary_name(request.name.as_str())
+        || !(request.ephemeral || is_named || has_lasting_key(tx, cluster, &token.id).await?))
+}
+
+async fn has_lasting_key(tx: &mut Tx, cluster: ClusterId, token: &TokenId) -> Result<bool, StoreError> {
+    for id in nodes::by_token(&mut **tx, cluster, token).await? {
+        let node = nodes::find(&mut **tx, cluster, &id).await?;
+        if node.is_some_and(|node| !node.ephemeral && !is_temporary_name(node.name.as_str())) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The own token of a node's machine; `None` if the node came by a shared token or by another right.
+pub(super) async fn own_token(
+    tx: &mut Tx,
+    cluster: ClusterId,
+    node: &NodeId,
+) -> Result<Option<TokenId>, StoreError> {
+    let Some(id) = nodes::find(&mut **tx, cluster, node).await?.and_then(|node| node.token) else {
+        return Ok(None);
+    };
+    Ok(tokens::find(&mut **tx, cluster, &id).await?.and_then(|token| token.came_by).map(|_| id))
+}
+
+impl Service {
+    /// Locks a node's machine out, and gives its grant to the machine that has logged in under its name since.
+    pub(crate) async fn replace_machine(
+        &self,
+        now: UnixMs,
+        actor: Actor,
+        cluster: &str,
+        id: NodeId,
+    ) -> Result<(), ServiceError> {
+        let cluster = self.cluster(cluster)?;
+        self.store
+            .write(move |tx| Box::pin(async move { replace(tx, now, &actor, &cluster, id).await }))
+            .await
+    }
+}
+
+async fn replace(
+    tx: &mut Tx,
+    now: UnixMs,
+    actor: &Actor,
+    cluster: &Cluster,
+    id: NodeId,
+) -> Result<(), ServiceError> {
+    let node = nodes::find(&mut **tx, cluster.id, &id).await?.ok_or(ServiceError::UnknownNode)?;
+    let successor = successor(tx, cluster.id, &node).await?;
+    let publishers = publishing::publishers(&mut **tx).await?;
+    let of = |subject| publishers.iter().find(|row| (row.cluster, row.subject) == (cluster.id, subject));
+    // The new machine's key is not known yet, so its token gets the grant.
+    if let Some(row) = of(Subject::Node(id)).or_else(|| of(Subject::Token(node.token?))) {
+        publishing::put_publisher(tx, cluster.id, Subject::Token(successor), &row.grant).await?;
+    }
+    let mut keys = vec![id];
+    if let Some(token) = own_token(tx, cluster.id, &id).await? {
+        tokens::revoke(tx, cluster.id, &token, now.0).await?;
+        record(
+            tx,
+            now,
+            actor,
+            Action::TokenRevoke,
+            &format!("{}/{token}", cluster.name),
+            json!({ "with_nodes": true }),
+        )
+        .await?;
+        publishing::delete_publisher(tx, cluster.id, Subject::Token(token)).await?;
+        keys = nodes::by_token(&mut **tx, cluster.id, &token).await?;
+    }
+    revocations::remove(tx, now, actor, cluster, keys).await?;
+    let detail = json!({ "name": node.name.as_str(), "join_token": successor.to_string() });
+    record(tx, now, actor, Action::NodeReplace, &format!("{}/{id}", cluster.name), detail).await
+}
+
+/// The token of the latest login under a node's name, if that came after the node and has no lasting key yet.
+async fn successor(tx: &mut Tx, cluster: ClusterId, node: &NodeRow) -> Result<TokenId, ServiceError> {
+    if let Some(id) = tokens::of_machine(tx, cluster, &node.name).await?.first()
+        && node.token != Some(*id)
+        && tokens::find(&mut **tx, cluster, id)
+            .await?
+            .is_some_and(|token| token.created_ms >= node.first_seen_ms)
+        && !has_lasting_key(tx, cluster, id).await?
+    {
+        return Ok(*id);
+    }
+    Err(ServiceError::NoSuccessor(node.name.clone()))
+}

@@ -1,0 +1,66 @@
+//! Tells the long-lived connections of a node when its registration ends.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use meetpoint_proto::NodeId;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::{Service, ServiceError};
+use crate::store::publishing::Machine;
+
+/// The delay before a registry that could not be read is asked again.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The tasks that wait for a change of a node's registration, so that a change wakes only those of its node.
+#[derive(Default)]
+pub(super) struct Watchers(Mutex<HashMap<NodeId, Weak<Notify>>>);
+
+impl Watchers {
+    fn of(&self, node: NodeId) -> Arc<Notify> {
+        let mut all = self.0.lock();
+        if let Some(known) = all.get(&node).and_then(Weak::upgrade) {
+            return known;
+        }
+        if all.len() == all.capacity() {
+            all.retain(|_, watcher| watcher.strong_count() > 0);
+        }
+        let new = Arc::default();
+        all.insert(node, Arc::downgrade(&new));
+        new
+    }
+
+    /// Wakes the watchers of a node, or those of all nodes.
+    pub(super) fn wake(&self, node: Option<NodeId>) {
+        let all = self.0.lock();
+        let wake =
+            |watcher: &Weak<Notify>| watcher.upgrade().iter().for_each(|watcher| watcher.notify_waiters());
+        match node {
+            Some(node) => all.get(&node).into_iter().for_each(wake),
+            None => all.values().for_each(wake),
+        }
+    }
+}
+
+impl Service {
+    /// A node that may open connections by its key.
+    pub(crate) async fn registered(&self, cluster: &str, id: NodeId) -> Result<Machine, ServiceError> {
+        self.machine(self.cluster(cluster)?.id, id).await?.ok_or(ServiceError::UnknownNode)
+    }
+
+    /// Resolves when the node is removed, forgotten or renamed, or the operator ends its session.
+    pub(crate) async fn registration_ended(&self, node: &Machine) {
+        let changes = self.cache.watchers.of(node.id);
+        loop {
+            // Created before the registry is read, so that no change is missed.
+            let changed = changes.notified();
+            match self.machine(node.cluster, node.id).await {
+                Ok(Some(now)) if now.name == node.name => changed.await,
+                Ok(_) => return,
+                Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+            }
+        }
+    }
+}
