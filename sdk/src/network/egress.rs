@@ -22,6 +22,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use meetpoint_io::dial;
 use meetpoint_io::proxy::{Proxy, Variables};
 use meetpoint_proto::{AddressClass, addr};
 use socket2::Socket;
@@ -30,6 +31,7 @@ use tokio::net::{TcpStream, UdpSocket, lookup_host};
 use tokio::time::timeout;
 
 use super::interfaces;
+use super::lookups::Lookups;
 use super::nat64::{self, Nat64, Prefix};
 
 /// The limit on the look-up that shows a NAT64 prefix.
@@ -94,6 +96,7 @@ pub(crate) fn fresh_socket(ipv6: bool) -> io::Result<UdpSocket> {
 pub(crate) struct Egress {
     sealed: bool,
     blocked: AtomicU64,
+    lookups: Lookups,
     pub(crate) proxy: ProxySetting,
     pub(crate) nat64: Nat64,
 }
@@ -127,7 +130,7 @@ impl Egress {
     pub(crate) async fn discover_nat64(&self) -> Option<IpAddr> {
         let source = interfaces::ipv6_only_source().filter(|_| !self.sealed);
         if self.nat64.review(Instant::now(), source) {
-            let found = timeout(NAT64_DISCOVERY_TIMEOUT, self.resolve(nat64::DISCOVERY_NAME, 1)).await;
+            let found = timeout(NAT64_DISCOVERY_TIMEOUT, look_up(nat64::DISCOVERY_NAME.to_owned())).await;
             let prefix = found.into_iter().flatten().flatten().find_map(|addr| Prefix::discovered(addr.ip()));
             self.nat64.learn(Instant::now(), source?, prefix);
         }
@@ -204,11 +207,15 @@ impl Egress {
         TcpStream::connect(self.nat64.outgoing(to)).await
     }
 
+    /// Connects to the address that answers first.
+    pub(crate) async fn connect_first(&self, addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+        dial::first(addresses, |to| self.connect(to)).await
+    }
+
     /// The addresses of a host, without those that nothing may go to.
     ///
     /// # Errors
     /// [`ResolveError`] if there are none.
-    #[allow(clippy::disallowed_methods, reason = "this is the gate")]
     pub(crate) async fn resolve(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, ResolveError> {
         if let Ok(ip) = host.parse::<IpAddr>() {
             return self.passing(&[SocketAddr::new(ip, port)]);
@@ -221,7 +228,10 @@ impl Egress {
             }
             self.check_look_up()?;
         }
-        let found: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
+        let mut found = self.lookups.or_last_answer(host, look_up(host.to_owned())).await?;
+        for address in &mut found {
+            address.set_port(port);
+        }
         self.passing(&found)
     }
 
@@ -255,6 +265,11 @@ impl Egress {
         let files = if cfg!(target_os = "linux") { RESOLVER_FILES.map(read) } else { [None, None] };
         judge(&files).map_err(|what| self.block(what))
     }
+}
+
+#[allow(clippy::disallowed_methods, reason = "this is the gate")]
+async fn look_up(host: String) -> io::Result<Vec<SocketAddr>> {
+    Ok(lookup_host((host, 0)).await?.collect())
 }
 
 #[cfg(target_os = "linux")]

@@ -10,7 +10,6 @@ use tokio_tungstenite::tungstenite::http::header::LOCATION;
 
 use super::stream::{OpenError, OpenOptions};
 use super::url::ServerUrl;
-use crate::network::dial;
 use crate::network::http::{self, Request};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,7 +35,7 @@ async fn portal_page(options: &OpenOptions) -> Option<String> {
         return None;
     }
     let addresses = options.egress.resolve(&plain.host, plain.port).await.ok()?;
-    let mut stream = dial::first(&options.egress, &addresses).await.ok()?;
+    let mut stream = options.egress.connect_first(&addresses).await.ok()?;
     let answer =
         http::exchange(&mut stream, &Request::get(plain.authority(), PROBE_PATH).close()).await.ok()?;
     if answer.status == NETWORK_AUTHENTICATION_REQUIRED {

@@ -119,7 +119,13 @@ async fn open_through(
     pin: Option<Fingerprint>,
     insecure_http: bool,
 ) -> Result<ServerStream, OpenError> {
-    Ok(stream(&OpenOptions::new(egress, server, pin, insecure_http)).await?.0)
+    let options = OpenOptions::new(egress, server, pin, insecure_http);
+    let mut opened = stream(&options).await;
+    if matches!(opened, Err(OpenError::TimedOut { stage: OpenStage::Resolve, .. })) {
+        // The look-up goes on, and its answer serves the second attempt.
+        opened = stream(&options).await;
+    }
+    Ok(opened?.0)
 }
 
 /// Opens a byte stream with a node's own gate and settings. Also returns whether TLS protects the stream. A server that

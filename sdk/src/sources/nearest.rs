@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use meetpoint_io::dial;
 use tokio::time::{Instant, timeout_at};
 
 use super::pool::Server;
-use crate::network::dial;
 use crate::network::egress::Egress;
 
 /// How long to wait for the first server to answer. If none does, all keep their rank.
@@ -32,7 +32,7 @@ pub(crate) async fn prefer_nearest(servers: &mut [Server], egress: &Arc<Egress>)
         let (host, port) = (server.url.host.clone(), server.url.port);
         async move {
             let addresses = egress.resolve(&host, port).await.ok()?;
-            dial::first(egress, &dial::interleave(addresses)).await.ok().map(|_| at)
+            egress.connect_first(&dial::interleave(addresses)).await.ok().map(|_| at)
         }
     };
     let measured = servers.iter().enumerate().filter(|(_, server)| is_best(server));

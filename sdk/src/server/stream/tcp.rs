@@ -6,14 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meetpoint_agent::UNKNOWN_SERVER_IP;
+use meetpoint_io::dial;
 use meetpoint_io::proxy::{self, Proxy};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{ByteStream, OpenError, OpenStage, refuse_remote};
 use crate::network::egress::{Egress, ProxySetting, ResolveError};
+use crate::network::interfaces;
 use crate::network::nat64::Prefix;
-use crate::network::{dial, interfaces};
 use crate::server::url::ServerUrl;
 
 /// Addresses of one name that are tried.
@@ -66,7 +67,7 @@ async fn direct(
         // The network may have NAT64 although this machine's name server knows nothing of it.
         addresses = addresses.into_iter().map(|to| Prefix::WELL_KNOWN.embed(to)).collect();
     }
-    let tcp = match timeout_at(deadline, dial::first(egress, &addresses)).await {
+    let tcp = match timeout_at(deadline, egress.connect_first(&addresses)).await {
         Ok(Ok(tcp)) => tcp,
         _ if lacks_family => return Err(OpenError::NoIpv4 { server: server.clone() }),
         Ok(Err(source)) => return Err(failed(source)),
@@ -85,7 +86,7 @@ async fn proxied(egress: &Arc<Egress>, server: &ServerUrl, proxy: &Proxy) -> io:
     let mut local = SocketAddr::from(([0; 4], 0));
     let connecting = async {
         let addresses = egress.resolve(&proxy.host, proxy.port).await.map_err(io::Error::other)?;
-        let to_proxy = with_endpoints(dial::first(egress, &dial::interleave(addresses)).await?)?;
+        let to_proxy = with_endpoints(egress.connect_first(&dial::interleave(addresses)).await?)?;
         local = to_proxy.local;
         Ok(to_proxy.tcp)
     };

@@ -1,7 +1,6 @@
 //! The request handlers of `meetpoint up`: they serve the streams that other nodes open.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -116,7 +115,7 @@ pub(super) async fn connect(address: &Address) -> io::Result<Local> {
     match address {
         Address::Tcp(address) => {
             let (host, port) = split_address(address).ok_or(io::ErrorKind::InvalidInput)?;
-            let stream = connect_tcp(host, port).await?;
+            let stream = dial::connect(host, port).await?;
             stream.set_nodelay(true)?;
             Ok(Local::Left(stream))
         }
@@ -125,22 +124,6 @@ pub(super) async fn connect(address: &Address) -> io::Result<Local> {
             Err(io::Error::other("it is a UDP port: `meetpoint forward` leads there from udp:PORT"))
         }
         Address::Network(_) => Err(io::Error::other("it is no port: use it by `meetpoint proxy --via`")),
-    }
-}
-
-/// Connects to a host. [`dial`] starts its attempts as tasks, which overtake each other, so addresses that need no look-up are tried
-/// here: connections then reach the service in their order.
-async fn connect_tcp(host: &str, port: u16) -> io::Result<TcpStream> {
-    if let Ok(ip) = host.parse::<IpAddr>() {
-        return TcpStream::connect((ip, port)).await;
-    }
-    if !host.eq_ignore_ascii_case("localhost") {
-        return dial::connect(host, port).await;
-    }
-    match TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await {
-        // The first error is reported, because the machine may lack IPv6.
-        Err(error) => TcpStream::connect((Ipv6Addr::LOCALHOST, port)).await.or(Err(error)),
-        connected => connected,
     }
 }
 

@@ -3,21 +3,32 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-use tokio::task::JoinSet;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::sleep;
-
-use super::egress::Egress;
 
 /// Head start of an address over the next (RFC 8305, section 8).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
+/// Connects to a host. `localhost` is both loopback addresses, whatever the hosts file says (RFC 6761, section 6.3).
+///
+/// # Errors
+/// The failure of the look-up, or as [`first`].
+#[allow(clippy::disallowed_methods, reason = "for programs; the SDK may not call this function")]
+pub async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    let addresses = if host.eq_ignore_ascii_case("localhost") {
+        vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()]
+    } else {
+        interleave(lookup_host((host, port)).await?)
+    };
+    first(&addresses, TcpStream::connect).await
+}
+
 /// The addresses, families alternating from that of the first (RFC 8305, section 4), none twice.
-pub(crate) fn interleave(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<SocketAddr> {
+pub fn interleave(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<SocketAddr> {
     let mut unique: Vec<SocketAddr> = Vec::new();
     for address in addresses {
         if !unique.contains(&address) {
@@ -39,21 +50,22 @@ pub(crate) fn interleave(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec
 /// this call.
 ///
 /// # Errors
-/// The last failure, once every address has failed.
-pub(crate) async fn first(egress: &Arc<Egress>, addresses: &[SocketAddr]) -> io::Result<TcpStream> {
-    let mut attempts = JoinSet::new();
+/// Once every address has failed: a refusal if there was one, because it says more than a missing route; else the last failure.
+pub async fn first<F>(addresses: &[SocketAddr], connect: impl Fn(SocketAddr) -> F) -> io::Result<TcpStream>
+where
+    F: Future<Output = io::Result<TcpStream>>,
+{
+    // No tasks are spawned, so concurrent calls connect in the order in which they began.
+    let mut attempts = FuturesUnordered::new();
     let mut waiting = addresses.iter().copied();
     let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
     loop {
-        let started = waiting.next().map(|address| {
-            let egress = Arc::clone(egress);
-            attempts.spawn(async move { egress.connect(address).await })
-        });
+        let started = waiting.next().map(|address| attempts.push(connect(address)));
         tokio::select! {
-            ended = attempts.join_next() => match ended {
-                Some(Ok(Ok(stream))) => return Ok(stream),
-                Some(Ok(Err(error))) => failure = error,
-                Some(Err(error)) => failure = io::Error::other(error),
+            ended = attempts.next() => match ended {
+                Some(Ok(stream)) => return Ok(stream),
+                Some(_) if failure.kind() == io::ErrorKind::ConnectionRefused => {}
+                Some(Err(error)) => failure = error,
                 None => return Err(failure),
             },
             () = sleep(ATTEMPT_DELAY), if started.is_some() => {}
@@ -84,19 +96,20 @@ mod tests {
     }
 
     #[tokio::test]
+    #[allow(clippy::disallowed_methods, reason = "no node takes part")]
     async fn a_dead_address_does_not_hide_a_live_one() {
         let live = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let dead = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
         let live = live.local_addr().unwrap();
         for addresses in [vec![live], vec![dead, live], vec![dead, dead, live, dead]] {
-            let stream = first(&Arc::default(), &addresses).await.unwrap();
+            let stream = first(&addresses, TcpStream::connect).await.unwrap();
             assert_eq!(stream.peer_addr().unwrap(), live, "{addresses:?}");
         }
         for (addresses, expect) in [
             (vec![dead, dead], io::ErrorKind::ConnectionRefused),
             (Vec::new(), io::ErrorKind::AddrNotAvailable),
         ] {
-            assert_eq!(first(&Arc::default(), &addresses).await.unwrap_err().kind(), expect);
+            assert_eq!(first(&addresses, TcpStream::connect).await.unwrap_err().kind(), expect);
         }
     }
 }
