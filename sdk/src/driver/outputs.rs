@@ -203,6 +203,7 @@ impl Driver {
             self.parts.shared.forget_path(&peer);
             tracing::warn!(%peer, remote = %path.pair.remote, %error, "path not taken");
         }
+        self.parts.mux.release_early_packets(Instant::now());
     }
 
     fn hear(&self, peer: NodeId, pair: CandidatePair) {

@@ -42,10 +42,12 @@ use super::punch_sockets::{PunchSockets, ReceivedDatagram};
 use super::relay::{self, Relayed, Streams};
 use crate::network::egress::Egress;
 
+mod early;
 mod family;
 mod forwarded;
 mod stats;
 
+use early::{EarlyPackets, Origin};
 pub(crate) use family::BindError;
 use family::{Family, host_has_ipv6};
 use stats::Counters;
@@ -80,6 +82,7 @@ pub(crate) struct Mux {
     counters: Counters,
     /// Packets that did not fit into the buffer in which they arrived: from a relay, or in pieces.
     relayed: Relayed,
+    early: EarlyPackets,
     pieces: Pieces,
     /// The streams to a relay.
     streams: Streams,
@@ -124,6 +127,7 @@ impl Mux {
             egress,
             counters: Counters::default(),
             relayed: Relayed::default(),
+            early: EarlyPackets::default(),
             pieces: Pieces::default(),
             streams: Streams::default(),
             forwarding: Forwarding::default(),
@@ -177,7 +181,9 @@ impl Mux {
             return false;
         };
         let channel = Channel { socket: Base::Stream(stream), server, number };
-        match self.paths.sources().relayed(channel) {
+        let sources = self.paths.sources();
+        self.early.hold(&sources, Origin::Relayed(channel), data);
+        match sources.relayed(channel) {
             Some(sender) => {
                 count(&self.counters.quic, 1);
                 self.relayed.push(sender, data);
@@ -366,6 +372,7 @@ impl Mux {
         for (buffer, meta) in buffers.iter_mut().zip(metas) {
             meta.addr = self.egress.nat64.incoming(meta.addr);
             let source = meta.addr;
+            self.early.hold_first(&sources, buffer, meta);
             if sources.is_relay(addr::unmap(source)) {
                 let tally = self.sort_relayed(&sources, buffer, meta, received);
                 self.count_all(tally);

@@ -210,3 +210,28 @@ async fn a_stream_goes_on_through_another_node() {
     wait_until("it is refused", || c.stats().stray > before).await;
     assert_eq!(c.stats().carried, carried);
 }
+
+#[tokio::test]
+async fn first_packet_waits_for_the_verification_of_its_source() {
+    let (a, mut b) = (Node::new(1), Node::new(2));
+    assert!(a.allowlist.admit(b.id) && b.allowlist.admit(a.id));
+    a.path(b.id, b.addr());
+    let peer = b.id;
+    let began = Instant::now();
+    let verified = async {
+        wait_until("the first packet arrives", || b.stats().unverified > 0).await;
+        // No repetition reaches the peer.
+        a.path(b.id, "255.255.255.255:9".parse().unwrap());
+        b.path(a.id, a.addr());
+        b.mux.release_early_packets(began);
+        let answered = wait_until("the peer answers", || a.stats().quic > 0);
+        tokio::select! {
+            () = answered => {}
+            _ = b.acceptor.accept() => panic!("the handshake has no way back"),
+        }
+    };
+    tokio::select! {
+        () = verified => {}
+        Err(error) = a.quic.connect_by_default(&peer, MIN_INITIAL_RTT) => panic!("{error}"),
+    }
+}
