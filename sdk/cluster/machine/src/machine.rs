@@ -6,6 +6,7 @@ mod exchange;
 mod frames;
 mod names;
 mod quorum;
+mod replacements;
 mod suspects;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -41,6 +42,8 @@ enum Timer {
     Retry,
     /// The confirmations of a change of the quorum rule are counted.
     Confirmations,
+    /// Dead members that were replaced are given up.
+    Replacements,
     /// The deadline for refuting a suspicion.
     Suspicion(NodeId),
     /// An earlier member with this one's name has had its time to answer.
@@ -80,6 +83,8 @@ pub struct Membership {
     record: Option<QuorumRecord>,
     /// The record is the first that this member has had.
     started_in_change: bool,
+    /// The most members that were alive at once, less those that have left since.
+    size: usize,
     has_quorum: bool,
     has_left: bool,
     timers: Timers<Timer>,
@@ -122,6 +127,7 @@ impl Membership {
             pending_details: None,
             record: Some(QuorumRecord::default()),
             started_in_change: false,
+            size: 1,
             has_quorum: false,
             has_left: false,
             timers: Timers::new(),
@@ -177,6 +183,7 @@ impl Membership {
                 Timer::Contacts => self.ask_contacts(now),
                 Timer::Retry => self.retry_dead(now),
                 Timer::Confirmations => self.count_confirmations(now),
+                Timer::Replacements => self.give_up_replaced(now),
                 Timer::Suspicion(node) => self.suspicion_ends(now, node),
                 Timer::NameConflict(node) => self.replace(now, node),
                 Timer::Forget(node) => self.view.forget(&node),
@@ -262,6 +269,11 @@ impl Membership {
         self.counters
     }
 
+    /// Whether the first view of the cluster may still be arriving.
+    fn has_just_joined(&self, now: Instant) -> bool {
+        self.joined.is_none_or(|joined| now <= joined + self.config.period)
+    }
+
     fn event(&mut self, event: Event) {
         if !event.member().is_some_and(|node| self.unannounced.contains(&node)) {
             self.outputs.push_back(Output::Event(event));
@@ -284,6 +296,7 @@ impl Membership {
             self.timers.set(Timer::Detector, next);
         }
         if self.view.take_change() {
+            self.track_size(now);
             self.look_at_quorum();
         }
     }

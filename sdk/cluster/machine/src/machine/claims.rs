@@ -80,7 +80,7 @@ impl Membership {
         }
     }
 
-    /// An operator says that a dead member will not be back. If it returns anyway, it is a member again.
+    /// Declares that a dead member will not be back. If it returns anyway, it is a member again.
     pub(super) fn give_up(&mut self, now: Instant, node: NodeId) {
         if self.view.get(&node).is_some_and(|member| member.standing == Standing::Dead) {
             self.declare(now, node, Standing::Left);

@@ -29,8 +29,7 @@ impl Membership {
             self.send_record(from);
         }
         // The view that a newcomer learns is already known to the others, so it is not gossiped.
-        let has_just_joined = self.joined.is_none_or(|joined| now <= joined + self.config.period);
-        let is_news = frame.kind != Kind::Difference || !has_just_joined;
+        let is_news = frame.kind != Kind::Difference || !self.has_just_joined(now);
         let mut is_doubted = false;
         for claim in frame.claims() {
             let node = claim.node;

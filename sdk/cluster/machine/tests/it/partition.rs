@@ -89,3 +89,27 @@ fn dead_members_are_retried_for_a_while_and_then_no_longer_count() {
     cluster.run(20 * SECOND);
     assert!(cluster.machine(1).has_quorum(), "two of three, and no longer two of five");
 }
+
+#[test]
+fn members_that_are_replaced_under_new_names_no_longer_count() {
+    let mut cluster = Cluster::formed(25, 3);
+    for oldest in 0..9 {
+        cluster.run(25 * SECOND);
+        cluster.kill(oldest);
+        // The replacement comes before or after the death is known.
+        cluster.run([0, 25][oldest % 2] * SECOND);
+        assert!(cluster.running().all(|index| cluster.machine(index).has_quorum()), "{oldest}");
+        let newcomer = cluster.spawn(None);
+        cluster.contact(newcomer, oldest + 1);
+    }
+}
+
+#[test]
+fn member_that_changes_sides_takes_the_majority_along() {
+    let mut cluster = Cluster::formed(26, 5);
+    for first_far in [5, 3, 2] {
+        cluster.part(|index| u8::from(index >= first_far));
+        cluster.run(120 * SECOND);
+    }
+    assert!((0..5).all(|index| cluster.machine(index).has_quorum() == (index >= 2)));
+}
