@@ -8,6 +8,7 @@ use meetpoint_lab::{Host, Lab, NatKind, SERVER_ADDRS};
 use meetpoint_tests::binary::{Node, STEP_TIMEOUT, Server, meetpoint, request};
 use meetpoint_tests::command::shell;
 use meetpoint_tests::lab::lab_or_skip;
+use meetpoint_tests::networks::Site;
 use meetpoint_tests::poll::{POLL_INTERVAL, poll};
 
 /// Starts one of the servers. The first one becomes the leader.
@@ -178,4 +179,18 @@ fn a_followers_nodes_are_relayed_after_its_relay_address_has_changed() {
     assert_eq!(path["kind"], "relayed", "{path}");
     alice.event("echo");
     assert!(!bob.process.output().to_string().contains("\"disconnected\""));
+}
+
+#[test]
+fn a_follower_relays_at_its_http_port() {
+    let Some(mut lab) = lab_or_skip("a_follower_relays_at_its_http_port") else { return };
+    let data = tempfile::tempdir().expect("a directory");
+    let [first, second, _third] = start(&mut lab, data.path());
+    let site = Site::new(&mut lab);
+    site.pass_only(8080);
+    let home = lab.node(NatKind::PortRestricted).expect("a host");
+    let token = first.join_token();
+    let _bob = Node::start(home.command(meetpoint()), &first.url(), "bob", Some(&token), &["--echo"]);
+    Node::start(site.host.command(meetpoint()), &second.url(), "alice", Some(&token), &["--connect", "bob"])
+        .event("echo");
 }

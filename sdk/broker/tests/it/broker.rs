@@ -543,6 +543,18 @@ fn a_proven_node_that_asks_sends_only_from_a_fixed_port() {
 }
 
 #[test]
+fn candidates_of_a_node_on_a_slow_line_are_awaited_longer() {
+    let (mut rig, a, _) = two_behind_nats();
+    let slow = rig.join(3, "20.0.0.13:5000", "10.0.3.2");
+    rig.pass(Duration::from_secs(2));
+    rig.say(slow, ClientMessage::Pong { seq: 1 });
+    rig.say(a, connect("node-3", false));
+    rig.pass(Limits::default().candidate_timeout);
+    rig.observe(slow, "20.0.0.13:7000");
+    assert_eq!(rig.introductions(a).len(), 1);
+}
+
+#[test]
 fn side_with_the_shorter_round_trip_waits() {
     let (mut rig, a, b) = two_behind_nats();
     rig.pass(Duration::from_millis(20));
