@@ -453,6 +453,7 @@ impl Driver {
                 self.parts.servers.set_secrets(&secrets);
                 self.feed(Input::Secrets(secrets));
             }
+            Command::ProbeServer => self.feed(Input::ProbeServer),
             Command::ForgetCluster => self.feed(Input::ForgetCluster),
             Command::Server(url) => self.heard_of(&SourceEvent::of_seed(url)),
             Command::Members(report) => self.feed(Input::Members(report)),
@@ -482,6 +483,12 @@ impl Driver {
         }
         let ports: Vec<SocketAddr> =
             self.parts.mux.local_addrs().filter(|_| !self.parts.is_relay_only).collect();
+        // The system lists one of its many loopback addresses, and the socket may be bound to another.
+        if let Some(bound) = ports.iter().find(|addr| addr.is_ipv4() && addr.ip().is_loopback()) {
+            for interface in list.iter_mut().filter(|own| own.ip.is_ipv4() && own.ip.is_loopback()) {
+                interface.ip = bound.ip();
+            }
+        }
         let port = |v4: bool| ports.iter().find(|addr| addr.is_ipv4() == v4).map(SocketAddr::port);
         let (port_v4, port_v6) = (port(true), port(false));
         self.feed(Input::Tunnels(interfaces::tunnels()));

@@ -61,7 +61,7 @@ impl Logs {
         cluster: &str,
         cancel: &CancellationToken,
     ) -> Result<Self, getrandom::Error> {
-        let opener = Opener::new(Arc::clone(&dialer.shared), key, cluster);
+        let opener = Opener::new(Arc::clone(&dialer.shared), dialer.commands.downgrade(), key, cluster);
         Ok(Self(Client::start(opener, getrandom::u64()?, &dialer.tasks, cancel.clone())))
     }
 

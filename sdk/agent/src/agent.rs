@@ -267,6 +267,7 @@ impl Agent {
             Input::Introducer { peer, open } => self.introducer_opened(now, peer, open),
             Input::FromIntroducer { peer, message } => self.introducer_said(now, peer, message),
             Input::Secrets(secrets) => self.env.config.secrets = secrets,
+            Input::ProbeServer => self.control.probe(&mut self.env, now),
             Input::ForgetCluster => self.control.forget_cluster(now),
             Input::Members(mut report) => {
                 report.truncate();

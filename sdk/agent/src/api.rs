@@ -329,6 +329,8 @@ pub enum Input<'a> {
     /// The cluster that the node was in is gone, and the application takes the next one of its name instead. Nothing changes while the node
     /// is at a server.
     ForgetCluster,
+    /// Work waits for the server. If the server is silent, the node goes to another one before the idle timeout.
+    ProbeServer,
     /// This node's report on the members of the application's cluster layer. It is sent to the server now and after each join.
     Members(MemberReport),
     /// The application's offers to other nodes. The server is told of changes, once a second at most, and after each join.

@@ -30,7 +30,7 @@ mod servers;
 mod trials;
 
 use handshake::Handshake;
-use presence::{Presence, RenewalPlan, tell_membership};
+use presence::{PROBE_TIMEOUT, Presence, RenewalPlan, tell_membership};
 use servers::Servers;
 
 /// Timeout for opening the connection: a TCP and a TLS handshake over a bad link.
@@ -207,8 +207,10 @@ impl Control {
             State::Member(presence) => {
                 let next = (presence.heard + presence.idle).min(presence.next_ping());
                 let renewal = presence.renewal.as_ref().map_or(next, |plan| plan.ask_at.min(plan.rejoin_at));
-                let next = next.min(renewal);
-                Some(presence.trial_at.map_or(next, |at| at.min(next)))
+                [Some(next.min(renewal)), presence.trial_at, presence.probe_deadline()]
+                    .into_iter()
+                    .flatten()
+                    .min()
             }
             State::Waiting { until, .. } => Some(*until),
             State::Ended => None,
@@ -340,6 +342,10 @@ impl Control {
             State::Member(presence) if presence.heard + presence.idle <= now => {
                 return self.lose(env, now, Some(Refusal::new(Code::TooSlow)));
             }
+            State::Member(presence) if presence.probe_deadline().is_some_and(|at| at <= now) => {
+                presence.probed = None;
+                return self.change_server(env, now, PROBE_TIMEOUT);
+            }
             State::Member(Presence { renewal: Some(plan), .. }) if plan.rejoin_at <= now => {
                 self.backoff.reset();
                 self.open(env, now, self.servers.current());
@@ -396,7 +402,9 @@ impl Control {
                 presence.heard = now;
                 self.renewed(env, now, *renewal)
             }
-            (State::Member(_), ServerMessage::Draining { in_ms }) => self.drained(env, now, in_ms),
+            (State::Member(_), ServerMessage::Draining { in_ms }) => {
+                self.change_server(env, now, Duration::from_millis(in_ms).min(MAX_RETRY_AFTER))
+            }
             (State::Member(presence), ServerMessage::Resumed(resumption)) => {
                 (presence.heard, presence.is_leaderless) = (now, resumption.leaderless);
                 env.send(ClientMessage::Resumed { session: resumption.session });
@@ -412,11 +420,10 @@ impl Control {
         }
     }
 
-    /// The server will be gone soon. A node that knows another one goes there now, while its paths are as they were, and
+    /// The server is silent or will be gone soon. A node that knows another one goes there now, while its paths are as they were, and
     /// comes back when the server may be there again; a node that knows none stays to the end.
-    fn drained(&mut self, env: &mut Env, now: Instant, in_ms: u64) -> Step {
-        let in_time = Duration::from_millis(in_ms).min(MAX_RETRY_AFTER);
-        let Some(server) = self.servers.leave(now, now + in_time, &mut env.rng) else { return Step::Quiet };
+    fn change_server(&mut self, env: &mut Env, now: Instant, pause: Duration) -> Step {
+        let Some(server) = self.servers.leave(now, now + pause, &mut env.rng) else { return Step::Quiet };
         self.backoff.reset();
         self.open(env, now, server);
         Step::Lost
@@ -452,6 +459,7 @@ impl Control {
             trial_at: None,
             heard: now,
             asked: now,
+            probed: None,
             idle,
             pings: 0,
         });

@@ -20,6 +20,8 @@ pub(crate) enum Command {
     Secrets(Vec<ClusterSecret>),
     /// The application takes the next cluster of this name for its own.
     ForgetCluster,
+    /// Work waits for the server, which may have gone silent.
+    ProbeServer,
     /// A server that the application has heard of, by URL.
     Server(String),
     /// How the members of the cluster layer look from here.

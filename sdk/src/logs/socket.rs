@@ -8,7 +8,7 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use meetpoint_proto::logs::frames::MAX_MESSAGE_LEN;
 use meetpoint_proto::logs::session_path;
 use meetpoint_proto::wire::polling::session::OPEN;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::http::HeaderValue;
@@ -18,6 +18,7 @@ use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::ended::Ended;
+use crate::api::command::Command;
 use crate::api::shared::Shared;
 use crate::key::NodeKey;
 use crate::server::polling_session::{self, ClosesConnections, Requester};
@@ -29,6 +30,7 @@ type Socket = WebSocketStream<ServerStream>;
 /// Opens sessions.
 pub(super) struct Opener {
     pub(super) shared: Arc<Shared>,
+    commands: mpsc::WeakSender<Command>,
     key: NodeKey,
     path: String,
     server: watch::Receiver<Option<OpenOptions>>,
@@ -38,10 +40,16 @@ pub(super) struct Opener {
 }
 
 impl Opener {
-    pub(super) fn new(shared: Arc<Shared>, key: NodeKey, cluster: &str) -> Self {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        commands: mpsc::WeakSender<Command>,
+        key: NodeKey,
+        cluster: &str,
+    ) -> Self {
         Self {
             server: shared.server(),
             shared,
+            commands,
             key,
             path: session_path(cluster),
             home: None,
@@ -56,6 +64,10 @@ impl Opener {
 
     pub(super) async fn open(&mut self) -> Result<(Sender, Receiver), Ended> {
         self.server.mark_unchanged();
+        if let Some(commands) = self.commands.upgrade() {
+            // If the queue is full, the next attempt asks again.
+            let _ = commands.try_send(Command::ProbeServer);
+        }
         self.home = self.shared.home().or(self.home.take());
         let why = || self.shared.server_error().map(|error| format!(": {error}")).unwrap_or_default();
         let home = self.home.as_ref().ok_or_else(|| Ended::NoServer(why()))?;

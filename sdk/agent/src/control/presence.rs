@@ -26,6 +26,10 @@ const REJOIN_AFTER_FRACTION: f64 = 0.9;
 const MIN_CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Shortest delay before a renewal, however short a membership the server gives.
 const MIN_RENEWAL_DELAY: Duration = Duration::from_secs(60);
+/// A server that was heard within this time is not probed.
+const MIN_PROBE_SILENCE: Duration = Duration::from_secs(1);
+/// The time for the answer to a probe.
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(super) struct Presence {
@@ -41,6 +45,7 @@ pub(super) struct Presence {
     pub(super) trial_at: Option<Instant>,
     pub(super) heard: Instant,
     pub(super) asked: Instant,
+    pub(super) probed: Option<Instant>,
     pub(super) idle: Duration,
     pub(super) pings: u64,
 }
@@ -54,6 +59,18 @@ pub(super) struct RenewalPlan {
 }
 
 impl Control {
+    /// Asks for a sign of life, if the node could go to another server.
+    pub(crate) fn probe(&mut self, env: &mut Env, now: Instant) {
+        if let State::Member(presence) = &mut self.state
+            && self.servers.are_several()
+            && presence.heard + MIN_PROBE_SILENCE <= now
+            && presence.probe_deadline().is_none()
+        {
+            presence.probed = Some(now);
+            presence.ping(env, now);
+        }
+    }
+
     /// Asks for a new certificate at once, which also tells the server's time: this machine has slept, its clock was set, or
     /// a peer's certificate is from another time. Only the cluster's home server answers.
     pub(crate) fn check_clock(&mut self, env: &mut Env, now: Instant) {
@@ -85,6 +102,10 @@ impl Control {
 }
 
 impl Presence {
+    pub(super) fn probe_deadline(&self) -> Option<Instant> {
+        self.probed.filter(|at| self.heard < *at).map(|at| at + PROBE_TIMEOUT)
+    }
+
     pub(super) fn ping(&mut self, env: &mut Env, now: Instant) {
         self.pings += 1;
         self.asked = now;

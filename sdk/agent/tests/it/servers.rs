@@ -476,6 +476,23 @@ fn node_leaves_draining_server_if_another_is_known() {
     }
 }
 
+#[test]
+fn probed_server_is_left_only_if_it_is_silent_and_another_is_known() {
+    for (servers, answers, moves) in [(2, false, 1), (2, true, 0), (1, false, 0)] {
+        let mut rig = rig(&equals(servers));
+        let first = gone_to(&mut rig).0[0];
+        rig.join();
+        rig.advance(2 * S);
+        rig.input(Input::ProbeServer);
+        if answers {
+            rig.tell(ServerMessage::Pong { seq: 1 });
+        }
+        rig.advance(4 * S);
+        let next = gone_to(&mut rig).0;
+        assert!(next.len() == moves && !next.contains(&first), "{servers}, {answers}: {next:?}");
+    }
+}
+
 /// A server that is gone fails at once, again and again.
 #[test]
 fn the_backoff_of_a_dead_server_does_not_outlast_the_time_that_another_has_assigned() {

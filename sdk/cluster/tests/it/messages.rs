@@ -174,7 +174,9 @@ async fn requests_end_with_an_answer_or_the_reason() {
         drop(bea);
     };
     let (waits, ()) = tokio::join!(waits, gone);
-    assert!(matches!(waits, Err(RequestError::MemberLost | RequestError::Dropped)), "{waits:?}");
+    // The member may end before it has acknowledged the request.
+    let endings = [RequestError::MemberLost, RequestError::Dropped, SendError::Unknown.into()];
+    assert!(endings.map(Err).contains(&waits), "{waits:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -258,4 +260,18 @@ async fn streams_rules_and_typed_requests() {
     assert_eq!(refused, Err(SendError::Refused(Refusal::NotAllowed)));
     let counters = ada.message_counters();
     assert!(counters.sent[Priority::Normal as usize] >= 3 && counters.failed == 0, "{counters:?}");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_at_different_loopback_addresses_reach_each_other() {
+    let data = tempfile::tempdir().expect("a directory");
+    let server = Server::on_loopback(data.path(), &[]);
+    let start = async |name: &str, last: u8| {
+        let builder = meetpoint::Node::builder(server.url()).name(name).join_token(server.join_token());
+        builder.udp_addr(([127, 0, 0, last], 0).into()).start().await.expect("it joins")
+    };
+    let ada = start("ada", 2).await;
+    let _bea = start("bea", 3).await;
+    timeout(STEP_TIMEOUT, ada.connect("bea")).await.expect("in time").expect("a connection");
 }

@@ -4,7 +4,8 @@ use std::process::Command;
 
 use meetpoint::Node;
 use meetpoint::logs::Log;
-use meetpoint_tests::binary::meetpoint;
+use meetpoint_tests::binary::{meetpoint, send_signal};
+use nix::sys::signal::Signal;
 
 use super::Servers;
 
@@ -100,4 +101,21 @@ async fn backup_has_entries_ids_and_groups() {
         log["last"] == 2 && log["groups"][0]["behind"] == 1 && log["age_ms"].is_null()
     });
     assert_eq!((append(&servers, "b"), append(&servers, "c")), (Some(2), Some(3)));
+}
+
+/// An append is given up before the control connection's idle timeout.
+#[tokio::test(flavor = "multi_thread")]
+async fn appends_go_on_when_the_server_of_the_node_goes_silent() {
+    let mut servers = Servers::bootstrap();
+    servers.join(1);
+    servers.join(2);
+    servers.until(|servers| servers.len() == 3 && servers.iter().all(|server| server["behind"] == 0));
+    let builder =
+        Node::builder(servers.running[2].url()).name("anna").join_token(servers.running[0].join_token());
+    let node = builder.start().await.expect("it joins");
+    node.add_server(servers.running[0].url()).await;
+    let log = node.logs().open("orders").await.expect("a log");
+    log.append("before").await.expect("stored");
+    send_signal(servers.running[2].process.id(), Signal::SIGSTOP);
+    assert_eq!(log.append("after").await.expect("stored"), 2);
 }
