@@ -5,6 +5,7 @@
 mod acme;
 mod client;
 mod plan;
+mod renewal;
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -21,10 +22,10 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use tokio::sync::{Notify, OnceCell, watch};
 use tokio::time::{sleep, timeout};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use crate::address::HostName;
-use acme::{Challenge, Issued};
+use acme::{Challenge, Issued, OrderError};
 use plan::{Plan, Record};
 
 /// The default ACME directory.
@@ -78,6 +79,8 @@ pub struct CertificateSettings {
     pub has_http: bool,
     /// The operator's certificate. Its names are not ordered.
     pub given: Option<GivenCertificate>,
+    /// The name whose given certificate a trusted proxy gets if it sends no server name, as nginx does by default.
+    pub default_name: Option<HostName>,
     /// A name whose certificate has to be for this key, in PEM.
     pub fixed_key: Option<(HostName, String)>,
 }
@@ -173,6 +176,11 @@ impl Certificates {
         self.settings.given.as_ref().and_then(|given| given(name))
     }
 
+    /// The certificate for a handshake without a server name.
+    pub(crate) fn unnamed(&self) -> Option<Arc<CertifiedKey>> {
+        self.given(self.settings.default_name.as_ref()?)
+    }
+
     fn find(&self, name: &HostName) -> Option<Arc<CertifiedKey>> {
         self.given(name).or_else(|| self.ordered(name))
     }
@@ -212,6 +220,9 @@ impl Certificates {
                 while let Some((name, attempt)) = plan.start_next(now_s, MAX_ORDERS_AT_ONCE) {
                     work.push(Box::pin(self.order(name, attempt)));
                 }
+                if let Some((name, chain)) = plan.start_query(now_s) {
+                    work.push(Box::pin(self.query_renewal(name, chain)));
+                }
                 plan.next_due_s(now_s).map_or(MAX_SLEEP_S, |due_s| (due_s - now_s).min(MAX_SLEEP_S))
             };
             self.changes.send_replace(());
@@ -223,26 +234,37 @@ impl Certificates {
         }
     }
 
+    async fn query_renewal(&self, name: HostName, chain: String) {
+        let advice = renewal::ask(self.settings.directory.as_deref().unwrap_or_default(), &chain).await;
+        let advice = advice.inspect_err(|error| debug!(%name, %error, "no renewal information")).ok();
+        if advice.as_ref().is_some_and(|advice| advice.renewal_s <= unix_s()) {
+            info!(%name, "the authority asks to renew a certificate now");
+        }
+        self.plan.lock().advised(unix_s(), &name, &chain, advice);
+    }
+
     async fn order(&self, name: HostName, attempt: usize) {
         // The time of the attempt is stored first, so that a server that keeps restarting does not exhaust the authority's limits.
         self.save(name.clone()).await;
         let by_http = self.settings.has_http && attempt % 2 == 1;
         let issued = timeout(ORDER_TIMEOUT, self.issue(&name, by_http)).await;
         self.challenges.lock().remove(&name);
-        match issued.unwrap_or_else(|_| Err("the certificate authority does not answer in time".to_owned())) {
+        match issued
+            .unwrap_or_else(|_| Err("the certificate authority does not answer in time".to_owned().into()))
+        {
             Ok(issued) => {
                 info!(%name, "a certificate was issued");
                 self.plan.lock().succeeded(unix_s(), &name, issued);
-                self.save(name).await;
             }
             Err(error) => {
-                warn!(%name, error, "ordering a certificate has failed; it is tried again");
+                warn!(%name, error = error.text, "ordering a certificate has failed; it is tried again");
                 self.plan.lock().failed(unix_s(), &name, error);
             }
         }
+        self.save(name).await;
     }
 
-    async fn issue(&self, name: &HostName, by_http: bool) -> Result<Issued, String> {
+    async fn issue(&self, name: &HostName, by_http: bool) -> Result<Issued, OrderError> {
         let account_key = self.account_key.get_or_try_init(async || {
             let key = KeyPair::generate().map_err(|error| error.to_string())?.serialize_pem();
             let saved = self.vault.save(ACCOUNT_ENTRY, Some(key.clone())).await;
@@ -250,12 +272,14 @@ impl Certificates {
                 .map(|()| key)
                 .map_err(|error| format!("the key of the ACME account can't be stored: {error}"))
         });
+        let replaces = self.plan.lock().issued(name).and_then(|issued| renewal::identifier(&issued.chain));
         let order = acme::Order {
             directory: self.settings.directory.as_deref().unwrap_or_default(),
             account_key: account_key.await?,
             name,
             fixed_key: fixed_key(&self.settings, name),
             by_http,
+            replaces,
         };
         let issued =
             order.place(|challenge| drop(self.challenges.lock().insert(name.clone(), challenge))).await?;
@@ -274,7 +298,8 @@ impl Certificates {
 
 impl ResolvesServerCert for Certificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let name = hello.server_name()?.parse().ok()?;
+        let Some(name) = hello.server_name() else { return self.unnamed() };
+        let name = name.parse().ok()?;
         if !hello.alpn().is_some_and(|mut offered| offered.any(|protocol| protocol == ACME_PROTOCOL)) {
             return self.find(&name);
         }

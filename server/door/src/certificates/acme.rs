@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use instant_acme::{
-    Account, AuthorizationStatus, ChallengeType, Identifier, Key, NewOrder, OrderStatus, RetryPolicy,
+    Account, AuthorizationStatus, CertificateIdentifier, ChallengeType, Identifier, Key, NewOrder,
+    OrderStatus, Problem, RetryPolicy,
 };
 use meetpoint_io::tls::Validity;
 use rcgen::{CertificateParams, CustomExtension, DistinguishedName, KeyPair};
@@ -25,7 +26,20 @@ const POLLING: RetryPolicy = RetryPolicy::new()
     .backoff(1.5)
     .timeout(Duration::from_secs(90));
 
-type Failure = Box<dyn Error + Send + Sync>;
+pub(super) type Failure = Box<dyn Error + Send + Sync>;
+
+/// The reason why an order has failed.
+pub(super) struct OrderError {
+    pub(super) text: String,
+    /// The delay that the authority has asked for.
+    pub(super) retry_after_s: Option<u64>,
+}
+
+impl From<String> for OrderError {
+    fn from(text: String) -> Self {
+        Self { text, retry_after_s: None }
+    }
+}
 
 /// A certificate from an authority.
 #[derive(Serialize, Deserialize)]
@@ -72,21 +86,25 @@ pub(super) struct Order<'a> {
     pub(super) name: &'a HostName,
     pub(super) fixed_key: Option<&'a str>,
     pub(super) by_http: bool,
+    /// The certificate that is renewed. Authorities exempt such an order from their limits.
+    pub(super) replaces: Option<CertificateIdentifier<'static>>,
 }
 
 impl Order<'_> {
     /// Gets the certificate. `present` makes the door answer the validation.
-    pub(super) async fn place(&self, present: impl Fn(Challenge)) -> Result<Issued, String> {
-        self.try_place(present).await.map_err(|error| error.to_string())
+    pub(super) async fn place(&self, present: impl Fn(Challenge)) -> Result<Issued, OrderError> {
+        let client = Client::new().await.map_err(|error| error.to_string())?;
+        let placed = self.try_place(&client, present).await;
+        placed.map_err(|error| OrderError { text: error.to_string(), retry_after_s: client.retry_after_s() })
     }
 
-    async fn try_place(&self, present: impl Fn(Challenge)) -> Result<Issued, Failure> {
+    async fn try_place(&self, client: &Client, present: impl Fn(Challenge)) -> Result<Issued, Failure> {
         let account_key = PrivatePkcs8KeyDer::from_pem_slice(self.account_key.as_bytes())?;
         let account_key = (Key::from_pkcs8_der(account_key.clone_key())?, account_key.into());
-        let builder = Account::builder_with_http(Box::new(Client::new().await?));
+        let builder = Account::builder_with_http(Box::new(client.clone()));
         let (account, _) = builder.create_from_key(account_key, self.directory.to_owned()).await?;
         info!(name = %self.name, account = account.id(), "ordering a certificate");
-        let mut order = account.new_order(&NewOrder::new(&[Identifier::Dns(self.name.to_string())])).await?;
+        let mut order = self.begin(&account, client).await?;
         self.answer_challenges(&mut order, present).await?;
         match order.poll_ready(&POLLING).await {
             Ok(OrderStatus::Ready) => {}
@@ -100,6 +118,22 @@ impl Order<'_> {
             validity.ok_or("the authority's certificate is never valid")?;
         let key = self.fixed_key.is_none().then(|| key.serialize_pem());
         Ok(Issued { chain, key, directory: self.directory.to_owned(), not_before_s, not_after_s })
+    }
+
+    async fn begin(
+        &self,
+        account: &Account,
+        client: &Client,
+    ) -> Result<instant_acme::Order, instant_acme::Error> {
+        let names = [Identifier::Dns(self.name.to_string())];
+        if let Some(former) = self.replaces.clone() {
+            let order = account.new_order(&NewOrder::new(&names).replaces(former)).await;
+            // An authority may not know the field, or count the certificate as replaced by an order that has broken off.
+            if order.is_ok() || client.retry_after_s().is_some() {
+                return order;
+            }
+        }
+        account.new_order(&NewOrder::new(&names)).await
     }
 
     async fn answer_challenges(
@@ -133,19 +167,32 @@ impl Order<'_> {
         order: &mut instant_acme::Order,
         error: Option<instant_acme::Error>,
     ) -> String {
-        let mut detail = None;
+        let mut problem = None;
         if let Some(Ok(mut authorization)) = order.authorizations().next().await
             && let Ok(state) = authorization.refresh().await
         {
-            detail = state.challenges.iter().find_map(|challenge| challenge.error.as_ref()?.detail.clone());
+            problem = state.challenges.iter().find_map(|challenge| challenge.error.clone());
         }
-        let detail =
-            detail.or(error.map(|error| error.to_string())).unwrap_or_else(|| "no reason given".to_owned());
-        format!(
-            "the authority has not found this server at {}, port {}; check DNS and firewall ({detail})",
-            self.name,
-            self.port()
-        )
+        match (problem, error) {
+            (Some(problem), _) | (None, Some(instant_acme::Error::Api(problem))) => self.explain(&problem),
+            (None, Some(error)) => format!("the authority has not finished its validation: {error}"),
+            (None, None) => "the authority has refused the order, and gives no reason".to_owned(),
+        }
+    }
+
+    /// Cause and remedy for an error type of RFC 8555, section 6.7.
+    fn explain(&self, problem: &Problem) -> String {
+        let name = self.name;
+        let cause = match problem.r#type.as_deref().and_then(|kind| kind.rsplit(':').next()) {
+            Some("caa") => format!("a CAA record for {name} forbids this authority or account; correct it"),
+            Some("dns") => format!("the authority can't look up {name}; check its DNS records"),
+            Some("connection" | "tls" | "unauthorized" | "incorrectResponse") => format!(
+                "the authority has not found this server at {name}, port {}; check DNS and firewall",
+                self.port()
+            ),
+            _ => format!("the authority has refused to validate {name}"),
+        };
+        format!("{cause} ({})", problem.detail.as_deref().unwrap_or("no reason given"))
     }
 
     fn port(&self) -> u16 {

@@ -2,19 +2,19 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures_util::future::BoxFuture;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Bytes;
 use hyper::header::CONTENT_TYPE;
-use hyper::{Method, Request, Response};
+use hyper::{Method, Request, Response, StatusCode};
 use instant_acme::{BodyWrapper, BytesResponse, HttpClient};
-use meetpoint_io::{http, proxy};
+use meetpoint_io::{dial, http, proxy};
+use parking_lot::Mutex;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
@@ -23,7 +23,13 @@ const MAX_RESPONSE_BYTES: usize = 256 * 1024;
 /// RFC 8555, section 6.1, requires one.
 const USER_AGENT: &str = concat!("meetpoint/", env!("CARGO_PKG_VERSION"));
 
-pub(super) struct Client(TlsConnector);
+/// Clones share their state.
+#[derive(Clone)]
+pub(super) struct Client {
+    tls: TlsConnector,
+    /// The errors of the ACME library have no headers, so the delay is kept here.
+    retry_after: Arc<Mutex<Option<Duration>>>,
+}
 
 impl Client {
     pub(super) async fn new() -> io::Result<Self> {
@@ -38,7 +44,25 @@ impl Client {
         }
         let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
         let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
-        Ok(Self(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()).into()))
+        let tls = Arc::new(builder.with_root_certificates(roots).with_no_client_auth()).into();
+        Ok(Self { tls, retry_after: Arc::default() })
+    }
+
+    /// The delay that the authority has asked for at a rate limit or an overload (RFC 8555, section 6.6).
+    pub(super) fn retry_after_s(&self) -> Option<u64> {
+        self.retry_after.lock().map(|delay| delay.as_secs())
+    }
+
+    pub(super) async fn get(&self, url: &str) -> io::Result<Response<Bytes>> {
+        self.send(Request::get(url).body(BodyWrapper::default()).map_err(io::Error::other)?).await
+    }
+
+    async fn send(&self, request: Request<BodyWrapper<Bytes>>) -> io::Result<Response<Bytes>> {
+        let response = timeout(REQUEST_TIMEOUT, exchange(&self.tls, request)).await??;
+        if matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
+            *self.retry_after.lock() = http::retry_after(response.headers(), SystemTime::now());
+        }
+        Ok(response)
     }
 }
 
@@ -47,23 +71,19 @@ impl HttpClient for Client {
         &self,
         request: Request<BodyWrapper<Bytes>>,
     ) -> BoxFuture<'static, Result<BytesResponse, instant_acme::Error>> {
-        let (tls, host) = (self.0.clone(), request.uri().host().unwrap_or_default().to_owned());
+        let client = self.clone();
+        let host = request.uri().host().unwrap_or_default().to_owned();
         Box::pin(async move {
-            let response = timeout(REQUEST_TIMEOUT, exchange(tls, request))
-                .await
-                .unwrap_or_else(|late| Err(late.into()));
+            let response = client.send(request).await;
             let failed = |error| {
                 instant_acme::Error::Other(format!("no answer of the authority {host}: {error}").into())
             };
-            response.map(BytesResponse::from).map_err(failed)
+            response.map(|response| response.map(Full::new).into()).map_err(failed)
         })
     }
 }
 
-async fn exchange(
-    tls: TlsConnector,
-    request: Request<BodyWrapper<Bytes>>,
-) -> io::Result<Response<Full<Bytes>>> {
+async fn exchange(tls: &TlsConnector, request: Request<BodyWrapper<Bytes>>) -> io::Result<Response<Bytes>> {
     let (head, body) = request.into_parts();
     let (authority, target) =
         head.uri.authority().zip(head.uri.path_and_query()).ok_or(io::ErrorKind::InvalidInput)?;
@@ -78,13 +98,13 @@ async fn exchange(
         request = request.body(body.to_bytes());
     }
     let host = authority.host().trim_matches(['[', ']']);
-    let tcp = proxy::connect(host, authority.port_u16().unwrap_or(443), true, |host, port| {
-        TcpStream::connect((host, port))
+    let tcp = proxy::connect(host, authority.port_u16().unwrap_or(443), true, |host, port| async move {
+        dial::connect(&host, port).await
     })
     .await?;
     let stream = tls.connect(ServerName::try_from(host.to_owned()).map_err(io::Error::other)?, tcp).await?;
     let answer = http::exchange(stream, &request, MAX_RESPONSE_BYTES).await.map_err(io::Error::other)?;
-    let mut response = Response::new(Full::from(answer.body));
+    let mut response = Response::new(Bytes::from(answer.body));
     (*response.status_mut(), *response.headers_mut()) = (answer.status, answer.headers);
     Ok(response)
 }

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::CertificateStatus;
-use super::acme::Issued;
+use super::acme::{Issued, OrderError};
+use super::renewal::Advice;
 use crate::address::HostName;
 
-/// The delays after failed orders; the last one is repeated. Let's Encrypt allows five failures an hour for a name.
+/// The delays after failed orders; the last one is repeated.
 const RETRY_DELAYS_S: [u64; 9] = [10, 60, 300, 900, 2_400, 3_600, 3_600, 7_200, 21_600];
 /// Failures in a row after which a name needs its operator.
 const REPEATED_FAILURES: usize = 3;
@@ -18,7 +19,13 @@ const RESTART_DELAY_S: u64 = 60;
 const MIN_RENEWAL_DELAY_S: u64 = 3_600;
 /// Names that get their first certificate in one week. Let's Encrypt allows 50 for a domain.
 const MAX_NEW_NAMES_PER_WEEK: usize = 40;
-const WEEK_S: u64 = 7 * 24 * 3_600;
+/// Let's Encrypt allows five failures an hour for a name.
+const MAX_ATTEMPTS_PER_HOUR: usize = 5;
+/// The limits of the time between two queries for a certificate's renewal information.
+const MIN_QUERY_DELAY_S: u64 = 60;
+const MAX_QUERY_DELAY_S: u64 = 6 * HOUR_S;
+const HOUR_S: u64 = 3_600;
+const WEEK_S: u64 = 7 * 24 * HOUR_S;
 
 /// What is stored about a name.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -26,14 +33,29 @@ pub(super) struct Record {
     pub(super) issued: Option<Issued>,
     first_issued_s: Option<u64>,
     tried_s: u64,
+    #[serde(default)]
+    attempts: Attempts,
+}
+
+/// The orders at one authority since the last success.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Attempts {
+    directory: Option<String>,
+    /// When the latest ones began, the newest first.
+    started_s: Vec<u64>,
+    failures: usize,
+    error: Option<String>,
+    /// The end of the delay that the authority has asked for.
+    retry_s: u64,
 }
 
 #[derive(Debug, Default)]
 struct Entry {
     record: Record,
     not_before_s: u64,
-    failures: usize,
-    error: Option<String>,
+    /// The time of renewal that the authority advises.
+    advised_s: Option<u64>,
+    next_query_s: u64,
     is_ordering: bool,
 }
 
@@ -42,25 +64,41 @@ pub(super) struct Plan {
     names: BTreeSet<HostName>,
     /// Also has names that are no longer wanted, until their certificates expire: they may come back.
     entries: BTreeMap<HostName, Entry>,
+    is_querying: bool,
 }
 
 impl Entry {
-    /// A certificate is renewed after two thirds of its lifetime, or at once if another authority is configured.
+    /// A certificate is renewed after two thirds of its lifetime, sooner on the authority's advice, and at once if another authority is
+    /// configured.
     fn due_s(&self, directory: &str) -> u64 {
         let issued = self.record.issued.as_ref().filter(|issued| issued.directory == directory);
         let renewal_s = issued.map_or(0, |issued| {
             issued.not_after_s - issued.not_after_s.saturating_sub(issued.not_before_s) / 3
         });
-        renewal_s.max(self.not_before_s)
+        renewal_s.min(self.advised_s.unwrap_or(u64::MAX)).max(self.allowed_s())
+    }
+
+    /// The earliest time of the next order.
+    fn allowed_s(&self) -> u64 {
+        let Attempts { started_s, retry_s, .. } = &self.record.attempts;
+        let hour_end_s = started_s.get(MAX_ATTEMPTS_PER_HOUR - 1).map_or(0, |at_s| at_s + HOUR_S);
+        self.not_before_s.max(*retry_s).max(hour_end_s)
     }
 }
 
 impl Plan {
     pub(super) fn new(directory: Option<String>) -> Self {
-        Self { directory, names: BTreeSet::new(), entries: BTreeMap::new() }
+        Self { directory, names: BTreeSet::new(), entries: BTreeMap::new(), is_querying: false }
     }
 
-    pub(super) fn restore(&mut self, now_s: u64, name: HostName, record: Record) {
+    pub(super) fn restore(&mut self, now_s: u64, name: HostName, mut record: Record) {
+        let attempts = &mut record.attempts;
+        if attempts.directory != self.directory {
+            *attempts = Attempts::default();
+        }
+        // The clock may have been set back.
+        attempts.started_s.retain(|at_s| *at_s <= now_s + HOUR_S);
+        attempts.retry_s = attempts.retry_s.min(now_s + WEEK_S);
         let not_before_s = record.tried_s.min(now_s) + RESTART_DELAY_S;
         self.entries.insert(name, Entry { record, not_before_s, ..Entry::default() });
     }
@@ -77,15 +115,45 @@ impl Plan {
         self.entries.get(name).map(|entry| &entry.record)
     }
 
+    /// A name's certificate, if that is from the configured authority.
+    pub(super) fn issued(&self, name: &HostName) -> Option<&Issued> {
+        self.record(name)?.issued.as_ref().filter(|issued| Some(&issued.directory) == self.directory.as_ref())
+    }
+
+    /// Begins the next query for renewal information, unless one is running. Returns the name and its chain.
+    pub(super) fn start_query(&mut self, now_s: u64) -> Option<(HostName, String)> {
+        if self.is_querying {
+            return None;
+        }
+        let query = self.names.iter().find_map(|name| {
+            let issued = self.issued(name)?;
+            let is_due = (self.entries.get(name)?.next_query_s..issued.not_after_s).contains(&now_s);
+            is_due.then(|| (name.clone(), issued.chain.clone()))
+        });
+        self.is_querying = query.is_some();
+        query
+    }
+
+    /// Ends a query. Advice about a certificate that was replaced meanwhile is ignored.
+    pub(super) fn advised(&mut self, now_s: u64, name: &HostName, chain: &str, advice: Option<Advice>) {
+        self.is_querying = false;
+        let is_current = self.issued(name).is_some_and(|issued| issued.chain == chain);
+        let Some(entry) = self.entries.get_mut(name).filter(|_| is_current) else { return };
+        let delay_s = advice.as_ref().and_then(|advice| advice.retry_after_s).unwrap_or(MAX_QUERY_DELAY_S);
+        entry.next_query_s = now_s + delay_s.clamp(MIN_QUERY_DELAY_S, MAX_QUERY_DELAY_S);
+        entry.advised_s = advice.map(|advice| advice.renewal_s).or(entry.advised_s);
+    }
+
     pub(super) fn status(&self, now_s: u64, name: &HostName) -> CertificateStatus {
         let entry = self.entries.get(name);
         let not_after_s =
             entry.and_then(|entry| entry.record.issued.as_ref()).map(|issued| issued.not_after_s);
         let error = match self.directory {
-            Some(_) => entry.and_then(|entry| entry.error.clone()),
+            Some(_) => entry.and_then(|entry| entry.record.attempts.error.clone()),
             None => Some("--acme-directory is off, and no given certificate covers this name".to_owned()),
         };
-        let keeps_failing = entry.is_some_and(|entry| entry.failures >= REPEATED_FAILURES);
+        let keeps_failing = self.names.contains(name)
+            && entry.is_some_and(|entry| entry.record.attempts.failures >= REPEATED_FAILURES);
         CertificateStatus {
             is_ready: not_after_s.is_some_and(|end_s| now_s < end_s),
             not_after_s,
@@ -96,7 +164,7 @@ impl Plan {
 
     /// Whether a name waits for its first order, or that is under way.
     pub(super) fn is_first_order(&self, name: &HostName) -> bool {
-        let is_new = |entry: &Entry| entry.record.issued.is_none() && entry.error.is_none();
+        let is_new = |entry: &Entry| entry.record.issued.is_none() && entry.record.attempts.error.is_none();
         self.directory.is_some() && self.names.contains(name) && self.entries.get(name).is_some_and(is_new)
     }
 
@@ -126,12 +194,16 @@ impl Plan {
             let entry = self.entries.get_mut(&name)?;
             if entry.record.first_issued_s.is_some() || !is_week_full {
                 (entry.is_ordering, entry.record.tried_s) = (true, now_s);
-                return Some((name, entry.failures));
+                let attempts = &mut entry.record.attempts;
+                attempts.directory.clone_from(&self.directory);
+                attempts.started_s.insert(0, now_s);
+                attempts.started_s.truncate(MAX_ATTEMPTS_PER_HOUR);
+                return Some((name, attempts.failures));
             }
             let error = format!(
                 "{MAX_NEW_NAMES_PER_WEEK} new names have got one within a week; a wildcard certificate has no such limit"
             );
-            self.failed(now_s, &name, error);
+            self.failed(now_s, &name, error.into());
         }
     }
 
@@ -139,7 +211,7 @@ impl Plan {
         let Some(entry) = self.entries.get_mut(name) else { return };
         let lifetime_s = issued.not_after_s.saturating_sub(issued.not_before_s);
         let first_issued_s = entry.record.first_issued_s.or(Some(now_s));
-        let record = Record { issued: Some(issued), first_issued_s, tried_s: now_s };
+        let record = Record { issued: Some(issued), first_issued_s, tried_s: now_s, ..Record::default() };
         *entry = Entry {
             record,
             not_before_s: now_s + MIN_RENEWAL_DELAY_S.min(lifetime_s / 2),
@@ -147,16 +219,25 @@ impl Plan {
         };
     }
 
-    pub(super) fn failed(&mut self, now_s: u64, name: &HostName, error: String) {
+    pub(super) fn failed(&mut self, now_s: u64, name: &HostName, error: OrderError) {
         let Some(entry) = self.entries.get_mut(name) else { return };
-        entry.not_before_s = now_s + RETRY_DELAYS_S[entry.failures.min(RETRY_DELAYS_S.len() - 1)];
-        (entry.failures, entry.error, entry.is_ordering) = (entry.failures + 1, Some(error), false);
+        let attempts = &mut entry.record.attempts;
+        if let Some(delay_s) = error.retry_after_s {
+            let delay_s = delay_s.clamp(RETRY_DELAYS_S[0], WEEK_S);
+            attempts.retry_s = now_s + delay_s;
+            attempts.error = Some(format!("{}; the authority asks to wait {delay_s} s", error.text));
+        } else {
+            entry.not_before_s = now_s + RETRY_DELAYS_S[attempts.failures.min(RETRY_DELAYS_S.len() - 1)];
+            attempts.error = Some(error.text);
+        }
+        attempts.failures += 1;
+        entry.is_ordering = false;
     }
 
     /// Forgets the names that are not wanted and have no valid certificate, and returns them.
     pub(super) fn take_expired(&mut self, now_s: u64) -> Vec<HostName> {
         let is_expired = |name: &HostName, entry: &mut Entry| {
-            let end_s = entry.record.issued.as_ref().map_or(entry.not_before_s, |issued| issued.not_after_s);
+            let end_s = entry.record.issued.as_ref().map_or(entry.allowed_s(), |issued| issued.not_after_s);
             end_s <= now_s && !entry.is_ordering && !self.names.contains(name)
         };
         self.entries.extract_if(.., is_expired).map(|(name, _)| name).collect()
@@ -213,7 +294,7 @@ mod tests {
         let (mut plan, mut attempts) = (plan(1), 0);
         for now_s in START_S..START_S + 3_600 {
             if let Some((name, _)) = plan.start_next(now_s, 1) {
-                plan.failed(now_s, &name, "no such host".to_owned());
+                plan.failed(now_s, &name, "no such host".to_owned().into());
                 attempts += 1;
             }
         }
@@ -221,6 +302,60 @@ mod tests {
         assert!(plan.status(START_S, &name(0)).keeps_failing);
         plan.restore(START_S + 1, name(0), Record { tried_s: START_S, ..Record::default() });
         assert_eq!(plan.next_due_s(START_S + 1), Some(START_S + RESTART_DELAY_S));
+    }
+
+    fn restart(plan: &mut Plan, now_s: u64) {
+        let stored = serde_json::to_string(plan.record(&name(0)).unwrap()).unwrap();
+        plan.restore(now_s, name(0), serde_json::from_str(&stored).unwrap());
+    }
+
+    #[test]
+    fn failures_count_across_restarts() {
+        let mut plan = plan(1);
+        let of_earlier_release = r#"{"issued":null,"first_issued_s":null,"tried_s":0}"#;
+        plan.restore(START_S, name(0), serde_json::from_str(of_earlier_release).unwrap());
+        let mut attempts = Vec::new();
+        for now_s in (START_S..START_S + HOUR_S).step_by(60) {
+            restart(&mut plan, now_s);
+            if let Some((name, attempt)) = plan.start_next(now_s, 1) {
+                plan.failed(now_s, &name, "no such host".to_owned().into());
+                attempts.push(attempt);
+            }
+        }
+        assert_eq!(attempts, [0, 1, 2, 3, 4]);
+        assert!(plan.status(START_S, &name(0)).keeps_failing);
+    }
+
+    #[test]
+    fn delay_of_the_authority_replaces_shorter_and_longer_ones() {
+        let mut plan = plan(1);
+        let mut now_s = START_S;
+        for _ in RETRY_DELAYS_S {
+            now_s += HOUR_S;
+            plan.start_next(now_s, 1).unwrap();
+            plan.failed(now_s, &name(0), OrderError { text: String::new(), retry_after_s: Some(HOUR_S) });
+            assert_eq!(plan.next_due_s(now_s), Some(now_s + HOUR_S));
+        }
+        restart(&mut plan, now_s);
+        assert_eq!(plan.next_due_s(now_s), Some(now_s + HOUR_S));
+        plan.directory = Some("another".to_owned());
+        restart(&mut plan, now_s);
+        assert_eq!(plan.next_due_s(now_s), Some(now_s + RESTART_DELAY_S));
+    }
+
+    #[test]
+    fn advice_about_the_current_certificate_brings_its_renewal_forward() {
+        let mut plan = plan(1);
+        issue(&mut plan, START_S);
+        let advice = || Some(Advice { renewal_s: START_S + DAY_S, retry_after_s: Some(u64::MAX) });
+        for (chain, days) in [("replaced", 60), ("", 1)] {
+            assert!(plan.start_query(START_S).is_some());
+            assert!(plan.start_query(START_S).is_none());
+            plan.advised(START_S, &name(0), chain, advice());
+            assert_eq!(plan.next_due_s(START_S), Some(START_S + days * DAY_S));
+        }
+        assert!(plan.start_query(START_S + MAX_QUERY_DELAY_S - 1).is_none());
+        assert!(plan.start_query(START_S + MAX_QUERY_DELAY_S).is_some());
     }
 
     #[test]

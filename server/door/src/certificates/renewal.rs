@@ -1,0 +1,104 @@
+//! An authority's advice on when to renew a certificate (ACME Renewal Information, RFC 9773). That is how it announces a revocation.
+
+use std::time::SystemTime;
+
+use chrono::DateTime;
+use instant_acme::CertificateIdentifier;
+use meetpoint_io::http::retry_after;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use serde_json::Value;
+use yasna::Tag;
+use yasna::models::TaggedDerValue;
+use yasna::tags::TAG_INTEGER;
+
+use super::acme::Failure;
+use super::client::Client;
+
+/// The object identifier 2.5.29.35 in DER.
+const AUTHORITY_KEY_IDENTIFIER: [u8; 3] = [0x55, 29, 35];
+
+/// The authority's answer about one certificate.
+pub(super) struct Advice {
+    /// A random time in the suggested window, in seconds since 1970.
+    pub(super) renewal_s: u64,
+    /// The delay until the next query, if the authority names one.
+    pub(super) retry_after_s: Option<u64>,
+}
+
+/// Asks about the first certificate of a chain in PEM.
+pub(super) async fn ask(directory: &str, chain: &str) -> Result<Advice, Failure> {
+    let id = identifier(chain).ok_or("the certificate does not name its authority's key")?;
+    let client = Client::new().await?;
+    let directory: Value = serde_json::from_slice(client.get(directory).await?.body())?;
+    let url = directory["renewalInfo"].as_str().ok_or("the authority offers none")?;
+    let response = client.get(&format!("{}/{id}", url.trim_end_matches('/'))).await?;
+    let random = getrandom::u64().unwrap_or_default();
+    let renewal_s = time_in_window(&serde_json::from_slice(response.body())?, random);
+    Ok(Advice {
+        renewal_s: renewal_s.ok_or_else(|| format!("the answer has no window: {}", response.status()))?,
+        retry_after_s: retry_after(response.headers(), SystemTime::now()).map(|delay| delay.as_secs()),
+    })
+}
+
+fn time_in_window(answer: &Value, random: u64) -> Option<u64> {
+    let time_s = |field: &str| {
+        let time = DateTime::parse_from_rfc3339(answer["suggestedWindow"][field].as_str()?).ok()?;
+        u64::try_from(time.timestamp()).ok()
+    };
+    let start_s = time_s("start")?;
+    Some(start_s + random.checked_rem(time_s("end")?.checked_sub(start_s)?)?)
+}
+
+/// The identifier of the first certificate of a chain in PEM (RFC 9773, section 4.1; the fields are in RFC 5280, section 4.1).
+pub(super) fn identifier(chain: &str) -> Option<CertificateIdentifier<'static>> {
+    let certificate = CertificateDer::from_pem_slice(chain.as_bytes()).ok()?;
+    let signed = sequence(&certificate)?.into_iter().next()?;
+    let extensions = sequence(field(&signed, Tag::context(3))?.value())?;
+    let extension = extensions.iter().find_map(|extension| {
+        let mut parts = fields(extension)?;
+        parts.pop().filter(|_| parts.first().is_some_and(|id| id.value() == AUTHORITY_KEY_IDENTIFIER))
+    })?;
+    let key = field(&parse(extension.value())?, Tag::context(0))?;
+    let serial = field(&signed, TAG_INTEGER)?;
+    Some(CertificateIdentifier::new(key.value().into(), serial.value().into()))
+}
+
+fn parse(der: &[u8]) -> Option<TaggedDerValue> {
+    yasna::parse_der(der, read).ok()
+}
+
+fn read(reader: yasna::BERReader<'_, '_>) -> yasna::ASN1Result<TaggedDerValue> {
+    reader.read_tagged_der()
+}
+
+fn sequence(der: &[u8]) -> Option<Vec<TaggedDerValue>> {
+    yasna::parse_der(der, |reader| reader.collect_sequence_of(read)).ok()
+}
+
+fn fields(value: &TaggedDerValue) -> Option<Vec<TaggedDerValue>> {
+    sequence(&yasna::construct_der(|writer| writer.write_tagged_der(value)))
+}
+
+fn field(value: &TaggedDerValue, tag: Tag) -> Option<TaggedDerValue> {
+    fields(value)?.into_iter().find(|field| field.tag() == tag)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renewal_is_within_a_valid_window() {
+        for (end, expect) in [
+            ("1970-01-01T01:02:00.5+01:00", Some(70)),
+            ("1970-01-01T00:01:00Z", None),
+            ("1970-01-01T00:00:00Z", None),
+            ("soon", None),
+        ] {
+            let answer =
+                serde_json::json!({ "suggestedWindow": { "start": "1970-01-01T00:01:00Z", "end": end } });
+            assert_eq!(time_in_window(&answer, 610), expect, "{end}");
+        }
+    }
+}
