@@ -57,7 +57,7 @@ const CRATES: [(&str, &[&str]); 9] = [
             "certificates copy guard hello",
             "protocol",
             "tunnel",
-            "route",
+            "front route",
             "door",
             "web",
             "entrances",

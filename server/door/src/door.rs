@@ -11,12 +11,13 @@ use rustls::crypto::ring::{Ticketer, default_provider};
 
 use crate::address::{Address, HostName};
 use crate::certificates::{ACME_PROTOCOL, Certificates};
+use crate::front::Front;
 use crate::protocol::Ends;
 use crate::route::{Full, Route, RoutePermit};
 use crate::tasks::Tasks;
 
 pub(crate) const HTTP2: &[u8] = b"h2";
-const HTTP1: &[u8] = b"http/1.1";
+pub(crate) const HTTP1: &[u8] = b"http/1.1";
 const DEFAULT_HTTPS_PORT: u16 = 443;
 
 /// The routes of all public addresses, and the limits on visitors.
@@ -24,7 +25,7 @@ pub struct Door {
     routes: RwLock<HashMap<Address, Arc<Route>>>,
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) tls: Arc<ServerConfig>,
-    https_port: u16,
+    pub(crate) front: Front,
     pub(crate) connections: Arc<ConnectionLimiter>,
     requests: Arc<ConnectionLimiter>,
     pub(crate) tasks: Tasks,
@@ -46,7 +47,7 @@ impl Door {
     /// TLS can't be set up, which is a fault of the build or of the system's random numbers.
     pub fn new(
         certificates: Arc<Certificates>,
-        https_port: Option<u16>,
+        front: Front,
         max_per_source: usize,
         tasks: Tasks,
     ) -> io::Result<Arc<Self>> {
@@ -59,7 +60,7 @@ impl Door {
             routes: RwLock::default(),
             certificates,
             tls: Arc::new(tls),
-            https_port: https_port.unwrap_or(DEFAULT_HTTPS_PORT),
+            front,
             connections: ConnectionLimiter::new(
                 Self::MAX_CONNECTIONS,
                 Self::max_connections_per_source(max_per_source),
@@ -96,7 +97,7 @@ impl Door {
     /// The URL of a name, without a path.
     #[must_use]
     pub fn url(&self, name: &HostName) -> String {
-        match self.https_port {
+        match self.front.https_port.unwrap_or(DEFAULT_HTTPS_PORT) {
             DEFAULT_HTTPS_PORT => format!("https://{name}"),
             port => format!("https://{name}:{port}"),
         }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::AlertDescription;
-use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 use tokio_rustls::server::StartHandshake;
@@ -16,30 +15,21 @@ use crate::address::Address;
 use crate::certificates::ACME_PROTOCOL;
 use crate::copy::copy;
 use crate::door::{Door, HTTP2, Permit};
+use crate::front::Entrance;
 use crate::hello::{self, Hello};
 use crate::protocol::{Ends, Mode};
 use crate::route::Route;
-use crate::web;
+use crate::web::{self, Peer};
 use crate::wire::{Wire, abort};
 
 /// Timeout for each half of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The listener at which a visitor has arrived.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Entrance {
-    /// The port for TLS, which all names share.
-    Https,
-    /// The port for plain HTTP, which redirects to HTTPS and answers ACME.
-    Http,
-    /// A TCP port that is an address itself.
-    Port(NonZeroU16),
-}
-
 impl Door {
     /// Serves a visitor's connection in a task of its own. A connection beyond the limits is reset.
     pub fn admit(self: &Arc<Self>, entrance: Entrance, wire: Wire, ends: Ends) {
-        let Ok(permit) = self.connections.acquire(Some(ends.visitor.ip())) else {
+        let source = self.front.source(entrance, ends);
+        let Ok(permit) = self.connections.acquire(source) else {
             debug!(visitor = %ends.visitor, "too many connections of visitors; one was reset");
             return abort(wire);
         };
@@ -47,6 +37,7 @@ impl Door {
         self.tasks.spawn(async move {
             let served = match entrance {
                 Entrance::Https => door.serve_tls(wire, ends).await,
+                Entrance::Http if source.is_none() => web::serve_http1(&door, wire, Peer::Proxy(ends)).await,
                 Entrance::Http => web::serve_plain(&door, wire).await,
                 Entrance::Port(port) => door.serve_port(port, wire, ends).await,
             };
@@ -77,17 +68,19 @@ impl Door {
 
     async fn serve_tls(self: &Arc<Self>, mut wire: Wire, ends: Ends) -> io::Result<()> {
         let hello = timeout(HANDSHAKE_TIMEOUT, Hello::read(&mut wire)).await??;
-        let Some(name) = hello.name() else {
-            return hello::refuse(wire, AlertDescription::UnrecognisedName).await;
-        };
-        let route = self.route(&Address::Host(name.clone()));
+        let name = hello.name();
+        let route = name.clone().and_then(|name| self.route(&Address::Host(name)));
         if let Some(route) = route.filter(|route| route.publication().mode != Mode::Https) {
             return match self.enter(route, ends) {
                 Some((route, _permit)) => pass_on(&route, wire, ends, &hello.bytes).await,
                 None => hello::refuse(wire, AlertDescription::InternalError).await,
             };
         }
-        if !hello.offers(ACME_PROTOCOL) && !self.certificates.wait_for(&name).await {
+        let has_certificate = match name {
+            Some(name) => hello.offers(ACME_PROTOCOL) || self.certificates.wait_for(&name).await,
+            None => self.front.is_proxy(ends) && self.certificates.unnamed().is_some(),
+        };
+        if !has_certificate {
             return hello::refuse(wire, AlertDescription::UnrecognisedName).await;
         }
         let handshake = StartHandshake::from_parts(hello.accepted, wire).into_stream(Arc::clone(&self.tls));
@@ -96,7 +89,7 @@ impl Door {
             // The certificate was the answer (RFC 8737, section 3).
             Some(ACME_PROTOCOL) => tls.shutdown().await,
             Some(HTTP2) => web::serve_http2(self, tls, ends).await,
-            _ => web::serve_http1(self, tls, ends).await,
+            _ => web::serve_http1(self, tls, Peer::Visitor(ends)).await,
         }
     }
 }

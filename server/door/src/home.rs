@@ -1,5 +1,7 @@
 //! The node's end of a tunnel: connects the door's streams to the published offers, and to nothing else.
 
+mod tls;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -11,14 +13,13 @@ use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 use tracing::{debug, warn};
 
 use crate::address::Address;
 use crate::certificates::Certificates;
 use crate::copy::copy;
-use crate::door::Door;
-use crate::entrances::Entrance;
+use crate::door::{Door, HTTP1, HTTP2};
+use crate::front::{Entrance, Front};
 use crate::guard::AccessKeys;
 use crate::protocol::{Ends, Mode, Outcome, Publication, Visit};
 use crate::route::{NodeLimit, Origin, Route};
@@ -40,7 +41,7 @@ pub trait Services: Send + Sync {
 /// A published offer, with all that only its node knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Offered {
-    /// The publication. For a sealed offer, the server gets neither its `access` nor its `host`.
+    /// The publication. For a sealed offer, the server gets none of `access`, `host` and `service`.
     pub publication: Publication,
     /// Each connection to the service begins with the visitor's address, in version 1 of the PROXY protocol.
     pub sends_proxy_header: bool,
@@ -49,9 +50,12 @@ pub struct Offered {
 }
 
 impl Offered {
-    /// All but the address.
+    /// All but the addresses.
     fn options(&self) -> Self {
-        Self { publication: Publication { address: None, ..self.publication.clone() }, ..*self }
+        Self {
+            publication: Publication { address: None, service: None, ..self.publication.clone() },
+            ..*self
+        }
     }
 }
 
@@ -81,7 +85,7 @@ impl Home {
         certificates: Arc<Certificates>,
         tasks: Tasks,
     ) -> io::Result<Self> {
-        let sealed = Door::new(certificates, None, MAX_SEALED_REQUESTS_PER_SOURCE, tasks)?;
+        let sealed = Door::new(certificates, Front::default(), MAX_SEALED_REQUESTS_PER_SOURCE, tasks)?;
         let (offers, tunnel, outcomes) = Default::default();
         Ok(Self { services, offers, sealed, tunnel, outcomes })
     }
@@ -103,7 +107,9 @@ impl Home {
     #[must_use]
     pub fn publications(&self) -> Vec<Publication> {
         let for_server = |service: &Arc<Service>| match service.offered.publication.clone() {
-            sealed if sealed.mode == Mode::Sealed => Publication { access: None, host: None, ..sealed },
+            sealed if sealed.mode == Mode::Sealed => {
+                Publication { access: None, host: None, service: None, ..sealed }
+            }
             other => other,
         };
         self.offers.lock().iter().map(for_server).collect()
@@ -141,6 +147,15 @@ impl Home {
         name.map(|name| self.sealed.certificates.status(name))
             .into_iter()
             .fold(outcome.clone(), Outcome::with_certificate)
+    }
+
+    /// Whether `address_of` gives an offer another service than its publication names.
+    pub fn has_moved_service(&self, address_of: impl Fn(&str) -> Option<String>) -> bool {
+        let offers = self.offers.lock().clone();
+        offers
+            .iter()
+            .map(|service| &service.offered.publication)
+            .any(|one| one.service != address_of(&one.offer))
     }
 
     /// The keys of an offer's password and links.
@@ -189,12 +204,10 @@ impl Service {
         if !self.offered.is_tls {
             return Ok(wire);
         }
-        let mut config = meetpoint_io::tls::client_config(|_| Ok(())).map_err(io::Error::other)?;
-        config.alpn_protocols = vec![if visit.is_http2 { b"h2".to_vec() } else { b"http/1.1".to_vec() }];
         let name = self.offered.publication.host.clone().unwrap_or_else(|| visit.address.to_string());
         let name = name.split(':').next().and_then(|name| ServerName::try_from(name.to_owned()).ok());
         let name = name.unwrap_or_else(|| visit.ends.door.ip().into());
-        Ok(boxed(TlsConnector::from(Arc::new(config)).connect(name, wire).await?))
+        tls::connect(wire, name, if visit.is_http2 { HTTP2 } else { HTTP1 }).await
     }
 }
 

@@ -70,6 +70,8 @@ pub struct Publication {
     pub access: Option<AccessKeys>,
     /// The `Host` that the service gets instead of the public name.
     pub host: Option<String>,
+    /// The service's `HOST:PORT` at its node, by which its redirects to itself are recognized.
+    pub service: Option<String>,
     /// The most requests and connections at a time; `None` for the default.
     pub max_connections: Option<u32>,
 }
@@ -78,7 +80,7 @@ impl Publication {
     /// A publication that anybody may visit.
     #[must_use]
     pub fn new(offer: String, address: Option<Address>, mode: Mode) -> Self {
-        Self { offer, address, mode, access: None, host: None, max_connections: None }
+        Self { offer, address, mode, access: None, host: None, service: None, max_connections: None }
     }
 }
 

@@ -7,6 +7,7 @@ mod bodies;
 mod headers;
 mod pages;
 mod proxy;
+mod redirects;
 mod upstream;
 mod visitor;
 
@@ -21,6 +22,7 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use meetpoint_io::http::IDLE_TIMEOUT;
 use tokio::time::timeout;
 
 use crate::address::Address;
@@ -29,10 +31,9 @@ use crate::protocol::Ends;
 use crate::wire::{ByteStream, Wire};
 use bodies::ResponseBody;
 use pages::Page;
+pub(crate) use visitor::Peer;
 use visitor::Visitor;
 
-/// Timeout for a request's head, and for a connection without requests.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for a whole connection at the port for plain HTTP, which has one short request.
 const PLAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an idle connection may take to close by agreement.
@@ -42,22 +43,24 @@ const MAX_HEAD_BYTES: usize = 128 * 1024;
 const MAX_HEADERS: usize = 200;
 /// The requests of one HTTP/2 connection at a time: the least that RFC 9113, section 6.5.2, recommends.
 const MAX_HTTP2_STREAMS: u32 = 100;
+/// The bytes of one HTTP/2 request that its service has not read yet.
+const HTTP2_STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// The unsent bytes of one HTTP/2 response.
 const HTTP2_SEND_BUFFER_BYTES: usize = 64 * 1024;
 const ACME_PATH: &str = "/.well-known/acme-challenge/";
 
 pub(crate) async fn serve_http1(
     door: &Arc<Door>,
-    tls: impl ByteStream + 'static,
-    ends: Ends,
+    stream: impl ByteStream + 'static,
+    peer: Peer,
 ) -> io::Result<()> {
-    let visitor = Visitor::new(door, ends);
+    let visitor = Visitor::new(door, peer);
     let service = service_fn(|request| proxy::answer(Arc::clone(&visitor), request));
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT);
     // Some devices read header names in one spelling only.
     builder.preserve_header_case(true).max_buf_size(MAX_HEAD_BYTES).max_headers(MAX_HEADERS);
-    let connection = builder.serve_connection(TokioIo::new(tls), service).with_upgrades();
+    let connection = builder.serve_connection(TokioIo::new(stream), service).with_upgrades();
     run(&visitor, connection, |connection| connection.graceful_shutdown()).await
 }
 
@@ -66,10 +69,13 @@ pub(crate) async fn serve_http2(
     tls: impl ByteStream + 'static,
     ends: Ends,
 ) -> io::Result<()> {
-    let visitor = Visitor::new(door, ends);
+    let visitor = Visitor::new(door, Peer::Visitor(ends));
     let service = service_fn(|request| proxy::answer(Arc::clone(&visitor), request));
     let mut builder = http2::Builder::new(door.tasks.clone());
     builder.max_concurrent_streams(MAX_HTTP2_STREAMS).max_header_list_size(MAX_HEAD_BYTES as u32);
+    builder.initial_stream_window_size(HTTP2_STREAM_WINDOW_BYTES);
+    // With less, stalled uploads would hold up the other requests. The limits on requests bound the memory.
+    builder.initial_connection_window_size(MAX_HTTP2_STREAMS * HTTP2_STREAM_WINDOW_BYTES);
     builder.max_send_buf_size(HTTP2_SEND_BUFFER_BYTES);
     let connection = builder.serve_connection(TokioIo::new(tls), service);
     run(&visitor, connection, |connection| connection.graceful_shutdown()).await
@@ -111,10 +117,68 @@ fn answer_plain(door: &Door, request: &Request<Incoming>) -> Response<ResponseBo
     if door.route(&Address::Host(name.clone())).is_none() {
         return page(Page::Unknown);
     }
-    let target = request.uri().path_and_query().map(|target| target.as_str());
-    page(Page::Moved(format!(
-        "{}{}",
-        door.url(&name),
-        target.filter(|target| target.starts_with('/')).unwrap_or("/")
-    )))
+    // A redirect would lead to the same request again.
+    if headers::is_forwarded_from(request.headers(), "https") {
+        return page(Page::UnknownProxy);
+    }
+    page(redirects::to_https(door, &name, request.uri()))
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::future::BoxFuture;
+    use http_body_util::Full;
+    use hyper::body::Bytes;
+    use tokio::io::{AsyncReadExt as _, DuplexStream, duplex};
+    use tokio::sync::mpsc;
+
+    use super::*;
+    use crate::protocol::Visit;
+    use crate::wire::boxed;
+    use crate::{
+        CertificateSettings, Certificates, Front, Mode, NodeLimit, Origin, Publication, Route, Tasks, Vault,
+    };
+
+    struct NoVault;
+
+    impl Vault for NoVault {
+        fn save<'a>(&'a self, _: &'a str, _: Option<String>) -> BoxFuture<'a, io::Result<()>> {
+            Box::pin(async { Ok(()) })
+        }
+    }
+
+    impl Origin for mpsc::Sender<DuplexStream> {
+        fn connect(&self, _: Visit) -> BoxFuture<'_, io::Result<Wire>> {
+            let (near, far) = duplex(1024);
+            self.try_send(far).unwrap();
+            Box::pin(async { Ok(boxed(near)) })
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_uploads_hold_up_no_other_request() {
+        let certificates = Certificates::new(CertificateSettings::default(), Vec::new(), Box::new(NoVault));
+        let door = Door::new(certificates, Front::default(), 10, Tasks::default()).unwrap();
+        let (origin, mut connections) = mpsc::channel::<DuplexStream>(1);
+        let limit = Arc::new(NodeLimit::default());
+        limit.set(10);
+        let publication = Publication::new("web".to_owned(), None, Mode::Https);
+        door.set_routes([Route::new("a.test".parse().unwrap(), publication, Arc::new(origin), limit)]);
+        let (near, far) = duplex(1 << 16);
+        let addr = ([127, 0, 0, 1], 1).into();
+        tokio::spawn(async move { serve_http2(&door, far, Ends::new(addr, addr)).await });
+        let (mut sender, connection) =
+            hyper::client::conn::http2::handshake(Tasks::default(), TokioIo::new(near)).await.unwrap();
+        tokio::spawn(connection);
+        let mut stalled = Vec::new();
+        for _ in 0..4 {
+            let body = Full::new(Bytes::from(vec![0; 4 << 20]));
+            let response = sender.send_request(Request::post("https://a.test/").body(body).unwrap());
+            let mut service = connections.recv().await.unwrap();
+            timeout(IDLE_TIMEOUT, service.read_exact(&mut [0; 4096])).await.expect("a body").unwrap();
+            stalled.push((response, service));
+            // The paused clock advances when the upload has filled its window.
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
 }

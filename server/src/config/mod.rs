@@ -41,7 +41,7 @@ pub use layers::{Invocation, LayerError, Layered, Origin, Setting};
 pub use limits::{AccessLimits, LimitArgs};
 pub(crate) use notify::{Channel, ChannelKind, Email, HttpFormat, NotifyKind, NotifyRules, SmtpSecurity};
 pub use notify::{NotifyArgs, NotifySettings};
-pub use public::{PublicArgs, PublicSettings};
+pub use public::{PublicArgs, PublicProxy, PublicSettings};
 pub use public_addr::PublicAddr;
 pub use quotas::QuotaArgs;
 pub use quotas::parse_size;

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use meetpoint_door::{AcmeDirectory, HostName, LETS_ENCRYPT};
 
 use super::args::{ports, socket};
@@ -29,6 +29,9 @@ pub struct PublicArgs {
     /// Address that redirects visitors from plain HTTP to HTTPS, or `off`. Default: port 80 on the address of --public-https.
     #[arg(long, env = "MEETPOINT_PUBLIC_HTTP", value_name = "IP:PORT|off")]
     pub public_http: Option<StreamAddr>,
+    /// How a proxy that has port 443 passes visitors on. With this flag, URLs name no port.
+    #[arg(long, env = "MEETPOINT_PUBLIC_PROXY", value_name = "KIND")]
+    pub public_proxy: Option<PublicProxy>,
     /// TCP ports that machines can publish offers at, at most 256, on the address of --public-https or else on all.
     #[arg(long, env = "MEETPOINT_PUBLIC_PORTS", value_name = "MIN-MAX", value_parser = public_ports)]
     pub public_ports: Option<PortRange>,
@@ -47,6 +50,17 @@ pub struct PublicArgs {
     pub acme_directory: AcmeDirectory,
 }
 
+/// How a proxy passes visitors on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum PublicProxy {
+    /// Unchanged to --public-https, as a forwarded port does.
+    Tcp,
+    /// To --public-https, with a header of the PROXY protocol. The proxy has to be a --trusted-proxy.
+    ProxyProtocol,
+    /// To --public-http, after ending TLS with its own certificates. The proxy has to be a --trusted-proxy.
+    Http,
+}
+
 /// The settings of public addresses.
 #[derive(Debug, Clone)]
 pub struct PublicSettings {
@@ -56,6 +70,8 @@ pub struct PublicSettings {
     pub https: Option<SocketAddr>,
     /// The listener for plain HTTP.
     pub http: Option<SocketAddr>,
+    /// The proxy before the listeners.
+    pub proxy: Option<PublicProxy>,
     /// The ports that are addresses themselves.
     pub ports: Option<PortRange>,
     /// The operator's certificate.
@@ -69,16 +85,19 @@ pub struct PublicSettings {
 impl PublicArgs {
     /// The settings; `None` if nothing can be published.
     pub(super) fn settings(self) -> Option<PublicSettings> {
-        let https = self.public_https.or(self.public_domain.as_ref().map(|_| DEFAULT_HTTPS));
-        let http = https.and_then(|https| match self.public_http {
+        let ends_tls = self.public_proxy == Some(PublicProxy::Http);
+        let https =
+            self.public_https.or((self.public_domain.is_some() && !ends_tls).then_some(DEFAULT_HTTPS));
+        let http = https.or(ends_tls.then_some(DEFAULT_HTTPS)).and_then(|https| match self.public_http {
             Some(StreamAddr::Off) => None,
             Some(StreamAddr::At(addr)) => Some(addr),
             None => Some(SocketAddr::new(https.ip(), DEFAULT_HTTP_PORT)),
         });
-        (https.is_some() || self.public_ports.is_some()).then(|| PublicSettings {
+        (https.or(http).is_some() || self.public_ports.is_some()).then(|| PublicSettings {
             domain: self.public_domain,
             https,
             http,
+            proxy: self.public_proxy,
             ports: self.public_ports,
             certificate: self.public_cert.zip(self.public_key).map(|(cert, key)| TlsFiles { cert, key }),
             requests_per_source: self.public_requests_per_source.get() as usize,

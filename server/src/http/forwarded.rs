@@ -65,6 +65,17 @@ fn client(
     }
 }
 
+/// Visitors of published names may send any `Forwarded`, so only X-Forwarded-For counts for them.
+impl meetpoint_door::Proxies for TrustedProxies {
+    fn is_trusted(&self, ip: IpAddr) -> bool {
+        self.has(ip)
+    }
+
+    fn visitor(&self, proxy: SocketAddr, headers: &HeaderMap) -> Option<SocketAddr> {
+        Some(last_untrusted_hop(self, &in_lists(headers).ok()?).ok()?.unwrap_or(proxy))
+    }
+}
+
 /// Searching from the end, the first hop that is not a trusted proxy. If all are trusted, the first hop.
 fn last_untrusted_hop(proxies: &TrustedProxies, hops: &[&str]) -> Result<Option<SocketAddr>, ForwardedError> {
     let mut furthest = None;

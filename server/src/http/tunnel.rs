@@ -26,14 +26,14 @@ pub(super) async fn upgrade(
     let off = || Problem::new(ProblemCode::PublishingOff, "the server gives no public addresses");
     let publishing = app.publishing.as_ref().ok_or_else(off)?;
     publishing.admit(cluster, node).await?;
+    let headers = [(CONNECTION, "upgrade"), (UPGRADE, TUNNEL_PROTOCOL)];
     if request.headers().get(UPGRADE).is_none_or(|protocol| protocol != TUNNEL_PROTOCOL) {
         let detail = format!("the request has lost its `Upgrade: {TUNNEL_PROTOCOL}` on the way");
-        return Err(Problem::new(ProblemCode::UpgradeRequired, detail));
+        return Ok((headers, Problem::new(ProblemCode::UpgradeRequired, detail)).into_response());
     }
     let upgrade = hyper::upgrade::on(&mut request);
     publishing.serve_tunnel(cluster, node, async {
         Ok(Box::new(TokioIo::new(upgrade.await.map_err(io::Error::other)?)) as Box<dyn ByteStream>)
     });
-    Ok((StatusCode::SWITCHING_PROTOCOLS, [(CONNECTION, "upgrade"), (UPGRADE, TUNNEL_PROTOCOL)])
-        .into_response())
+    Ok((StatusCode::SWITCHING_PROTOCOLS, headers).into_response())
 }

@@ -30,7 +30,15 @@ pub(super) async fn open(
         Box::new(move |name| given.certificate_for(&Host::Dns(name.to_string())))
     });
     let directory = settings.acme_directory.url().map(str::to_owned);
-    let sources = CertificateSettings { directory, has_http: settings.http.is_some(), given, fixed_key: own };
+    // Any label matches a wildcard certificate.
+    let default_name = settings.domain.as_ref().and_then(|domain| format!("www.{domain}").parse().ok());
+    let sources = CertificateSettings {
+        directory,
+        has_http: settings.http.is_some(),
+        given,
+        default_name,
+        fixed_key: own,
+    };
     Ok(Certificates::new(
         sources,
         service.certificates().await?,

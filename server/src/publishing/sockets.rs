@@ -4,18 +4,19 @@ use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroU16;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, FuturesUnordered};
-use meetpoint_door::{Ends, Entrance, tune_visitor_socket};
+use meetpoint_door::{Ends, Entrance, Front, tune_visitor_socket};
 use meetpoint_relay::has_ipv6;
+use rustls::ContentType;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use crate::config::{ConfigError, PublicSettings};
+use crate::config::{ConfigError, PublicProxy, PublicSettings, ServeConfig};
 use crate::listen::bind_http;
 use crate::trusted_proxies::TrustedProxies;
 
@@ -28,7 +29,10 @@ const MAX_PENDING_HEADERS: usize = 4_096;
 
 /// The listeners for visitors; none if nothing can be published. Clones share the sockets.
 #[derive(Clone, Default)]
-pub(crate) struct PublicSockets(Arc<Vec<(Entrance, TcpListener)>>);
+pub(crate) struct PublicSockets {
+    listeners: Arc<Vec<(Entrance, TcpListener)>>,
+    proxy: Option<PublicProxy>,
+}
 
 impl PublicSockets {
     pub(crate) fn bind(settings: Option<&PublicSettings>) -> Result<Self, ConfigError> {
@@ -46,33 +50,50 @@ impl PublicSockets {
             let socket = bind_http(addr).and_then(TcpListener::from_std);
             socket.map(|socket| (entrance, socket)).map_err(|source| ConfigError::Bind { flag, addr, source })
         };
-        Ok(Self(Arc::new(https.into_iter().chain(http).chain(ports).map(bind).collect::<Result<_, _>>()?)))
+        let listeners = https.into_iter().chain(http).chain(ports).map(bind).collect::<Result<_, _>>()?;
+        Ok(Self { listeners: Arc::new(listeners), proxy: settings.proxy })
+    }
+
+    /// Whether a proxy ends TLS, and so has the certificates.
+    pub(crate) fn proxy_ends_tls(&self) -> bool {
+        self.proxy == Some(PublicProxy::Http)
+    }
+
+    /// How visitors reach these listeners.
+    pub(crate) fn front(&self, config: &ServeConfig) -> Front {
+        Front {
+            https_port: self.addr(Entrance::Https).filter(|_| self.proxy.is_none()).map(|addr| addr.port()),
+            proxies: Some(Box::new(TrustedProxies::new(config.access_limits.trusted_proxies.clone()))),
+            ends_tls: self.proxy_ends_tls(),
+        }
     }
 
     /// The bound address of a listener.
     pub(crate) fn addr(&self, entrance: Entrance) -> Option<SocketAddr> {
-        self.0.iter().find(|(own, _)| *own == entrance)?.1.local_addr().ok()
+        self.listeners.iter().find(|(own, _)| *own == entrance)?.1.local_addr().ok()
     }
 
     /// Gives each visitor to `admit`, until it is dropped. At the ports for HTTPS and HTTP, a trusted proxy may name the visitor by the
-    /// PROXY protocol.
+    /// PROXY protocol, unless `--public-proxy` says that it sends no such header.
     pub(crate) async fn accept(
         &self,
         proxies: &TrustedProxies,
         admit: impl Fn(Entrance, TcpStream, Ends),
     ) -> Infallible {
         let mut arrivals = stream::select_all(
-            self.0.iter().map(|listener| Box::pin(stream::unfold(listener, next_arrival))),
+            self.listeners.iter().map(|listener| Box::pin(stream::unfold(listener, next_arrival))),
         );
+        let reads_headers = matches!(self.proxy, None | Some(PublicProxy::ProxyProtocol));
         let mut headers = FuturesUnordered::new();
         loop {
             tokio::select! {
                 Some((entrance, tcp, ends)) = arrivals.next(), if headers.len() < MAX_PENDING_HEADERS => {
                     tune_visitor_socket(&tcp);
-                    if matches!(entrance, Entrance::Port(_)) || !proxies.has(ends.visitor.ip()) {
+                    if !reads_headers || matches!(entrance, Entrance::Port(_)) || !proxies.has(ends.visitor.ip()) {
                         admit(entrance, tcp, ends);
                     } else {
-                        headers.push(read_header(proxies, entrance, tcp, ends));
+                        let is_required = self.proxy.is_some() && entrance == Entrance::Https;
+                        headers.push(read_header(proxies, (entrance, tcp, ends), is_required));
                     }
                 }
                 Some(read) = headers.next() => {
@@ -105,10 +126,29 @@ async fn next_arrival(listener: &(Entrance, TcpListener)) -> Option<(Arrival, &(
 
 async fn read_header(
     proxies: &TrustedProxies,
-    entrance: Entrance,
-    mut tcp: TcpStream,
-    ends: Ends,
+    (entrance, mut tcp, ends): Arrival,
+    is_required: bool,
 ) -> io::Result<Arrival> {
-    let visitor = timeout(PROXY_HEADER_TIMEOUT, proxies.read_client_addr(&mut tcp, ends.visitor)).await??;
+    let read = async {
+        if is_required {
+            refuse_bare_tls(&tcp, ends.visitor).await?;
+        }
+        proxies.read_client_addr(&mut tcp, ends.visitor).await
+    };
+    let visitor = timeout(PROXY_HEADER_TIMEOUT, read).await??;
     Ok((entrance, tcp, Ends::new(visitor, ends.door)))
+}
+
+/// Fails if a proxy begins with TLS instead of its header. Its visitors could otherwise send headers of their own unnoticed.
+async fn refuse_bare_tls(tcp: &TcpStream, proxy: SocketAddr) -> io::Result<()> {
+    static WARNING: Once = Once::new();
+    let mut first = [0];
+    tcp.peek(&mut first).await?;
+    if ContentType::from(first[0]) != ContentType::Handshake {
+        return Ok(());
+    }
+    WARNING.call_once(
+        || warn!(%proxy, "a proxy is refused: turn on its PROXY protocol, or change --public-proxy"),
+    );
+    Err(io::ErrorKind::InvalidData.into())
 }

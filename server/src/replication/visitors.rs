@@ -37,8 +37,10 @@ pub(super) async fn pass_on(
     let per_source = config.public.as_ref().map_or(0, |public| public.requests_per_source);
     let limiter = ConnectionLimiter::new(MAX_VISITORS, Door::max_connections_per_source(per_source));
     let proxies = TrustedProxies::new(config.access_limits.trusted_proxies.clone());
+    let front = sockets.front(config);
     let admit = |entrance, tcp, ends: Ends| {
-        let (Ok(permit), proxy) = (limiter.acquire(Some(ends.visitor.ip())), proxy.clone()) else { return };
+        let Ok(permit) = limiter.acquire(front.source(entrance, ends)) else { return };
+        let proxy = proxy.clone();
         tasks.spawn("visitor", async move {
             if let Err(error) = pass_on_one(&proxy, entrance, tcp, ends).await {
                 debug!(visitor = %ends.visitor, %error, "a visitor's connection to the leading server ended");

@@ -58,7 +58,7 @@ impl DoorSockets {
             },
             tunnels: tasks.core.clone(),
         };
-        let publishing = Publishing::open(settings, parts).await?;
+        let publishing = Publishing::open(settings, parts.sockets.front(config), parts).await?;
         raft_group.door.send_replace(Arc::downgrade(&publishing.door));
         Ok(Some(publishing))
     }

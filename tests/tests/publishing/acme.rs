@@ -8,8 +8,9 @@ use data_encoding::HEXLOWER;
 use meetpoint_lab::{Host, Lab, NatKind, Process, SERVER_ADDRS};
 use meetpoint_tests::binary::{Server, meetpoint};
 use meetpoint_tests::browser;
-use meetpoint_tests::command::{fails, started, succeeds};
+use meetpoint_tests::command::{fails, shell, started, succeeds};
 use meetpoint_tests::lab::{is_installed, lab_or_skip, skip};
+use meetpoint_tests::networks::listening;
 use meetpoint_tests::poll::wait_until;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
@@ -21,6 +22,8 @@ const UPLOAD_VARIABLE: &str = "MEETPOINT_UPLOAD_MIB";
 /// More than the buffers on the way hold.
 const UPLOAD_MIB: usize = 32;
 const OWN_NAME: &str = "meet.example.test";
+/// A name of Pebble with addresses of both families.
+const AUTHORITY_NAME: &str = "ca.example.test";
 
 /// Pebble on the server's machine, with a DNS server that leads all names there.
 struct Authority {
@@ -43,7 +46,8 @@ impl Authority {
     /// Starts an authority that validates by TLS at this port, and by HTTP at port 80.
     fn start(lab: &Lab, tls_port: u16) -> Self {
         let (folder, ip) = (tempfile::tempdir().expect("a directory"), SERVER_ADDRS[0].to_string());
-        let made = rcgen::generate_simple_self_signed([ip.clone()]).expect("a certificate");
+        let made = rcgen::generate_simple_self_signed([ip.clone(), AUTHORITY_NAME.to_owned()])
+            .expect("a certificate");
         let config = json!({ "pebble": {
             "listenAddress": format!("{ip}:14000"), "managementListenAddress": format!("{ip}:15000"),
             "certificate": "pebble.pem", "privateKey": "pebble.key", "httpPort": 80, "tlsPort": tls_port,
@@ -52,7 +56,7 @@ impl Authority {
             ("pebble.pem", made.cert.pem()),
             ("pebble.key", made.signing_key.serialize_pem()),
             ("pebble.json", config.to_string()),
-            ("hosts", format!("{ip} {OWN_NAME}\n")),
+            ("hosts", format!("{ip} {OWN_NAME}\n::1 {AUTHORITY_NAME}\n{ip} {AUTHORITY_NAME}\n")),
         ];
         files.iter().for_each(|(name, text)| std::fs::write(folder.path().join(name), text).expect("a file"));
         let mut dns = lab.server().command("pebble-challtestsrv");
@@ -273,4 +277,29 @@ fn name_is_validated_by_http_if_tls_does_not_reach_the_door() {
         &up.output().to_string(),
         &["has not found this server at web-home.example.test, port 443", "connect"],
     );
+}
+
+#[test]
+fn authority_is_reached_despite_dead_ipv6_and_through_a_proxy() {
+    let test = "authority_is_reached_despite_dead_ipv6_and_through_a_proxy";
+    let Some(mut lab) = lab_with(&["pebble", "tinyproxy"], test) else { return };
+    let home = lab.node(NatKind::PortRestricted).expect("a host");
+    let authority = Authority::start(&lab, 443);
+    let ip = SERVER_ADDRS[0].to_string();
+    let server = authority.serve(&lab, &ip);
+    let up = |name: &str, family: &str| {
+        let chain = "chain out { type filter hook output priority 0; tcp dport 14000 drop; }";
+        shell(&home, &format!("nft 'table {family} dead {{ {chain}; }}'"));
+        let mut up = member(authority.meetpoint(&home), &server);
+        up.env("XDG_CONFIG_HOME", authority.file(name));
+        up.args(["up", "--name", name, "--offer=web=1", "--publish=web", "--publish-with=web=sealed"]);
+        up
+    };
+    let directory = format!("--acme-directory=https://{AUTHORITY_NAME}:14000/dir");
+    started(up("direct", "ip6").arg(directory), "web is published");
+
+    let config = authority.file("tinyproxy.conf");
+    std::fs::write(&config, "Port 3128\n").expect("a file");
+    let _proxy = listening(lab.server(), 3128, "tinyproxy", &["-d", "-c", config.to_str().expect("a path")]);
+    started(up("proxied", "ip").env("HTTPS_PROXY", format!("http://{ip}:3128")), "web is published");
 }

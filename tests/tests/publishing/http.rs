@@ -5,9 +5,10 @@ use std::process::Stdio;
 use data_encoding::HEXLOWER;
 use meetpoint_lab::Process;
 use meetpoint_tests::command::{fails, started, succeeds};
+use meetpoint_tests::poll::wait_until;
 use sha2::{Digest as _, Sha256};
 
-use super::{Rig, WEB, assert_has, expect_line};
+use super::{Rig, Site, WEB, assert_has, expect_line};
 
 const VERSIONS: [&str; 2] = ["--http1.1", "--http2"];
 
@@ -122,4 +123,40 @@ fn each_limit_has_its_own_answer() {
     let _second = hold(WEB);
     assert_has(&rig.door.visit(&[WEB]), &[" 429", "your address has too many"]);
     assert_has(&rig.door.visit(&["--interface", "127.0.0.2", WEB]), &[" 200"]);
+}
+
+#[test]
+fn codings_and_headers_about_one_hop_are_translated() {
+    let (rig, _up) = published();
+    let door = &rig.door;
+    for (version, via) in VERSIONS.into_iter().zip(["via: 1.1 meetpoint", "via: 2 meetpoint"]) {
+        let streamed = [
+            version,
+            "-X",
+            "GET",
+            "-H",
+            "Transfer-Encoding: chunked",
+            "-d",
+            "query",
+            &format!("{WEB}/upload"),
+        ];
+        assert_has(&door.visit(&streamed), &["\r\n5-"]);
+        assert_has(&door.visit(&[version, &format!("{WEB}/coded")]), &["content-encoding: gzip\r"]);
+        assert_has(&door.visit(&[version, "-H", "TE: trailers", WEB]), &[via, "connection: te"]);
+        assert_has(&door.visit(&[version, &format!("{WEB}/upgrade")]), &[" 426"]);
+    }
+    assert_has(&door.visit(&["--http1.1", &format!("{WEB}/upgrade")]), &["upgrade: websocket"]);
+}
+
+#[test]
+fn redirect_to_the_services_inner_address_leads_to_the_public_one() {
+    let (rig, _up) = published();
+    let redirect =
+        |site: &Site| rig.door.visit(&[&format!("{WEB}/redirect?http://localhost:{}/login", site.port)]);
+    let public = format!("location: {WEB}/login");
+    let other = Site::on_loopback();
+    assert_has(&redirect(&rig.site), &[&public]);
+    assert_has(&redirect(&other), &["location: http://localhost:"]);
+    rig.offer(&[&other.offer("web")]);
+    wait_until(|| redirect(&other).contains(&public), || redirect(&other));
 }

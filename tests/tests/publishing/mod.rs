@@ -2,8 +2,12 @@
 
 mod access;
 mod acme;
+mod authority;
+mod devices;
 mod http;
+mod proxies;
 mod site;
+mod tls_server;
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -11,6 +15,7 @@ use std::process::{Command, Stdio};
 use meetpoint_lab::Process;
 use meetpoint_tests::binary::{STEP_TIMEOUT, Server, meetpoint};
 use meetpoint_tests::command::{started, succeeds};
+use meetpoint_tests::poll::wait_until;
 use meetpoint_tests::port::free_port;
 
 pub(crate) use site::Site;
@@ -154,6 +159,12 @@ pub(crate) fn allow_all(server: &Server) {
 fn expect_line(process: &mut Process, words: &str) {
     let seen = process.expect_line(words, STEP_TIMEOUT, |line| line.contains(words).then_some(()));
     seen.unwrap_or_else(|error| panic!("{error}"));
+}
+
+/// Waits for these words on either output.
+fn expect_logged(process: &Process, words: &str) {
+    let output = || process.output().to_string();
+    wait_until(|| output().contains(words), output);
 }
 
 #[track_caller]

@@ -19,7 +19,7 @@ const SOUND_SAMPLES: u32 = 600 * 8_000;
 
 /// The service. At some requests it tells the test a note, or waits until the test lets it go on.
 pub(crate) struct Site {
-    port: u16,
+    pub(super) port: u16,
     notes: Receiver<String>,
     go_on: Sender<()>,
     /// The folder of the repositories below `/git`.
@@ -112,6 +112,11 @@ impl Shared {
             }
             ("/cut", _) => {
                 request.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n").and(closed)
+            }
+            ("/redirect", url) => request.respond(&format!("302 Found\r\nLocation: {url}"), b""),
+            ("/upgrade", _) => request.respond("426 Upgrade Required\r\nUpgrade: websocket", b""),
+            ("/coded", _) => {
+                request.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n")
             }
             ("/once", _) if number > 1 => closed,
             ("/socket", _) => request.echo_messages(),

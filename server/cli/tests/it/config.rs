@@ -81,6 +81,7 @@ const SERVE: &[Row] = &[
     ("--public-https", "443", "expected IP:PORT"),
     ("--public-key", "/nonexistent/key", "No such file"),
     ("--public-ports", "1000-2000", "at most 256 ports"),
+    ("--public-proxy", "nginx", "proxy-protocol"),
     ("--public-requests-per-source", "0", NUMBER),
     ("--raft-addr", "10.0.0.1", "expected IP:PORT"),
     ("--raft-advertise", "nowhere", "expected HOST:PORT"),

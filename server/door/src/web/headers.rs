@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 
 use hyper::header::{
-    ALT_SVC, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, FORWARDED, HOST, HeaderName, HeaderValue, TE,
-    TRANSFER_ENCODING, UPGRADE,
+    ALT_SVC, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, FORWARDED, HOST, HeaderName,
+    HeaderValue, TE, TRANSFER_ENCODING, UPGRADE, VIA,
 };
 use hyper::http::{request, response};
 use hyper::{HeaderMap, StatusCode, Uri, Version};
@@ -60,6 +60,11 @@ pub(super) fn is_grpc(head: &request::Parts) -> bool {
     head.version == Version::HTTP_2 && rest.is_some_and(|rest| !rest.starts_with(b"-web"))
 }
 
+/// Whether a proxy says that the visitor has used this scheme.
+pub(super) fn is_forwarded_from(headers: &HeaderMap, scheme: &str) -> bool {
+    tokens(headers, X_FORWARDED_PROTO).next().is_some_and(|token| is(token, scheme))
+}
+
 /// Joins the cookies that HTTP/2 sends one by one (RFC 9113, section 8.2.3).
 pub(super) fn join_cookies(headers: &mut HeaderMap) {
     if headers.get_all(COOKIE).iter().nth(1).is_some() {
@@ -78,10 +83,17 @@ pub(super) fn for_service(head: &mut request::Parts, visitor: IpAddr, authority:
     let upgrade = headers.get(UPGRADE).filter(|_| wants_upgrade && is_allowed).cloned();
     let takes_trailers = tokens(headers, TE).any(|token| is(token, "trailers"));
     remove_for_next_hop(headers, is_of_proxies);
-    restore_upgrade(headers, upgrade);
-    if takes_trailers {
+    if takes_trailers && upgrade.is_none() {
         headers.insert(TE, HeaderValue::from_static("trailers"));
+        headers.insert(CONNECTION, HeaderValue::from_static("TE"));
     }
+    restore_upgrade(headers, upgrade);
+    let via = match head.version {
+        Version::HTTP_10 => "1.0 meetpoint",
+        Version::HTTP_2 => "2 meetpoint",
+        _ => "1.1 meetpoint",
+    };
+    headers.append(VIA, HeaderValue::from_static(via));
     let address = visitor.to_string();
     let node = if visitor.is_ipv6() { &format!("\"[{address}]\"") } else { &address };
     set(headers, HOST, host.unwrap_or(authority).as_bytes());
@@ -94,8 +106,8 @@ pub(super) fn for_service(head: &mut request::Parts, visitor: IpAddr, authority:
 
 /// Makes a service's response that of the visitor.
 pub(super) fn for_visitor(head: &mut response::Parts) {
-    let upgrade =
-        head.headers.get(UPGRADE).filter(|_| head.status == StatusCode::SWITCHING_PROTOCOLS).cloned();
+    let has_upgrade = matches!(head.status, StatusCode::SWITCHING_PROTOCOLS | StatusCode::UPGRADE_REQUIRED);
+    let upgrade = head.headers.get(UPGRADE).filter(|_| has_upgrade).cloned();
     // `Alt-Svc` names ports of the service's machine.
     remove_for_next_hop(&mut head.headers, |name| name == ALT_SVC);
     restore_upgrade(&mut head.headers, upgrade);
@@ -104,6 +116,7 @@ pub(super) fn for_visitor(head: &mut response::Parts) {
 
 /// Removes the headers about the previous connection, and those that are `unwanted`.
 fn remove_for_next_hop(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool) {
+    label_codings(headers);
     // The length that came with a chunked body is not that of the body (RFC 9112, section 6.3).
     let is_chunked = headers.contains_key(TRANSFER_ENCODING);
     let named: Vec<&str> = tokens(headers, CONNECTION).collect();
@@ -116,6 +129,16 @@ fn remove_for_next_hop(headers: &mut HeaderMap, unwanted: impl Fn(&str) -> bool)
     let removed: Vec<HeaderName> = headers.keys().filter(|name| is_removed(name.as_str())).cloned().collect();
     for name in removed {
         headers.remove(name);
+    }
+}
+
+/// Moves transfer codings such as gzip to `Content-Encoding`: the proxy decodes only `chunked`, and HTTP/2 has no transfer codings.
+fn label_codings(headers: &mut HeaderMap) {
+    let remains = |coding: &&str| !["", "chunked", "identity"].iter().any(|word| is(coding, word));
+    let codings: Vec<&str> = tokens(headers, TRANSFER_ENCODING).filter(remains).collect();
+    if !codings.is_empty() {
+        let all = tokens(headers, CONTENT_ENCODING).chain(codings).collect::<Vec<_>>().join(", ");
+        set(headers, CONTENT_ENCODING, all.as_bytes());
     }
 }
 
@@ -202,6 +225,7 @@ mod tests {
         let expect = [
             "forwarded: for=\"[2001:db8::1]\";host=\"a.test:8443\";proto=https",
             "host: localhost",
+            "via: 1.1 meetpoint",
             "x-forwarded-for: 2001:db8::1",
             "x-forwarded-host: a.test:8443",
             "x-forwarded-proto: https",

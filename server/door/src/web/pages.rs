@@ -20,6 +20,9 @@ const HTML_HEAD: &str = "<!doctype html><html lang=en><meta charset=utf-8><meta 
 pub(super) enum Page {
     Moved(String),
     NoHost,
+    NoVisitor,
+    /// A proxy has ended TLS, and the server is not configured for that.
+    UnknownProxy,
     Unknown,
     /// The name's TLS ends elsewhere, and the browser has used the connection of another name.
     Misdirected,
@@ -40,6 +43,11 @@ impl Page {
         let (status, text) = match self {
             Self::Moved(_) => (StatusCode::PERMANENT_REDIRECT, "This site uses HTTPS."),
             Self::NoHost => (StatusCode::BAD_REQUEST, "The request names no host."),
+            Self::NoVisitor => (StatusCode::BAD_REQUEST, "X-Forwarded-For names no valid address."),
+            Self::UnknownProxy => (
+                StatusCode::BAD_GATEWAY,
+                "A proxy has ended TLS. The server needs --public-proxy http and --trusted-proxy for that.",
+            ),
             Self::Unknown => (StatusCode::NOT_FOUND, "Nothing is published under this name."),
             Self::Misdirected => {
                 (StatusCode::MISDIRECTED_REQUEST, "This name needs a connection of its own.")

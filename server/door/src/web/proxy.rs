@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hyper::body::{Body as _, Incoming};
-use hyper::header::{HOST, SET_COOKIE, UPGRADE};
+use hyper::header::{CONNECTION, HOST, HeaderValue, SET_COOKIE, TRANSFER_ENCODING, UPGRADE};
 use hyper::http::request::Parts;
 use hyper::upgrade::OnUpgrade;
 use hyper::{Method, Request, Response, StatusCode, Uri, Version};
@@ -15,10 +15,10 @@ use tokio::time::sleep;
 use tracing::debug;
 
 use super::bodies::{RequestBody, ResponseBody};
-use super::headers;
 use super::pages::{self, Page};
 use super::upstream::Upstream;
-use super::visitor::{Exchange, Visitor};
+use super::visitor::{Exchange, Peer, Visitor};
+use super::{headers, redirects};
 use crate::address::Address;
 use crate::certificates::unix_s;
 use crate::copy::copy;
@@ -44,8 +44,13 @@ async fn forward(visitor: &Arc<Visitor>, request: Request<Incoming>) -> Result<R
         return Err(Page::Connect);
     }
     let (name, authority) = headers::host(&head.uri, &head.headers).ok_or(Page::NoHost)?;
-    let (authority, source) = (authority.to_owned(), visitor.ends.visitor.ip());
+    let authority = authority.to_owned();
+    let ends = visitor.ends(&head.headers).ok_or(Page::NoVisitor)?;
+    let source = ends.visitor.ip();
     let route = visitor.door.route(&Address::Host(name.clone())).ok_or(Page::Unknown)?;
+    if matches!(visitor.peer, Peer::Proxy(_)) && headers::is_forwarded_from(&head.headers, "http") {
+        return Err(redirects::to_https(&visitor.door, &name, &head.uri));
+    }
     if route.publication().mode != Mode::Https {
         return Err(Page::Misdirected);
     }
@@ -58,13 +63,14 @@ async fn forward(visitor: &Arc<Visitor>, request: Request<Incoming>) -> Result<R
     }
     headers::for_service(&mut head, source, &authority, route.publication().host.as_deref());
     let upgrade = head.extensions.remove::<OnUpgrade>().filter(|_| head.headers.contains_key(UPGRADE));
-    let exchange = visitor.begin(route).map_err(Page::Full)?;
+    let exchange = visitor.begin(route, ends).map_err(Page::Full)?;
     let (response, upstream) = send(&exchange, head, body).await.map_err(|error| {
         debug!(address = %name, %error, "a request of a visitor has failed");
         exchange.route.away_since().map_or(Page::ServiceFailed, Page::Away)
     })?;
     let (mut head, body) = response.into_parts();
     headers::for_visitor(&mut head);
+    redirects::make_public(&mut head.headers, &authority, exchange.route.publication());
     if let Some(cookie) = cookie {
         head.headers.append(SET_COOKIE, cookie);
     }
@@ -88,6 +94,10 @@ async fn send(
     }
     head.version = Version::HTTP_11;
     head.uri = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+    if !body.is_end_stream() && body.size_hint().exact().is_none() {
+        // Without this header the library sends a GET without its body.
+        head.headers.insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+    }
     if !head.method.is_safe() || !body.is_end_stream() {
         let mut request = Request::from_parts(head, body);
         RequestBody::await_consent(&mut request);
@@ -128,6 +138,8 @@ async fn send_grpc(
     mut head: Parts,
     body: RequestBody,
 ) -> io::Result<(Response<Incoming>, Upstream)> {
+    // The library would remove `TE` along with this header, and gRPC needs it.
+    head.headers.remove(CONNECTION);
     let host = head.headers.remove(HOST).ok_or(io::ErrorKind::InvalidInput)?;
     let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
     let uri = Uri::builder().scheme("http").authority(host.as_bytes()).path_and_query(target);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use hyper::HeaderMap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,15 +21,24 @@ use crate::wire::Wire;
 const REUSE_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_IDLE_UPSTREAMS: usize = 16;
 
+/// The other end of an HTTP connection.
+#[derive(Clone, Copy)]
+pub(crate) enum Peer {
+    Visitor(Ends),
+    /// A trusted proxy that has ended TLS, and names a visitor in each request.
+    Proxy(Ends),
+}
+
 pub(super) struct Visitor {
     pub(super) door: Arc<Door>,
-    pub(super) ends: Ends,
+    pub(super) peer: Peer,
     running: AtomicUsize,
     finished: Notify,
     idle: Mutex<Vec<Idle>>,
 }
 
 struct Idle {
+    ends: Ends,
     route: Arc<Route>,
     upstream: Upstream,
     since: Instant,
@@ -38,19 +48,30 @@ struct Idle {
 pub(super) struct Exchange {
     pub(super) visitor: Arc<Visitor>,
     pub(super) route: Arc<Route>,
+    ends: Ends,
     _permit: Permit,
 }
 
 impl Visitor {
-    pub(super) fn new(door: &Arc<Door>, ends: Ends) -> Arc<Self> {
+    pub(super) fn new(door: &Arc<Door>, peer: Peer) -> Arc<Self> {
         let (running, finished, idle) = Default::default();
-        Arc::new(Self { door: Arc::clone(door), ends, running, finished, idle })
+        Arc::new(Self { door: Arc::clone(door), peer, running, finished, idle })
     }
 
-    pub(super) fn begin(self: &Arc<Self>, route: Arc<Route>) -> Result<Exchange, Full> {
-        let permit = self.door.acquire(&route, self.ends)?;
+    /// The addresses of a request with these headers; `None` if a proxy names an invalid one.
+    pub(super) fn ends(&self, headers: &HeaderMap) -> Option<Ends> {
+        match self.peer {
+            Peer::Visitor(ends) => Some(ends),
+            Peer::Proxy(ends) => {
+                Some(Ends::new(self.door.front.proxies.as_ref()?.visitor(ends.visitor, headers)?, ends.door))
+            }
+        }
+    }
+
+    pub(super) fn begin(self: &Arc<Self>, route: Arc<Route>, ends: Ends) -> Result<Exchange, Full> {
+        let permit = self.door.acquire(&route, ends)?;
         self.running.fetch_add(1, Relaxed);
-        Ok(Exchange { visitor: Arc::clone(self), route, _permit: permit })
+        Ok(Exchange { visitor: Arc::clone(self), route, ends, _permit: permit })
     }
 
     /// Returns when no request has run for this time. Meanwhile it closes idle connections to services.
@@ -64,13 +85,14 @@ impl Visitor {
 
 impl Exchange {
     pub(super) async fn connect(&self, is_http2: bool) -> io::Result<Wire> {
-        self.route.connect(self.visitor.ends, is_http2).await
+        self.route.connect(self.ends, is_http2).await
     }
 
     /// An idle connection to the service that is still open.
     pub(super) fn reuse(&self) -> Option<Upstream> {
         let mut idle = self.visitor.idle.lock();
-        let at = idle.iter().rposition(|idle| Arc::ptr_eq(&idle.route, &self.route))?;
+        let at =
+            idle.iter().rposition(|idle| idle.ends == self.ends && Arc::ptr_eq(&idle.route, &self.route))?;
         let Idle { mut upstream, since, .. } = idle.remove(at);
         (since.elapsed() < REUSE_TIMEOUT && upstream.is_idle()).then_some(upstream)
     }
@@ -79,7 +101,12 @@ impl Exchange {
     pub(super) fn keep(&self, mut upstream: Upstream) {
         let mut idle = self.visitor.idle.lock();
         if idle.len() < MAX_IDLE_UPSTREAMS && upstream.is_idle() {
-            idle.push(Idle { route: Arc::clone(&self.route), upstream, since: Instant::now() });
+            idle.push(Idle {
+                ends: self.ends,
+                route: Arc::clone(&self.route),
+                upstream,
+                since: Instant::now(),
+            });
         }
     }
 }

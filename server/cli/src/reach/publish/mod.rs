@@ -119,15 +119,22 @@ impl Publisher {
         self.set(flags.without(|offer| unpublished.iter().any(|name| is_same_name(name, offer))).with(added))
     }
 
-    /// Withdraws the addresses of offers that are gone, or no longer lead to a service.
+    /// Withdraws the addresses of offers that are gone, or no longer lead to a service, and follows those that have moved.
     pub(super) fn follow_offers(&self) -> Result<(), String> {
         let flags = self.flags();
         let is_gone = |offer: &str| self.check_offer(offer).is_err();
-        if flags.published.iter().any(|published| is_gone(&published.offer)) {
+        if flags.published.iter().any(|published| is_gone(&published.offer))
+            || self.home.has_moved_service(|offer| self.tcp_address(offer))
+        {
             self.set(flags.without(is_gone))
         } else {
             Ok(())
         }
+    }
+
+    fn tcp_address(&self, offer: &str) -> Option<String> {
+        let args::Address::Tcp(address) = self.table.address(offer)? else { return None };
+        Some(address)
     }
 
     fn check_offer(&self, offer: &str) -> Result<(), String> {
@@ -142,7 +149,11 @@ impl Publisher {
 
     fn set(&self, flags: Flags) -> Result<(), String> {
         flags.published.iter().try_for_each(|published| self.check_offer(&published.offer))?;
-        self.home.set_offers(flags.offered(|| self.vault.secret())?);
+        let mut offers = flags.offered(|| self.vault.secret())?;
+        for offered in &mut offers {
+            offered.publication.service = self.tcp_address(&offered.publication.offer);
+        }
+        self.home.set_offers(offers);
         self.state.send_modify(|state| {
             if let State::Answered(server, _) = state {
                 *state = State::Asking(std::mem::take(server));
