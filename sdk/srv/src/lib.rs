@@ -9,13 +9,17 @@
 use std::net::IpAddr;
 
 use hickory_resolver::TokioResolver;
-use hickory_resolver::lookup::Lookup;
+use hickory_resolver::config::{ResolverConfig, ResolverOpts};
 use hickory_resolver::net::NetError;
-use hickory_resolver::proto::rr::{IntoName as _, Name, RData, RecordType};
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::proto::rr::IntoName as _;
+use hickory_resolver::proto::rr::rdata::SRV;
+use hickory_resolver::system_conf::read_system_conf;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::srv::{self, Rank};
 use thiserror::Error;
 
+mod query;
 #[cfg(target_os = "linux")]
 mod resolv_conf;
 #[cfg(feature = "testing")]
@@ -28,8 +32,6 @@ const SERVICE: &str = "_meetpoint._tcp";
 /// number; a node knows 32 servers.
 const MAX_RECORDS: usize = 256;
 const MAX_TARGETS: usize = 32;
-/// The longest chain of aliases that is followed.
-const MAX_ALIASES: usize = 8;
 
 /// Why a domain's servers are not known.
 #[derive(Debug, Error)]
@@ -47,6 +49,10 @@ pub enum LookUpError {
     NotOffered,
 }
 
+fn into_error(error: impl Into<NetError>) -> LookUpError {
+    LookUpError::Dns(error.into())
+}
+
 /// A server that a domain names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
@@ -60,7 +66,10 @@ pub struct Target {
 
 /// Asks name servers.
 #[derive(Clone)]
-pub struct Resolver(TokioResolver);
+pub struct Resolver {
+    config: ResolverConfig,
+    hosts: TokioResolver,
+}
 
 impl std::fmt::Debug for Resolver {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -75,10 +84,16 @@ impl Resolver {
     /// # Errors
     /// [`LookUpError::Dns`] if the machine's configuration can't be read.
     pub fn system() -> Result<Self, LookUpError> {
-        let builder = TokioResolver::builder_tokio();
+        let settings = read_system_conf();
         #[cfg(target_os = "linux")]
-        let builder = builder.or_else(|_| resolv_conf::local_resolver());
-        Ok(Self(builder?.build()?))
+        let settings = settings.or_else(|_| resolv_conf::local_settings());
+        let (config, options) = settings.map_err(into_error)?;
+        Self::new(config, options)
+    }
+
+    fn new(config: ResolverConfig, options: ResolverOpts) -> Result<Self, LookUpError> {
+        let builder = TokioResolver::builder_with_config(config.clone(), TokioRuntimeProvider::default());
+        Ok(Self { config, hosts: builder.with_options(options).build()? })
     }
 
     /// The servers that a domain names, in the order in which they are to be tried: by priority, and drawn by weight
@@ -88,19 +103,19 @@ impl Resolver {
     /// # Errors
     /// [`LookUpError`]; an `Ok` has at least one target.
     pub async fn targets(&self, domain: &str) -> Result<Vec<Target>, LookUpError> {
-        let found = self.records(domain).await.map_err(|error| {
-            let domain = domain.trim_end_matches('.');
-            if error.is_no_records_found() { LookUpError::NoRecords(domain.to_owned()) } else { error.into() }
-        })?;
-        let target = |record: &hickory_resolver::proto::rr::Record| {
-            let RData::SRV(srv) = &record.data else { return None };
+        let name = format!("{SERVICE}.{domain}").into_name().map_err(into_error)?;
+        let found = query::records(&self.config, self.hosts.options(), name).await?;
+        if found.is_empty() {
+            return Err(LookUpError::NoRecords(domain.trim_end_matches('.').to_owned()));
+        }
+        let target = |srv: &SRV| {
             let host = srv.target.to_ascii();
             // The lone dot is no host name either.
             let Ok(Host::Dns(host)) = host.trim_end_matches('.').parse() else { return None };
             let rank = Rank { priority: srv.priority, weight: srv.weight };
             Some(Target { rank, host, port: srv.port })
         };
-        let targets: Vec<Target> = found.answers().iter().filter_map(target).take(MAX_RECORDS).collect();
+        let targets: Vec<Target> = found.iter().filter_map(target).take(MAX_RECORDS).collect();
         // Without randomness equals are tried in the order in which the name server gave them.
         let random = || getrandom::u64().unwrap_or_default();
         let mut ordered = srv::order(targets, |target| target.rank, random);
@@ -108,34 +123,12 @@ impl Resolver {
         if ordered.is_empty() { Err(LookUpError::NotOffered) } else { Ok(ordered) }
     }
 
-    /// A domain's SRV records. The library discards those that come behind an alias (CNAME), so they are asked for by their own name.
-    async fn records(&self, domain: &str) -> Result<Lookup, NetError> {
-        let mut name = format!("{SERVICE}.{domain}").into_name()?;
-        for _ in 0..MAX_ALIASES {
-            match self.0.srv_lookup(name.clone()).await {
-                Err(error) if error.is_no_records_found() => {
-                    name = self.alias_target(name).await.ok_or(error)?;
-                }
-                outcome => return outcome,
-            }
-        }
-        self.0.srv_lookup(name).await
-    }
-
-    async fn alias_target(&self, alias: Name) -> Option<Name> {
-        let found = self.0.lookup(alias, RecordType::CNAME).await.ok()?;
-        found.answers().iter().find_map(|record| match &record.data {
-            RData::CNAME(target) => Some(target.0.clone()),
-            _ => None,
-        })
-    }
-
     /// A host's addresses, of both families.
     ///
     /// # Errors
     /// [`LookUpError::Dns`] if the host has none.
     pub async fn addresses(&self, host: &str) -> Result<Vec<IpAddr>, LookUpError> {
-        Ok(self.0.lookup_ip(format!("{}.", host.trim_end_matches('.'))).await?.iter().collect())
+        Ok(self.hosts.lookup_ip(format!("{}.", host.trim_end_matches('.'))).await?.iter().collect())
     }
 }
 
@@ -206,7 +199,7 @@ mod tests {
         for domain in ["alias.example.org", "alias.alias.example.org"] {
             assert_eq!(names.resolver().targets(domain).await.unwrap(), expected, "{domain}");
         }
-        let too_long = format!("{}example.org", "alias.".repeat(MAX_ALIASES + 1));
+        let too_long = format!("{}example.org", "alias.".repeat(query::MAX_ALIASES + 1));
         assert!(names.resolver().targets(&too_long).await.is_err());
     }
 

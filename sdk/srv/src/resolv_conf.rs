@@ -2,14 +2,11 @@
 
 use hickory_resolver::config::{ResolverConfig, ResolverOpts};
 use hickory_resolver::net::NetError;
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::system_conf::parse_resolv_conf;
-use hickory_resolver::{ResolverBuilder, TokioResolver};
 
-/// A resolver that asks this machine, with the file's search domains and options.
-pub(crate) fn local_resolver() -> Result<ResolverBuilder<TokioRuntimeProvider>, NetError> {
-    let (config, options) = with_local_server(&std::fs::read("/etc/resolv.conf").unwrap_or_default())?;
-    Ok(TokioResolver::builder_with_config(config, TokioRuntimeProvider::default()).with_options(options))
+/// Settings that ask this machine, with the file's search domains and options.
+pub(crate) fn local_settings() -> Result<(ResolverConfig, ResolverOpts), NetError> {
+    with_local_server(&std::fs::read("/etc/resolv.conf").unwrap_or_default())
 }
 
 fn with_local_server(file: &[u8]) -> Result<(ResolverConfig, ResolverOpts), NetError> {

@@ -5,9 +5,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig, ResolverOpts};
-use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::op::{Message, OpCode};
 use hickory_resolver::proto::rr::rdata::{A, CNAME, SRV};
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
@@ -29,7 +27,7 @@ struct Zone {
 }
 
 /// Answers for `_meetpoint._tcp.example.org` and for the hosts that it was told of, until its test ends. A name with the label
-/// `alias` is an alias of the name without that label.
+/// `alias` is an alias of the name without that label, which only the answer to an SRV query shows.
 #[derive(Debug)]
 pub struct NameServer {
     port: u16,
@@ -80,8 +78,7 @@ impl NameServer {
         let config = ResolverConfig::from_parts(None, domains, vec![server]);
         let mut options = ResolverOpts::default();
         options.cache_size = 0;
-        let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
-        Resolver(builder.with_options(options).build().unwrap())
+        Resolver::new(config, options).unwrap()
     }
 }
 
@@ -94,13 +91,10 @@ async fn serve(socket: UdpSocket, zone: Arc<Mutex<Zone>>, asked: Arc<AtomicUsize
         let mut answer = Message::response(question.metadata.id, OpCode::Query);
         answer.add_query(query.clone());
         let mut owner = query.name().clone();
-        while owner.to_ascii().contains(".alias.") {
+        while query.query_type() == RecordType::SRV && owner.to_ascii().contains(".alias.") {
             let target = Name::from_ascii(owner.to_ascii().replacen(".alias.", ".", 1)).unwrap();
             answer.add_answer(Record::from_rdata(owner, 60, RData::CNAME(CNAME(target.clone()))));
             owner = target;
-            if query.query_type() == RecordType::CNAME {
-                break;
-            }
         }
         let mut add = |data| {
             answer.add_answer(Record::from_rdata(owner.clone(), 60, data));

@@ -1,0 +1,73 @@
+//! Asks the name servers for SRV records directly. The library's resolver discards SRV records that come behind an alias (CNAME).
+
+use std::sync::Arc;
+
+use hickory_resolver::config::{ResolverConfig, ResolverOpts};
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::net::xfer::FirstAnswer as _;
+use hickory_resolver::net::{DnsHandle as _, NetError, RetryDnsHandle};
+use hickory_resolver::proto::op::{DnsRequestOptions, Query};
+use hickory_resolver::proto::rr::rdata::SRV;
+use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
+use hickory_resolver::{NameServerPool, PoolContext, TlsConfig};
+
+/// The longest chain of aliases that is followed.
+pub(crate) const MAX_ALIASES: usize = 8;
+
+/// The SRV records of the first name of the search list that has any. Fails if none has any and a query failed.
+pub(crate) async fn records(
+    config: &ResolverConfig,
+    options: &ResolverOpts,
+    name: Name,
+) -> Result<Vec<SRV>, NetError> {
+    let context = Arc::new(PoolContext::new(options.clone(), TlsConfig::new()?));
+    let pool =
+        NameServerPool::from_config(config.name_servers().to_vec(), context, TokioRuntimeProvider::default());
+    let client = RetryDnsHandle::new(pool, options.attempts);
+    let mut request = DnsRequestOptions::default();
+    request.use_edns = options.edns0;
+    let mut outcome = Ok(Vec::new());
+    for name in search_list(config, options.ndots, name) {
+        match client.lookup(Query::query(name.clone(), RecordType::SRV), request).first_answer().await {
+            Ok(response) => {
+                let found = records_of(&name, &response.answers);
+                if !found.is_empty() {
+                    return Ok(found);
+                }
+            }
+            Err(error) if error.is_no_records_found() => {}
+            Err(error) => outcome = Err(error),
+        }
+    }
+    outcome
+}
+
+/// The absolute names that a name may stand for, in the order of resolv.conf(5).
+fn search_list(config: &ResolverConfig, ndots: usize, mut name: Name) -> Vec<Name> {
+    if name.is_fqdn() {
+        return vec![name];
+    }
+    let domains = config.domain().into_iter().chain(config.search());
+    let mut names: Vec<Name> = domains.filter_map(|domain| name.clone().append_domain(domain).ok()).collect();
+    let place = if usize::from(name.num_labels()) > ndots { 0 } else { names.len() };
+    name.set_fqdn(true);
+    names.insert(place, name);
+    names.dedup();
+    names
+}
+
+/// The SRV records in an answer that belong to a name, or to the name that its aliases lead to.
+fn records_of(name: &Name, answers: &[Record]) -> Vec<SRV> {
+    let canonical_name = |alias: &&Name| {
+        answers.iter().find_map(|record| match &record.data {
+            RData::CNAME(target) if record.name == **alias => Some(&target.0),
+            _ => None,
+        })
+    };
+    let owner = std::iter::successors(Some(name), canonical_name).take(MAX_ALIASES + 1).last();
+    let owned = answers.iter().filter_map(|record| match &record.data {
+        RData::SRV(srv) if Some(&record.name) == owner => Some(srv.clone()),
+        _ => None,
+    });
+    owned.collect()
+}
