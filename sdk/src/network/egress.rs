@@ -27,7 +27,7 @@ use meetpoint_io::proxy::{Proxy, Variables};
 use meetpoint_proto::{AddressClass, addr};
 use socket2::Socket;
 use thiserror::Error;
-use tokio::net::{TcpStream, UdpSocket, lookup_host};
+use tokio::net::{TcpSocket, TcpStream, UdpSocket, lookup_host};
 use tokio::time::timeout;
 
 use super::interfaces;
@@ -36,6 +36,9 @@ use super::nat64::{self, Nat64, Prefix};
 
 /// The limit on the look-up that shows a NAT64 prefix.
 const NAT64_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Segments of this size fit IPv6's minimum MTU of 1,280 bytes, so they pass tunnels that drop longer packets without ICMP.
+#[cfg(target_os = "linux")]
+const PUBLIC_TCP_MSS: u32 = 1_220;
 /// The names that this machine knows without a name server.
 const HOSTS_FILE: &str = if cfg!(windows) { r"C:\Windows\System32\drivers\etc\hosts" } else { "/etc/hosts" };
 /// The first file names the servers that the system's resolver asks. If that is systemd's stub, the second one names those
@@ -204,7 +207,14 @@ impl Egress {
     #[allow(clippy::disallowed_methods, reason = "this is the gate")]
     pub(crate) async fn connect(&self, to: SocketAddr) -> io::Result<TcpStream> {
         self.check(to)?;
-        TcpStream::connect(self.nat64.outgoing(to)).await
+        let to = self.nat64.outgoing(to);
+        let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        #[cfg(target_os = "linux")]
+        if !stays_private(to.ip()) {
+            // A sandbox may refuse the option, and most paths do not need it.
+            let _ = socket2::SockRef::from(&socket).set_tcp_mss(PUBLIC_TCP_MSS);
+        }
+        socket.connect(to).await
     }
 
     /// Connects to the address that answers first.

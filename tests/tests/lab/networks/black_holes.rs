@@ -1,6 +1,7 @@
 //! Networks that pass checks and drop data.
 
 use meetpoint_lab::SERVER_ADDRS;
+use meetpoint_tests::command::shell;
 
 use super::{Rig, prints, url};
 
@@ -41,4 +42,15 @@ fn a_firewall_that_passes_stun_and_drops_quic_is_passed_over_tcp_and_named() {
     // STUN's cookie, bare and behind the header of a channel.
     rig.site.filter("meta l4proto udp @th,96,32 != 0x2112a442 @th,128,32 != 0x2112a442 drop");
     echoes(&rig, "blocks QUIC");
+}
+
+#[test]
+fn a_tunnel_that_drops_long_tcp_segments_is_passed() {
+    let Some(rig) = Rig::new("a_tunnel_that_drops_long_tcp_segments_is_passed", &[], &[]) else { return };
+    // The filter has to see single segments, not the batches of segmentation offload.
+    for host in [rig.lab.server(), &rig.site.host] {
+        shell(host, "ip link set group default gso_max_segs 1");
+    }
+    rig.site.filter("meta l4proto udp drop; meta length > 1280 drop");
+    rig.node(&rig.site.host, "laptop", &["--connect", "home"]).event("echo");
 }
