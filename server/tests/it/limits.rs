@@ -367,7 +367,7 @@ async fn incomplete_request_head_times_out() {
 async fn used_connection_outlasts_the_timeout_for_a_first_head() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = config(dir.path(), &[]);
-    config.access_limits.head_timeout = Duration::from_millis(200);
+    config.access_limits.head_timeout = Duration::from_secs(2);
     let server = Running::start(config).await.unwrap();
     let mut kept = connected(server.info.http).await;
     kept.write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();

@@ -15,7 +15,7 @@ fn published(flags: &[&str]) -> (Rig, Process) {
     let rig = Rig::start(&[flags, &["--trusted-proxy=127.0.0.1/32"]].concat());
     rig.allow_all();
     let album = ["--offer", &rig.site.offer("album"), "--publish=album,web", "--publish-with=album=links"];
-    let up = rig.up("home", &album, "web is published");
+    let up = rig.up("home", &album, "album is published");
     (rig, up)
 }
 

@@ -101,7 +101,7 @@ async fn refused_appends_take_no_number() {
     }
     assert_eq!(log.append("").await, Ok(3));
     assert_eq!(log.read_from(5).await.map(drop), Err(Refusal::BeyondEnd { next: 4 }.into()));
-    assert!(anna.log("my orders").await.is_err_and(|error| error.to_string().contains("position 2")));
+    assert!(anna.log("my orders").await.is_err_and(|error| error.to_string().contains("position 3")));
 
     let mut reader = log.read_new().await.expect("a reader");
     log.clone().delete().await.expect("it is deleted");

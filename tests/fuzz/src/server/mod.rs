@@ -147,6 +147,10 @@ impl World {
                     self.ordered.retain(|ordered| *ordered != id);
                     self.closed.push(id);
                 }
+                Output::CloseStream { listener, client } => {
+                    assert_eq!(listener, STREAM, "only a connection can be closed");
+                    assert!(!self.model.granted.contains_key(&(listener, client)), "{client} still relays");
+                }
                 // This output is for the broker; the allocation is checked by its response.
                 Output::Allocated { .. } => {}
                 output => rest.push(output),
