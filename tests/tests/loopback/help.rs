@@ -34,7 +34,7 @@ fn every_command_has_one_line_in_one_group() {
     listed.sort_unstable();
     commands.sort_unstable();
     assert!(commands.contains(&"serve"), "{commands:?}");
-    assert_eq!(listed, commands, "see GROUPS in server/cli/src/help.rs");
+    assert_eq!(listed, commands, "see GROUPS in cli/src/help.rs");
 }
 
 #[test]

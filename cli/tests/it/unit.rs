@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::scratch::Scratch;
 
-const UNIT: &str = include_str!("../../../../docker/meetpoint.service");
+const UNIT: &str = include_str!("../../../docker/meetpoint.service");
 
 /// The check includes the drop-in for replicated servers.
 #[test]
@@ -14,7 +14,7 @@ fn systemd_accepts_the_unit() {
     let dir = Scratch::new();
     let additions = dir.path().join("meetpoint.service.d");
     std::fs::create_dir(&additions).expect("a directory");
-    std::fs::write(additions.join("several.conf"), include_str!("../../../../docker/several.conf"))
+    std::fs::write(additions.join("several.conf"), include_str!("../../../docker/several.conf"))
         .expect("written");
     let unit = dir.path().join("meetpoint.service");
     let binary = env!("CARGO_BIN_EXE_meetpoint");
