@@ -11,12 +11,12 @@ use super::BenchError;
 use super::blocks::BlocksArgs;
 use super::connections::ConnectionsArgs;
 use super::detours::DetoursArgs;
-use super::door::DoorArgs;
 use super::engine::Span;
 use super::etcd::EtcdArgs;
 use super::faults::FaultsArgs;
 use super::faults::kept::{KeptArgs, SenderArgs};
 use super::forgetful::ForgetfulArgs;
+use super::ingress::IngressArgs;
 use super::joins::JoinsArgs;
 use super::lines::LinesArgs;
 use super::logs::LogsArgs;
@@ -99,7 +99,8 @@ pub enum Command {
     /// Reach a machine by `meetpoint forward` and `meetpoint send`, beside `ssh -L` and `rsync`. Needs root.
     Reach(ReachArgs),
     /// Visit a published web server, beside rathole, bore and nginx. Needs root, those programs, and h2load.
-    Door(DoorArgs),
+    #[command(alias = "door")]
+    Ingress(IngressArgs),
     /// Print what embedding the SDK adds to a program: crates, the time of a clean build, size. Needs cargo.
     Sdk(SdkArgs),
     /// Leave two connected nodes idle behind NATs that forget mappings and change ports, and print what that costs.

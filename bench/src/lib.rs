@@ -15,7 +15,7 @@
 //! `kept` ([`faults::kept`]) kills them while messages are kept, `logs` ([`logs`]) measures a log beside NATS JetStream,
 //! `matrix` ([`matrix`]) lets nodes behind all kinds of NAT meet, `members` ([`members`]) lets a cluster of many processes form,
 //! `messages` ([`messages`]) measures what members of a cluster send each other, `forgetful` ([`forgetful`]) leaves connected
-//! nodes idle behind NATs that forget mappings, `door` ([`door`]) measures public addresses beside tunnels and nginx,
+//! nodes idle behind NATs that forget mappings, `ingress` ([`ingress`]) measures public addresses beside tunnels and nginx,
 //! `upgrade` ([`upgrade`]) times the upgrade of a private cluster by a public seed,
 //! `connections` ([`connections`]) counts the round trips of new connections and of leaving,
 //! `lines` ([`lines`]) measures one stream on lossy, long and congested lines,
@@ -34,7 +34,6 @@ pub mod compare;
 pub mod connections;
 pub mod delay;
 pub mod detours;
-pub mod door;
 pub mod engine;
 pub mod etcd;
 pub mod exchange;
@@ -42,6 +41,7 @@ pub mod faults;
 mod followers;
 pub mod forgetful;
 pub mod histogram;
+pub mod ingress;
 pub mod joins;
 pub mod lines;
 pub mod logs;

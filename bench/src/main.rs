@@ -7,7 +7,7 @@ fn main() -> ExitCode {
     use clap::Parser as _;
     use meetpoint_bench::args::{Cli, Command};
     use meetpoint_bench::{
-        blocks, connections, detours, door, etcd, faults, forgetful, joins, lines, logs, matrix, members,
+        blocks, connections, detours, etcd, faults, forgetful, ingress, joins, lines, logs, matrix, members,
         messages, reach, run, sdk, services, socket, upgrade,
     };
 
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
         Command::Worker(args) => services::work(&args),
         Command::Spread(args) => messages::spread::run(&args),
         Command::Reach(args) => reach::run(&args),
-        Command::Door(args) => door::run(&args),
+        Command::Ingress(args) => ingress::run(&args),
         Command::Sdk(args) => sdk::run(&args),
         Command::Forgetful(args) => forgetful::run(&args),
         Command::Echo { listen } => socket::serve_echo(listen),

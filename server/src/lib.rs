@@ -16,7 +16,7 @@
 //! * `seed_link` is the link between a home server and a seed on another machine, and `seed` is the process there ([`Seed`]);
 //! * [`programs`] are the files that new machines install;
 //! * [`invitation`] has the lines that invite a machine, for REST and for the command;
-//! * `publishing` gives the offers of nodes public addresses, by the door of `meetpoint-door`;
+//! * `publishing` gives the offers of nodes public addresses, by the ingress of `meetpoint-ingress`;
 //! * `events` has the last events, and their readers;
 //! * `notify` tells the operator of nodes that are offline, new or refused, and of certificates and disks that run out;
 //! * `limits` has the limits of rates and connections;

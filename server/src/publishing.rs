@@ -1,7 +1,7 @@
-//! Public addresses on this server: joins the door of `meetpoint-door` to the registry and to the tunnels of nodes.
+//! Public addresses on this server: joins the ingress of `meetpoint-ingress` to the registry and to the tunnels of nodes.
 //!
 //! Whenever a node asks for other publications, a grant changes or a certificate arrives, all addresses are settled anew (`rules`), the
-//! door gets its routes, and each node its outcomes. The registry remembers the owners of addresses for the time in which they are away.
+//! ingress gets its routes, and each node its outcomes. The registry remembers the owners of addresses for the time in which they are away.
 //! If it can't be written, present nodes are served all the same.
 
 mod certificates;
@@ -14,8 +14,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use meetpoint_door::{
-    Absent, Address, ByteStream, CertificateStatus, Certificates, Door, Front, HostName, Mode, Outcome,
+use meetpoint_ingress::{
+    Absent, Address, ByteStream, CertificateStatus, Certificates, Front, HostName, Ingress, Mode, Outcome,
     Publication, Route, Tasks, Wire,
 };
 use meetpoint_proto::NodeId;
@@ -66,7 +66,7 @@ pub(crate) struct Parts {
 /// The public addresses of a server that leads, or is the only one.
 pub(crate) struct Publishing {
     pub(crate) space: AddressSpace,
-    pub(crate) door: Arc<Door>,
+    pub(crate) ingress: Arc<Ingress>,
     certificates: Arc<Certificates>,
     sessions: Sessions,
     /// The owners of all addresses, as of the last settlement.
@@ -86,12 +86,12 @@ pub(crate) struct Published {
 }
 
 impl Publishing {
-    /// Makes the door, with the addresses that the registry has.
+    /// Makes the ingress, with the addresses that the registry has.
     pub(crate) async fn open(settings: &PublicSettings, front: Front, parts: Parts) -> io::Result<Arc<Self>> {
         let own = parts.own_names.first().cloned().zip(parts.own_key.clone());
         let certificates = certificates::open(settings, &parts.service, parts.given.clone(), own);
         let certificates = certificates.await.map_err(io::Error::other)?;
-        let door = Door::new(
+        let ingress = Ingress::new(
             Arc::clone(&certificates),
             front,
             settings.requests_per_source,
@@ -104,14 +104,14 @@ impl Publishing {
             own_names: parts.own_names.clone(),
         };
         let (sessions, rows, settling) = Default::default();
-        let publishing = Self { space, door, certificates, sessions, rows, settling, parts };
+        let publishing = Self { space, ingress, certificates, sessions, rows, settling, parts };
         publishing.settle().await;
         Ok(Arc::new(publishing))
     }
 
     /// Accepts visitors, orders certificates and settles addresses, until the shutdown begins.
     pub(crate) async fn run(self: Arc<Self>, proxies: Arc<TrustedProxies>) {
-        let admit = |entrance, tcp, ends| self.door.admit(entrance, Wire::Left(tcp), ends);
+        let admit = |entrypoint, tcp, ends| self.ingress.admit(entrypoint, Wire::Left(tcp), ends);
         tokio::select! {
             () = self.parts.visitors.stop.cancelled() => {}
             never = self.parts.sockets.accept(&proxies, admit) => match never {},
@@ -180,7 +180,7 @@ impl Publishing {
     /// All published addresses.
     pub(crate) fn published(&self) -> Vec<Published> {
         let published = |row: &PublicationRow| {
-            let (route, url) = (self.door.route(&row.address)?, self.url(&row.address));
+            let (route, url) = (self.ingress.route(&row.address)?, self.url(&row.address));
             let certificate = self.certificate(&row.address, row.mode).unwrap_or_default();
             Some(Published { row: row.clone(), route, url, certificate })
         };
@@ -246,7 +246,7 @@ impl Publishing {
             routes.extend(session.set_routes(max_connections, granted.collect()));
         }
         self.set_certificate_names(now, rows.values());
-        self.door.set_routes(routes);
+        self.ingress.set_routes(routes);
         let former = std::mem::replace(&mut *self.rows.write(), rows.values().cloned().collect());
         for ((session, request), verdicts) in sessions.iter().zip(&requests).zip(verdicts) {
             session.report(
@@ -293,7 +293,7 @@ impl Publishing {
 
     /// A stored row, with the time at which its tunnel was lost.
     fn with_departure(&self, row: &PublicationRow) -> PublicationRow {
-        let lost = self.door.route(&row.address).and_then(|route| route.away_since());
+        let lost = self.ingress.route(&row.address).and_then(|route| route.away_since());
         PublicationRow { away_since_ms: row.away_since_ms.or(lost.map(unix_ms)), ..row.clone() }
     }
 
@@ -335,7 +335,7 @@ impl Publishing {
     }
 
     fn url(&self, address: &Address) -> Option<String> {
-        address.host().map(|name| self.door.url(name))
+        address.host().map(|name| self.ingress.url(name))
     }
 }
 

@@ -2,9 +2,9 @@
 
 mod address_notifier;
 mod background;
-mod door;
 mod error;
 mod info;
+mod ingress;
 mod leader_context;
 mod links;
 mod reloads;
@@ -54,11 +54,11 @@ use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Service};
 use crate::store::{self, Store, StoreError};
 
 use background::Background;
-pub(crate) use door::DoorSockets;
 pub use error::{RunError, StartError};
 pub use info::Info;
 pub(crate) use info::probe_address;
 use info::stun_ports;
+pub(crate) use ingress::IngressSockets;
 pub(crate) use leader_context::LeaderContext;
 use sockets::{Sockets, start_turn};
 use start::{
@@ -135,9 +135,11 @@ impl Server {
         let info = Info::new(&config, &sockets, &decision, cluster, &identity, join_token, admin_token);
         let keys = Keys { identity, seed_identity, api_tokens: Arc::new(api_tokens) };
 
-        let Sockets { http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, door, .. } =
-            sockets;
-        let publishing = door.publish((&config, host), &service, &keys.identity, &raft_group, &tasks).await?;
+        let Sockets {
+            http, http_addr, metrics: metrics_socket, turn, listen_addrs, addresses, ingress, ..
+        } = sockets;
+        let publishing =
+            ingress.publish((&config, host), &service, &keys.identity, &raft_group, &tasks).await?;
         let (turn, TurnEnds { handle: machines, relay, channels }) =
             start_turn(&config, http_addr, turn, &keys.identity, service.cache().relay_keys(), &addresses)?;
         let access = Access::new(&config.access_limits);
@@ -260,7 +262,7 @@ impl Server {
         supervisor.spawn("watch over the configuration", reloads::follow(app.clone(), reload, soft.clone()));
         supervisor.spawn("feed of block changes", Arc::clone(&app.blocks).publish_changes(soft.clone()));
         if let Some(publishing) = app.publishing.clone() {
-            supervisor.spawn("door", publishing.run(Arc::clone(&app.access.proxies)));
+            supervisor.spawn("ingress", publishing.run(Arc::clone(&app.access.proxies)));
         }
         if app.raft_group.leaderless_since.is_none() {
             let logs = app.logs.clone();

@@ -51,17 +51,17 @@ const CRATES: [(&str, &[&str]); 9] = [
         ],
     ),
     (
-        "server/door/src",
+        "server/ingress/src",
         &[
             "address tasks wire",
             "certificates copy guard hello",
             "protocol",
             "tunnel",
             "front route",
-            "door",
+            "ingress",
             "web",
-            "entrances",
-            "home",
+            "entrypoints",
+            "tunnel_client",
         ],
     ),
     (

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use meetpoint_door::{Address, AddressPattern};
+use meetpoint_ingress::{Address, AddressPattern};
 
 use super::operator::ClusterArgs;
 use super::reach::JoinArgs;

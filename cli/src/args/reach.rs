@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::Args;
-use meetpoint_door::AcmeDirectory;
+use meetpoint_ingress::AcmeDirectory;
 use meetpoint_proto::name::{NodeName, is_same_name};
 use serde::{Deserialize, Serialize};
 

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use meetpoint_door::{AcmeDirectory, HostName, LETS_ENCRYPT};
+use meetpoint_ingress::{AcmeDirectory, HostName, LETS_ENCRYPT};
 
 use super::args::{ports, socket};
 use super::{PortRange, StreamAddr, TlsFiles, count};

@@ -66,7 +66,7 @@ fn client(
 }
 
 /// Visitors of published names may send any `Forwarded`, so only X-Forwarded-For counts for them.
-impl meetpoint_door::Proxies for TrustedProxies {
+impl meetpoint_ingress::Proxies for TrustedProxies {
     fn is_trusted(&self, ip: IpAddr) -> bool {
         self.has(ip)
     }

@@ -81,7 +81,7 @@ use axum::http::header::{
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{any, get, post};
-use meetpoint_door::tunnel_path;
+use meetpoint_ingress::tunnel_path;
 use meetpoint_proto::logs::session_path;
 use meetpoint_proto::wire::{CONTROL_PATH, polling};
 use tower::ServiceBuilder;

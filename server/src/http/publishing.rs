@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use meetpoint_door::{AccessKeys, Door, MAX_PUBLICATIONS};
+use meetpoint_ingress::{AccessKeys, Ingress, MAX_PUBLICATIONS};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -160,7 +160,7 @@ impl TryFrom<NewPublisher> for Grant {
                 "max_connections",
                 body.max_connections,
                 DEFAULT_MAX_CONNECTIONS,
-                Door::MAX_CONNECTIONS,
+                Ingress::MAX_CONNECTIONS,
             )?,
         })
     }
@@ -225,7 +225,7 @@ pub(super) async fn deny(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Changes a grant, and returns when the door follows it.
+/// Changes a grant, and returns when the ingress follows it.
 async fn put_in_force<T: Send + 'static>(
     app: &App,
     change: impl Future<Output = Result<T, ServiceError>> + Send + 'static,

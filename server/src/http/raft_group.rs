@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use futures_util::future::BoxFuture;
-use meetpoint_door::Door;
+use meetpoint_ingress::Ingress;
 use meetpoint_raft::ProcessResponse;
 pub(crate) use meetpoint_raft::{RemoveError, ServerState};
 use tokio::sync::watch;
@@ -21,8 +21,8 @@ pub(crate) struct RaftGroup {
     pub(crate) handoff: Handoff<Arrival>,
     /// The links of the servers that hold control connections, this one included.
     pub(crate) control_links: Handoff<ControlLink>,
-    /// The door to which other servers pass their visitors.
-    pub(crate) door: watch::Sender<Weak<Door>>,
+    /// The ingress to which other servers pass their visitors.
+    pub(crate) ingress: watch::Sender<Weak<Ingress>>,
     pub(crate) servers: Option<Arc<dyn Servers>>,
     /// The time since which no server leads.
     pub(crate) leaderless_since: Option<Instant>,

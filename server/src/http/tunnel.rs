@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::http::header::{CONNECTION, UPGRADE};
 use axum::response::{IntoResponse as _, Response};
 use hyper_util::rt::TokioIo;
-use meetpoint_door::{ByteStream, TUNNEL_PROTOCOL};
+use meetpoint_ingress::{ByteStream, TUNNEL_PROTOCOL};
 
 use super::extract::Path;
 use super::problem::{Problem, ProblemCode};

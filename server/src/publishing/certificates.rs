@@ -1,10 +1,10 @@
-//! The door's certificates on this server: stored in the registry, so that backups and the other servers have them.
+//! The ingress's certificates on this server: stored in the registry, so that backups and the other servers have them.
 
 use std::io;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use meetpoint_door::{CertificateSettings, Certificates, GivenCertificate, HostName, Vault};
+use meetpoint_ingress::{CertificateSettings, Certificates, GivenCertificate, HostName, Vault};
 use meetpoint_proto::seed::Host;
 
 use crate::config::PublicSettings;

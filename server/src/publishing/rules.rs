@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use meetpoint_door::{Address, HostName, Mode, Publication};
+use meetpoint_ingress::{Address, HostName, Mode, Publication};
 
 use crate::config::PortRange;
 use crate::store::publishing::{Grant, Machine, PublicationRow, PublisherRow, Subject};

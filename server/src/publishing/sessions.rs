@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use meetpoint_door::{Address, ByteStream, MAX_PUBLICATIONS, NodeLimit, Outcome, Publication, Route, Tunnel};
+use meetpoint_ingress::{
+    Address, ByteStream, MAX_PUBLICATIONS, NodeLimit, Outcome, Publication, Route, Tunnel,
+};
 use meetpoint_proto::{NodeId, NodeName};
 use parking_lot::Mutex;
 use tokio::sync::Notify;

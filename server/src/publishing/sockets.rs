@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, FuturesUnordered};
-use meetpoint_door::{Ends, Entrance, Front, tune_visitor_socket};
+use meetpoint_ingress::{Ends, Entrypoint, Front, tune_visitor_socket};
 use meetpoint_relay::has_ipv6;
 use rustls::ContentType;
 use tokio::net::{TcpListener, TcpStream};
@@ -30,25 +30,29 @@ const MAX_PENDING_HEADERS: usize = 4_096;
 /// The listeners for visitors; none if nothing can be published. Clones share the sockets.
 #[derive(Clone, Default)]
 pub(crate) struct PublicSockets {
-    listeners: Arc<Vec<(Entrance, TcpListener)>>,
+    listeners: Arc<Vec<(Entrypoint, TcpListener)>>,
     proxy: Option<PublicProxy>,
 }
 
 impl PublicSockets {
     pub(crate) fn bind(settings: Option<&PublicSettings>) -> Result<Self, ConfigError> {
         let Some(settings) = settings else { return Ok(Self::default()) };
-        let https = settings.https.map(|addr| ("--public-https", Entrance::Https, addr));
-        let http = settings.http.map(|addr| ("--public-http", Entrance::Http, addr));
+        let https = settings.https.map(|addr| ("--public-https", Entrypoint::Https, addr));
+        let http = settings.http.map(|addr| ("--public-http", Entrypoint::Http, addr));
         let ports =
             settings.ports.iter().flat_map(|range| range.first..=range.last).filter_map(NonZeroU16::new);
         let ports =
-            ports.map(|port| ("--public-ports", Entrance::Port(port), (settings.ip(), port.get()).into()));
-        let bind = |(flag, entrance, mut addr): (_, _, SocketAddr)| {
+            ports.map(|port| ("--public-ports", Entrypoint::Port(port), (settings.ip(), port.get()).into()));
+        let bind = |(flag, entrypoint, mut addr): (_, _, SocketAddr)| {
             if addr.ip().is_unspecified() && !has_ipv6() {
                 addr.set_ip(Ipv4Addr::UNSPECIFIED.into());
             }
             let socket = bind_http(addr).and_then(TcpListener::from_std);
-            socket.map(|socket| (entrance, socket)).map_err(|source| ConfigError::Bind { flag, addr, source })
+            socket.map(|socket| (entrypoint, socket)).map_err(|source| ConfigError::Bind {
+                flag,
+                addr,
+                source,
+            })
         };
         let listeners = https.into_iter().chain(http).chain(ports).map(bind).collect::<Result<_, _>>()?;
         Ok(Self { listeners: Arc::new(listeners), proxy: settings.proxy })
@@ -62,15 +66,15 @@ impl PublicSockets {
     /// How visitors reach these listeners.
     pub(crate) fn front(&self, config: &ServeConfig) -> Front {
         Front {
-            https_port: self.addr(Entrance::Https).filter(|_| self.proxy.is_none()).map(|addr| addr.port()),
+            https_port: self.addr(Entrypoint::Https).filter(|_| self.proxy.is_none()).map(|addr| addr.port()),
             proxies: Some(Box::new(TrustedProxies::new(config.access_limits.trusted_proxies.clone()))),
             ends_tls: self.proxy_ends_tls(),
         }
     }
 
     /// The bound address of a listener.
-    pub(crate) fn addr(&self, entrance: Entrance) -> Option<SocketAddr> {
-        self.listeners.iter().find(|(own, _)| *own == entrance)?.1.local_addr().ok()
+    pub(crate) fn addr(&self, entrypoint: Entrypoint) -> Option<SocketAddr> {
+        self.listeners.iter().find(|(own, _)| *own == entrypoint)?.1.local_addr().ok()
     }
 
     /// Gives each visitor to `admit`, until it is dropped. At the ports for HTTPS and HTTP, a trusted proxy may name the visitor by the
@@ -78,7 +82,7 @@ impl PublicSockets {
     pub(crate) async fn accept(
         &self,
         proxies: &TrustedProxies,
-        admit: impl Fn(Entrance, TcpStream, Ends),
+        admit: impl Fn(Entrypoint, TcpStream, Ends),
     ) -> Infallible {
         let mut arrivals = stream::select_all(
             self.listeners.iter().map(|listener| Box::pin(stream::unfold(listener, next_arrival))),
@@ -87,18 +91,18 @@ impl PublicSockets {
         let mut headers = FuturesUnordered::new();
         loop {
             tokio::select! {
-                Some((entrance, tcp, ends)) = arrivals.next(), if headers.len() < MAX_PENDING_HEADERS => {
+                Some((entrypoint, tcp, ends)) = arrivals.next(), if headers.len() < MAX_PENDING_HEADERS => {
                     tune_visitor_socket(&tcp);
-                    if !reads_headers || matches!(entrance, Entrance::Port(_)) || !proxies.has(ends.visitor.ip()) {
-                        admit(entrance, tcp, ends);
+                    if !reads_headers || matches!(entrypoint, Entrypoint::Port(_)) || !proxies.has(ends.visitor.ip()) {
+                        admit(entrypoint, tcp, ends);
                     } else {
-                        let is_required = self.proxy.is_some() && entrance == Entrance::Https;
-                        headers.push(read_header(proxies, (entrance, tcp, ends), is_required));
+                        let is_required = self.proxy.is_some() && entrypoint == Entrypoint::Https;
+                        headers.push(read_header(proxies, (entrypoint, tcp, ends), is_required));
                     }
                 }
                 Some(read) = headers.next() => {
-                    if let Ok((entrance, tcp, ends)) = read {
-                        admit(entrance, tcp, ends);
+                    if let Ok((entrypoint, tcp, ends)) = read {
+                        admit(entrypoint, tcp, ends);
                     }
                 }
                 else => return std::future::pending().await,
@@ -107,14 +111,14 @@ impl PublicSockets {
     }
 }
 
-type Arrival = (Entrance, TcpStream, Ends);
+type Arrival = (Entrypoint, TcpStream, Ends);
 
-async fn next_arrival(listener: &(Entrance, TcpListener)) -> Option<(Arrival, &(Entrance, TcpListener))> {
+async fn next_arrival(listener: &(Entrypoint, TcpListener)) -> Option<(Arrival, &(Entrypoint, TcpListener))> {
     loop {
         match listener.1.accept().await {
             Ok((tcp, visitor)) => {
-                let Ok(door) = tcp.local_addr() else { continue };
-                return Some(((listener.0, tcp, Ends::new(visitor, door)), listener));
+                let Ok(ingress) = tcp.local_addr() else { continue };
+                return Some(((listener.0, tcp, Ends::new(visitor, ingress)), listener));
             }
             Err(error) => {
                 warn!(%error, "accepting a visitor failed");
@@ -126,7 +130,7 @@ async fn next_arrival(listener: &(Entrance, TcpListener)) -> Option<(Arrival, &(
 
 async fn read_header(
     proxies: &TrustedProxies,
-    (entrance, mut tcp, ends): Arrival,
+    (entrypoint, mut tcp, ends): Arrival,
     is_required: bool,
 ) -> io::Result<Arrival> {
     let read = async {
@@ -136,7 +140,7 @@ async fn read_header(
         proxies.read_client_addr(&mut tcp, ends.visitor).await
     };
     let visitor = timeout(PROXY_HEADER_TIMEOUT, read).await??;
-    Ok((entrance, tcp, Ends::new(visitor, ends.door)))
+    Ok((entrypoint, tcp, Ends::new(visitor, ends.ingress)))
 }
 
 /// Fails if a proxy begins with TLS instead of its header. Its visitors could otherwise send headers of their own unnoticed.

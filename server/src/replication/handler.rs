@@ -43,7 +43,7 @@ impl Handler for PeerHandler {
                     stream,
                     via.clone(),
                     self.raft_group.handoff.clone(),
-                    self.raft_group.door.subscribe(),
+                    self.raft_group.ingress.subscribe(),
                 ),
             );
         };

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use meetpoint_broker::{RelayAccess, Site};
-use meetpoint_door::Door;
+use meetpoint_ingress::Ingress;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_raft::{
     Address, Channel, Consensus, MAX_CONNECTIONS, RETRY_INTERVAL, SiteAddresses, Tasks, accept_each,
@@ -245,16 +245,16 @@ impl LeaderProxy {
     }
 }
 
-/// The leader's end: passes a client's connection on to the HTTP listener, or a visitor's to the door. Waits while this server begins to lead.
+/// The leader's end: passes a client's connection on to the HTTP listener, or a visitor's to the ingress. Waits while this server begins to lead.
 pub(super) async fn receive_client(
     mut stream: mux::Stream,
     via: Via,
     handoff: Handoff<Arrival>,
-    door: watch::Receiver<Weak<Door>>,
+    ingress: watch::Receiver<Weak<Ingress>>,
 ) {
     let Ok(Ok(head)) = timeout(HEAD_TIMEOUT, Channel::on(&mut stream).receive_frame()).await else { return };
     if let Some(header) = visitors::header(&head) {
-        visitors::receive(Either::Right(Box::new(stream)), header, door).await;
+        visitors::receive(Either::Right(Box::new(stream)), header, ingress).await;
     } else if let Some(ClientHeader { addr, security, arrived_at }) = ClientHeader::from_frame(&head) {
         let wire: Wire = Either::Right(Box::new(stream));
         let arrival = Arrival { wire, security, source: addr, at: arrived_at, via: Some(via) };

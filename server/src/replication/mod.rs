@@ -56,7 +56,7 @@ use crate::http::serve::PROTOCOLS;
 use crate::identity::Identity;
 use crate::listen::{bind_http_of, bind_metrics, shown};
 use crate::relay::RunningTurn;
-use crate::server::{DoorSockets, LeaderContext, RunError, StartError, probe_address};
+use crate::server::{IngressSockets, LeaderContext, RunError, StartError, probe_address};
 use crate::store::{OpenError, check_at_start, replica};
 use crate::unverified_tls::unverified_connector;
 use blocks::BlocksCopy;
@@ -98,7 +98,7 @@ impl RaftServer {
         let RaftSettings { addr, join, edge, secret } = settings;
         let (http, _) = bind_http_of(&config)?;
         config.http = http.local_addr()?;
-        let (metrics, public) = (bind_metrics(&config)?, DoorSockets::open(&config, None)?.sockets);
+        let (metrics, public) = (bind_metrics(&config)?, IngressSockets::open(&config, None)?.sockets);
         let in_use = |source| ConfigError::Bind { flag: "--raft-addr", addr, source };
         let listener = TcpListener::bind(addr).await.map_err(in_use)?;
         let addresses = AddressWatch::start(&config).await?;

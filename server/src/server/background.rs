@@ -114,7 +114,7 @@ fn notify_sources(config: &ServeConfig, app: &App) -> Sources {
         certificates: vec![
             Box::new(move |now| own_certificate(&identity, now).into_iter().collect()),
             Box::new(move |now| {
-                publishing.iter().flat_map(|publishing| door_certificates(publishing, now)).collect()
+                publishing.iter().flat_map(|publishing| ingress_certificates(publishing, now)).collect()
             }),
         ],
         is_draining: Box::new(move || drain.is_on()),
@@ -122,7 +122,7 @@ fn notify_sources(config: &ServeConfig, app: &App) -> Sources {
 }
 
 /// The certificates of published names that end soon, or can't be ordered.
-fn door_certificates(publishing: &Publishing, now: UnixMs) -> Vec<Certificate> {
+fn ingress_certificates(publishing: &Publishing, now: UnixMs) -> Vec<Certificate> {
     let given = publishing.given_certificate().and_then(|given| own_certificate(given, now));
     let given = given.map(|given| Certificate { name: "the published names".to_owned(), ..given });
     let ordered = publishing.failing_certificates().into_iter().map(|(name, status)| Certificate {

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use meetpoint_door::Entrance;
+use meetpoint_ingress::Entrypoint;
 use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::wire::StunServer;
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, JoinToken};
@@ -74,8 +74,8 @@ impl Info {
             url: url(config, sockets, &decision.verdict),
             stun: sockets.listen_addrs.stun_servers(sockets.external()),
             metrics: sockets.metrics.as_ref().and_then(|socket| socket.local_addr().ok()),
-            public_https: sockets.door.sockets.addr(Entrance::Https),
-            public_http: sockets.door.sockets.addr(Entrance::Http),
+            public_https: sockets.ingress.sockets.addr(Entrypoint::Https),
+            public_http: sockets.ingress.sockets.addr(Entrypoint::Http),
             stun_tcp: sockets.listen_addrs.tcp.clone(),
             stun_tls: sockets.listen_addrs.tls.clone(),
             effective: cluster.effective,

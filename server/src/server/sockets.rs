@@ -6,7 +6,7 @@ use std::sync::Arc;
 use meetpoint_relay::RelayKeys;
 use tokio::sync::watch;
 
-use super::{DoorSockets, LeaderContext, StartError};
+use super::{IngressSockets, LeaderContext, StartError};
 use crate::addresses::AddressWatch;
 use crate::config::{ConfigError, ServeConfig};
 use crate::identity::Identity;
@@ -22,7 +22,7 @@ pub(crate) struct Sockets {
     pub(crate) http_shown: SocketAddr,
     pub(crate) listen_addrs: ListenAddrs,
     pub(crate) turn: Turn,
-    pub(crate) door: DoorSockets,
+    pub(crate) ingress: IngressSockets,
     pub(crate) addresses: AddressWatch,
 }
 
@@ -57,8 +57,8 @@ impl Sockets {
         let http_addr = http.local_addr().map_err(wrong)?;
         listen_addrs.missing.extend(missing);
         let http_shown = shown(http_addr, config.listens_by_default.http);
-        let door = DoorSockets::open(config, leader_context.map(|context| &context.public))?;
-        Ok(Self { http, http_addr, http_shown, metrics, listen_addrs, turn, door, addresses })
+        let ingress = IngressSockets::open(config, leader_context.map(|context| &context.public))?;
+        Ok(Self { http, http_addr, http_shown, metrics, listen_addrs, turn, ingress, addresses })
     }
 
     /// The public address of this server, if the machine does not have it itself.

@@ -1,6 +1,6 @@
 //! Use cases for public addresses: the operator's grants, and the registry's memory of addresses and certificates.
 
-use meetpoint_door::Address;
+use meetpoint_ingress::Address;
 use meetpoint_proto::NodeId;
 use serde_json::json;
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use meetpoint_door::{Address, AddressPattern, Mode};
+use meetpoint_ingress::{Address, AddressPattern, Mode};
 use meetpoint_proto::id::TokenId;
 use meetpoint_proto::{NodeId, NodeName};
 use sqlx::{SqliteConnection, SqliteExecutor};

@@ -11,9 +11,9 @@ use serde_json::Value;
 
 mod blocks;
 mod disks;
-mod doors;
 mod failover;
 mod held;
+mod ingresses;
 mod joining;
 mod logs;
 mod membership;

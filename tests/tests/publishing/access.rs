@@ -11,7 +11,7 @@ use super::{Rig, WEB, assert_has, expect_line};
 
 #[track_caller]
 fn wait_for_answer(rig: &Rig, url: &str, part: &str) {
-    wait_until(|| rig.door.visit(&[url]).contains(part), || rig.door.visit(&[url]));
+    wait_until(|| rig.ingress.visit(&[url]).contains(part), || rig.ingress.visit(&[url]));
 }
 
 #[test]
@@ -19,7 +19,7 @@ fn nothing_is_published_until_the_operator_allows_it_and_only_as_long() {
     let rig = Rig::start(&[]);
     let mut up = rig.up("home", &["--publish", "web"], "home offers web");
     up.expect_log("the operator has not allowed home to publish", STEP_TIMEOUT).expect("a refusal");
-    assert_has(&rig.door.visit(&[WEB]), &[" 404"]);
+    assert_has(&rig.ingress.visit(&[WEB]), &[" 404"]);
 
     succeeds(&mut rig.operator(&["publish", "allow", "HOME", "--address", "photos"]));
     expect_line(&mut up, "web is published at");
@@ -33,14 +33,14 @@ fn nothing_is_published_until_the_operator_allows_it_and_only_as_long() {
         &rig.offer(&["--publish", "web=Photos"]),
         &["web is published at https://photos.example.test"],
     );
-    assert_has(&rig.door.visit(&[WEB]), &[" 404"]);
+    assert_has(&rig.ingress.visit(&[WEB]), &[" 404"]);
     assert_has(&succeeds(&mut rig.operator(&["publish"])), &["photos.example.test", "online"]);
 
     let mut visitor =
-        started(&mut rig.door.curl(&["--no-buffer", "https://photos.example.test/events"]), "first");
+        started(&mut rig.ingress.curl(&["--no-buffer", "https://photos.example.test/events"]), "first");
     succeeds(&mut rig.operator(&["publish", "deny", "home"]));
     assert!(!visitor.wait(STEP_TIMEOUT).expect("it is cut off").success());
-    assert_has(&rig.door.visit(&["https://photos.example.test"]), &[" 404"]);
+    assert_has(&rig.ingress.visit(&["https://photos.example.test"]), &[" 404"]);
     let (_, audit) = rig.server.operate_here("GET", "/v1/audit", "");
     assert_has(&audit.to_string(), &["publisher.put", "publisher.remove"]);
 }
@@ -53,14 +53,14 @@ fn address_of_an_absent_machine_shows_a_page_and_stays_its_own() {
     rig.up("home", &flags, "is published").kill().expect("it ends");
     // The former tunnel has not timed out yet.
     let mut up = rig.up("home", &flags, "is published");
-    assert_has(&rig.door.visit(&[url]), &[" 200"]);
+    assert_has(&rig.ingress.visit(&[url]), &[" 200"]);
     fails(&mut rig.operator(&["publish", "release", "photos"]), "is online");
     up.terminate().expect("it ends");
     wait_for_answer(&rig, url, " 503");
 
     rig.server.process.terminate().expect("it ends");
-    rig.server = Rig::serve(&rig.door, rig.server.http.port(), &[]);
-    let page = rig.door.visit(&["-H", "Accept: text/html", url]);
+    rig.server = Rig::serve(&rig.ingress, rig.server.http.port(), &[]);
+    let page = rig.ingress.visit(&["-H", "Accept: text/html", url]);
     assert_has(&page, &[" 503", "retry-after: 30", "text/html", "has been offline since"]);
     let mut other = rig.up("other", &flags, "other offers");
     other.expect_log("belongs to another machine", STEP_TIMEOUT).expect("a refusal");
@@ -75,20 +75,20 @@ fn password_or_link_admits_a_visitor() {
     let rig = Rig::start(&[]);
     rig.allow_all();
     // As Notepad saves it.
-    std::fs::write(rig.door.file("password"), "\u{feff}open sesame\r\n").expect("a file");
-    let password = format!("web=password-file:{}", rig.door.file("password").display());
+    std::fs::write(rig.ingress.file("password"), "\u{feff}open sesame\r\n").expect("a file");
+    let password = format!("web=password-file:{}", rig.ingress.file("password").display());
     let flags = ["--publish", "web", "--publish-with", &password, "--publish-with", "web=links"];
     let mut up = rig.up("home", &flags, "is published");
-    assert_has(&rig.door.visit(&["--user", "anna:wrong", WEB]), &[" 401", "www-authenticate: basic"]);
-    let admitted = rig.door.visit(&["--user", "anna:open sesame", WEB]);
+    assert_has(&rig.ingress.visit(&["--user", "anna:wrong", WEB]), &[" 401", "www-authenticate: basic"]);
+    let admitted = rig.ingress.visit(&["--user", "anna:open sesame", WEB]);
     assert!(admitted.contains(" 200") && !admitted.contains("authorization"), "{admitted}");
 
     let link = succeeds(&mut rig.command("home", &["link", "web", "--for", "7d"]));
     up.terminate().expect("it ends");
     let _up = rig.up("home", &flags, "is published");
-    assert_has(&rig.door.visit(&[link.trim()]), &[" 200", "get / http/1.1", "set-cookie"]);
+    assert_has(&rig.ingress.visit(&[link.trim()]), &[" 200", "get / http/1.1", "set-cookie"]);
     succeeds(&mut rig.command("home", &["link", "--revoke-all"]));
-    assert_has(&rig.door.visit(&[link.trim()]), &[" 401"]);
+    assert_has(&rig.ingress.visit(&[link.trim()]), &[" 401"]);
     rig.offer(&["--remove", "web"]);
     wait_for_answer(&rig, WEB, " 404");
 }
@@ -97,7 +97,7 @@ fn password_or_link_admits_a_visitor() {
 fn port_passes_bytes_on_with_the_visitors_address() {
     let rig = Rig::start(&[]);
     rig.allow_all();
-    let port = rig.door.port;
+    let port = rig.ingress.port;
     let flags = ["--publish", &format!("web={port}"), "--publish-with", "web=proxy-protocol"];
     let _up = rig.up("home", &flags, &format!("web is published at 127.0.0.1:{port}"));
     let mut visitor = TcpStream::connect(("127.0.0.1", port)).expect("a connection");

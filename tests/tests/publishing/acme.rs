@@ -262,8 +262,9 @@ fn sealed_offer_has_its_certificate_at_home_and_the_server_one_for_its_name() {
 }
 
 #[test]
-fn name_is_validated_by_http_if_tls_does_not_reach_the_door() {
-    let Some(lab) = lab_with(&["pebble"], "name_is_validated_by_http_if_tls_does_not_reach_the_door") else {
+fn name_is_validated_by_http_if_tls_does_not_reach_the_ingress() {
+    let Some(lab) = lab_with(&["pebble"], "name_is_validated_by_http_if_tls_does_not_reach_the_ingress")
+    else {
         return;
     };
     let (authority, site) = (Authority::start(&lab, 444), site_at(lab.server()));

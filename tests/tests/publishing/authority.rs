@@ -73,9 +73,10 @@ fn publish_until(words: &str, mut answer: impl FnMut(&str, &str, Value) -> (u16,
     });
     let rig = Rig::start(&[]);
     rig.allow_all();
-    std::fs::write(rig.door.file("root.pem"), root).expect("a file");
+    std::fs::write(rig.ingress.file("root.pem"), root).expect("a file");
     let mut up = rig.command("home", &["up", "--name=home", "--offer", &rig.site.offer("web")]);
-    up.args(["--publish=web", "--publish-with=web=sealed"]).env("SSL_CERT_FILE", rig.door.file("root.pem"));
+    up.args(["--publish=web", "--publish-with=web=sealed"])
+        .env("SSL_CERT_FILE", rig.ingress.file("root.pem"));
     up.arg(format!("--acme-directory=https://127.0.0.1:{port}/directory"));
     expect_logged(&started(&mut up, "home offers"), words);
 }

@@ -16,7 +16,7 @@ fn old_certificates_are_accepted_and_old_ciphers_are_named() {
     rig.allow_all();
     let openssl = |line: &str| {
         let mut openssl = Command::new("openssl");
-        openssl.current_dir(rig.door.folder.path()).args(line.split(' '));
+        openssl.current_dir(rig.ingress.folder.path()).args(line.split(' '));
         openssl
     };
     for (machine, key, options, status) in [
@@ -36,7 +36,7 @@ fn old_certificates_are_accepted_and_old_ciphers_are_named() {
         let up =
             rig.up(machine, &[&PUBLISH[..], &[&format!("router={port}")]].concat(), "router is published");
         assert_has(
-            &rig.door.visit(&["--http2", &ROUTER.replace("home", machine)]),
+            &rig.ingress.visit(&["--http2", &ROUTER.replace("home", machine)]),
             &[&format!("http/2{status}")],
         );
         if status == " 502" {
@@ -51,5 +51,5 @@ fn page_may_end_without_the_closing_alert() {
     rig.allow_all();
     let (port, _) = tls_server::start(|_, _, _| "HTTP/1.0 200 OK\r\n\r\nthe page".to_owned());
     let _up = rig.up("home", &[&PUBLISH[..], &[&format!("router={port}")]].concat(), "router is published");
-    assert_eq!(succeeds(&mut rig.door.curl(&[ROUTER])), "the page");
+    assert_eq!(succeeds(&mut rig.ingress.curl(&[ROUTER])), "the page");
 }

@@ -24,8 +24,8 @@ pub(crate) use site::Site;
 const DOMAIN: &str = "example.test";
 pub(crate) const WEB: &str = "https://web-home.example.test";
 
-/// The files and ports of a door on loopback.
-pub(crate) struct Door {
+/// The files and ports of an ingress on loopback.
+pub(crate) struct Ingress {
     folder: tempfile::TempDir,
     https: u16,
     http: u16,
@@ -33,7 +33,7 @@ pub(crate) struct Door {
     port: u16,
 }
 
-impl Door {
+impl Ingress {
     pub(crate) fn new() -> Self {
         let folder = tempfile::tempdir().expect("a directory");
         let made = rcgen::generate_simple_self_signed([format!("*.{DOMAIN}")]).expect("a certificate");
@@ -46,7 +46,7 @@ impl Door {
         self.folder.path().join(name)
     }
 
-    /// Gives this door the certificate of another one.
+    /// Gives this ingress the certificate of another one.
     pub(crate) fn with_certificate_of(&self, other: &Self) -> &Self {
         for name in ["cert.pem", "key.pem"] {
             std::fs::write(self.file(name), std::fs::read(other.file(name)).expect("a file"))
@@ -55,7 +55,7 @@ impl Door {
         self
     }
 
-    /// The flags of `meetpoint serve` for this door.
+    /// The flags of `meetpoint serve` for this ingress.
     pub(crate) fn flags(&self) -> Vec<String> {
         vec![
             format!("--public-domain={DOMAIN}"),
@@ -68,7 +68,7 @@ impl Door {
         ]
     }
 
-    /// curl, as a visitor of this door.
+    /// curl, as a visitor of this ingress.
     fn curl(&self, args: &[&str]) -> Command {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--show-error", "--max-time", "30", "--noproxy", "*", "--cacert"])
@@ -86,30 +86,30 @@ impl Door {
     }
 }
 
-/// A server with a door, and a web site to publish.
+/// A server with an ingress, and a web site to publish.
 struct Rig {
-    door: Door,
+    ingress: Ingress,
     server: Server,
     site: Site,
 }
 
 impl Rig {
     fn start(flags: &[&str]) -> Self {
-        let door = Door::new();
-        let server = Self::serve(&door, free_port(), flags);
-        Self { door, server, site: Site::on_loopback() }
+        let ingress = Ingress::new();
+        let server = Self::serve(&ingress, free_port(), flags);
+        Self { ingress, server, site: Site::on_loopback() }
     }
 
-    fn serve(door: &Door, port: u16, more: &[&str]) -> Server {
-        let flags = door.flags();
+    fn serve(ingress: &Ingress, port: u16, more: &[&str]) -> Server {
+        let flags = ingress.flags();
         let flags: Vec<&str> = flags.iter().map(String::as_str).chain(more.iter().copied()).collect();
-        Server::on_loopback_at(port, &door.file("data"), &flags)
+        Server::on_loopback_at(port, &ingress.file("data"), &flags)
     }
 
     /// A command of a machine.
     fn command(&self, machine: &str, args: &[&str]) -> Command {
         let mut command = member(Command::new(meetpoint()), &self.server);
-        command.env("XDG_CONFIG_HOME", self.door.file(machine)).args(args);
+        command.env("XDG_CONFIG_HOME", self.ingress.file(machine)).args(args);
         command
     }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use meetpoint::{Event, Events, Node};
-use meetpoint_door::{Link, Tunnel, UpgradeError, tunnel_path, upgrade};
+use meetpoint_ingress::{Link, Tunnel, UpgradeError, tunnel_path, upgrade};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 

@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 use std::path::Path;
 
-use meetpoint_door::{AccessKeys, Address, MAX_PUBLICATIONS, Mode, Offered, Publication};
+use meetpoint_ingress::{AccessKeys, Address, MAX_PUBLICATIONS, Mode, Offered, Publication};
 use meetpoint_proto::name::is_same_name;
 
 use crate::args::{PublishOption, Published, PublishedWith};

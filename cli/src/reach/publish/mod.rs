@@ -13,8 +13,9 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::future::BoxFuture;
 use meetpoint::Node;
-use meetpoint_door::{
-    Address, CertificateSettings, Certificates, Home, LETS_ENCRYPT, Outcome, Services, Tasks, Tunnel, Wire,
+use meetpoint_ingress::{
+    Address, CertificateSettings, Certificates, LETS_ENCRYPT, Outcome, Services, Tasks, Tunnel, TunnelClient,
+    Wire,
 };
 use meetpoint_proto::name::is_same_name;
 use serde::{Deserialize, Serialize};
@@ -36,7 +37,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) struct Publisher {
     table: Arc<OfferTable>,
     vault: FileVault,
-    home: Home,
+    client: TunnelClient,
     /// The certificates of sealed offers.
     certificates: Arc<Certificates>,
     flags: watch::Sender<Flags>,
@@ -94,14 +95,14 @@ impl Publisher {
         let certificates = Certificates::new(settings, vault.entries(), Box::new(vault.clone()));
         let stop = CancellationToken::new();
         let tasks = Tasks { halt: stop.clone(), ..Tasks::default() };
-        let home =
-            Home::new(table.clone(), certificates.clone(), tasks).map_err(|error| error.to_string())?;
+        let client = TunnelClient::new(table.clone(), certificates.clone(), tasks)
+            .map_err(|error| error.to_string())?;
         let (flags, tunnel, state) = (
             watch::Sender::default(),
             watch::Sender::default(),
             watch::Sender::new(State::Asking(String::new())),
         );
-        let publisher = Self { table, vault, home, certificates, flags, tunnel, state, stop };
+        let publisher = Self { table, vault, client, certificates, flags, tunnel, state, stop };
         publisher.set(Flags { published: args.published.clone(), options: args.published_with.clone() })?;
         Ok(publisher)
     }
@@ -124,7 +125,7 @@ impl Publisher {
         let flags = self.flags();
         let is_gone = |offer: &str| self.check_offer(offer).is_err();
         if flags.published.iter().any(|published| is_gone(&published.offer))
-            || self.home.has_moved_service(|offer| self.tcp_address(offer))
+            || self.client.has_moved_service(|offer| self.tcp_address(offer))
         {
             self.set(flags.without(is_gone))
         } else {
@@ -153,7 +154,7 @@ impl Publisher {
         for offered in &mut offers {
             offered.publication.service = self.tcp_address(&offered.publication.offer);
         }
-        self.home.set_offers(offers);
+        self.client.set_offers(offers);
         self.state.send_modify(|state| {
             if let State::Answered(server, _) = state {
                 *state = State::Asking(std::mem::take(server));
@@ -165,7 +166,7 @@ impl Publisher {
 
     /// A link to each name of an offer.
     pub(super) async fn links(&self, offer: &str, lifetime: Duration) -> Result<Vec<String>, String> {
-        let keys = self.home.access_keys(&offer.to_lowercase()).filter(|keys| keys.takes_links());
+        let keys = self.client.access_keys(&offer.to_lowercase()).filter(|keys| keys.takes_links());
         let keys = keys
             .ok_or_else(|| format!("{offer} takes no links: publish it with --publish-with {offer}=links"))?;
         self.settled().await;
@@ -220,7 +221,7 @@ impl Publisher {
                 vec![Report::Failed(printable(&format!("nothing is published: {reason}")))]
             }
             State::Answered(server, outcomes) => {
-                outcomes.iter().map(|outcome| report(server, self.home.complete(outcome))).collect()
+                outcomes.iter().map(|outcome| report(server, self.client.complete(outcome))).collect()
             }
         }
     }
@@ -248,7 +249,7 @@ impl Publisher {
             let tunnel = tunnels.borrow_and_update().clone();
             if let Some(tunnel) = tunnel {
                 tokio::select! {
-                    () = self.home.serve(&tunnel) => {}
+                    () = self.client.serve(&tunnel) => {}
                     () = self.send_publications(&tunnel) => {}
                     () = self.take_outcomes(&tunnel) => {}
                 }
@@ -261,14 +262,14 @@ impl Publisher {
     async fn send_publications(&self, tunnel: &Tunnel) {
         let mut flags = self.flags.subscribe();
         loop {
-            tunnel.send(&self.home.publications());
+            tunnel.send(&self.client.publications());
             let _ = flags.changed().await;
         }
     }
 
     async fn take_outcomes(&self, tunnel: &Tunnel) {
         while let Some(outcomes) = tunnel.receive::<Vec<Outcome>>().await {
-            self.home.set_outcomes(outcomes.clone());
+            self.client.set_outcomes(outcomes.clone());
             self.state.send_modify(|state| {
                 if let State::Asking(server) | State::Answered(server, _) = state {
                     *state = State::Answered(std::mem::take(server), outcomes);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use futures_util::future::BoxFuture;
-use meetpoint_door::Vault;
+use meetpoint_ingress::Vault;
 use meetpoint_io::file::{self, Mode};
 use parking_lot::Mutex;
 

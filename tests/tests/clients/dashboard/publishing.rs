@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::operator::{Operator, word};
 use super::{has_browser, up};
-use crate::publishing::Door;
+use crate::publishing::Ingress;
 
 const ADDRESSES: &str = "section[aria-label=Addresses]";
 
@@ -15,8 +15,8 @@ fn an_admin_decides_who_may_publish() {
     if !has_browser("an_admin_decides_who_may_publish") {
         return;
     }
-    let (door, dir) = (Door::new(), tempfile::tempdir().expect("a directory"));
-    let flags = door.flags();
+    let (ingress, dir) = (Ingress::new(), tempfile::tempdir().expect("a directory"));
+    let flags = ingress.flags();
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
     let server = Server::on_loopback(&dir.path().join("data"), &flags);
     let offer = format!("web={}", free_port());

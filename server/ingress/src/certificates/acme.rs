@@ -73,7 +73,7 @@ impl Issued {
     }
 }
 
-/// The door's answer to an authority's validation.
+/// The ingress's answer to an authority's validation.
 pub(super) enum Challenge {
     Tls(Arc<CertifiedKey>),
     Http { token: String, answer: String },
@@ -91,7 +91,7 @@ pub(super) struct Order<'a> {
 }
 
 impl Order<'_> {
-    /// Gets the certificate. `present` makes the door answer the validation.
+    /// Gets the certificate. `present` makes the ingress answer the validation.
     pub(super) async fn place(&self, present: impl Fn(Challenge)) -> Result<Issued, OrderError> {
         let client = Client::new().await.map_err(|error| error.to_string())?;
         let placed = self.try_place(&client, present).await;

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::upstream::Upstream;
-use crate::door::{Door, Permit};
+use crate::ingress::{Ingress, Permit};
 use crate::protocol::Ends;
 use crate::route::{Full, Route};
 use crate::wire::Wire;
@@ -30,7 +30,7 @@ pub(crate) enum Peer {
 }
 
 pub(super) struct Visitor {
-    pub(super) door: Arc<Door>,
+    pub(super) ingress: Arc<Ingress>,
     pub(super) peer: Peer,
     running: AtomicUsize,
     finished: Notify,
@@ -53,23 +53,24 @@ pub(super) struct Exchange {
 }
 
 impl Visitor {
-    pub(super) fn new(door: &Arc<Door>, peer: Peer) -> Arc<Self> {
+    pub(super) fn new(ingress: &Arc<Ingress>, peer: Peer) -> Arc<Self> {
         let (running, finished, idle) = Default::default();
-        Arc::new(Self { door: Arc::clone(door), peer, running, finished, idle })
+        Arc::new(Self { ingress: Arc::clone(ingress), peer, running, finished, idle })
     }
 
     /// The addresses of a request with these headers; `None` if a proxy names an invalid one.
     pub(super) fn ends(&self, headers: &HeaderMap) -> Option<Ends> {
         match self.peer {
             Peer::Visitor(ends) => Some(ends),
-            Peer::Proxy(ends) => {
-                Some(Ends::new(self.door.front.proxies.as_ref()?.visitor(ends.visitor, headers)?, ends.door))
-            }
+            Peer::Proxy(ends) => Some(Ends::new(
+                self.ingress.front.proxies.as_ref()?.visitor(ends.visitor, headers)?,
+                ends.ingress,
+            )),
         }
     }
 
     pub(super) fn begin(self: &Arc<Self>, route: Arc<Route>, ends: Ends) -> Result<Exchange, Full> {
-        let permit = self.door.acquire(&route, ends)?;
+        let permit = self.ingress.acquire(&route, ends)?;
         self.running.fetch_add(1, Relaxed);
         Ok(Exchange { visitor: Arc::clone(self), route, ends, _permit: permit })
     }

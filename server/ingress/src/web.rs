@@ -26,7 +26,7 @@ use meetpoint_io::http::IDLE_TIMEOUT;
 use tokio::time::timeout;
 
 use crate::address::Address;
-use crate::door::Door;
+use crate::ingress::Ingress;
 use crate::protocol::Ends;
 use crate::wire::{ByteStream, Wire};
 use bodies::ResponseBody;
@@ -50,11 +50,11 @@ const HTTP2_SEND_BUFFER_BYTES: usize = 64 * 1024;
 const ACME_PATH: &str = "/.well-known/acme-challenge/";
 
 pub(crate) async fn serve_http1(
-    door: &Arc<Door>,
+    ingress: &Arc<Ingress>,
     stream: impl ByteStream + 'static,
     peer: Peer,
 ) -> io::Result<()> {
-    let visitor = Visitor::new(door, peer);
+    let visitor = Visitor::new(ingress, peer);
     let service = service_fn(|request| proxy::answer(Arc::clone(&visitor), request));
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT);
@@ -65,13 +65,13 @@ pub(crate) async fn serve_http1(
 }
 
 pub(crate) async fn serve_http2(
-    door: &Arc<Door>,
+    ingress: &Arc<Ingress>,
     tls: impl ByteStream + 'static,
     ends: Ends,
 ) -> io::Result<()> {
-    let visitor = Visitor::new(door, Peer::Visitor(ends));
+    let visitor = Visitor::new(ingress, Peer::Visitor(ends));
     let service = service_fn(|request| proxy::answer(Arc::clone(&visitor), request));
-    let mut builder = http2::Builder::new(door.tasks.clone());
+    let mut builder = http2::Builder::new(ingress.tasks.clone());
     builder.max_concurrent_streams(MAX_HTTP2_STREAMS).max_header_list_size(MAX_HEAD_BYTES as u32);
     builder.initial_stream_window_size(HTTP2_STREAM_WINDOW_BYTES);
     // With less, stalled uploads would hold up the other requests. The limits on requests bound the memory.
@@ -91,7 +91,7 @@ where
         biased;
         served = &mut connection => return served.map_err(io::Error::other),
         () = visitor.idle_for(IDLE_TIMEOUT) => {}
-        () = visitor.door.tasks.stop.cancelled() => {}
+        () = visitor.ingress.tasks.stop.cancelled() => {}
     }
     shut_down(connection.as_mut());
     tokio::select! {
@@ -101,27 +101,28 @@ where
 }
 
 /// Serves the port for plain HTTP. No request goes from there to a service.
-pub(crate) async fn serve_plain(door: &Door, wire: Wire) -> io::Result<()> {
-    let service = service_fn(|request| std::future::ready(Ok::<_, Infallible>(answer_plain(door, &request))));
+pub(crate) async fn serve_plain(ingress: &Ingress, wire: Wire) -> io::Result<()> {
+    let service =
+        service_fn(|request| std::future::ready(Ok::<_, Infallible>(answer_plain(ingress, &request))));
     let connection = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(wire), service);
     timeout(PLAIN_TIMEOUT, connection).await?.map_err(io::Error::other)
 }
 
-fn answer_plain(door: &Door, request: &Request<Incoming>) -> Response<ResponseBody> {
+fn answer_plain(ingress: &Ingress, request: &Request<Incoming>) -> Response<ResponseBody> {
     let page = |page: Page| page.response(pages::wants_html(request.headers()));
     let Some((name, _)) = headers::host(request.uri(), request.headers()) else { return page(Page::Unknown) };
     let token = request.uri().path().strip_prefix(ACME_PATH);
-    if let Some(answer) = token.and_then(|token| door.certificates.http_answer(&name, token)) {
+    if let Some(answer) = token.and_then(|token| ingress.certificates.http_answer(&name, token)) {
         return Response::new(ResponseBody::text(answer));
     }
-    if door.route(&Address::Host(name.clone())).is_none() {
+    if ingress.route(&Address::Host(name.clone())).is_none() {
         return page(Page::Unknown);
     }
     // A redirect would lead to the same request again.
     if headers::is_forwarded_from(request.headers(), "https") {
         return page(Page::UnknownProxy);
     }
-    page(redirects::to_https(door, &name, request.uri()))
+    page(redirects::to_https(ingress, &name, request.uri()))
 }
 
 #[cfg(test)]
@@ -158,15 +159,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn stalled_uploads_hold_up_no_other_request() {
         let certificates = Certificates::new(CertificateSettings::default(), Vec::new(), Box::new(NoVault));
-        let door = Door::new(certificates, Front::default(), 10, Tasks::default()).unwrap();
+        let ingress = Ingress::new(certificates, Front::default(), 10, Tasks::default()).unwrap();
         let (origin, mut connections) = mpsc::channel::<DuplexStream>(1);
         let limit = Arc::new(NodeLimit::default());
         limit.set(10);
         let publication = Publication::new("web".to_owned(), None, Mode::Https);
-        door.set_routes([Route::new("a.test".parse().unwrap(), publication, Arc::new(origin), limit)]);
+        ingress.set_routes([Route::new("a.test".parse().unwrap(), publication, Arc::new(origin), limit)]);
         let (near, far) = duplex(1 << 16);
         let addr = ([127, 0, 0, 1], 1).into();
-        tokio::spawn(async move { serve_http2(&door, far, Ends::new(addr, addr)).await });
+        tokio::spawn(async move { serve_http2(&ingress, far, Ends::new(addr, addr)).await });
         let (mut sender, connection) =
             hyper::client::conn::http2::handshake(Tasks::default(), TokioIo::new(near)).await.unwrap();
         tokio::spawn(connection);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use meetpoint_door::HostName;
+use meetpoint_ingress::HostName;
 use meetpoint_proto::seed::Host;
 
 use super::StartError;
@@ -14,12 +14,12 @@ use crate::publishing::{Parts, PublicSockets, Publishing};
 use crate::service::Service;
 
 /// The parts of publishing that can refuse a configuration, and so are made before anything is stored.
-pub(crate) struct DoorSockets {
+pub(crate) struct IngressSockets {
     pub(crate) sockets: PublicSockets,
     given: Option<Arc<Identity>>,
 }
 
-impl DoorSockets {
+impl IngressSockets {
     /// Binds the listeners, or takes over those of one of several servers, and reads `--public-cert`.
     pub(crate) fn open(config: &ServeConfig, bound: Option<&PublicSockets>) -> Result<Self, ConfigError> {
         let sockets = bound.cloned().map_or_else(|| PublicSockets::bind(config.public.as_ref()), Ok)?;
@@ -28,7 +28,7 @@ impl DoorSockets {
         Ok(Self { sockets, given: given.transpose()?.map(Arc::new) })
     }
 
-    /// Makes the door. Other servers pass their visitors on to it.
+    /// Makes the ingress. Other servers pass their visitors on to it.
     pub(super) async fn publish(
         self,
         (config, url_host): (&ServeConfig, Option<&Host>),
@@ -51,7 +51,7 @@ impl DoorSockets {
                 .chain(seeds.chain(&config.external_ip).filter_map(public_name))
                 .collect(),
             can_order: raft_group.leaderless_since.is_none(),
-            visitors: meetpoint_door::Tasks {
+            visitors: meetpoint_ingress::Tasks {
                 tracker: tasks.work.clone(),
                 stop: tasks.soft.clone(),
                 halt: tasks.hard.clone(),
@@ -59,7 +59,7 @@ impl DoorSockets {
             tunnels: tasks.core.clone(),
         };
         let publishing = Publishing::open(settings, parts.sockets.front(config), parts).await?;
-        raft_group.door.send_replace(Arc::downgrade(&publishing.door));
+        raft_group.ingress.send_replace(Arc::downgrade(&publishing.ingress));
         Ok(Some(publishing))
     }
 }

@@ -1,4 +1,4 @@
-//! Redirects that lead to a public address: the door's own, and those in which a service names its inner address.
+//! Redirects that lead to a public address: the ingress's own, and those in which a service names its inner address.
 
 use std::net::IpAddr;
 
@@ -9,16 +9,16 @@ use meetpoint_proto::{AddressClass, addr};
 
 use super::pages::Page;
 use crate::address::HostName;
-use crate::door::Door;
+use crate::ingress::Ingress;
 use crate::protocol::Publication;
 
 /// The last labels of names that exist only in a local network.
 const LOCAL_DOMAINS: [&str; 5] = ["local", "localdomain", "lan", "internal", "arpa"];
 
 /// The answer to a request by plain HTTP.
-pub(super) fn to_https(door: &Door, name: &HostName, uri: &Uri) -> Page {
+pub(super) fn to_https(ingress: &Ingress, name: &HostName, uri: &Uri) -> Page {
     let target = uri.path_and_query().map(|target| target.as_str()).filter(|target| target.starts_with('/'));
-    Page::Moved(format!("{}{}", door.url(name), target.unwrap_or("/")))
+    Page::Moved(format!("{}{}", ingress.url(name), target.unwrap_or("/")))
 }
 
 /// Replaces the service's own address in the head of a response by `public`, the authority that the visitor has asked for.

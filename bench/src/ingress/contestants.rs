@@ -63,7 +63,7 @@ impl Machines {
             "-pkeyopt",
             "ec_paramgen_curve:P-256",
         ]);
-        openssl.args(["-nodes", "-keyout", "key.pem", "-out", "cert.pem", "-subj", "/CN=door"]);
+        openssl.args(["-nodes", "-keyout", "key.pem", "-out", "cert.pem", "-subj", "/CN=ingress"]);
         run_command(openssl.args(["-addext", &format!("subjectAltName=DNS:{HOST}")]))?;
         Ok(Self { server, home, program, folder })
     }

@@ -92,7 +92,7 @@ pub(crate) enum Full {
     Visitor,
     Offer,
     Node,
-    Door,
+    Ingress,
 }
 
 /// The place of one request or connection in the limits of its route and node.

@@ -1,4 +1,4 @@
-//! The node's end of a tunnel: connects the door's streams to the published offers, and to nothing else.
+//! The node's end of a tunnel: connects the ingress's streams to the published offers, and to nothing else.
 
 mod tls;
 
@@ -18,9 +18,9 @@ use tracing::{debug, warn};
 use crate::address::Address;
 use crate::certificates::Certificates;
 use crate::copy::copy;
-use crate::door::{Door, HTTP1, HTTP2};
-use crate::front::{Entrance, Front};
+use crate::front::{Entrypoint, Front};
 use crate::guard::AccessKeys;
+use crate::ingress::{HTTP1, HTTP2, Ingress};
 use crate::protocol::{Ends, Mode, Outcome, Publication, Visit};
 use crate::route::{NodeLimit, Origin, Route};
 use crate::tasks::Tasks;
@@ -60,11 +60,11 @@ impl Offered {
 }
 
 /// Serves the visitors of a node.
-pub struct Home {
+pub struct TunnelClient {
     services: Arc<dyn Services>,
     offers: Mutex<Vec<Arc<Service>>>,
     /// Ends the TLS of sealed offers.
-    sealed: Arc<Door>,
+    sealed: Arc<Ingress>,
     /// The session that is served, and the server's last outcomes.
     tunnel: Mutex<Option<Tunnel>>,
     outcomes: Mutex<Vec<Outcome>>,
@@ -75,17 +75,17 @@ struct Service {
     services: Arc<dyn Services>,
 }
 
-impl Home {
-    /// A home without offers. `certificates` are those of sealed offers.
+impl TunnelClient {
+    /// A client without offers. `certificates` are those of sealed offers.
     ///
     /// # Errors
-    /// As of [`Door::new`].
+    /// As of [`Ingress::new`].
     pub fn new(
         services: Arc<dyn Services>,
         certificates: Arc<Certificates>,
         tasks: Tasks,
     ) -> io::Result<Self> {
-        let sealed = Door::new(certificates, Front::default(), MAX_SEALED_REQUESTS_PER_SOURCE, tasks)?;
+        let sealed = Ingress::new(certificates, Front::default(), MAX_SEALED_REQUESTS_PER_SOURCE, tasks)?;
         let (offers, tunnel, outcomes) = Default::default();
         Ok(Self { services, offers, sealed, tunnel, outcomes })
     }
@@ -178,7 +178,7 @@ impl Home {
         while let Some((stream, visit)) = tunnel.accept().await {
             match self.service(&visit.offer) {
                 Some(service) if service.offered.publication.mode == Mode::Sealed => {
-                    self.sealed.admit(Entrance::Https, boxed(stream), visit.ends);
+                    self.sealed.admit(Entrypoint::Https, boxed(stream), visit.ends);
                 }
                 Some(service) => self.sealed.tasks.spawn(async move { service.serve(stream, visit).await }),
                 None => debug!("the server asks for an offer that is not published"),
@@ -206,7 +206,7 @@ impl Service {
         }
         let name = self.offered.publication.host.clone().unwrap_or_else(|| visit.address.to_string());
         let name = name.split(':').next().and_then(|name| ServerName::try_from(name.to_owned()).ok());
-        let name = name.unwrap_or_else(|| visit.ends.door.ip().into());
+        let name = name.unwrap_or_else(|| visit.ends.ingress.ip().into());
         tls::connect(wire, name, if visit.is_http2 { HTTP2 } else { HTTP1 }).await
     }
 }
@@ -223,14 +223,14 @@ impl Origin for Service {
 }
 
 /// The header of the PROXY protocol, version 1, whose two addresses are of one family.
-fn proxy_header(Ends { visitor, door }: Ends) -> String {
+fn proxy_header(Ends { visitor, ingress }: Ends) -> String {
     let as_v6 = |addr: SocketAddr| match addr.ip() {
         IpAddr::V4(ip) => ip.to_ipv6_mapped(),
         IpAddr::V6(ip) => ip,
     };
-    let addresses = match (visitor.ip(), door.ip()) {
-        (IpAddr::V4(visitor), IpAddr::V4(door)) => format!("TCP4 {visitor} {door}"),
-        _ => format!("TCP6 {} {}", as_v6(visitor), as_v6(door)),
+    let addresses = match (visitor.ip(), ingress.ip()) {
+        (IpAddr::V4(visitor), IpAddr::V4(ingress)) => format!("TCP4 {visitor} {ingress}"),
+        _ => format!("TCP6 {} {}", as_v6(visitor), as_v6(ingress)),
     };
-    format!("PROXY {addresses} {} {}\r\n", visitor.port(), door.port())
+    format!("PROXY {addresses} {} {}\r\n", visitor.port(), ingress.port())
 }

@@ -1,4 +1,4 @@
-//! The responses of the door itself. They show no text of a visitor or a node.
+//! The responses of the ingress itself. They show no text of a visitor or a node.
 
 use std::time::{Duration, SystemTime};
 
@@ -70,7 +70,7 @@ impl Page {
             Self::Full(Full::Node) => {
                 (busy, "This site's machine has as many visitors as the server allows it.")
             }
-            Self::Full(Full::Door) => (busy, "The server has as many visitors as it can take."),
+            Self::Full(Full::Ingress) => (busy, "The server has as many visitors as it can take."),
             Self::ServiceFailed => (
                 StatusCode::BAD_GATEWAY,
                 "This site's machine is online, but its service gives no valid answer.",

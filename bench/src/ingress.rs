@@ -28,9 +28,9 @@ const FIRST_BYTE_SAMPLES: usize = 41;
 /// Seconds before each measurement of many visitors, in which they connect.
 const WARM_UP_S: u64 = 4;
 
-/// The arguments of `meetpoint-bench door`.
+/// The arguments of `meetpoint-bench ingress`.
 #[derive(Debug, Args)]
-pub struct DoorArgs {
+pub struct IngressArgs {
     /// Megabytes of the download.
     #[arg(long, default_value_t = 1_000, value_name = "MB")]
     pub megabytes: u64,
@@ -144,7 +144,7 @@ impl Running<'_> {
 }
 
 /// Prints a row for each contestant, as Markdown.
-pub fn run(args: &DoorArgs) -> Result<(), BenchError> {
+pub fn run(args: &IngressArgs) -> Result<(), BenchError> {
     let program = program(args.meetpoint.as_deref())?;
     crate::run::prepare()?;
     let mut lab = Lab::new()?;

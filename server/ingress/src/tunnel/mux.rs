@@ -12,9 +12,9 @@ use super::frame::{self, Frame, HEADER_BYTES, Kind, Violation};
 use super::replay::ReplayBuffer;
 use crate::protocol::Visit;
 
-/// The streams that a door keeps open in one tunnel.
+/// The streams that an ingress keeps open in one tunnel.
 pub(super) const MAX_STREAMS: usize = 16_384;
-/// The streams that a node takes: it may still deliver the data of some that the door has dropped.
+/// The streams that a node takes: it may still deliver the data of some that the ingress has dropped.
 const MAX_ACCEPTED_STREAMS: usize = 2 * MAX_STREAMS;
 /// Frames are collected up to this size for one write to the link.
 const CHUNK_BYTES: usize = 48 * 1024;
@@ -23,11 +23,11 @@ const ACK_INTERVAL_BYTES: u64 = 256 * 1024;
 /// Streams wait while so many bytes are not acknowledged. At twice as many, the peer has stopped acknowledging.
 const MAX_UNACKNOWLEDGED_BYTES: u64 = 16 << 20;
 
-/// The end of a tunnel. Only the door opens streams.
+/// The end of a tunnel. Only the ingress opens streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Side {
-    Door,
-    Home,
+    Ingress,
+    Node,
 }
 
 pub(super) struct Mux {
@@ -150,7 +150,9 @@ impl Mux {
     }
 
     fn opened(&mut self, id: u64, payload: &[u8]) -> Result<(), Violation> {
-        if self.side == Side::Door || self.flows.contains_key(&id) || self.flows.len() >= MAX_ACCEPTED_STREAMS
+        if self.side == Side::Ingress
+            || self.flows.contains_key(&id)
+            || self.flows.len() >= MAX_ACCEPTED_STREAMS
         {
             return Err(Violation("a stream that it may not open"));
         }

@@ -32,7 +32,7 @@ pub(crate) const WRONG_PASSWORD_WINDOW: Duration = Duration::from_secs(60);
 /// The sources whose wrong passwords are counted. While the table is full, no further source can try one.
 const MAX_COUNTED_SOURCES: usize = 4_096;
 
-/// The keys by which a door checks visitors. They are never stored at the server.
+/// The keys by which an ingress checks visitors. They are never stored at the server.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessKeys {
     key: [u8; 32],
@@ -147,7 +147,7 @@ impl Guard {
         Self { keys, attempts: Mutex::default() }
     }
 
-    /// Admits a request, and takes the door's credentials out of it. Returns the `Set-Cookie` for its response, if it earns one.
+    /// Admits a request, and takes the ingress's credentials out of it. Returns the `Set-Cookie` for its response, if it earns one.
     pub(crate) fn check(
         &self,
         now: Now,
@@ -216,7 +216,7 @@ fn take_link(request: &mut Parts) -> Option<String> {
     Some(token)
 }
 
-/// Removes the door's cookie from the one `Cookie` header, and returns its token. Other cookies need not be text.
+/// Removes the ingress's cookie from the one `Cookie` header, and returns its token. Other cookies need not be text.
 fn take_cookie(request: &mut Parts) -> Option<String> {
     let cookies = request.headers.get(COOKIE)?.as_bytes().split(|byte| *byte == b';').map(<[u8]>::trim_ascii);
     let (own, rest): (Vec<_>, Vec<_>) =

@@ -1,4 +1,4 @@
-//! Each of several servers is a door to the published offers.
+//! Each of several servers is an ingress to the published offers.
 
 use std::process::Command;
 
@@ -7,17 +7,17 @@ use meetpoint_tests::command::started;
 use meetpoint_tests::poll::wait_until;
 
 use super::Servers;
-use crate::publishing::{Door, Site, WEB, allow_all, member};
+use crate::publishing::{Ingress, Site, WEB, allow_all, member};
 
 #[test]
-fn every_server_is_a_door_also_after_the_leader_is_killed() {
-    let (mut servers, doors, site) =
-        (Servers::bootstrap(), [(); 3].map(|()| Door::new()), Site::on_loopback());
+fn every_server_is_an_ingress_also_after_the_leader_is_killed() {
+    let (mut servers, ingresses, site) =
+        (Servers::bootstrap(), [(); 3].map(|()| Ingress::new()), Site::on_loopback());
     servers.running.remove(0).process.terminate().expect("a clean end");
     // Whichever server leads ends the visitors' TLS, so all have the same certificate.
-    let doors = doors.each_ref().map(|door| door.with_certificate_of(&doors[0]));
-    for (number, door) in doors.iter().enumerate() {
-        let mut flags = door.flags();
+    let ingresses = ingresses.each_ref().map(|ingress| ingress.with_certificate_of(&ingresses[0]));
+    for (number, ingress) in ingresses.iter().enumerate() {
+        let mut flags = ingress.flags();
         flags.extend((number > 0).then(|| format!("--join={}", servers.raft[0])));
         servers.start(number, &flags.iter().map(String::as_str).collect::<Vec<_>>());
         servers.until(|list| list.iter().filter(|server| server["role"] != "learner").count() == number + 1);
@@ -29,12 +29,13 @@ fn every_server_is_a_door_also_after_the_leader_is_killed() {
         up.args(["up", "--name=home", "--offer", &site.offer("web"), "--publish=web"]),
         "is published",
     );
-    let is_served =
-        |door: &Door| door.visit(&["--interface", "127.0.0.9", WEB]).contains("x-forwarded-for: 127.0.0.9");
-    assert_eq!(doors.map(is_served), [true; 3]);
+    let is_served = |ingress: &Ingress| {
+        ingress.visit(&["--interface", "127.0.0.9", WEB]).contains("x-forwarded-for: 127.0.0.9")
+    };
+    assert_eq!(ingresses.map(is_served), [true; 3]);
 
     servers.running.remove(0).process.kill().expect("it ends");
-    for door in &doors[1..] {
-        wait_until(|| is_served(door), || door.visit(&[WEB]));
+    for ingress in &ingresses[1..] {
+        wait_until(|| is_served(ingress), || ingress.visit(&[WEB]));
     }
 }

@@ -39,7 +39,7 @@ pub(super) async fn answer(
 
 async fn forward(visitor: &Arc<Visitor>, request: Request<Incoming>) -> Result<Response<ResponseBody>, Page> {
     let (mut head, body) = request.into_parts();
-    let body = RequestBody::new(&head, body, &visitor.door.tasks);
+    let body = RequestBody::new(&head, body, &visitor.ingress.tasks);
     if head.method == Method::CONNECT {
         return Err(Page::Connect);
     }
@@ -47,9 +47,9 @@ async fn forward(visitor: &Arc<Visitor>, request: Request<Incoming>) -> Result<R
     let authority = authority.to_owned();
     let ends = visitor.ends(&head.headers).ok_or(Page::NoVisitor)?;
     let source = ends.visitor.ip();
-    let route = visitor.door.route(&Address::Host(name.clone())).ok_or(Page::Unknown)?;
+    let route = visitor.ingress.route(&Address::Host(name.clone())).ok_or(Page::Unknown)?;
     if matches!(visitor.peer, Peer::Proxy(_)) && headers::is_forwarded_from(&head.headers, "http") {
-        return Err(redirects::to_https(&visitor.door, &name, &head.uri));
+        return Err(redirects::to_https(&visitor.ingress, &name, &head.uri));
     }
     if route.publication().mode != Mode::Https {
         return Err(Page::Misdirected);
@@ -78,7 +78,7 @@ async fn forward(visitor: &Arc<Visitor>, request: Request<Incoming>) -> Result<R
         return Ok(Response::from_parts(head, ResponseBody::proxied(body, upstream, exchange)));
     }
     let (visitor_side, service_side) = upgrade.zip(head.extensions.remove()).ok_or(Page::ServiceFailed)?;
-    visitor.door.tasks.spawn(join_upgraded(visitor_side, service_side, upstream, exchange));
+    visitor.ingress.tasks.spawn(join_upgraded(visitor_side, service_side, upstream, exchange));
     Ok(Response::from_parts(head, ResponseBody::text(String::new())))
 }
 
@@ -144,7 +144,7 @@ async fn send_grpc(
     let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
     let uri = Uri::builder().scheme("http").authority(host.as_bytes()).path_and_query(target);
     head.uri = uri.build().map_err(io::Error::other)?;
-    let upstream = Upstream::http2(exchange.connect(true).await?, exchange.visitor.door.tasks.clone());
+    let upstream = Upstream::http2(exchange.connect(true).await?, exchange.visitor.ingress.tasks.clone());
     send_on(exchange, Some(upstream.await.map_err(io::Error::other)?), Request::from_parts(head, body)).await
 }
 

@@ -21,7 +21,7 @@ pub(crate) const HTTP1: &[u8] = b"http/1.1";
 const DEFAULT_HTTPS_PORT: u16 = 443;
 
 /// The routes of all public addresses, and the limits on visitors.
-pub struct Door {
+pub struct Ingress {
     routes: RwLock<HashMap<Address, Arc<Route>>>,
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) tls: Arc<ServerConfig>,
@@ -37,11 +37,11 @@ pub(crate) struct Permit {
     _route: RoutePermit,
 }
 
-impl Door {
+impl Ingress {
     /// The connections of all visitors at a time, and likewise their requests.
     pub const MAX_CONNECTIONS: usize = 16_384;
 
-    /// A door without routes. One source may have `max_per_source` requests and passed-on connections at a time.
+    /// An ingress without routes. One source may have `max_per_source` requests and passed-on connections at a time.
     ///
     /// # Errors
     /// TLS can't be set up, which is a fault of the build or of the system's random numbers.
@@ -106,7 +106,7 @@ impl Door {
     pub(crate) fn acquire(&self, route: &Arc<Route>, ends: Ends) -> Result<Permit, Full> {
         let visitor = self.requests.acquire(Some(ends.visitor.ip())).map_err(|limit| match limit {
             LimitReached::PerSource => Full::Visitor,
-            LimitReached::Total => Full::Door,
+            LimitReached::Total => Full::Ingress,
         })?;
         Ok(Permit { _visitor: visitor, _route: route.acquire()? })
     }

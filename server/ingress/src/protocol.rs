@@ -114,15 +114,16 @@ pub struct Ends {
     /// The visitor's address.
     pub visitor: SocketAddr,
     /// The server's address that the visitor has connected to.
-    pub door: SocketAddr,
+    #[serde(rename = "door")]
+    pub ingress: SocketAddr,
 }
 
 impl Ends {
     /// The addresses of a connection. IPv4 addresses are unmapped, as a socket for both families reports them in IPv6 form.
     #[must_use]
-    pub fn new(visitor: SocketAddr, door: SocketAddr) -> Self {
+    pub fn new(visitor: SocketAddr, ingress: SocketAddr) -> Self {
         let canonical = |addr: SocketAddr| SocketAddr::new(addr.ip().to_canonical(), addr.port());
-        Self { visitor: canonical(visitor), door: canonical(door) }
+        Self { visitor: canonical(visitor), ingress: canonical(ingress) }
     }
 }
 
@@ -132,6 +133,6 @@ pub struct Visit {
     pub(crate) offer: String,
     pub(crate) address: Address,
     pub(crate) ends: Ends,
-    /// The door speaks HTTP/2 to the service.
+    /// The ingress speaks HTTP/2 to the service.
     pub(crate) is_http2: bool,
 }

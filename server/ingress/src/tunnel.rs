@@ -1,4 +1,4 @@
-//! The tunnel between a door and a node: many streams over one TCP connection that the node has opened.
+//! The tunnel between an ingress and a node: many streams over one TCP connection that the node has opened.
 //!
 //! A tunnel is a session, and outlives its connection (the link). Both ends keep what the other has not acknowledged, and continue on the
 //! next link where the other has stopped. So streams survive a change of the node's address.
@@ -6,7 +6,7 @@
 //! HTTP/2 and yamux have no such resumption. HTTP/2 also has one window size for all streams, and yamux reports a reset as a regular end.
 //!
 //! A link begins with a greeting of each side, the node's first: the session's id (16 bytes, zero for none) and the number of bytes
-//! received in it (8 bytes). The door answers with another id if it can't continue the session. Frames follow (`frame`).
+//! received in it (8 bytes). The ingress answers with another id if it can't continue the session. Frames follow (`frame`).
 
 mod flow;
 mod frame;
@@ -65,7 +65,7 @@ impl Tunnel {
         Self { id, state: Arc::new(Mutex::new(state)) }
     }
 
-    /// The node's greeting. The link continues `former` if the door still has it; otherwise that is closed, and the link has a new session.
+    /// The node's greeting. The link continues `former` if the ingress still has it; otherwise that is closed, and the link has a new session.
     /// The former link must have been dropped.
     ///
     /// # Errors
@@ -77,7 +77,7 @@ impl Tunnel {
         let (id, peer_received) = read_greeting(&mut stream).await?;
         let tunnel = former.filter(|former| former.id == id).cloned().unwrap_or_else(|| {
             former.inspect(|former| former.close());
-            Self::new(id, Side::Home)
+            Self::new(id, Side::Node)
         });
         let Some((generation, _)) = tunnel.attach(peer_received) else {
             tunnel.close();
@@ -86,7 +86,7 @@ impl Tunnel {
         Ok(Link::new(tunnel, generation, stream))
     }
 
-    /// The door's greeting. The link continues `former`, the same node's session, if the node asks for that; otherwise it has a new one.
+    /// The ingress's greeting. The link continues `former`, the same node's session, if the node asks for that; otherwise it has a new one.
     ///
     /// # Errors
     /// The connection fails.
@@ -99,7 +99,7 @@ impl Tunnel {
             None => {
                 let mut id = [0; 16];
                 getrandom::fill(&mut id).map_err(|error| io::Error::other(error.to_string()))?;
-                let tunnel = Self::new(SessionId::from_be_bytes(id), Side::Door);
+                let tunnel = Self::new(SessionId::from_be_bytes(id), Side::Ingress);
                 (tunnel.attach(0).ok_or(io::ErrorKind::NotConnected)?, tunnel)
             }
         };
@@ -178,7 +178,7 @@ impl Tunnel {
         Ok(Stream { tunnel: self.clone(), id })
     }
 
-    /// The door's next stream; `None` once the session has ended.
+    /// The ingress's next stream; `None` once the session has ended.
     pub(crate) async fn accept(&self) -> Option<(Stream, Visit)> {
         let (id, visit) = poll_fn(|cx| self.lock().mux.poll_accept(cx)).await?;
         Some((Stream { tunnel: self.clone(), id }, visit))

@@ -75,7 +75,7 @@ pub type GivenCertificate = Box<dyn Fn(&HostName) -> Option<Arc<CertifiedKey>> +
 pub struct CertificateSettings {
     /// The URL of the ACME directory; `None` if nothing is ordered.
     pub directory: Option<String>,
-    /// Whether the door has a port for plain HTTP, at which an authority can validate too.
+    /// Whether the ingress has a port for plain HTTP, at which an authority can validate too.
     pub has_http: bool,
     /// The operator's certificate. Its names are not ordered.
     pub given: Option<GivenCertificate>,
@@ -104,7 +104,7 @@ pub struct CertificateStatus {
     pub keeps_failing: bool,
 }
 
-/// The certificates of a door.
+/// The certificates of an ingress.
 pub struct Certificates {
     settings: CertificateSettings,
     vault: Box<dyn Vault>,

@@ -4,10 +4,10 @@ use crate::tunnel::flow::INITIAL_WINDOW_BYTES;
 
 /// Both ends of a session, and the bytes that wait on each one's link.
 struct Pair {
-    door: Mux,
-    home: Mux,
-    to_door: BytesMut,
-    to_home: BytesMut,
+    ingress: Mux,
+    node: Mux,
+    to_ingress: BytesMut,
+    to_node: BytesMut,
 }
 
 fn cx() -> Context<'static> {
@@ -43,36 +43,36 @@ fn read(mux: &mut Mux, id: u64) -> (Vec<u8>, Option<Result<(), ErrorKind>>) {
 
 impl Pair {
     fn new() -> Self {
-        let (door, home) = (Mux::new(Side::Door), Mux::new(Side::Home));
-        Self { door, home, to_door: BytesMut::new(), to_home: BytesMut::new() }
+        let (ingress, node) = (Mux::new(Side::Ingress), Mux::new(Side::Node));
+        Self { ingress, node, to_ingress: BytesMut::new(), to_node: BytesMut::new() }
     }
 
     fn exchange(&mut self) {
-        transmit(&mut self.door, &mut self.to_home);
-        self.home.receive(&mut self.to_home).unwrap();
-        transmit(&mut self.home, &mut self.to_door);
-        self.door.receive(&mut self.to_door).unwrap();
+        transmit(&mut self.ingress, &mut self.to_node);
+        self.node.receive(&mut self.to_node).unwrap();
+        transmit(&mut self.node, &mut self.to_ingress);
+        self.ingress.receive(&mut self.to_ingress).unwrap();
     }
 
     fn open(&mut self) -> u64 {
         let ends = Ends::new("192.0.2.1:1".parse().unwrap(), "192.0.2.2:443".parse().unwrap());
         let visit =
             Visit { offer: "web".to_owned(), address: "a.test".parse().unwrap(), ends, is_http2: false };
-        let id = self.door.open(visit.clone()).unwrap();
+        let id = self.ingress.open(visit.clone()).unwrap();
         self.exchange();
-        assert_eq!(self.home.poll_accept(&cx()), Poll::Ready(Some((id, visit))));
+        assert_eq!(self.node.poll_accept(&cx()), Poll::Ready(Some((id, visit))));
         id
     }
 
-    /// Lets the home send for one round trip, and returns how much.
+    /// Lets the node send for one round trip, and returns how much.
     fn download(&mut self, id: u64) -> usize {
         let mut total = 0;
         loop {
-            let written = write(&mut self.home, id, &[7; 1 << 14]);
-            transmit(&mut self.home, &mut self.to_door);
+            let written = write(&mut self.node, id, &[7; 1 << 14]);
+            transmit(&mut self.node, &mut self.to_ingress);
             total += written;
             if written == 0 {
-                self.door.receive(&mut self.to_door).unwrap();
+                self.ingress.receive(&mut self.to_ingress).unwrap();
                 return total;
             }
         }
@@ -87,19 +87,21 @@ fn data_arrives_once_and_in_order_wherever_links_break() {
         let id = pair.open();
         let (mut sent, mut arrived, mut cut) = (0, Vec::new(), 0);
         while arrived.len() < data.len() {
-            sent += write(&mut pair.home, id, &data[sent..]);
-            transmit(&mut pair.home, &mut pair.to_door);
-            transmit(&mut pair.door, &mut pair.to_home);
+            sent += write(&mut pair.node, id, &data[sent..]);
+            transmit(&mut pair.node, &mut pair.to_ingress);
+            transmit(&mut pair.ingress, &mut pair.to_node);
             cut += step;
             assert!(cut < 1_000 * step, "the transfer has stalled at {} bytes", arrived.len());
-            for (mux, link) in [(&mut pair.door, &mut pair.to_door), (&mut pair.home, &mut pair.to_home)] {
+            for (mux, link) in
+                [(&mut pair.ingress, &mut pair.to_ingress), (&mut pair.node, &mut pair.to_node)]
+            {
                 link.truncate(cut % (link.len() + 1));
                 mux.receive(link).unwrap();
                 link.clear();
             }
-            assert!(pair.door.resume(pair.home.received()) && pair.home.resume(pair.door.received()));
+            assert!(pair.ingress.resume(pair.node.received()) && pair.node.resume(pair.ingress.received()));
             pair.exchange();
-            arrived.extend(read(&mut pair.door, id).0);
+            arrived.extend(read(&mut pair.ingress, id).0);
         }
         assert!(arrived == data, "{step}");
     }
@@ -110,17 +112,17 @@ fn reset_follows_the_data_and_is_no_regular_end() {
     for (is_finished, expect) in [(false, Err(ErrorKind::ConnectionReset)), (true, Ok(()))] {
         let mut pair = Pair::new();
         let id = pair.open();
-        write(&mut pair.home, id, b"413");
+        write(&mut pair.node, id, b"413");
         if is_finished {
-            pair.home.finish(id).unwrap();
+            pair.node.finish(id).unwrap();
         }
-        pair.home.release(id);
+        pair.node.release(id);
         pair.exchange();
-        assert_eq!(read(&mut pair.door, id), (b"413".to_vec(), Some(expect)));
-        assert!(matches!(pair.door.poll_write(id, &cx(), b"more"), Poll::Ready(Err(_))));
-        pair.door.release(id);
+        assert_eq!(read(&mut pair.ingress, id), (b"413".to_vec(), Some(expect)));
+        assert!(matches!(pair.ingress.poll_write(id, &cx(), b"more"), Poll::Ready(Err(_))));
+        pair.ingress.release(id);
         pair.exchange();
-        assert!(pair.door.flows.is_empty() && pair.home.flows.is_empty());
+        assert!(pair.ingress.flows.is_empty() && pair.node.flows.is_empty());
     }
 }
 
@@ -132,7 +134,7 @@ fn only_a_reader_that_keeps_up_gets_a_larger_window() {
     for _ in 0..5 {
         held += pair.download(stalled);
         rounds.push(pair.download(fast) / INITIAL_WINDOW_BYTES);
-        read(&mut pair.door, fast);
+        read(&mut pair.ingress, fast);
         pair.exchange();
     }
     assert_eq!(held, INITIAL_WINDOW_BYTES);
@@ -144,12 +146,12 @@ fn small_answer_goes_before_downloads() {
     let mut pair = Pair::new();
     let ids: Vec<u64> = (0..20).map(|_| pair.open()).collect();
     for id in &ids[1..] {
-        write(&mut pair.home, *id, &vec![0; 1 << 16]);
+        write(&mut pair.node, *id, &vec![0; 1 << 16]);
     }
-    write(&mut pair.home, ids[0], b"200");
-    let Poll::Ready(Some(first)) = pair.home.poll_transmit(&cx()) else { panic!("nothing to send") };
-    pair.door.receive(&mut first[..].into()).unwrap();
-    assert_eq!(read(&mut pair.door, ids[0]).0, b"200");
+    write(&mut pair.node, ids[0], b"200");
+    let Poll::Ready(Some(first)) = pair.node.poll_transmit(&cx()) else { panic!("nothing to send") };
+    pair.ingress.receive(&mut first[..].into()).unwrap();
+    assert_eq!(read(&mut pair.ingress, ids[0]).0, b"200");
 }
 
 #[test]
@@ -163,9 +165,9 @@ fn peer_that_breaks_the_protocol_is_refused() {
     ] {
         let mut pair = Pair::new();
         let id = pair.open();
-        frame::put(&mut pair.to_door, Kind::Data, id, b"x");
-        frame::put(&mut pair.to_door, kind, number, payload);
-        assert!(pair.door.receive(&mut pair.to_door).is_err(), "{kind:?}");
+        frame::put(&mut pair.to_ingress, Kind::Data, id, b"x");
+        frame::put(&mut pair.to_ingress, kind, number, payload);
+        assert!(pair.ingress.receive(&mut pair.to_ingress).is_err(), "{kind:?}");
     }
 }
 
@@ -173,8 +175,8 @@ fn peer_that_breaks_the_protocol_is_refused() {
 fn session_is_not_resumed_before_acknowledged_bytes() {
     let mut pair = Pair::new();
     pair.open();
-    pair.home.acknowledge();
+    pair.node.acknowledge();
     pair.exchange();
-    assert!(!pair.door.resume(0));
-    assert!(pair.door.resume(pair.home.received()));
+    assert!(!pair.ingress.resume(0));
+    assert!(pair.ingress.resume(pair.node.received()));
 }

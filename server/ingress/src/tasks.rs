@@ -3,7 +3,7 @@
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// The owner of a door's tasks, and the stages of its shutdown.
+/// The owner of an ingress's tasks, and the stages of its shutdown.
 #[derive(Debug, Clone, Default)]
 pub struct Tasks {
     /// Has all tasks.

@@ -14,9 +14,9 @@ use tracing::{debug, trace};
 use crate::address::Address;
 use crate::certificates::ACME_PROTOCOL;
 use crate::copy::copy;
-use crate::door::{Door, HTTP2, Permit};
-use crate::front::Entrance;
+use crate::front::Entrypoint;
 use crate::hello::{self, Hello};
+use crate::ingress::{HTTP2, Ingress, Permit};
 use crate::protocol::{Ends, Mode};
 use crate::route::Route;
 use crate::web::{self, Peer};
@@ -25,21 +25,23 @@ use crate::wire::{Wire, abort};
 /// Timeout for each half of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Door {
+impl Ingress {
     /// Serves a visitor's connection in a task of its own. A connection beyond the limits is reset.
-    pub fn admit(self: &Arc<Self>, entrance: Entrance, wire: Wire, ends: Ends) {
-        let source = self.front.source(entrance, ends);
+    pub fn admit(self: &Arc<Self>, entrypoint: Entrypoint, wire: Wire, ends: Ends) {
+        let source = self.front.source(entrypoint, ends);
         let Ok(permit) = self.connections.acquire(source) else {
             debug!(visitor = %ends.visitor, "too many connections of visitors; one was reset");
             return abort(wire);
         };
-        let door = Arc::clone(self);
+        let ingress = Arc::clone(self);
         self.tasks.spawn(async move {
-            let served = match entrance {
-                Entrance::Https => door.serve_tls(wire, ends).await,
-                Entrance::Http if source.is_none() => web::serve_http1(&door, wire, Peer::Proxy(ends)).await,
-                Entrance::Http => web::serve_plain(&door, wire).await,
-                Entrance::Port(port) => door.serve_port(port, wire, ends).await,
+            let served = match entrypoint {
+                Entrypoint::Https => ingress.serve_tls(wire, ends).await,
+                Entrypoint::Http if source.is_none() => {
+                    web::serve_http1(&ingress, wire, Peer::Proxy(ends)).await
+                }
+                Entrypoint::Http => web::serve_plain(&ingress, wire).await,
+                Entrypoint::Port(port) => ingress.serve_port(port, wire, ends).await,
             };
             if let Err(error) = served {
                 trace!(visitor = %ends.visitor, %error, "a visitor's connection ended");

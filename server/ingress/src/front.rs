@@ -1,4 +1,4 @@
-//! The ways to a door: its listeners, and the proxies before them.
+//! The ways to an ingress: its listeners, and the proxies before them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
@@ -10,7 +10,7 @@ use crate::protocol::Ends;
 
 /// The listener at which a visitor has arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Entrance {
+pub enum Entrypoint {
     /// The port for TLS, which all names share.
     Https,
     /// The port for plain HTTP, which redirects to HTTPS and answers ACME, or takes the requests of a proxy that has ended TLS.
@@ -28,7 +28,7 @@ pub trait Proxies: Send + Sync {
     fn visitor(&self, proxy: SocketAddr, headers: &HeaderMap) -> Option<SocketAddr>;
 }
 
-/// How visitors reach a door. By default they connect directly, at port 443.
+/// How visitors reach an ingress. By default they connect directly, at port 443.
 #[derive(Default)]
 pub struct Front {
     /// The port in URLs; `None` for 443.
@@ -42,8 +42,8 @@ pub struct Front {
 impl Front {
     /// The visitor whose limit a connection counts against; `None` for a proxy's connection, which has the requests of many.
     #[must_use]
-    pub fn source(&self, entrance: Entrance, ends: Ends) -> Option<IpAddr> {
-        let is_shared = self.ends_tls && entrance == Entrance::Http && self.is_proxy(ends);
+    pub fn source(&self, entrypoint: Entrypoint, ends: Ends) -> Option<IpAddr> {
+        let is_shared = self.ends_tls && entrypoint == Entrypoint::Http && self.is_proxy(ends);
         (!is_shared).then_some(ends.visitor.ip())
     }
 
