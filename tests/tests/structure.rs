@@ -35,7 +35,7 @@ const CRATES: [(&str, &[&str]); 9] = [
     (
         "server/raft/src",
         &[
-            "codec handover image release tasks",
+            "codec handover changeset release tasks",
             "accept channel restart types",
             "registry rpc",
             "confirmations released",

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 pub struct Agreed {
     /// The change's position, to be stored in that transaction.
     pub position: Vec<u8>,
-    /// Receives whether the commit succeeded. `false` ends the consensus; if it is dropped, the state machine applies the image itself.
+    /// Receives whether the commit succeeded. `false` ends the consensus; if it is dropped, the state machine applies the changeset itself.
     pub committed: oneshot::Sender<bool>,
 }
 
@@ -34,7 +34,7 @@ impl Handover {
         waiting.take_if(|(number, _)| *number == proposal).map(|(_, sender)| sender)
     }
 
-    /// Withdraws the waiting proposal, whose image is then applied like that of another server.
+    /// Withdraws the waiting proposal, whose changeset is then applied like that of another server.
     pub(crate) fn forget(&self) {
         self.0.lock().take();
     }

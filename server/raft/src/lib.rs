@@ -1,7 +1,7 @@
 //! Raft consensus between Meetpoint servers that share one registry.
 //!
-//! The leader turns each transaction of its registry into an [`Image`] of the changed rows, and commits only after a majority has that
-//! image on disk ([`Proposer`]). The other servers apply the images to their own registries ([`Registry`]). A snapshot is a copy of the
+//! The leader turns each transaction of its registry into a [`Changeset`] of the changed rows, and commits only after a majority has that
+//! changeset on disk ([`Proposer`]). The other servers apply the changesets to their own registries ([`Registry`]). A snapshot is a copy of the
 //! registry's file. [`Consensus`] is one server's part in all this; [`Recovery`] lets a server continue alone after a majority is lost for
 //! good.
 //!
@@ -21,6 +21,7 @@
 //! Deliberately absent: the registry's schema, HTTP, and the content of the connections that a [`Handler`] serves.
 
 mod accept;
+mod changeset;
 mod channel;
 mod codec;
 mod confirmations;
@@ -29,7 +30,6 @@ mod duplicate_id;
 mod followers;
 mod handle;
 mod handover;
-mod image;
 mod join;
 mod leadership;
 mod log;
@@ -57,10 +57,10 @@ mod types;
 use std::time::Duration;
 
 pub use accept::{MAX_CONNECTIONS, accept_each};
+pub use changeset::{Changeset, TableChanges, Value};
 pub use channel::{Channel, Transport};
 pub use consensus::{Consensus, Ended, Settings, StartError};
 pub use handover::Agreed;
-pub use image::{Image, TableImage, Value};
 pub use leadership::LEADER_LOST_TIMEOUT;
 pub use membership::{RemoveError, ServerState};
 pub use proposer::{NotLeading, Proposer};

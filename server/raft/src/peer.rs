@@ -265,7 +265,7 @@ fn fit(rpc: &AppendEntriesRequest<Types>, schema: &dyn Downgrade) -> AppendEntri
     let mut rpc = rpc.clone();
     for entry in &mut rpc.entries {
         if let EntryPayload::Normal(change) = &mut entry.payload {
-            change.image = Arc::new(schema.image(&change.image));
+            change.changeset = Arc::new(schema.changeset(&change.changeset));
         }
     }
     rpc

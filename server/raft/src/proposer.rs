@@ -10,10 +10,10 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;
 
+use crate::changeset::Changeset;
 use crate::codec::failed;
 use crate::handle::Raft;
 use crate::handover::{Agreed, Handover};
-use crate::image::Image;
 use crate::types::Change;
 
 /// How long a majority may take to store a change.
@@ -58,18 +58,18 @@ impl Proposer {
         let _ = failed.wait_for(|has_failed| *has_failed).await;
     }
 
-    /// Waits until a majority has stored the image of the leader's open transaction.
+    /// Waits until a majority has stored the changeset of the leader's open transaction.
     ///
     /// # Errors
     /// [`NotLeading`]; all further proposals fail too, until [`begin`](Self::begin).
-    pub async fn agree(&self, image: Image) -> Result<Agreed, NotLeading> {
+    pub async fn agree(&self, changeset: Changeset) -> Result<Agreed, NotLeading> {
         // The change would be made on a registry that lacks the one before, which may still be agreed upon.
         if self.has_failed() {
             return Err(NotLeading);
         }
         let proposal = self.last.fetch_add(1, Ordering::Relaxed);
         let agreed = self.handover.wait_for(proposal);
-        let write = self.raft.client_write(Change { proposal, image: Arc::new(image) });
+        let write = self.raft.client_write(Change { proposal, changeset: Arc::new(changeset) });
         tokio::select! {
             biased;
             Ok(agreed) = agreed => return Ok(agreed),
@@ -108,7 +108,7 @@ mod tests {
         let raft = Raft::new(1, config, network, log, machine.clone()).await.expect("a server");
         let proposer = Proposer::new(raft.clone(), machine.handover.clone());
         let proposer = proposer.expect("the leading side");
-        let agree = async || proposer.agree(Image::new()).await;
+        let agree = async || proposer.agree(Changeset::new()).await;
         assert!(agree().await.is_err(), "nobody leads");
 
         raft.initialize(BTreeMap::from([(1, Address::default())])).await.expect("it founds a service");

@@ -12,8 +12,8 @@ use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _, RaftStateMachine as _};
 use openraft::type_config::alias::{EntryOf, VoteOf};
 
+use crate::changeset::Changeset;
 use crate::codec::failed;
-use crate::image::Image;
 use crate::log::Log;
 use crate::registry::Registry;
 use crate::state_machine::StateMachine;
@@ -61,17 +61,17 @@ impl Recovery {
     }
 
     /// Makes this server the only one, and describes the changes of its log that the registry refuses. `audited` describes the audit
-    /// entries in an image: after the first refusal, all images that have some are left out too.
+    /// entries in a changeset: after the first refusal, all changesets that have some are left out too.
     ///
     /// # Errors
     /// A file can't be read or written; the recovery can be repeated.
-    pub async fn finish(mut self, audited: fn(&Image) -> Vec<String>) -> io::Result<Vec<String>> {
+    pub async fn finish(mut self, audited: fn(&Changeset) -> Vec<String>) -> io::Result<Vec<String>> {
         let left_out = self.apply_log(audited).await?;
         self.replace_log().await?;
         Ok(left_out)
     }
 
-    async fn apply_log(&mut self, audited: fn(&Image) -> Vec<String>) -> io::Result<Vec<String>> {
+    async fn apply_log(&mut self, audited: fn(&Changeset) -> Vec<String>) -> io::Result<Vec<String>> {
         let (mut last, _) = self.machine.applied_state().await?;
         let purged = self.log.get_log_state().await?.last_purged_log_id;
         let mut left_out = Vec::new();
@@ -90,12 +90,12 @@ impl Recovery {
             if Some(entry.log_id) <= last {
                 continue;
             }
-            let audited = audited(&change.image);
+            let audited = audited(&change.changeset);
             // The hash of each entry of the audit log covers the entry before.
             let follows_a_gap = !left_out.is_empty() && !audited.is_empty();
             let applied = match follows_a_gap {
                 true => Err(io::ErrorKind::InvalidData.into()),
-                false => self.machine.writer.lock().await.apply(&entry.log_id, &change.image).await,
+                false => self.machine.writer.lock().await.apply(&entry.log_id, &change.changeset).await,
             };
             match applied {
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -127,20 +127,20 @@ mod tests {
     use openraft::type_config::alias::LeaderIdOf;
 
     use super::*;
-    use crate::image::{TableImage, Value};
+    use crate::changeset::{TableChanges, Value};
     use crate::testing;
     use crate::types::Change;
 
     /// A change that stands for an entry of the audit log with this number.
     fn audited(seq: i64, action: &str) -> Change {
         let (table, columns) = (action.to_owned(), vec!["seq".to_owned()]);
-        let image =
-            vec![TableImage { table, columns, rows: vec![vec![Value::Integer(seq)]], gone: Vec::new() }];
-        Change { proposal: 0, image: Arc::new(image) }
+        let changeset =
+            vec![TableChanges { table, columns, rows: vec![vec![Value::Integer(seq)]], gone: Vec::new() }];
+        Change { proposal: 0, changeset: Arc::new(changeset) }
     }
 
-    fn actions(image: &Image) -> Vec<String> {
-        image.iter().map(|part| part.table.clone()).collect()
+    fn actions(changeset: &Changeset) -> Vec<String> {
+        changeset.iter().map(|part| part.table.clone()).collect()
     }
 
     /// Two servers, or one twice, may have made a change without the one before: then two entries of the audit log have one number.

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use tokio::sync::OwnedMutexGuard;
 
+use crate::changeset::Changeset;
 use crate::codec::{from_bytes, to_bytes};
-use crate::image::Image;
 use crate::types::LogId;
 
 /// The replicated database file. These functions are also called while the leader's own writer has the file open.
@@ -43,9 +43,10 @@ pub trait RegistryWriter: Send + Sync {
     /// Clears the position: the present rows become the initial state of a new log.
     fn forget_position(&mut self) -> BoxFuture<'_, io::Result<()>>;
 
-    /// Applies an image and stores its position, in one transaction. An error of the kind `InvalidData` means that the registry's
-    /// constraints refuse the image. The transaction may be deferred until the next call of any other function, here or of [`Registry`].
-    fn apply<'a>(&'a mut self, position: &'a [u8], image: &'a Image) -> BoxFuture<'a, io::Result<()>>;
+    /// Applies a changeset and stores its position, in one transaction. An error of the kind `InvalidData` means that the registry's
+    /// constraints refuse the changeset. The transaction may be deferred until the next call of any other function, here or of [`Registry`].
+    fn apply<'a>(&'a mut self, position: &'a [u8], changeset: &'a Changeset)
+    -> BoxFuture<'a, io::Result<()>>;
 
     /// Atomically replaces the registry by a copy of the snapshot. The snapshot's file stays.
     fn replace<'a>(&'a mut self, snapshot: &'a Path) -> BoxFuture<'a, io::Result<()>>;
@@ -54,10 +55,10 @@ pub trait RegistryWriter: Send + Sync {
     fn close(&mut self) -> BoxFuture<'_, io::Result<()>>;
 }
 
-/// Converts images and snapshots for a server of an older release, which knows fewer tables and columns.
+/// Converts changesets and snapshots for a server of an older release, which knows fewer tables and columns.
 pub trait Downgrade: Send + Sync {
-    /// The part of an image that the older server knows.
-    fn image(&self, image: &Image) -> Image;
+    /// The part of a changeset that the older server knows.
+    fn changeset(&self, changeset: &Changeset) -> Changeset;
 
     /// Copies a snapshot to a new file with the older schema.
     fn snapshot<'a>(&'a self, snapshot: &'a Path, copy: &'a Path) -> BoxFuture<'a, io::Result<()>>;
@@ -82,8 +83,8 @@ impl Writer {
     }
 
     /// An error of the kind `InvalidData` means that the registry's constraints refuse the change.
-    pub(crate) async fn apply(&mut self, log_id: &LogId, image: &Image) -> io::Result<()> {
-        self.0.apply(&to_bytes(log_id)?, image).await.map_err(|error| match error.kind() {
+    pub(crate) async fn apply(&mut self, log_id: &LogId, changeset: &Changeset) -> io::Result<()> {
+        self.0.apply(&to_bytes(log_id)?, changeset).await.map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => {
                 let what = format!("change {} does not fit the registry: {error}", log_id.index);
                 io::Error::new(io::ErrorKind::InvalidData, what)

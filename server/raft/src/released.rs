@@ -13,8 +13,8 @@ use openraft::{EntryPayload, Membership as Members};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::changeset::{Changeset, TableChanges, Value};
 use crate::codec::{from_bytes, to_bytes};
-use crate::image::{Image, TableImage, Value};
 use crate::rpc::{Request, Response};
 use crate::types::{Address, Change, Types};
 
@@ -33,7 +33,7 @@ fn entry(index: u64, payload: EntryPayload<Change, u64, Address>) -> EntryOf<Typ
     EntryOf::<Types> { log_id: log_id::<Types>(3, 1, index), payload }
 }
 
-fn image() -> Image {
+fn changeset() -> Changeset {
     let values = vec![
         Value::Null,
         Value::Integer(-1),
@@ -42,7 +42,7 @@ fn image() -> Image {
         Value::Blob(vec![0, 255]),
     ];
     let columns = ["a", "b", "c", "d", "e"].map(str::to_owned).to_vec();
-    vec![TableImage {
+    vec![TableChanges {
         table: "nodes".to_owned(),
         columns,
         rows: vec![values],
@@ -51,7 +51,7 @@ fn image() -> Image {
 }
 
 fn append() -> AppendEntriesRequest<Types> {
-    let change = Change { proposal: u64::MAX, image: Arc::new(image()) };
+    let change = Change { proposal: u64::MAX, changeset: Arc::new(changeset()) };
     AppendEntriesRequest {
         vote: VoteOf::<Types>::new_committed(3, 1),
         prev_log_id: Some(log_id::<Types>(2, 300, 127)),

@@ -1,7 +1,7 @@
 //! The Raft state machine: applies committed entries to the registry, and makes and installs snapshots.
 //!
 //! The leader has the effects of its own change in an open transaction already, so it only has to commit that ([`Handover`]). All other
-//! servers, and a server that leads no longer, apply the change's image.
+//! servers, and a server that leads no longer, apply the change's changeset.
 //!
 //! A snapshot is a copy of the registry's file. A server that is new, or was away for long, gets it instead of the changes that it covers.
 
@@ -101,16 +101,16 @@ impl StateMachine {
         }
     }
 
-    async fn change(&self, log_id: &LogId, Change { proposal, image }: Change) -> io::Result<()> {
+    async fn change(&self, log_id: &LogId, Change { proposal, changeset }: Change) -> io::Result<()> {
         if !self.is_committed(log_id, proposal).await? {
-            self.writer.lock().await.apply(log_id, &image).await.map_err(advise)?;
+            self.writer.lock().await.apply(log_id, &changeset).await.map_err(advise)?;
         }
         *self.newest.lock() = Some(*log_id);
         Ok(())
     }
 
     /// Has the leader commit its own change. False if the change is not the waiting proposal, or if the server is ending: then the
-    /// transaction was either rolled back, or committed, in which case applying the image changes nothing.
+    /// transaction was either rolled back, or committed, in which case applying the changeset changes nothing.
     async fn is_committed(&self, log_id: &LogId, proposal: u64) -> io::Result<bool> {
         let Some(writer) = self.handover.take(proposal) else { return Ok(false) };
         let (outcome, committed) = oneshot::channel();
@@ -357,7 +357,7 @@ mod tests {
 
     /// Applies an entry that changes the registry, or that does not.
     async fn apply(machine: &mut StateMachine, index: u64, changes: bool) {
-        let change = Change { proposal: 0, image: Arc::default() };
+        let change = Change { proposal: 0, changeset: Arc::default() };
         let payload = if changes { EntryPayload::Normal(change) } else { EntryPayload::Blank };
         let entry = EntryOf::<Types>::new(log_id(index), payload);
         machine.log.store(vec![entry.clone()]).await.expect("it is in the log");

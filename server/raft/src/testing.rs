@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::FIRST_SCHEMA;
+use crate::changeset::{Changeset, Value};
 use crate::channel::Credentials;
 use crate::codec::{failed, from_bytes, to_bytes};
 use crate::confirmations::Confirmations;
-use crate::image::{Image, Value};
 use crate::peer::Network;
 use crate::registry::{Downgrade, Registry, RegistryWriter};
 
@@ -55,7 +55,7 @@ pub(crate) fn network(registry: Arc<dyn Registry>, confirmations: Confirmations)
     Network::new(connector(), credentials(), registry, confirmations, &[])
 }
 
-/// A registry in this folder. It stores the integers of all images, and refuses one that it has already.
+/// A registry in this folder. It stores the integers of all changesets, and refuses one that it has already.
 pub(crate) fn registry(folder: &Path) -> Arc<dyn Registry> {
     Arc::new(IntegerSet(folder.join("registry")))
 }
@@ -116,10 +116,14 @@ impl RegistryWriter for IntegerSet {
             .boxed()
     }
 
-    fn apply<'a>(&'a mut self, position: &'a [u8], image: &'a Image) -> BoxFuture<'a, io::Result<()>> {
+    fn apply<'a>(
+        &'a mut self,
+        position: &'a [u8],
+        changeset: &'a Changeset,
+    ) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
             let mut integers = read(&self.0)?.integers;
-            for value in image.iter().flat_map(|part| &part.rows).flatten() {
+            for value in changeset.iter().flat_map(|part| &part.rows).flatten() {
                 if matches!(value, Value::Integer(integer) if !integers.insert(*integer)) {
                     return Err(io::ErrorKind::InvalidData.into());
                 }

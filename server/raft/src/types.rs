@@ -7,7 +7,7 @@ use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::alias::{LeaderIdOf, LogIdOf, StoredMembershipOf};
 use serde::{Deserialize, Serialize};
 
-use crate::image::Image;
+use crate::changeset::Changeset;
 
 openraft::declare_raft_types!(
     /// The types of the consensus library.
@@ -38,12 +38,12 @@ pub(crate) struct Change {
     /// The number by which the leader recognises its own change.
     pub(crate) proposal: u64,
     /// Shared by the parts of the consensus that have the entry at the same time.
-    pub(crate) image: Arc<Image>,
+    pub(crate) changeset: Arc<Changeset>,
 }
 
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} tables", self.image.len())
+        write!(f, "{} tables", self.changeset.len())
     }
 }
 

@@ -12,7 +12,7 @@ use thiserror::Error;
 use super::registry::RegistryFile;
 use crate::data_dir::files::{self, RAFT_FOLDER, RAFT_LOG};
 use crate::data_dir::{DataDir, DataError};
-use crate::store::image;
+use crate::store::changeset;
 
 /// A server can't go on alone. Nothing was changed, unless the cause is of the disk: then the command can be repeated.
 #[derive(Debug, Error)]
@@ -81,7 +81,7 @@ impl Survivor {
     /// [`RecoverError::Io`]; the command can be repeated.
     pub async fn go_on_alone(self) -> Result<Vec<String>, RecoverError> {
         self.recovery
-            .finish(image::audited)
+            .finish(changeset::audited)
             .await
             .map_err(|source| RecoverError::Io { path: self.data, source })
     }

@@ -1,8 +1,8 @@
-//! The registry's file as the consensus uses it: images of the leader's transactions, snapshots, and copies for older releases.
+//! The registry's file as the consensus uses it: changesets of the leader's transactions, snapshots, and copies for older releases.
 //!
 //! While this server leads, its [`Store`](crate::store::Store) writes to the file instead.
 //!
-//! A follower defers the images of joins for a moment, and applies them as one. That loses nothing: the Raft log has them, and the file's
+//! A follower defers the changesets of joins for a moment, and applies them as one. That loses nothing: the Raft log has them, and the file's
 //! position says from where to apply it after a crash. Whatever else uses the file applies them first.
 
 use std::io;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use meetpoint_io::file::{AtomicFile, Mode, remove_if_exists};
-use meetpoint_raft::{Downgrade, Image, Registry, RegistryWriter};
+use meetpoint_raft::{Changeset, Downgrade, Registry, RegistryWriter};
 use sqlx::{Connection as _, SqliteConnection};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::sleep;
@@ -21,11 +21,11 @@ use tracing::warn;
 
 use crate::data_dir::DataDir;
 use crate::data_dir::files::{self, ENCLOSED_FILES};
-use crate::store::image::{self, Apply, JoinedImages};
+use crate::store::changeset::{self, Apply, JoinedChangesets};
 use crate::store::older_schema::OlderSchema;
 use crate::store::{newest_schema, replica};
 
-/// How long the images of joins are deferred. A new leader applies what is left before it serves: some 5 ms.
+/// How long the changesets of joins are deferred. A new leader applies what is left before it serves: some 5 ms.
 const DEFER_TIME: Duration = Duration::from_millis(250);
 /// The time between two attempts to apply them.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ struct Shared {
     data: PathBuf,
     writer: Mutex<FollowerWriter>,
     credentials_changed: Notify,
-    /// Images may be deferred, because [`RegistryFile::apply_deferred`] runs.
+    /// Changesets may be deferred, because [`RegistryFile::apply_deferred`] runs.
     may_defer: AtomicBool,
     has_deferred: Notify,
 }
@@ -59,14 +59,14 @@ impl RegistryFile {
         self.0.credentials_changed.notified().await;
     }
 
-    /// Lets images be deferred, and applies them in time. Never returns.
+    /// Lets changesets be deferred, and applies them in time. Never returns.
     pub(super) async fn apply_deferred(&self) {
         loop {
             self.0.may_defer.store(true, Ordering::Relaxed);
             self.0.has_deferred.notified().await;
             sleep(DEFER_TIME).await;
             while let Err(error) = self.flush().await {
-                // The next image is applied at once, so the consensus gets the error too.
+                // The next changeset is applied at once, so the consensus gets the error too.
                 self.0.may_defer.store(false, Ordering::Relaxed);
                 warn!(%error, "the newest joins are not in the registry here yet; trying again");
                 sleep(RETRY_DELAY).await;
@@ -120,8 +120,8 @@ impl Registry for RegistryFile {
 }
 
 impl Downgrade for OlderSchema {
-    fn image(&self, image: &Image) -> Image {
-        self.fit(image)
+    fn changeset(&self, changeset: &Changeset) -> Changeset {
+        self.fit(changeset)
     }
 
     fn snapshot<'a>(&'a self, snapshot: &'a Path, copy: &'a Path) -> BoxFuture<'a, io::Result<()>> {
@@ -134,7 +134,7 @@ impl RegistryWriter for RegistryFile {
         Box::pin(async move {
             let mut writer = self.0.writer.lock().await;
             writer.flush().await?;
-            image::applied(&mut writer.open().await?.conn).await.map_err(io::Error::other)
+            changeset::applied(&mut writer.open().await?.conn).await.map_err(io::Error::other)
         })
     }
 
@@ -146,20 +146,24 @@ impl RegistryWriter for RegistryFile {
         })
     }
 
-    fn apply<'a>(&'a mut self, position: &'a [u8], image: &'a Image) -> BoxFuture<'a, io::Result<()>> {
+    fn apply<'a>(
+        &'a mut self,
+        position: &'a [u8],
+        changeset: &'a Changeset,
+    ) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
             let mut writer = self.0.writer.lock().await;
-            if self.0.may_defer.load(Ordering::Relaxed) && writer.open().await?.defer(position, image) {
+            if self.0.may_defer.load(Ordering::Relaxed) && writer.open().await?.defer(position, changeset) {
                 self.0.has_deferred.notify_one();
                 return Ok(());
             }
             writer.flush().await?;
             let Open { conn, apply, .. } = writer.open().await?;
-            commit(conn, apply, position, image).await?;
-            if image::has_files(image) {
+            commit(conn, apply, position, changeset).await?;
+            if changeset::has_files(changeset) {
                 writer.write_files().await?;
             }
-            if image::has_credentials(image) || image::has_files(image) {
+            if changeset::has_credentials(changeset) || changeset::has_files(changeset) {
                 self.0.credentials_changed.notify_one();
             }
             Ok(())
@@ -195,17 +199,17 @@ struct FollowerWriter {
 struct Open {
     conn: SqliteConnection,
     apply: Apply,
-    deferred: JoinedImages,
-    /// The position of the last deferred image; `None` if there is none.
+    deferred: JoinedChangesets,
+    /// The position of the last deferred changeset; `None` if there is none.
     deferred_position: Option<Vec<u8>>,
     /// Locks the directory.
     dir: DataDir,
 }
 
 impl Open {
-    /// Defers an image, unless it has to be applied on its own.
-    fn defer(&mut self, position: &[u8], image: &Image) -> bool {
-        let is_deferred = self.deferred.add(&self.apply, image);
+    /// Defers a changeset, unless it has to be applied on its own.
+    fn defer(&mut self, position: &[u8], changeset: &Changeset) -> bool {
+        let is_deferred = self.deferred.add(&self.apply, changeset);
         if is_deferred {
             self.deferred_position = Some(position.to_vec());
         }
@@ -213,19 +217,19 @@ impl Open {
     }
 }
 
-/// Applies an image and stores its position, in one transaction.
+/// Applies a changeset and stores its position, in one transaction.
 async fn commit(
     conn: &mut SqliteConnection,
     apply: &Apply,
     position: &[u8],
-    image: &Image,
+    changeset: &Changeset,
 ) -> io::Result<()> {
     let mut tx = conn.begin_with("BEGIN IMMEDIATE").await.map_err(io::Error::other)?;
-    apply.apply(&mut tx, image).await.map_err(|error| match error.is_of_constraint() {
+    apply.apply(&mut tx, changeset).await.map_err(|error| match error.is_of_constraint() {
         true => io::Error::new(io::ErrorKind::InvalidData, error),
         false => io::Error::other(error),
     })?;
-    image::set_applied(&mut tx, position).await.map_err(io::Error::other)?;
+    changeset::set_applied(&mut tx, position).await.map_err(io::Error::other)?;
     tx.commit().await.map_err(io::Error::other)
 }
 
@@ -236,18 +240,23 @@ impl FollowerWriter {
             let dir = DataDir::open(&self.data).map_err(io::Error::other)?;
             let mut conn = replica::open(&dir.file(files::REGISTRY)).await.map_err(io::Error::other)?;
             let apply = Apply::new(&mut conn).await.map_err(io::Error::other)?;
-            self.open =
-                Some(Open { conn, apply, deferred: JoinedImages::default(), deferred_position: None, dir });
+            self.open = Some(Open {
+                conn,
+                apply,
+                deferred: JoinedChangesets::default(),
+                deferred_position: None,
+                dir,
+            });
         }
         self.open.as_mut().ok_or_else(|| io::Error::other("the registry is closed"))
     }
 
-    /// Applies the deferred images. They stay if that fails.
+    /// Applies the deferred changesets. They stay if that fails.
     async fn flush(&mut self) -> io::Result<()> {
         if let Some(Open { conn, apply, deferred, deferred_position, .. }) = &mut self.open
             && let Some(position) = deferred_position
         {
-            commit(conn, apply, position, deferred.image()).await?;
+            commit(conn, apply, position, deferred.changeset()).await?;
             (*deferred, *deferred_position) = Default::default();
         }
         Ok(())
@@ -275,7 +284,7 @@ impl FollowerWriter {
     /// Writes the files that all servers share into the data directory, also for the operator's commands on this machine.
     async fn write_files(&mut self) -> io::Result<()> {
         let Open { conn, dir, .. } = self.open().await?;
-        for (name, content) in image::files(conn).await.map_err(io::Error::other)? {
+        for (name, content) in changeset::files(conn).await.map_err(io::Error::other)? {
             if !ENCLOSED_FILES.contains(&name.as_str()) {
                 continue;
             }
@@ -291,24 +300,24 @@ impl FollowerWriter {
 
 #[cfg(test)]
 mod tests {
-    use meetpoint_raft::{TableImage, Value};
+    use meetpoint_raft::{TableChanges, Value};
 
     use super::*;
 
-    /// The image of one entry of the audit log.
-    fn audit_entry(seq: i64, action: &str) -> Image {
+    /// The changeset of one entry of the audit log.
+    fn audit_entry(seq: i64, action: &str) -> Changeset {
         let text = |text: &str| Value::Text(text.to_owned());
         let (seq, at_ms, hash) = (Value::Integer(seq), Value::Integer(1_000), Value::Blob(vec![0; 32]));
         let row =
             vec![seq, at_ms, text("server"), Value::Null, text(action), text("default"), text("{}"), hash];
         let columns = ["seq", "at_ms", "actor", "source", "action", "target", "detail", "hash"];
         let columns = columns.map(str::to_owned).to_vec();
-        vec![TableImage { table: "audit".to_owned(), columns, rows: vec![row], gone: Vec::new() }]
+        vec![TableChanges { table: "audit".to_owned(), columns, rows: vec![row], gone: Vec::new() }]
     }
 
-    /// A recovery leaves out such an image, and describes it by its entries of the audit log.
+    /// A recovery leaves out such a changeset, and describes it by its entries of the audit log.
     #[tokio::test]
-    async fn image_that_breaks_a_constraint_is_refused_as_invalid_data() {
+    async fn changeset_that_breaks_a_constraint_is_refused_as_invalid_data() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut writer = RegistryFile::new(dir.path()).writer();
         writer.apply(b"1", &audit_entry(1, "first")).await.expect("a new entry");
@@ -316,7 +325,7 @@ mod tests {
         let refused = writer.apply(b"2", &second).await.expect_err("the number is taken");
         assert_eq!(refused.kind(), io::ErrorKind::InvalidData);
         assert_eq!(writer.position().await.expect("a position"), Some(b"1".to_vec()));
-        assert_eq!(image::audited(&second), ["second default"]);
+        assert_eq!(changeset::audited(&second), ["second default"]);
     }
 
     #[tokio::test]
@@ -339,11 +348,11 @@ mod tests {
         assert_eq!(writer.position().await.expect("a position"), None);
     }
 
-    /// The image of a node's row. `count` is the number of nodes, if it has changed.
-    fn node(key: u8, name: &str, count: Option<i64>) -> Image {
+    /// The changeset of a node's row. `count` is the number of nodes, if it has changed.
+    fn node(key: u8, name: &str, count: Option<i64>) -> Changeset {
         let part = |table: &str, row: Vec<(&str, Value)>| {
             let (columns, row) = row.into_iter().map(|(column, value)| (column.to_owned(), value)).unzip();
-            TableImage { table: table.to_owned(), columns, rows: vec![row], gone: Vec::new() }
+            TableChanges { table: table.to_owned(), columns, rows: vec![row], gone: Vec::new() }
         };
         let (one, text) = (Value::Integer(1), Value::Text(name.to_owned()));
         let mut row =
@@ -356,7 +365,7 @@ mod tests {
         [part("nodes", row)].into_iter().chain(count).collect()
     }
 
-    /// A registry that defers images. The caller applies them.
+    /// A registry that defers changesets. The caller applies them.
     fn deferring(data: &Path) -> RegistryFile {
         let registry = RegistryFile::new(data);
         registry.0.may_defer.store(true, Ordering::Relaxed);
@@ -368,8 +377,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn deferred_images_give_the_rows_of_single_ones() {
-        let images = [
+    async fn deferred_changesets_give_the_rows_of_single_ones() {
+        let changesets = [
             node(1, "a", Some(1)),
             node(2, "b", Some(2)),
             node(1, "c", None),
@@ -380,9 +389,9 @@ mod tests {
         ];
         let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
         let (mut single, mut joined) = (RegistryFile::new(dirs[0].path()), deferring(dirs[1].path()));
-        for (position, image) in (0..).zip(&images) {
-            single.apply(&[position], image).await.expect("it is applied");
-            joined.apply(&[position], image).await.expect("it is taken");
+        for (position, changeset) in (0..).zip(&changesets) {
+            single.apply(&[position], changeset).await.expect("it is applied");
+            joined.apply(&[position], changeset).await.expect("it is taken");
         }
         assert_eq!(
             stored_position(&joined).await,
@@ -393,13 +402,15 @@ mod tests {
         for mut registry in [single, joined] {
             registry.close().await.expect("it closes");
             assert_eq!(stored_position(&registry).await, Some(vec![6]));
-            rows.push(image::everything(&mut replica::open(&registry.path()).await.expect("the file")).await);
+            rows.push(
+                changeset::everything(&mut replica::open(&registry.path()).await.expect("the file")).await,
+            );
         }
         assert_eq!(rows[0], rows[1]);
     }
 
     #[tokio::test]
-    async fn deferred_images_are_applied_before_the_file_is_used_and_in_time() {
+    async fn deferred_changesets_are_applied_before_the_file_is_used_and_in_time() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut registry = deferring(dir.path());
         registry.apply(&[1], &node(1, "a", Some(1))).await.expect("it is taken");
@@ -416,7 +427,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn deferred_images_outlast_a_full_disk() {
+    async fn deferred_changesets_outlast_a_full_disk() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut registry = deferring(dir.path());
         let applier = registry.clone();

@@ -1,10 +1,10 @@
-//! The consensus as the leader's store uses it: a transaction is committed only after a majority has stored its image.
+//! The consensus as the leader's store uses it: a transaction is committed only after a majority has stored its changeset.
 
 use std::path::PathBuf;
 
 use futures_util::future::BoxFuture;
 use meetpoint_io::file::Stamp;
-use meetpoint_raft::{Agreed, Image, NotLeading, Proposer};
+use meetpoint_raft::{Agreed, Changeset, NotLeading, Proposer};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -64,7 +64,7 @@ impl Replicas for RaftReplicas {
         files
     }
 
-    fn agree(&self, image: Image) -> BoxFuture<'_, Result<Agreed, StoreError>> {
+    fn agree(&self, changeset: Changeset) -> BoxFuture<'_, Result<Agreed, StoreError>> {
         Box::pin(async move {
             if self.proposer.has_failed() {
                 return Err(StoreError::NotLeading);
@@ -74,7 +74,7 @@ impl Replicas for RaftReplicas {
                 self.is_full.notify_one();
                 return Err(StoreError::Full);
             }
-            self.proposer.agree(image).await.map_err(|NotLeading| StoreError::NotLeading)
+            self.proposer.agree(changeset).await.map_err(|NotLeading| StoreError::NotLeading)
         })
     }
 }

@@ -6,13 +6,13 @@
 
 pub(crate) mod audit;
 pub(crate) mod backup;
+pub(crate) mod changeset;
 mod check;
 pub(crate) mod cluster_secrets;
 pub(crate) mod clusters;
 mod damage;
 pub(crate) mod decisions;
 pub(crate) mod foreign;
-pub(crate) mod image;
 pub(crate) mod leases;
 pub(crate) mod log_holders;
 pub(crate) mod nodes;

@@ -1,7 +1,7 @@
 //! Converts the registry for servers of an older release, which know fewer tables and columns.
 //!
 //! During a rolling upgrade some servers know a newer schema than others. A newer server sends an older one only the tables and columns
-//! that it knows, both in images ([`OlderSchema::fit`]) and in snapshots ([`OlderSchema::copy`]). So a migration may only add tables and
+//! that it knows, both in changesets ([`OlderSchema::fit`]) and in snapshots ([`OlderSchema::copy`]). So a migration may only add tables and
 //! columns, and the default of a new column has to be right for a row that an older server writes.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use meetpoint_raft::FIRST_SCHEMA;
 use sqlx::sqlite::{SqliteConnectOptions, SqlitePoolOptions};
 use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, SqliteConnection};
 
-use super::image::{self, Image, TableImage};
+use super::changeset::{self, Changeset, TableChanges};
 use super::replica;
 use super::{MIGRATIONS, OpenError, Store, StoreError};
 
@@ -40,15 +40,15 @@ impl OlderSchema {
         let pool = SqlitePoolOptions::new().max_connections(1).connect("sqlite::memory:").await?;
         MIGRATIONS.run_to(number, &pool).await?;
         let mut conn = pool.acquire().await?;
-        image::prepare(&mut conn).await?;
+        changeset::prepare(&mut conn).await?;
         let (tables, parts) = (columns(&mut conn).await?, parts(&mut conn).await?);
         conn.close().await?;
         Ok(Self { number, tables, parts })
     }
 
-    /// The part of an image that such a server knows.
-    pub(crate) fn fit(&self, image: &Image) -> Image {
-        let known = image.iter().filter_map(|part| Some((part, self.tables.get(&part.table)?)));
+    /// The part of a changeset that such a server knows.
+    pub(crate) fn fit(&self, changeset: &Changeset) -> Changeset {
+        let known = changeset.iter().filter_map(|part| Some((part, self.tables.get(&part.table)?)));
         known.map(|(part, columns)| with_columns(part, |column| columns.contains(column))).collect()
     }
 
@@ -88,7 +88,7 @@ impl OlderSchema {
     /// Replicates all rows again that have more columns in the schema `now` than in this one. Tables in neither schema belong to outside
     /// tools, and the other servers do not have them.
     pub(crate) async fn resend_missing(&self, now: &Self, store: &Store) -> Result<(), StoreError> {
-        for table in image::tables(&mut *store.reads().acquire().await?).await? {
+        for table in changeset::tables(&mut *store.reads().acquire().await?).await? {
             let (Some(now), before) = (now.tables.get(table.name()), self.tables.get(table.name())) else {
                 continue;
             };
@@ -121,15 +121,17 @@ pub(crate) async fn common_schema(store: &Store) -> Result<i64, StoreError> {
 pub(crate) async fn set_common_schema(store: &Store, schema: i64) -> Result<(), StoreError> {
     let content = schema.to_string().into_bytes();
     store
-        .write(move |tx| Box::pin(async move { image::write_file(tx, COMMON_SCHEMA_FILE, &content).await }))
+        .write(move |tx| {
+            Box::pin(async move { changeset::write_file(tx, COMMON_SCHEMA_FILE, &content).await })
+        })
         .await
 }
 
-/// The image of a table, reduced to the known columns.
-fn with_columns(part: &TableImage, is_known: impl Fn(&str) -> bool) -> TableImage {
+/// The changeset of a table, reduced to the known columns.
+fn with_columns(part: &TableChanges, is_known: impl Fn(&str) -> bool) -> TableChanges {
     let indices: Vec<usize> = (0..part.columns.len()).filter(|at| is_known(&part.columns[*at])).collect();
-    let row = |row: &Vec<image::Value>| indices.iter().filter_map(|at| row.get(*at).cloned()).collect();
-    TableImage {
+    let row = |row: &Vec<changeset::Value>| indices.iter().filter_map(|at| row.get(*at).cloned()).collect();
+    TableChanges {
         table: part.table.clone(),
         columns: indices.iter().map(|at| part.columns[*at].clone()).collect(),
         rows: part.rows.iter().map(row).collect(),
@@ -171,7 +173,7 @@ mod tests {
     use tokio::sync::{Mutex, oneshot};
     use tokio_util::task::TaskTracker;
 
-    use super::super::image::{Apply, Capture, everything};
+    use super::super::changeset::{Apply, Capture, everything};
     use super::super::test_replicas::Follower;
     use super::super::{Replicas, newest_schema};
     use super::*;
@@ -184,12 +186,16 @@ mod tests {
         options.connect().await.expect("a registry")
     }
 
-    /// The image that a leader sends for these changes.
-    async fn image(conn: &mut SqliteConnection, capture: &Capture, changes: &[&'static str]) -> Image {
+    /// The changeset that a leader sends for these changes.
+    async fn changeset(
+        conn: &mut SqliteConnection,
+        capture: &Capture,
+        changes: &[&'static str],
+    ) -> Changeset {
         for change in changes {
             sqlx::query(*change).execute(&mut *conn).await.expect("a change");
         }
-        capture.take(conn).await.expect("an image")
+        capture.take(conn).await.expect("a changeset")
     }
 
     /// A newer server leads, then an older one, then the newer one gives the older one its registry.
@@ -207,12 +213,12 @@ mod tests {
 
         let capture = Capture::install(&mut new).await.expect("triggers");
         let set = "UPDATE nodes SET datacenter = 'north', metadata = '{\"a\":1}'";
-        let sent = image(&mut new, &capture, &[CLUSTER, NODE, set]).await;
-        to_old.apply(&mut old, &schema.fit(&sent)).await.expect("an image of a newer server");
+        let sent = changeset(&mut new, &capture, &[CLUSTER, NODE, set]).await;
+        to_old.apply(&mut old, &schema.fit(&sent)).await.expect("a changeset of a newer server");
 
         let capture = Capture::install(&mut old).await.expect("triggers");
-        let sent = image(&mut old, &capture, &["UPDATE nodes SET name = 'bob'"]).await;
-        to_new.apply(&mut new, &sent).await.expect("an image of an older server");
+        let sent = changeset(&mut old, &capture, &["UPDATE nodes SET name = 'bob'"]).await;
+        to_new.apply(&mut new, &sent).await.expect("a changeset of an older server");
         let node: (String, String) =
             sqlx::query_as("SELECT name, datacenter FROM nodes").fetch_one(&mut new).await.expect("a node");
         assert_eq!(node, ("bob".to_owned(), "north".to_owned()), "{older}");
@@ -244,9 +250,9 @@ mod tests {
             Vec::new()
         }
 
-        fn agree(&self, image: Image) -> BoxFuture<'_, Result<Agreed, StoreError>> {
+        fn agree(&self, changeset: Changeset) -> BoxFuture<'_, Result<Agreed, StoreError>> {
             Box::pin(async move {
-                self.0.lock().await.apply(&image).await?;
+                self.0.lock().await.apply(&changeset).await?;
                 Ok(Agreed { position: Vec::new(), committed: oneshot::channel().0 })
             })
         }

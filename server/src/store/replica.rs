@@ -7,14 +7,14 @@ use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, S
 use sqlx::{ConnectOptions, SqliteConnection};
 use tokio::fs::File;
 
-use super::{BUSY_TIMEOUT, MIGRATIONS, OpenError, StoreError, image, space};
+use super::{BUSY_TIMEOUT, MIGRATIONS, OpenError, StoreError, changeset, space};
 
 /// A commit does not wait for the disk: after a power cut the newest changes are applied again from the Raft log, which is on disk before
 /// anything is acknowledged. [`sync`] is called before that log is shortened or records a later position.
 pub(crate) const SYNC: SqliteSynchronous = SqliteSynchronous::Normal;
 
-/// Opens a registry to apply images to it, and creates it if it is missing. Foreign keys are off, because rows that a cascade has removed
-/// are in the image too.
+/// Opens a registry to apply changesets to it, and creates it if it is missing. Foreign keys are off, because rows that a cascade has removed
+/// are in the changeset too.
 pub(crate) async fn open(path: &Path) -> Result<SqliteConnection, OpenError> {
     let options = SqliteConnectOptions::new()
         .filename(path)
@@ -33,7 +33,7 @@ pub(crate) async fn open(path: &Path) -> Result<SqliteConnection, OpenError> {
     MIGRATIONS.run(&pool).await?;
     pool.close().await;
     let mut conn = options.connect().await?;
-    image::prepare(&mut conn).await?;
+    changeset::prepare(&mut conn).await?;
     Ok(conn)
 }
 
@@ -61,7 +61,7 @@ pub(crate) async fn snapshot(registry: &Path, copy: &Path) -> Result<Option<Vec<
 
 /// The position of the last change in a copy.
 pub(crate) async fn applied(copy: &Path) -> Result<Option<Vec<u8>>, StoreError> {
-    image::applied(&mut read(copy).await?).await
+    changeset::applied(&mut read(copy).await?).await
 }
 
 async fn read(registry: &Path) -> sqlx::Result<SqliteConnection> {

@@ -1,4 +1,4 @@
-//! Replicas for tests: a second registry that receives only the images of the first, and a third that receives them as a server of the
+//! Replicas for tests: a second registry that receives only the changesets of the first, and a third that receives them as a server of the
 //! first release does. Each write to the first registry asserts that all three had the same rows before.
 
 use std::path::Path;
@@ -11,7 +11,7 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection};
 use tokio::sync::{Mutex, oneshot};
 
-use super::image::{Apply, Image, everything};
+use super::changeset::{Apply, Changeset, everything};
 use super::older_schema::OlderSchema;
 use super::{Replicas, StoreError, replica};
 
@@ -24,7 +24,7 @@ struct All {
     schema: OlderSchema,
 }
 
-/// A registry that applies the images of another.
+/// A registry that applies the changesets of another.
 pub(super) struct Follower {
     pub(super) conn: SqliteConnection,
     apply: Apply,
@@ -36,9 +36,9 @@ impl Follower {
         Self { conn, apply }
     }
 
-    pub(super) async fn apply(&mut self, image: &Image) -> Result<(), StoreError> {
+    pub(super) async fn apply(&mut self, changeset: &Changeset) -> Result<(), StoreError> {
         let mut tx = self.conn.begin().await?;
-        self.apply.apply(&mut tx, image).await?;
+        self.apply.apply(&mut tx, changeset).await?;
         Ok(tx.commit().await?)
     }
 }
@@ -72,7 +72,7 @@ impl Replicas for CheckedReplicas {
         Vec::new()
     }
 
-    fn agree(&self, image: Image) -> BoxFuture<'_, Result<Agreed, StoreError>> {
+    fn agree(&self, changeset: Changeset) -> BoxFuture<'_, Result<Agreed, StoreError>> {
         Box::pin(async move {
             let All { first, second, older, schema } = &mut *self.0.lock().await;
             // This connection does not see the effects of the open transaction.
@@ -84,8 +84,8 @@ impl Replicas for CheckedReplicas {
                 let expected: Vec<_> = rows[&table].iter().map(|row| row[..width].to_vec()).collect();
                 assert_eq!(known, expected, "{table}");
             }
-            second.apply(&image).await?;
-            older.apply(&schema.fit(&image)).await?;
+            second.apply(&changeset).await?;
+            older.apply(&schema.fit(&changeset)).await?;
             Ok(Agreed { position: Vec::new(), committed: oneshot::channel().0 })
         })
     }

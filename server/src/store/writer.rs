@@ -8,7 +8,7 @@
 //! ([`super::Store::follow`]), in commit order, and is answered once these rows are in force. So it makes no difference whether a caller
 //! still waits for the answer.
 //!
-//! If several servers share this registry, a majority has to store a batch's image before the commit ([`Replicas`]).
+//! If several servers share this registry, a majority has to store a batch's changeset before the commit ([`Replicas`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 use tracing::{error, warn};
 
-use super::image::{self, Capture, Image};
+use super::changeset::{self, Capture, Changeset};
 use super::{Rows, StoreError, Tx};
 use crate::metrics::instruments::{SqliteOp, SqliteTimes};
 
@@ -43,7 +43,7 @@ pub(crate) trait Replicas: Send + Sync {
     /// Files that all servers share, and that have changed since the last call.
     fn changed_files(&self) -> Vec<(&'static str, Vec<u8>)>;
     /// Waits until a majority has a change.
-    fn agree(&self, image: Image) -> BoxFuture<'_, Result<Agreed, StoreError>>;
+    fn agree(&self, changeset: Changeset) -> BoxFuture<'_, Result<Agreed, StoreError>>;
 }
 
 /// A use case, together with the channel for its answer.
@@ -317,21 +317,21 @@ impl Loop {
     }
 }
 
-/// Waits until a majority has stored the image of the open transaction. `None` if the transaction changes nothing.
+/// Waits until a majority has stored the changeset of the open transaction. `None` if the transaction changes nothing.
 async fn agree(
     tx: &mut Tx,
     replicas: &dyn Replicas,
     capture: &Capture,
 ) -> Result<Option<Agreed>, StoreError> {
     for (name, content) in replicas.changed_files() {
-        image::write_file(tx, name, &content).await?;
+        changeset::write_file(tx, name, &content).await?;
     }
-    let image = capture.take(tx).await?;
-    if image.is_empty() {
+    let changeset = capture.take(tx).await?;
+    if changeset.is_empty() {
         return Ok(None);
     }
-    let agreed = replicas.agree(image).await?;
-    image::set_applied(tx, &agreed.position).await?;
+    let agreed = replicas.agree(changeset).await?;
+    changeset::set_applied(tx, &agreed.position).await?;
     Ok(Some(agreed))
 }
 

@@ -1,18 +1,18 @@
-//! Row-based replication: captures the rows that a transaction has changed (its image), and applies images on other servers.
+//! Row-based replication: captures the rows that a transaction has changed (its changeset), and applies changesets on other servers.
 //!
 //! Temporary triggers on the writer's connection record the key of each touched row. Before the commit those rows are read once: that is
-//! the image. A server that applies all images in order has the same rows, whatever clock, randomness or version of the program made them.
+//! the changeset. A server that applies all changesets in order has the same rows, whatever clock, randomness or version of the program made them.
 //! So no use case and no statement of the store has to know about replication.
 //!
-//! Images are applied on a connection without foreign keys, because rows that a cascade has removed are in the image too. The image of an
+//! Changesets are applied on a connection without foreign keys, because rows that a cascade has removed are in the changeset too. The changeset of an
 //! older server has fewer columns; the other columns keep their values.
 
 mod joined;
 
 use std::collections::BTreeMap;
 
-pub(crate) use joined::JoinedImages;
-pub(crate) use meetpoint_raft::{Image, TableImage, Value};
+pub(crate) use joined::JoinedChangesets;
+pub(crate) use meetpoint_raft::{Changeset, TableChanges, Value};
 use sqlx::sqlite::{SqliteArguments, SqliteRow};
 use sqlx::{AssertSqlSafe, Row, SqliteConnection, TypeInfo, ValueRef};
 
@@ -20,7 +20,7 @@ use super::{Store, StoreError};
 
 /// Tables about this file, not about the cluster.
 const LOCAL_TABLES: [&str; 3] = ["_sqlx_migrations", "probe", STATE_TABLE];
-/// The table with the position of the last applied image.
+/// The table with the position of the last applied changeset.
 const STATE_TABLE: &str = "replica_state";
 /// Entries of the audit log can be removed only after this table says so.
 const TABLE_WRITTEN_FIRST: &str = "audit_dropped";
@@ -41,7 +41,7 @@ pub(super) struct Table {
     is_replaced: bool,
 }
 
-/// Creates the tables of a replicated registry: the position of the last image, and the files that all servers share.
+/// Creates the tables of a replicated registry: the position of the last changeset, and the files that all servers share.
 pub(super) async fn prepare(conn: &mut SqliteConnection) -> sqlx::Result<()> {
     for sql in [
         "CREATE TABLE IF NOT EXISTS replica_state (id INTEGER PRIMARY KEY CHECK (id = 1), applied BLOB) STRICT",
@@ -53,12 +53,12 @@ pub(super) async fn prepare(conn: &mut SqliteConnection) -> sqlx::Result<()> {
     Ok(())
 }
 
-/// The position of the last applied image in the Raft log.
+/// The position of the last applied changeset in the Raft log.
 pub(crate) async fn applied(conn: &mut SqliteConnection) -> Result<Option<Vec<u8>>, StoreError> {
     Ok(sqlx::query_scalar("SELECT applied FROM replica_state").fetch_one(conn).await?)
 }
 
-/// Stores the position of an image. To be called in the transaction that has the image's effects.
+/// Stores the position of a changeset. To be called in the transaction that has the changeset's effects.
 pub(crate) async fn set_applied(conn: &mut SqliteConnection, applied: &[u8]) -> Result<(), StoreError> {
     sqlx::query("UPDATE replica_state SET applied = ?").bind(applied).execute(conn).await?;
     Ok(())
@@ -75,15 +75,15 @@ pub(super) async fn write_file(
     Ok(())
 }
 
-/// Whether an image changes files that all servers share.
-pub(crate) fn has_files(image: &Image) -> bool {
-    image.iter().any(|part| part.table == "replica_files")
+/// Whether a changeset changes files that all servers share.
+pub(crate) fn has_files(changeset: &Changeset) -> bool {
+    changeset.iter().any(|part| part.table == "replica_files")
 }
 
-/// The action and the target of each audit entry in an image.
-pub(crate) fn audited(image: &Image) -> Vec<String> {
-    let entries = image.iter().filter(|part| part.table == "audit");
-    let said = |part: &TableImage, row: &Vec<Value>| {
+/// The action and the target of each audit entry in a changeset.
+pub(crate) fn audited(changeset: &Changeset) -> Vec<String> {
+    let entries = changeset.iter().filter(|part| part.table == "audit");
+    let said = |part: &TableChanges, row: &Vec<Value>| {
         let text = |column: &str| match row.get(part.columns.iter().position(|name| name == column)?)? {
             Value::Text(text) => Some(text.clone()),
             _ => None,
@@ -93,9 +93,9 @@ pub(crate) fn audited(image: &Image) -> Vec<String> {
     entries.flat_map(|part| part.rows.iter().filter_map(move |row| said(part, row))).collect()
 }
 
-/// Whether an image changes credentials of the relay.
-pub(crate) fn has_credentials(image: &Image) -> bool {
-    image.iter().any(|part| part.table.starts_with("relay_"))
+/// Whether a changeset changes credentials of the relay.
+pub(crate) fn has_credentials(changeset: &Changeset) -> bool {
+    changeset.iter().any(|part| part.table.starts_with("relay_"))
 }
 
 /// The files that all servers share.
@@ -223,12 +223,12 @@ impl Capture {
         Ok(Self { tables })
     }
 
-    /// The image of the rows touched since the last call. To be called in the writer's transaction, before its commit.
-    pub(super) async fn take(&self, conn: &mut SqliteConnection) -> Result<Image, StoreError> {
+    /// The changeset of the rows touched since the last call. To be called in the writer's transaction, before its commit.
+    pub(super) async fn take(&self, conn: &mut SqliteConnection) -> Result<Changeset, StoreError> {
         let touched: Vec<i64> = sqlx::query_scalar("SELECT DISTINCT t FROM temp.touched ORDER BY t")
             .fetch_all(&mut *conn)
             .await?;
-        let mut image = Vec::new();
+        let mut changeset = Vec::new();
         for number in &touched {
             let Some(table) = usize::try_from(*number).ok().and_then(|at| self.tables.get(at)) else {
                 continue;
@@ -249,16 +249,16 @@ impl Capture {
                 gone.join(", ")
             );
             let (rows, gone) = (read(conn, rows, []).await?, read(conn, gone, []).await?);
-            image.push(TableImage { table: name.clone(), columns: table.columns.clone(), rows, gone });
+            changeset.push(TableChanges { table: name.clone(), columns: table.columns.clone(), rows, gone });
         }
         if !touched.is_empty() {
             run(conn, "DELETE FROM temp.touched".to_owned()).await?;
         }
-        Ok(image)
+        Ok(changeset)
     }
 }
 
-/// Applies images to a registry whose schema it has read.
+/// Applies changesets to a registry whose schema it has read.
 pub(crate) struct Apply {
     tables: BTreeMap<String, Table>,
 }
@@ -269,10 +269,14 @@ impl Apply {
         Ok(Self { tables: tables.into_iter().map(|table| (table.name.clone(), table)).collect() })
     }
 
-    /// Applies one image. To be called in a transaction.
-    pub(crate) async fn apply(&self, conn: &mut SqliteConnection, image: &Image) -> Result<(), StoreError> {
-        let parts: Vec<(&TableImage, &Table)> =
-            image.iter().map(|part| Ok((part, self.table(part)?))).collect::<Result<_, StoreError>>()?;
+    /// Applies one changeset. To be called in a transaction.
+    pub(crate) async fn apply(
+        &self,
+        conn: &mut SqliteConnection,
+        changeset: &Changeset,
+    ) -> Result<(), StoreError> {
+        let parts: Vec<(&TableChanges, &Table)> =
+            changeset.iter().map(|part| Ok((part, self.table(part)?))).collect::<Result<_, StoreError>>()?;
         for (part, table) in parts.iter().filter(|(part, _)| part.table == TABLE_WRITTEN_FIRST) {
             write(conn, part, table).await?;
         }
@@ -294,14 +298,14 @@ impl Apply {
         Ok(())
     }
 
-    fn table(&self, part: &TableImage) -> Result<&Table, StoreError> {
+    fn table(&self, part: &TableChanges) -> Result<&Table, StoreError> {
         let table = self.tables.get(&part.table);
         let is_known = |table: &&Table| part.columns.iter().all(|column| table.columns.contains(column));
         table.filter(is_known).ok_or(StoreError::Newer)
     }
 }
 
-fn key_of(part: &TableImage, table: &Table, row: &[Value]) -> Vec<Value> {
+fn key_of(part: &TableChanges, table: &Table, row: &[Value]) -> Vec<Value> {
     let place = |key: &String| part.columns.iter().position(|column| column == key);
     table.keys.iter().filter_map(|key| row.get(place(key)?).cloned()).collect()
 }
@@ -316,13 +320,13 @@ async fn delete(conn: &mut SqliteConnection, table: &Table, keys: &[Vec<Value>])
     Ok(())
 }
 
-/// Reads the values that these rows have in columns which the image of an older server lacks.
+/// Reads the values that these rows have in columns which the changeset of an older server lacks.
 async fn newer_columns(
     conn: &mut SqliteConnection,
-    part: &TableImage,
+    part: &TableChanges,
     table: &Table,
     keys: &[Vec<Value>],
-) -> Result<TableImage, StoreError> {
+) -> Result<TableChanges, StoreError> {
     let newer = table.columns.iter().filter(|column| !part.columns.contains(column));
     let columns: Vec<String> = table.keys.iter().chain(newer).cloned().collect();
     let mut rows = Vec::new();
@@ -338,7 +342,7 @@ async fn newer_columns(
             rows.extend(read(conn, sql, chunk.iter().flatten()).await?);
         }
     }
-    Ok(TableImage { table: table.name.clone(), columns, rows, gone: Vec::new() })
+    Ok(TableChanges { table: table.name.clone(), columns, rows, gone: Vec::new() })
 }
 
 fn quoted(names: &[String]) -> String {
@@ -351,7 +355,7 @@ fn marks(columns: usize, rows: usize) -> String {
     vec![row; rows].join(", ")
 }
 
-async fn write(conn: &mut SqliteConnection, part: &TableImage, table: &Table) -> Result<(), StoreError> {
+async fn write(conn: &mut SqliteConnection, part: &TableChanges, table: &Table) -> Result<(), StoreError> {
     if !table.is_replaced {
         return write_each(conn, part, table).await;
     }
@@ -363,13 +367,17 @@ async fn write(conn: &mut SqliteConnection, part: &TableImage, table: &Table) ->
     Ok(())
 }
 
-fn insert_into(part: &TableImage) -> String {
+fn insert_into(part: &TableChanges) -> String {
     let columns: Vec<String> = part.columns.iter().map(|column| format!("\"{column}\"")).collect();
     format!("INSERT INTO main.\"{}\" ({}) VALUES", part.table, columns.join(", "))
 }
 
 /// Rows that exist are changed rather than replaced: triggers of the registry refuse to have some replaced.
-async fn write_each(conn: &mut SqliteConnection, part: &TableImage, table: &Table) -> Result<(), StoreError> {
+async fn write_each(
+    conn: &mut SqliteConnection,
+    part: &TableChanges,
+    table: &Table,
+) -> Result<(), StoreError> {
     let insert = insert_into(part);
     let columns: Vec<String> = part.columns.iter().map(|column| format!("\"{column}\"")).collect();
     let set: Vec<String> = columns.iter().map(|column| format!("{column} = ?")).collect();

@@ -5,11 +5,11 @@
 use serde::{Deserialize, Serialize};
 
 /// The changed rows of one transaction, by table.
-pub type Image = Vec<TableImage>;
+pub type Changeset = Vec<TableChanges>;
 
 /// The changed rows of one table.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct TableImage {
+pub struct TableChanges {
     /// The table's name.
     pub table: String,
     /// The names of the values in each of `rows`.
