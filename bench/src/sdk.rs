@@ -22,7 +22,7 @@ use super::{BenchError, run_command};
 pub const FEATURES: [&str; 5] = ["dns", "mdns", "portmap", "rendezvous", "webrtc"];
 
 /// The most crates that the SDK may depend on: by default, which only connects peers, and with every feature.
-pub const MAX_CRATES: [usize; 2] = [120, 200];
+pub const MAX_CRATES: [usize; 2] = [105, 190];
 
 /// A node that says hello.
 const PROGRAM: &str = r#"
