@@ -4,6 +4,7 @@
 pub(crate) mod command;
 pub(crate) mod connect_history;
 pub(crate) mod connection;
+pub(crate) mod context;
 pub(crate) mod event;
 pub(crate) mod lease;
 pub(crate) mod lifetime;

@@ -14,8 +14,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ed25519_dalek::SigningKey;
-use meetpoint_proto::ClusterName;
 use meetpoint_proto::directory::{Announcement, Heat, Held, MAX_FIELDS_LEN, Update};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -43,6 +41,7 @@ pub use serve::Content;
 pub use sync::Synced;
 pub use watch::{MissingBlocks, Rarity};
 
+use crate::api::context::NodeContext;
 use crate::api::protocol::Dialer;
 use crate::tasks::Tasks;
 use client::Client;
@@ -126,6 +125,11 @@ impl Settings {
         self.file = Some(path.into());
         self
     }
+
+    fn announcement(&self, node: &NodeContext) -> Announcement {
+        let region = self.region.clone().or_else(|| node.datacenter.clone());
+        Announcement { region, connected: true, ..Announcement::default() }
+    }
 }
 
 /// The directory, as a node sees it. Cheap to clone; it does not keep the node running.
@@ -155,16 +159,15 @@ impl std::fmt::Debug for Inner {
 }
 
 impl Directory {
-    /// Starts the queue, with what the file has. To be called within a runtime.
-    pub(crate) fn start(
-        (settings, key, cluster): (&Settings, SigningKey, ClusterName),
-        datacenter: Option<String>,
-        dialer: Dialer,
-        cancel: &CancellationToken,
-    ) -> Result<Self, DirectoryError> {
-        let region = settings.region.clone().or(datacenter);
-        let about = Announcement { region, connected: true, ..Announcement::default() };
-        about.check()?;
+    /// Starts a client that has no file.
+    pub(crate) fn with_defaults(node: &NodeContext) -> Self {
+        let settings = Settings::default();
+        Self::start(node, &settings, Queue::new(settings.policy, random_id()), None)
+    }
+
+    /// Checks the settings, and starts a client with the updates in its file.
+    pub(crate) fn open(node: &NodeContext, settings: &Settings) -> Result<Self, DirectoryError> {
+        settings.announcement(node).check()?;
         let mut queue = Queue::new(settings.policy, random_id());
         let mut journal = None;
         if let Some(path) = &settings.file {
@@ -174,33 +177,40 @@ impl Directory {
             notes.into_iter().for_each(|note| queue.restore(std::time::Instant::now(), note));
             journal = Some(file);
         }
-        let client = Client::new(dialer.shared.server(), key, cluster);
+        Ok(Self::start(node, settings, queue, journal))
+    }
+
+    fn start(node: &NodeContext, settings: &Settings, queue: Queue, journal: Option<Journal>) -> Self {
+        let dialer = node.dialer.clone();
+        let client =
+            Client::new(dialer.shared.server(), node.key.signing_key().clone(), node.cluster.clone());
         let (said, command_queue) = mpsc::channel(COMMAND_QUEUE);
         let worker = Worker::new(queue, journal, Arc::clone(&client), command_queue);
         let tasks = dialer.tasks.new_group();
         let ended = dialer.commands.clone();
         tasks.spawn_essential("directory queue", worker.run(async move { ended.closed().await }));
-        let (work, links, cancel) = (Arc::<Work>::default(), Arc::default(), cancel.clone());
+        let work = Arc::new(Work::since(node.started));
+        let about = settings.announcement(node);
         let telling = work::tell(Arc::clone(&work), Arc::clone(&client), Arc::clone(&dialer.shared), about);
-        let ended = cancel.clone();
+        let ended = node.cancel.clone();
         tasks.spawn_isolated("directory report", async move {
             ended.run_until_cancelled(telling).await;
         });
         let serving = Arc::new(Serving::new(Arc::clone(&work)));
         let Settings { patience, policy, watch_interval, .. } = *settings;
-        Ok(Self(Arc::new(Inner {
+        Self(Arc::new(Inner {
             said,
             client,
             dialer,
             serving,
-            links,
+            links: Arc::default(),
             work,
             patience,
             policy,
             watch_interval,
             tasks,
-            cancel,
-        })))
+            cancel: node.cancel.clone(),
+        }))
     }
 
     /// Waits until all updates are in the file. To be called only once the node has ended.

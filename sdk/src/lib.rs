@@ -21,27 +21,42 @@
 //! direct paths to peers by UDP hole punching. A [`Connection`] is QUIC over such a path, with the peer's key proven. Other
 //! protocols can run beside it ([`Node::protocol`]). For code that is written for TCP there are [`Node::dial`] and [`Node::listen`].
 //!
-//! The modules, from the public ones down to the sockets. Each uses only those below it; a test holds that order (`structure.rs` of the
-//! package `meetpoint-tests`).
+//! | item | purpose |
+//! |---|---|
+//! | [`Node::builder`] | takes the server, the name and the token, and [joins](Builder::start) |
+//! | [`Node::connect`] | connects to a peer by its name or key |
+//! | [`Node::accept`] | waits for a peer's connection |
+//! | [`Connection`] | carries streams and datagrams |
+//! | [`Stream`] | is a byte stream like that of TCP |
+//! | [`PathInfo`] | says whether a connection is direct or relayed |
+//! | [`Node::events`] | reports the node's classification, and the cluster's change from private to public |
+//! | [`Node::leave`] | delivers what was written, and ends the node |
+//! | [`StartError`] | says why a node could not join |
+//! | [`ConnectError`] | says why a peer could not be reached |
 //!
-//! * `stream`: byte streams like those of TCP, and their adapters for tower and axum.
-//! * `node`: the node, how it starts, and why a peer is reached as it is.
-//! * `directory`: which node has which block, and getting blocks from each other. `logs`: entries in one order, at the servers.
-//! * `driver`: the task that owns the agent (`meetpoint-agent`, which decides) and carries out what it decides. Introductions by peers
-//!   while no server can be reached.
-//! * `api`: the types that the application holds and reads: connections, protocols, leases, events. The state and the commands that it
-//!   shares with the driver. `api::lifetime` says which handle keeps what alive.
-//! * `sources`: where a node learns of servers, those that it knows, and announcing one.
-//! * `quic`: connections between nodes, by key, and their datagrams.
-//! * `portmap`: port mapping at the router.
-//! * `socket`: UDP sockets for STUN, checks, TURN and QUIC, and which address carries which peer's data.
-//! * `server`: the control channel to a server, and why a node trusts it.
-//! * `network`: the gate that everything passes which leaves a node; the machine's addresses, the routers on the way, its NAT; one request
-//!   by HTTP.
-//! * `key`: the node's identity; `clock`: whether the machine's clock was set; `tasks`: supervision of background tasks;
-//!   `trace`: spans of OpenTelemetry.
-//!
-//! Deliberately absent: decisions. The agent decides whom to send to, when, and by which path.
+//! The modules [`directory`] and [`logs`] are add-ons. A program that does not use them does not link their clients.
+
+// The modules, from the public ones down to the sockets. Each uses only those below it; a test holds that order (`structure.rs` of the
+// package `meetpoint-tests`).
+//
+// * `stream`: byte streams like those of TCP, and their adapters for tower and axum.
+// * `node`: the node, how it starts, and why a peer is reached as it is.
+// * `directory`: which node has which block, and getting blocks from each other. `logs`: entries in one order, at the servers.
+// * `driver`: the task that owns the agent (`meetpoint-agent`, which decides) and carries out what it decides. Introductions by peers
+//   while no server can be reached.
+// * `api`: the types that the application holds and reads: connections, protocols, leases, events. The state and the commands that it
+//   shares with the driver. `api::lifetime` says which handle keeps what alive.
+// * `sources`: where a node learns of servers, those that it knows, and announcing one.
+// * `quic`: connections between nodes, by key, and their datagrams.
+// * `portmap`: port mapping at the router.
+// * `socket`: UDP sockets for STUN, checks, TURN and QUIC, and which address carries which peer's data.
+// * `server`: the control channel to a server, and why a node trusts it.
+// * `network`: the gate that everything passes which leaves a node; the machine's addresses, the routers on the way, its NAT; one request
+//   by HTTP.
+// * `key`: the node's identity; `clock`: whether the machine's clock was set; `tasks`: supervision of background tasks;
+//   `trace`: spans of OpenTelemetry.
+//
+// Deliberately absent: decisions. The agent decides whom to send to, when, and by which path.
 
 mod api;
 #[doc(hidden)]

@@ -33,7 +33,6 @@ mod socket;
 use std::sync::Arc;
 
 use meetpoint_proto::logs::{Ask, Change, Outcome, Reply, check_name};
-use tokio_util::sync::CancellationToken;
 
 use client::Client;
 pub use error::LogError;
@@ -44,8 +43,7 @@ pub use reader::{Entry, Reader};
 pub use settings::{GroupSettings, NewEntry, Settings};
 use socket::Opener;
 
-use crate::api::protocol::Dialer;
-use crate::key::NodeKey;
+use crate::api::context::NodeContext;
 
 /// The logs of a node's cluster. Cheap to clone; it does not keep the node running.
 ///
@@ -54,15 +52,16 @@ use crate::key::NodeKey;
 pub struct Logs(Client);
 
 impl Logs {
-    /// Starts the client of a node. It ends with `cancel`.
-    pub(crate) fn start(
-        dialer: &Dialer,
-        key: NodeKey,
-        cluster: &str,
-        cancel: &CancellationToken,
-    ) -> Result<Self, getrandom::Error> {
-        let opener = Opener::new(Arc::clone(&dialer.shared), dialer.commands.downgrade(), key, cluster);
-        Ok(Self(Client::start(opener, getrandom::u64()?, &dialer.tasks, cancel.clone())))
+    /// Starts a client that ends with its node.
+    pub(crate) fn start(node: &NodeContext) -> Self {
+        let NodeContext { dialer, key, cluster, run_id, cancel, .. } = node;
+        let opener = Opener::new(
+            Arc::clone(&dialer.shared),
+            dialer.commands.downgrade(),
+            key.clone(),
+            cluster.as_str(),
+        );
+        Self(Client::start(opener, *run_id, &dialer.tasks, cancel.clone()))
     }
 
     /// Leaves all groups, and waits until the server has all changes and settlements.

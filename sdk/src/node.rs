@@ -7,18 +7,16 @@ use std::time::Duration;
 use meetpoint_proto::wire::{MemberReport, Offer};
 use meetpoint_proto::{ClusterNetwork, EffectiveNetwork, NodeId, Reachability};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio_util::sync::CancellationToken;
 
 use crate::api::command::Command;
 use crate::api::connection::Connection;
+use crate::api::context::NodeContext;
 use crate::api::event::{Classification, Events, Peer};
 use crate::api::lease::{self, Lease, LeaseError};
 use crate::api::protocol::{ConnectError, Dialer, PeerRef, Protocol};
 use crate::api::shared::Shared;
-use crate::directory::Directory;
 use crate::driver::Stage;
-use crate::key::NodeKey;
-use crate::logs::Logs;
+use crate::node::addons::Addons;
 use crate::node::shutdown::Shutdown;
 use crate::node::start_error::{StartError, parse_secrets};
 use crate::quic::ProtocolError;
@@ -27,6 +25,7 @@ use crate::server::stream::OpenError;
 use crate::socket::mux::{Mux, SocketStats};
 use crate::tasks::{TaskFailure, Tasks};
 
+mod addons;
 pub(crate) mod builder;
 mod explain;
 mod first_join;
@@ -44,12 +43,10 @@ pub(crate) mod text;
 #[derive(Debug, Clone)]
 pub struct Node {
     name: Arc<str>,
-    cluster: Arc<str>,
-    key: Arc<NodeKey>,
+    context: Arc<NodeContext>,
     /// The protocol of [`Node::connect`] and [`Node::accept`].
     protocol: Protocol,
-    directory: Directory,
-    logs: Logs,
+    addons: Arc<Addons>,
     mux: Arc<Mux>,
     stage: watch::Receiver<Stage>,
     shutdown: Arc<Shutdown>,
@@ -59,24 +56,28 @@ pub struct Node {
 const RESERVED: &str = "meetpoint";
 
 /// The parts of a started node, from [`Builder::start`].
-pub(crate) struct Started {
-    pub(crate) name: String,
-    pub(crate) cluster: String,
-    pub(crate) key: NodeKey,
-    pub(crate) protocol: Protocol,
-    pub(crate) directory: Directory,
-    pub(crate) logs: Logs,
-    pub(crate) mux: Arc<Mux>,
-    pub(crate) stage: watch::Receiver<Stage>,
-    pub(crate) cancel: CancellationToken,
+struct Started {
+    name: String,
+    context: NodeContext,
+    protocol: Protocol,
+    addons: Addons,
+    mux: Arc<Mux>,
+    stage: watch::Receiver<Stage>,
 }
 
 impl Node {
-    pub(crate) fn new(started: Started) -> Self {
-        let Started { name, cluster, key, protocol, directory, logs, mux, stage, cancel } = started;
-        let shutdown = Arc::new(Shutdown::new(protocol.dialer().clone(), cancel));
-        let (name, cluster, key) = (name.into(), cluster.into(), key.into());
-        Self { name, cluster, key, protocol, directory, logs, mux, stage, shutdown }
+    fn new(started: Started) -> Self {
+        let Started { name, context, protocol, addons, mux, stage } = started;
+        let shutdown = Arc::new(Shutdown::new(context.dialer.clone(), context.cancel.clone()));
+        Self {
+            name: name.into(),
+            context: context.into(),
+            protocol,
+            addons: addons.into(),
+            mux,
+            stage,
+            shutdown,
+        }
     }
 
     /// This node's key.
@@ -103,7 +104,7 @@ impl Node {
     /// The cluster's name.
     #[must_use]
     pub fn cluster(&self) -> &str {
-        &self.cluster
+        self.context.cluster.as_str()
     }
 
     /// The cluster's network type, and its effective network now.
@@ -221,7 +222,7 @@ impl Node {
     #[doc(hidden)]
     pub async fn signed_request(&self, request: String) -> Option<Result<SignedRequest, OpenError>> {
         let (home, clock_ahead_ms) = (self.shared().home()?, self.clock_ahead_ms().unwrap_or_default());
-        Some(SignedRequest::open(&home, &self.key, clock_ahead_ms, request).await)
+        Some(SignedRequest::open(&home, &self.context.key, clock_ahead_ms, request).await)
     }
 
     /// The members that are present, by name, without this node. In a cluster of more than 100 the server announces
@@ -333,17 +334,5 @@ impl Node {
             return Err(ProtocolError::InUse);
         }
         Protocol::new(name, self.dialer().clone())
-    }
-
-    /// The cluster's directory: which node has which block, and getting a block from whoever has it.
-    #[must_use]
-    pub fn directory(&self) -> Directory {
-        self.directory.clone()
-    }
-
-    /// The cluster's logs: entries that all nodes read in the same order, on the disks of a majority of the servers.
-    #[must_use]
-    pub fn logs(&self) -> Logs {
-        self.logs.clone()
     }
 }

@@ -28,14 +28,12 @@ pub(super) struct Work {
     failed: AtomicU64,
 }
 
-impl Default for Work {
-    fn default() -> Self {
-        let [bytes_in, bytes_out, done, failed] = [const { AtomicU64::new(0) }; 4];
-        Self { started: Instant::now(), used: Notify::new(), bytes_in, bytes_out, done, failed }
-    }
-}
-
 impl Work {
+    pub(super) fn since(started: Instant) -> Self {
+        let [bytes_in, bytes_out, done, failed] = [const { AtomicU64::new(0) }; 4];
+        Self { started, used: Notify::new(), bytes_in, bytes_out, done, failed }
+    }
+
     /// The application uses the directory.
     pub(super) fn used(&self) {
         self.used.notify_one();

@@ -15,17 +15,18 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::addons::{Addons, ConfiguredDirectory};
 use super::first_join::first_outcome;
 use super::start_error::{StartError, parse_secrets};
 use super::text::Text;
 use super::{Node, Started};
+use crate::api::context::NodeContext;
 use crate::api::lifetime::{self, Connections};
 use crate::api::protocol::{Dialer, Protocol};
 use crate::api::shared::Shared;
-use crate::directory::{self, Directory};
+use crate::directory;
 use crate::driver::{Driver, Parts, Stage};
 use crate::key::NodeKey;
-use crate::logs::Logs;
 use crate::network::egress::{Egress, ProxySetting};
 use crate::quic::allowlist::PeerAllowlist;
 use crate::quic::{DEFAULT_PROTOCOL, PATH_LOSS_TIMEOUT, Quic};
@@ -92,7 +93,7 @@ pub struct Builder {
     connections: lifetime::Settings,
     detours: Option<Duration>,
     renamable: bool,
-    directory: directory::Settings,
+    directory: Option<ConfiguredDirectory>,
 }
 
 impl std::fmt::Debug for Builder {
@@ -137,7 +138,7 @@ impl Default for Builder {
             connections: lifetime::Settings::default(),
             detours: None,
             renamable: false,
-            directory: directory::Settings::default(),
+            directory: None,
         }
     }
 }
@@ -390,7 +391,7 @@ impl Builder {
 
     /// How the node talks with the [directory](Node::directory).
     pub fn directory(mut self, settings: directory::Settings) -> Self {
-        self.directory = settings;
+        self.directory = Some(ConfiguredDirectory::new(settings));
         self
     }
 
@@ -454,7 +455,7 @@ impl Builder {
         nearest::prefer_nearest(&mut servers, &egress).await;
         pool::add_known(&mut servers, &self.known_servers, self.insecure_http);
         let (started, driver) = self.assemble(&servers, sources, egress)?;
-        let (mut stage, cancel) = (started.stage.clone(), started.cancel.clone());
+        let (mut stage, cancel) = (started.stage.clone(), started.context.cancel.clone());
         let node = Node::new(started);
         node.tasks().spawn("shutdown", driver.run());
         // From here on dropping the node ends the driver.
@@ -501,7 +502,7 @@ impl Builder {
     ) -> Result<(Started, Driver), StartError> {
         let name: NodeName = trim(&self.name).parse().map_err(StartError::Name)?;
         let cluster: ClusterName = trim(&self.cluster).parse().map_err(StartError::Cluster)?;
-        let (own_name, own_cluster) = (name.to_string(), cluster.to_string());
+        let own_name = name.to_string();
         let token = self.token.as_deref().map(|token| trim(token).parse::<JoinToken>()).transpose()?;
         let secrets = parse_secrets(&self.secrets)?;
         let membership = self.membership.as_deref().map(|membership| trim(membership).parse()).transpose()?;
@@ -557,7 +558,7 @@ impl Builder {
             stage,
             cancel: cancel.clone(),
             id: key.id(),
-            cluster: own_cluster.clone(),
+            cluster: cluster.to_string(),
             quic: quic.clone(),
             connections: Arc::new(Connections::new(self.connections)),
             port_lease: self.port_lease,
@@ -568,11 +569,18 @@ impl Builder {
         let dialer =
             Dialer::new(key.id(), shared, commands, quic, tasks.clone(), Arc::clone(&parts.connections));
         let protocol = Protocol::new(DEFAULT_PROTOCOL, dialer.clone()).map_err(|e| io(&e))?;
-        let directory = (&self.directory, key.signing_key().clone(), cluster);
-        let directory = Directory::start(directory, datacenter, dialer, &cancel).map_err(|e| io(&e))?;
-        let (name, cluster) = (own_name, own_cluster);
-        let logs = Logs::start(protocol.dialer(), key.clone(), &cluster, &cancel).map_err(|e| io(&e))?;
-        let started = Started { name, cluster, key, protocol, directory, logs, mux, stage: stages, cancel };
+        let run_id = getrandom::u64().map_err(|e| io(&e))?;
+        let context = NodeContext {
+            dialer,
+            key,
+            cluster,
+            datacenter,
+            started: std::time::Instant::now(),
+            run_id,
+            cancel,
+        };
+        let addons = Addons::new(&context, self.directory).map_err(|e| io(&e))?;
+        let started = Started { name: own_name, context, protocol, addons, mux, stage: stages };
         Ok((started, Driver::new(parts, acceptor, tasks.new_group())))
     }
 }

@@ -93,7 +93,9 @@ impl Node {
     }
 
     async fn finish_leaving(mut self) {
-        if timeout(STEP_TIMEOUT, self.logs.flush()).await.is_err() {
+        if let Some(logs) = self.addons.logs.get()
+            && timeout(STEP_TIMEOUT, logs.flush()).await.is_err()
+        {
             tracing::warn!(
                 "the server has not confirmed the last changes of logs: some entries or messages may come again"
             );
@@ -114,6 +116,8 @@ impl Node {
         // The driver is gone when it has taken back what the router has mapped; if that fails it ends with its lease.
         let _ = timeout(STEP_TIMEOUT, self.commands().closed()).await;
         // The directory's updates are in its file by then, if there is one.
-        let _ = timeout(STEP_TIMEOUT, self.directory.ended()).await;
+        if let Some(directory) = self.addons.directory.get() {
+            let _ = timeout(STEP_TIMEOUT, directory.ended()).await;
+        }
     }
 }

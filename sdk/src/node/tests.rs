@@ -33,3 +33,25 @@ async fn failed_task_ends_the_node_and_all_that_wait() {
     assert_eq!(last(node.events()).await, event, "a late reader gets the reason too");
     timeout(STEP_TIMEOUT, node.leave()).await.expect("leaving ends");
 }
+
+#[tokio::test]
+async fn add_ons_start_at_their_first_use_also_outside_the_runtime_and_after_the_end() {
+    let data = tempfile::tempdir().unwrap();
+    let server = Server::on_loopback(&data.path().join("data"), &[]);
+    for has_left in [false, true] {
+        let builder = Node::builder(server.url()).name(format!("left-{has_left}"));
+        let node = builder.join_token(server.join_token()).start().await.unwrap();
+        if has_left {
+            node.leave().await;
+        }
+        assert!(node.addons.directory.get().is_none() && node.addons.logs.get().is_none());
+        let first_use = || (node.directory(), node.logs());
+        let (directory, logs) = std::thread::scope(|scope| scope.spawn(first_use).join().unwrap());
+        let announce = async {
+            directory.announce("film", None).await?;
+            directory.flush().await
+        };
+        assert_eq!(timeout(STEP_TIMEOUT, announce).await.unwrap().is_err(), has_left);
+        assert_eq!(timeout(STEP_TIMEOUT, logs.open("orders")).await.unwrap().is_err(), has_left);
+    }
+}

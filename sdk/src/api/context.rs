@@ -1,0 +1,22 @@
+//! The parts of a node that the clients of the add-ons need.
+
+use std::time::Instant;
+
+use meetpoint_proto::ClusterName;
+use tokio_util::sync::CancellationToken;
+
+use super::protocol::Dialer;
+use crate::key::NodeKey;
+
+#[derive(Debug)]
+pub(crate) struct NodeContext {
+    pub(crate) dialer: Dialer,
+    pub(crate) key: NodeKey,
+    pub(crate) cluster: ClusterName,
+    pub(crate) datacenter: Option<String>,
+    pub(crate) started: Instant,
+    /// A random number that tells this run of the node from other runs with the same key.
+    pub(crate) run_id: u64,
+    /// Cancelled when the node ends.
+    pub(crate) cancel: CancellationToken,
+}
