@@ -139,7 +139,7 @@ impl Settings {
 pub struct Directory(Arc<Inner>);
 
 struct Inner {
-    said: mpsc::Sender<WorkerCommand>,
+    commands: mpsc::Sender<WorkerCommand>,
     client: Arc<Client>,
     dialer: Dialer,
     serving: Arc<Serving>,
@@ -184,22 +184,23 @@ impl Directory {
         let dialer = node.dialer.clone();
         let client =
             Client::new(dialer.shared.server(), node.key.signing_key().clone(), node.cluster.clone());
-        let (said, command_queue) = mpsc::channel(COMMAND_QUEUE);
+        let (commands, command_queue) = mpsc::channel(COMMAND_QUEUE);
         let worker = Worker::new(queue, journal, Arc::clone(&client), command_queue);
         let tasks = dialer.tasks.new_group();
         let ended = dialer.commands.clone();
         tasks.spawn_essential("directory queue", worker.run(async move { ended.closed().await }));
         let work = Arc::new(Work::since(node.started));
         let about = settings.announcement(node);
-        let telling = work::tell(Arc::clone(&work), Arc::clone(&client), Arc::clone(&dialer.shared), about);
+        let reporting =
+            work::report(Arc::clone(&work), Arc::clone(&client), Arc::clone(&dialer.shared), about);
         let ended = node.cancel.clone();
         tasks.spawn_isolated("directory report", async move {
-            ended.run_until_cancelled(telling).await;
+            ended.run_until_cancelled(reporting).await;
         });
         let serving = Arc::new(Serving::new(Arc::clone(&work)));
         let Settings { patience, policy, watch_interval, .. } = *settings;
         Self(Arc::new(Inner {
-            said,
+            commands,
             client,
             dialer,
             serving,
@@ -275,7 +276,7 @@ impl Directory {
 
     async fn say(&self, updates: Vec<Update>) -> Result<(), DirectoryError> {
         self.0.work.used();
-        self.0.said.send(WorkerCommand::Updates(updates)).await.map_err(|_| DirectoryError::NodeEnded)
+        self.0.commands.send(WorkerCommand::Updates(updates)).await.map_err(|_| DirectoryError::NodeEnded)
     }
 
     /// Sends the collected updates now, and waits until the server has acknowledged all earlier updates.
@@ -284,7 +285,7 @@ impl Directory {
     /// [`DirectoryError::Lost`] if the server did not take something since the last flush.
     pub async fn flush(&self) -> Result<(), DirectoryError> {
         let (reply, done) = oneshot::channel();
-        self.0.said.send(WorkerCommand::Flush(reply)).await.map_err(|_| DirectoryError::NodeEnded)?;
+        self.0.commands.send(WorkerCommand::Flush(reply)).await.map_err(|_| DirectoryError::NodeEnded)?;
         done.await.map_err(|_| DirectoryError::NodeEnded)?
     }
 

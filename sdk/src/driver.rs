@@ -560,7 +560,7 @@ impl Driver {
 
     /// A source tells of a server.
     fn heard_of(&mut self, event: &SourceEvent) {
-        let Some(PoolChange { server, rank, label }) = self.parts.servers.hear(event, self.server) else {
+        let Some(PoolChange { server, rank, label }) = self.parts.servers.apply(event, self.server) else {
             return;
         };
         if let Some(label) = label {

@@ -71,8 +71,8 @@ impl PortMap {
         egress: Arc<Egress>,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (wish, wishes) = watch::channel(None);
-        let (told, mapped) = mpsc::channel(1);
-        let task = Task { port, lease, egress, wishes, told };
+        let (reports, mapped) = mpsc::channel(1);
+        let task = Task { port, lease, egress, wishes, reports };
         (Self { wish, mapped }, task.run())
     }
 
@@ -204,7 +204,7 @@ struct Task {
     lease: Duration,
     egress: Arc<Egress>,
     wishes: watch::Receiver<Option<WantedMapping>>,
-    told: mpsc::Sender<Option<SocketAddr>>,
+    reports: mpsc::Sender<Option<SocketAddr>>,
 }
 
 impl Task {
@@ -251,12 +251,12 @@ impl Task {
         let addr = lease.addr();
         tracing::info!(%addr, "the router has mapped a port");
         // A driver that is gone is noticed below.
-        let _ = self.told.send(Some(addr)).await;
+        let _ = self.reports.send(Some(addr)).await;
         loop {
             let renewal = lease.renewal();
             tokio::select! {
                 changed = self.wishes.changed() => {
-                    let _ = self.told.send(None).await;
+                    let _ = self.reports.send(None).await;
                     lease.remove().await;
                     return changed.is_ok();
                 }
@@ -266,7 +266,7 @@ impl Task {
             let renewed = lease.renew().await;
             if renewed.is_err() || lease.addr() != addr {
                 tracing::info!(%addr, error = ?renewed.err(), "the port mapping is lost");
-                let _ = self.told.send(None).await;
+                let _ = self.reports.send(None).await;
                 return true;
             }
         }
@@ -351,8 +351,8 @@ mod tests {
             let lease = pmp::Lease::ask(&egress, router.ports(), 4_000, LEASE).await.unwrap();
             let host = lease.host();
             let (wish, wishes) = watch::channel(None);
-            let (told, mut mapped) = mpsc::channel(1);
-            let mut task = Task { port: 4_000, lease: LEASE, egress, wishes, told };
+            let (reports, mut mapped) = mpsc::channel(1);
+            let mut task = Task { port: 4_000, lease: LEASE, egress, wishes, reports };
             let keeping = tokio::spawn(async move { task.keep(Lease::Pmp(lease)).await });
             assert_eq!(mapped.recv().await, Some(Some("20.0.0.1:4001".parse().unwrap())));
             router.restart(host).await;

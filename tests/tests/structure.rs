@@ -76,7 +76,7 @@ const CRATES: [(&str, &[&str]); 9] = [
             "leader",
             "logs",
             "reader",
-            "session",
+            "connection",
         ],
     ),
     (

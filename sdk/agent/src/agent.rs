@@ -84,7 +84,7 @@ pub struct Agent {
     nat: Nat,
     relays: Relays,
     /// The candidates that were last sent to the server.
-    told_candidates: Option<ToldCandidates>,
+    reported_candidates: Option<ToldCandidates>,
     /// The application's latest report on its cluster layer, if it has one.
     member_report: Option<MemberReport>,
     offers: Offers,
@@ -143,7 +143,7 @@ impl Agent {
             sites: Sites::default(),
             nat: Nat::default(),
             relays: Relays::default(),
-            told_candidates: None,
+            reported_candidates: None,
             member_report: None,
             offers: Offers::default(),
             requests: Requests::default(),
@@ -228,7 +228,7 @@ impl Agent {
             }
             Input::Mapped { addrs } => {
                 self.nat.set_mapped(&mut self.env, addrs);
-                self.tell_candidates();
+                self.send_candidates();
             }
             Input::Route { number, hops } => self.nat.route_told(&mut self.env, number, &hops),
             Input::Rerouted { source } => self.rerouted(now, source.map(|ip| ip.to_canonical())),
@@ -255,12 +255,12 @@ impl Agent {
             Input::SocketsOpened { first, count } => self.sockets_opened(now, first, count),
             Input::Connect { request, peer, wait } => self.connect(now, request, peer, wait),
             Input::CancelConnect { request } => self.cancel_connect(request),
-            Input::Busy { peer } => self.tell_path(now, peer, path::Input::Busy),
-            Input::Unheard { peer } => self.tell_path(now, peer, path::Input::Unheard),
+            Input::Busy { peer } => self.feed_path(now, peer, path::Input::Busy),
+            Input::Unheard { peer } => self.feed_path(now, peer, path::Input::Unheard),
             Input::ProbeSize { peer, is_doubted } => {
-                self.tell_path(now, peer, path::Input::ProbeSize { is_doubted });
+                self.feed_path(now, peer, path::Input::ProbeSize { is_doubted });
             }
-            Input::DataLost { peer, loss } => self.tell_path(now, peer, path::Input::DataLost(loss)),
+            Input::DataLost { peer, loss } => self.feed_path(now, peer, path::Input::DataLost(loss)),
             Input::Tunnels(tunnels) => self.tunnels = tunnels,
             Input::ControlPortRelay => self.relays.allow_control_port(),
             Input::Release { peer } => self.release(now, peer),
@@ -272,7 +272,7 @@ impl Agent {
             Input::Members(mut report) => {
                 report.truncate();
                 self.member_report = Some(report);
-                self.tell_members();
+                self.send_member_report();
             }
             Input::Offers(offers) => self.set_offers(now, offers),
             Input::Lease { lease, wish } => self.leases.wish(&mut self.env, now, lease, wish),
@@ -299,7 +299,7 @@ impl Agent {
                 Timer::Introducers => self.look_for_introducers(now),
                 Timer::Leases => self.leases.handle_timeout(&mut self.env, now),
                 Timer::Detours => self.look_for_detours(now),
-                Timer::Offers => self.tell_offers(now),
+                Timer::Offers => self.send_offers(now),
             }
             self.settle(now);
         }
@@ -324,7 +324,7 @@ impl Agent {
 
     /// Updates the timers.
     fn settle(&mut self, now: Instant) {
-        self.hear_nat(now);
+        self.drain_nat(now);
         if self.control.has_ended() {
             self.timers = Timers::new();
             return;
@@ -336,7 +336,7 @@ impl Agent {
     }
 
     /// Acts on the outputs of the NAT machine.
-    fn hear_nat(&mut self, now: Instant) {
+    fn drain_nat(&mut self, now: Instant) {
         while let Some(news) = self.nat.poll_news() {
             match news {
                 nat::News::Asked => {
@@ -348,7 +348,7 @@ impl Agent {
                     self.replace_relays(now);
                 }
                 nat::News::Answered => self.udp_works(now),
-                nat::News::Unblocked => self.tell_paths(now, || path::Input::NewNetwork),
+                nat::News::Unblocked => self.feed_paths(now, || path::Input::NewNetwork),
                 nat::News::Rebound => self.rebound(now),
                 nat::News::Mapping(mapping) => self.mapping_found(now, mapping),
                 nat::News::Behavior(behavior) if self.control.is_member() => {

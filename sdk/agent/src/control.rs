@@ -30,7 +30,7 @@ mod servers;
 mod trials;
 
 use handshake::Handshake;
-use presence::{PROBE_TIMEOUT, Presence, RenewalPlan, tell_membership};
+use presence::{PROBE_TIMEOUT, Presence, RenewalPlan, publish_membership};
 use servers::Servers;
 
 /// Timeout for opening the connection: a TCP and a TLS handshake over a bad link.
@@ -449,7 +449,7 @@ impl Control {
         self.servers.welcomed(is_visitor, token);
         self.away_since = None;
         let renewal = (!is_visitor).then(|| RenewalPlan::new(env, now, membership.lifetime));
-        tell_membership(env, membership.cluster_key, &membership.certificate);
+        publish_membership(env, membership.cluster_key, &membership.certificate);
         self.state = State::Member(Presence {
             since: now,
             renewal,
@@ -458,7 +458,7 @@ impl Control {
             is_misplaced: false,
             trial_at: None,
             heard: now,
-            asked: now,
+            requested: now,
             probed: None,
             idle,
             pings: 0,

@@ -154,7 +154,7 @@ const CLOCK_STEP_S: u64 = 5;
 
 impl ServerClock {
     /// This clock, after the server has said that it is `unix_s` now.
-    pub(crate) fn told(self, now: Instant, unix_s: u64) -> Self {
+    pub(crate) fn synced(self, now: Instant, unix_s: u64) -> Self {
         let is_right = self.unix_s(now).abs_diff(unix_s) < CLOCK_STEP_S;
         if is_right { self } else { Self { at: now, unix_ms: unix_s.saturating_mul(1000) } }
     }

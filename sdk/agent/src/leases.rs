@@ -99,7 +99,7 @@ impl Leases {
     pub(crate) fn wish(&mut self, env: &mut Env, now: Instant, lease: u32, wish: LeaseWish) {
         match wish {
             LeaseWish::Take { .. } if self.leases.len() >= MAX_LEASE_REQUESTS => {
-                tell(env, lease, LeaseNews::Refused(Refusal::new(Code::TooManyLeases)));
+                emit(env, lease, LeaseNews::Refused(Refusal::new(Code::TooManyLeases)));
             }
             LeaseWish::Take { name, ttl, wait } => {
                 let take = self.number(env);
@@ -191,7 +191,7 @@ impl Leases {
             }
             (LeaseAsk::Take { .. }, LeaseAnswer::Held { id, name }) => {
                 self.forget(open.lease);
-                return tell(env, open.lease, LeaseNews::Held { id, name });
+                return emit(env, open.lease, LeaseNews::Held { id, name });
             }
             (LeaseAsk::Take { .. }, LeaseAnswer::Done) => Err(Refusal::new(Code::BadMessage)),
             (_, LeaseAnswer::Done) => Ok(()),
@@ -295,7 +295,7 @@ impl Leases {
         self.timers.set(Timer::Ask(lease), Some(sent + *ttl / RENEW_TTL_DIVISOR));
         self.timers.set(Timer::Lost(lease), Some(sent + *ttl - *ttl / MARGIN_TTL_DIVISOR));
         if let GrantState::Stale(state) = std::mem::replace(&mut grant.standing, GrantState::Held) {
-            tell(env, lease, LeaseNews::Taken { token: grant.token, state });
+            emit(env, lease, LeaseNews::Taken { token: grant.token, state });
         }
     }
 
@@ -319,7 +319,7 @@ impl Leases {
                 known.is_writing = false;
                 match known.next_write.take() {
                     Some(state) => self.write(env, now, lease, state),
-                    None => tell(env, lease, LeaseNews::Written(result)),
+                    None => emit(env, lease, LeaseNews::Written(result)),
                 }
             }
             // The registry may have another leading server in a moment.
@@ -329,11 +329,11 @@ impl Leases {
             (LeaseAsk::Take { .. }, result) => {
                 self.forget(lease);
                 let refusal = result.err().unwrap_or_else(|| Refusal::new(Code::BadMessage));
-                tell(env, lease, LeaseNews::Refused(refusal));
+                emit(env, lease, LeaseNews::Refused(refusal));
             }
             (LeaseAsk::End { .. } | LeaseAsk::Decide { .. } | LeaseAsk::Unknown, _) => {
                 self.forget(lease);
-                tell(env, lease, LeaseNews::Ended);
+                emit(env, lease, LeaseNews::Ended);
             }
         }
     }
@@ -345,7 +345,7 @@ impl Leases {
         self.timers.set(Timer::Lost(lease), None);
         if known.is_ending {
             self.forget(lease);
-            return tell(env, lease, LeaseNews::Ended);
+            return emit(env, lease, LeaseNews::Ended);
         }
         let Some(grant) = &mut known.grant else { return };
         match std::mem::replace(&mut grant.standing, GrantState::Lost) {
@@ -354,9 +354,9 @@ impl Leases {
                 let take = known.take;
                 self.ask(env, now, lease, LeaseAsk::End { take });
                 self.forget(lease);
-                tell(env, lease, LeaseNews::Refused(Refusal::new(Code::LeaseLost)));
+                emit(env, lease, LeaseNews::Refused(Refusal::new(Code::LeaseLost)));
             }
-            GrantState::Held => tell(env, lease, LeaseNews::Lost),
+            GrantState::Held => emit(env, lease, LeaseNews::Lost),
             GrantState::Lost => {}
         }
     }
@@ -369,6 +369,6 @@ impl Leases {
     }
 }
 
-fn tell(env: &mut Env, lease: u32, news: LeaseNews) {
+fn emit(env: &mut Env, lease: u32, news: LeaseNews) {
     env.push(Output::Lease { lease, news });
 }

@@ -78,7 +78,7 @@ impl NatCheck {
 
     /// Takes the routers that have answered to a time to live of 1, 2 and so on.
     pub fn route_told(&mut self, hops: &[Option<IpAddr>]) {
-        self.env.route.told(hops);
+        self.env.route.set_hops(hops);
         if let Some(behavior) = &mut self.behavior {
             behavior.depth = self.env.route.depth();
         }

@@ -62,7 +62,7 @@ impl Route {
     }
 
     /// Takes the routers that have answered.
-    pub(crate) fn told(&mut self, hops: &[Option<IpAddr>]) {
+    pub(crate) fn set_hops(&mut self, hops: &[Option<IpAddr>]) {
         self.depth = self.external.and_then(|external| depth(hops, external));
     }
 }
@@ -151,11 +151,11 @@ mod tests {
     fn route_is_traced_once_in_each_network() {
         let mut route = Route { is_asked: true, external: Some(EXTERNAL), ..Route::default() };
         let hops = [Some([10, 0, 0, 1].into()), Some([20, 0, 0, 1].into())];
-        route.told(&hops);
+        route.set_hops(&hops);
         assert_eq!(route.depth(), Some(NatDepth { at_most: 1, proven: false }));
         route.forget();
         assert_eq!((route.depth(), route.is_asked, route.number), (None, false, 1));
-        route.told(&hops);
+        route.set_hops(&hops);
         assert_eq!(route.depth(), None, "no NAT is known there yet");
     }
 }

@@ -79,7 +79,7 @@ impl Broker {
             let (cluster, name) = (of.clone(), name.clone());
             self.outputs.push_back(Output::Event(Event::Joined { presence, cluster, node, name }));
         }
-        let current = LatestAnnouncement { name, source, heard: now, said: Arc::new(said), stay };
+        let current = LatestAnnouncement { name, source, heard: now, reported: Arc::new(said), stay };
         if let Some(cluster) = self.clusters.get_mut(&of) {
             let last = cluster.announcements.entry(node).or_default();
             last.current = Some(current);
@@ -92,7 +92,7 @@ impl Broker {
     pub(crate) fn departed(&mut self, now: Instant, of: &ClusterName, node: &NodeId, stamp: Option<Stamp>) {
         let cluster = self.clusters.get_mut(of);
         let Some(last) = cluster.and_then(|cluster| cluster.announcements.get_mut(node)) else { return };
-        if stamp.is_none_or(|stamp| last.stamps.is_last(stamp) || !last.stamps.is_over(stamp)) {
+        if stamp.is_none_or(|stamp| last.stamps.is_last(stamp) || !last.stamps.is_replay(stamp)) {
             stamp.into_iter().for_each(|stamp| last.stamps.note(stamp));
             self.drop_announcement(now, of, node, true);
         }
@@ -139,7 +139,7 @@ impl Broker {
     pub fn peer(&self, cluster: &ClusterName, node: &NodeId) -> Option<PeerView> {
         let known = self.clusters.get(cluster)?;
         let current = known.announcements.get(node).and_then(|last| last.current.as_ref());
-        let said = current.map(|current| Arc::clone(&current.said));
+        let said = current.map(|current| Arc::clone(&current.reported));
         if let Some(conn) = known.members.get(node) {
             let (presence, conn) = (self.presence(*conn)?, self.conns.get(conn)?);
             return Some(PeerView {
@@ -185,7 +185,7 @@ impl Broker {
             if last.is_present() {
                 without_region.insert(*node);
             }
-            let region = last.current.as_ref().and_then(|current| current.said.region.as_ref());
+            let region = last.current.as_ref().and_then(|current| current.reported.region.as_ref());
             if let Some(region) = region
                 && without_region.remove(node)
             {

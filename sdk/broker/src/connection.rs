@@ -87,9 +87,9 @@ impl Broker {
             ClientMessage::Ping { seq } => self.send(conn, ServerMessage::Pong { seq }),
             ClientMessage::Pong { seq } => self.pong(now, conn, seq),
             ClientMessage::Renew => self.renew(conn),
-            ClientMessage::Members(report) => self.members_told(conn, report),
-            ClientMessage::Offers { offers } => self.offers_told(conn, offers),
-            ClientMessage::Lease(asked) => self.lease_asked(now, conn, asked),
+            ClientMessage::Members(report) => self.members_reported(conn, report),
+            ClientMessage::Offers { offers } => self.offers_reported(conn, offers),
+            ClientMessage::Lease(asked) => self.lease_requested(now, conn, asked),
             ClientMessage::Resumed { .. } | ClientMessage::Unknown => {}
             ClientMessage::Leave => {
                 self.send(conn, ServerMessage::Left);
@@ -100,7 +100,7 @@ impl Broker {
     }
 
     /// Stores a member's offers. They are only shown to the operator; nothing is decided by them.
-    fn offers_told(&mut self, conn: ConnId, mut offers: Vec<Offer>) {
+    fn offers_reported(&mut self, conn: ConnId, mut offers: Vec<Offer>) {
         Offer::limit(&mut offers);
         if let Some(presence) = self.presence_mut(conn) {
             presence.offers = offers.into();
@@ -193,7 +193,7 @@ impl Broker {
         for (request, name) in &presence.lease_requests {
             cluster.leases.withdraw(name, conn, *request);
         }
-        for ticket in presence.asked.iter().chain(&presence.targeted) {
+        for ticket in presence.requested.iter().chain(&presence.targeted) {
             self.end_ticket(*ticket);
         }
         let message = ServerMessage::PeerLeft { id: presence.node, silent: departure == Departure::Silent };
@@ -201,7 +201,7 @@ impl Broker {
             self.broadcast(&presence.cluster, conn, &message);
         } else {
             // The member's connections to others may outlast its silence, but not its departure.
-            self.tell_connected(&presence, &message);
+            self.notify_connected(&presence, &message);
         }
         let contenders = std::mem::take(&mut presence.contenders);
         self.farewell(now, *presence, is_graceful);
@@ -224,7 +224,7 @@ impl Broker {
         let interval = self.limits.ping_interval;
         let Some(heard) = self.conns.get(&conn).map(|state| state.last_heard) else { return };
         let Some(presence) = self.presence_mut(conn) else { return };
-        let is_fresh = presence.ping.asked.is_some_and(|asked| now < asked + interval * SAMPLE_INTERVALS);
+        let is_fresh = presence.ping.requested.is_some_and(|asked| now < asked + interval * SAMPLE_INTERVALS);
         if presence.ping.rtt.is_some() && is_fresh && now < heard + interval {
             self.timers.set(Timer::Ping(conn), Some(heard + interval));
             return;
@@ -236,7 +236,7 @@ impl Broker {
         let interval = self.limits.ping_interval;
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.ping.seq += 1;
-        (presence.ping.sent, presence.ping.asked) = (Some(now), Some(now));
+        (presence.ping.sent, presence.ping.requested) = (Some(now), Some(now));
         let seq = presence.ping.seq;
         self.send(conn, ServerMessage::Ping { seq });
         self.timers.set(Timer::Ping(conn), Some(now + interval));

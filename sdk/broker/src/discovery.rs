@@ -202,7 +202,7 @@ impl Broker {
         if presence.probation.is_none() {
             return self.refuse(now, conn, Refusal::new(code));
         }
-        self.tell_probation(conn, (code, row));
+        self.report_probation(conn, (code, row));
         let Some(presence) = self.presence_mut(conn) else { return };
         if presence.observed.is_empty() {
             return;

@@ -90,7 +90,7 @@ impl Broker {
         self.show_relays(now, target_conn, asker_conn, ticket);
         self.outputs.push_back(Output::Event(event));
         if let Some(asker) = self.presence_mut(asker_conn) {
-            asker.asked.insert(ticket);
+            asker.requested.insert(ticket);
         }
         if let Some(target) = self.presence_mut(target_conn) {
             target.targeted.insert(ticket);

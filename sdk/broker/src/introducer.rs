@@ -116,7 +116,7 @@ pub struct IntroducerCounters {
 }
 
 #[derive(Debug)]
-struct Guest {
+struct IntroducerClient {
     conn: ConnId,
     observed: SocketAddr,
 }
@@ -141,7 +141,7 @@ pub struct Introducer {
     config: IntroducerConfig,
     born: Instant,
     broker: Broker,
-    guests: BTreeMap<NodeId, Guest>,
+    guests: BTreeMap<NodeId, IntroducerClient>,
     rates: BTreeMap<NodeId, GuestRates>,
     peers: BTreeMap<ConnId, NodeId>,
     next_conn: u64,
@@ -221,7 +221,7 @@ impl Introducer {
         self.next_conn += 1;
         let observed = addr::unmap(observed);
         self.rates.retain(|_, rates| rates.messages.is_open(now));
-        self.guests.insert(peer, Guest { conn, observed });
+        self.guests.insert(peer, IntroducerClient { conn, observed });
         self.peers.insert(conn, peer);
     }
 
@@ -254,14 +254,14 @@ impl Introducer {
                 self.refuse(peer, request, Refusal::new(Code::TooManyIntroductions));
             }
             GuestMessage::Connect { request, peer: wanted } => {
-                self.tell_broker(
+                self.forward_to_broker(
                     now,
                     conn,
                     ClientMessage::Connect { request, peer: wanted, wait: true, traceparent: None },
                 );
             }
             GuestMessage::Cancel { request } => {
-                self.tell_broker(now, conn, ClientMessage::CancelConnect { request });
+                self.forward_to_broker(now, conn, ClientMessage::CancelConnect { request });
             }
             GuestMessage::Half(half) => self.half(peer, half),
             GuestMessage::Unknown => {}
@@ -269,7 +269,7 @@ impl Introducer {
     }
 
     /// Passes a message to the broker if the guest is a member. Otherwise the broker would close the connection.
-    fn tell_broker(&mut self, now: Instant, conn: ConnId, message: ClientMessage) {
+    fn forward_to_broker(&mut self, now: Instant, conn: ConnId, message: ClientMessage) {
         if self.broker.member(conn).is_some() {
             self.broker.handle(now, Input::Message { conn, message });
         }

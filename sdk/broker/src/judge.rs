@@ -88,14 +88,14 @@ impl Broker {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.observed.clear();
         presence.discovery = None;
-        self.tell_cluster(conn);
+        self.send_cluster(conn);
         if let Some(ruling) = self.ruling(conn) {
             self.judge_member(now, conn, &ruling, ProbationStart::Now);
         }
     }
 
     /// Tells a member its cluster's effective network, and where to have its address observed.
-    pub(crate) fn tell_cluster(&mut self, conn: ConnId) {
+    pub(crate) fn send_cluster(&mut self, conn: ConnId) {
         let Some(ruling) = self.ruling(conn) else { return };
         let Some(effective) = self.effective_of(conn) else { return };
         let is_checked = !matches!(ruling.verdict, Admission::Reject(_));
@@ -133,7 +133,7 @@ impl Broker {
             Admission::Reject(code) => {
                 self.stop_discovery(conn);
                 self.begin_probation(now, conn, count);
-                self.tell_probation(conn, (code, ruling.row));
+                self.report_probation(conn, (code, ruling.row));
             }
             Admission::Discover(discovery) => {
                 let begins =
@@ -218,7 +218,7 @@ impl Broker {
     }
 
     /// Emits an event when a member begins to fail, or fails for another reason.
-    pub(crate) fn tell_probation(&mut self, conn: ConnId, (code, row): (Code, &'static str)) {
+    pub(crate) fn report_probation(&mut self, conn: ConnId, (code, row): (Code, &'static str)) {
         let Some(presence) = self.presence_mut(conn) else { return };
         let Some(probation) = &mut presence.probation else { return };
         if probation.failing.replace(code) != Some(code) {

@@ -24,7 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl Broker {
     /// A node asks for something about a lease.
-    pub(crate) fn lease_asked(&mut self, now: Instant, conn: ConnId, asked: LeaseRequest) {
+    pub(crate) fn lease_requested(&mut self, now: Instant, conn: ConnId, asked: LeaseRequest) {
         let request = asked.request;
         if let Err(refusal) = self.ask_lease(now, conn, asked) {
             self.send_lease(conn, request, LeaseAnswer::Refused(refusal));
@@ -156,7 +156,7 @@ impl Broker {
     ) {
         let Some(cluster) = self.clusters.get_mut(&cluster_name) else { return };
         let until = holder.as_ref().map(|holder| now + holder.ttl);
-        let lost = cluster.leases.told(now, name.clone(), holder);
+        let lost = cluster.leases.set_holder(now, name.clone(), holder);
         let loser = lost.and_then(|lost| Some((*cluster.members.get(&lost.node)?, lost.token)));
         if let Some((conn, token)) = loser {
             self.send(conn, ServerMessage::LeaseEnded { name: name.to_string(), token });

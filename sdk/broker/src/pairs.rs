@@ -54,7 +54,7 @@ struct Attempt {
     at: Instant,
     /// The node that asked comes first.
     sides: [Side; 2],
-    said: [Option<TicketOutcome>; 2],
+    reported: [Option<TicketOutcome>; 2],
     over: bool,
 }
 
@@ -71,7 +71,7 @@ impl Pairs {
         self.order.remove(&(record.last, key.clone()));
         record.last = now;
         record.attempts.truncate(MAX_ATTEMPTS_PER_PAIR - 1);
-        record.attempts.push_front(Attempt { ticket, at: now, sides, said: [None; 2], over: false });
+        record.attempts.push_front(Attempt { ticket, at: now, sides, reported: [None; 2], over: false });
         while let Some((oldest, _)) = self.order.first()
             && (self.records.len() >= MAX_PAIRS || *oldest + MAX_ATTEMPT_AGE <= now)
             && let Some((_, forgotten)) = self.order.pop_first()
@@ -93,7 +93,7 @@ impl Pairs {
     }
 
     /// A side says how its ticket ended.
-    pub(crate) fn said(
+    pub(crate) fn record_outcome(
         &mut self,
         cluster: &ClusterName,
         nodes: [NodeId; 2],
@@ -101,7 +101,7 @@ impl Pairs {
         (side, outcome): (usize, TicketOutcome),
     ) {
         if let Some(attempt) = self.attempt(cluster, nodes, ticket)
-            && let Some(said) = attempt.said.get_mut(side)
+            && let Some(said) = attempt.reported.get_mut(side)
         {
             *said = Some(outcome);
         }
@@ -121,7 +121,7 @@ impl Pairs {
             behavior: *behavior,
             said,
         };
-        [side(&attempt.sides[0], attempt.said[0]), side(&attempt.sides[1], attempt.said[1])]
+        [side(&attempt.sides[0], attempt.reported[0]), side(&attempt.sides[1], attempt.reported[1])]
     }
 }
 
@@ -148,7 +148,7 @@ impl Broker {
         });
         let cluster = asker.cluster.clone();
         let has_path = asker.paths.0.contains_key(&target.node) && target.paths.0.contains_key(&asker.node);
-        if !has_path && asker.asked.is_empty() && asker.targeted.is_empty() {
+        if !has_path && asker.requested.is_empty() && asker.targeted.is_empty() {
             self.note_black_hole(both[0], target.node, None);
         }
         self.pairs.began(now, &cluster, ticket, sides);
@@ -178,7 +178,7 @@ impl Attempt {
             classes: [asker.class, target.class],
             behaviors: [asker.behavior, target.behavior],
             offered: [asker.offered.clone(), target.offered.clone()],
-            said: self.said,
+            said: self.reported,
             over: self.over,
         }
     }

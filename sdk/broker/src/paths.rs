@@ -54,7 +54,7 @@ impl Broker {
     }
 
     /// Sends a message to the members that have a path to this one.
-    pub(crate) fn tell_connected(&mut self, presence: &Presence, message: &ServerMessage) {
+    pub(crate) fn notify_connected(&mut self, presence: &Presence, message: &ServerMessage) {
         let Some(cluster) = self.clusters.get(&presence.cluster) else { return };
         let conns = presence.paths.peers().filter_map(|peer| cluster.members.get(peer).copied());
         for conn in conns.collect::<Vec<ConnId>>() {

@@ -56,7 +56,7 @@ impl Broker {
         if presence.relayed(now) == before {
             return;
         }
-        let tickets: Vec<TicketId> = presence.asked.iter().chain(&presence.targeted).copied().collect();
+        let tickets: Vec<TicketId> = presence.requested.iter().chain(&presence.targeted).copied().collect();
         for ticket in tickets {
             let Some(record) = self.tickets.get(&ticket) else { continue };
             let other = if record.asker == conn { record.target } else { record.asker };

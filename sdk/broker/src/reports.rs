@@ -40,9 +40,9 @@ impl MemberReports {
         let view = |(node, mut counts): (NodeId, Counts)| {
             let reporters = self.reports.len() - usize::from(self.reports.contains_key(&node));
             counts[MemberState::Alive as usize] = reporters - counts.iter().sum::<usize>();
-            let said = MemberState::ALL.into_iter().filter(|state| counts[*state as usize] > 0);
+            let reported = MemberState::ALL.into_iter().filter(|state| counts[*state as usize] > 0);
             // Among states that are reported equally often this is the last one, the worst.
-            let state = said.max_by_key(|state| counts[*state as usize]).unwrap_or(MemberState::Alive);
+            let state = reported.max_by_key(|state| counts[*state as usize]).unwrap_or(MemberState::Alive);
             let name = self.names.get(&node).cloned();
             let side = sides.get(&node).copied();
             let work = self.reports.get(&node).and_then(|report| report.work.clone());
@@ -80,9 +80,9 @@ impl MemberReports {
 
 impl Broker {
     /// Stores a member's report on the others.
-    pub(crate) fn members_told(&mut self, conn: ConnId, said: MemberReport) {
+    pub(crate) fn members_reported(&mut self, conn: ConnId, reported: MemberReport) {
         let Some(presence) = self.presence_mut(conn) else { return };
-        presence.report = Some(Arc::new(Report::new(presence.node, said)));
+        presence.report = Some(Arc::new(Report::new(presence.node, reported)));
     }
 
     /// The newest reports of a cluster's present members about each other.

@@ -63,7 +63,7 @@ impl Broker {
             Err(Obstacle::Absent) => self.search(conn, request, peer),
             Err(Obstacle::Refused(code)) => self.fail(conn, request, code),
             Err(Obstacle::NoCandidates) => {
-                self.tell_wanted(now, conn, &peer);
+                self.notify_wanted(now, conn, &peer);
                 self.park(conn, request, &peer);
                 let timeout = self.candidate_timeout(conn, &peer);
                 self.timers.set(Timer::Request(conn, request), Some(now + timeout));
@@ -104,7 +104,7 @@ impl Broker {
 
     /// Tells a member without any candidate that a peer asks for it. Then it makes an allocation over TCP or TLS at once,
     /// instead of waiting until it is sure that no UDP passes.
-    fn tell_wanted(&mut self, now: Instant, asker: ConnId, peer: &str) {
+    fn notify_wanted(&mut self, now: Instant, asker: ConnId, peer: &str) {
         let pause = self.limits.candidate_timeout;
         let Some(asker) = self.presence(asker) else { return };
         let Some(cluster) = self.clusters.get(&asker.cluster) else { return };

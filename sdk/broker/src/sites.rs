@@ -32,7 +32,7 @@ impl Broker {
             return;
         }
         for conn in cluster.members.values().copied().collect::<Vec<ConnId>>() {
-            self.tell_cluster(conn);
+            self.send_cluster(conn);
         }
         if has_more_links {
             self.repeat_missing_proofs(now, name);

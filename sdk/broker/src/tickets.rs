@@ -26,7 +26,7 @@ impl Broker {
             self.hints.note(now, &cluster, source, behavior);
         }
         let Some(presence) = self.presence(conn) else { return };
-        let tickets: Vec<TicketId> = presence.asked.iter().chain(&presence.targeted).copied().collect();
+        let tickets: Vec<TicketId> = presence.requested.iter().chain(&presence.targeted).copied().collect();
         for ticket in tickets {
             let Some(record) = self.tickets.get(&ticket) else { continue };
             let (asker_conn, target_conn) = (record.asker, record.target);
@@ -56,7 +56,7 @@ impl Broker {
     pub(crate) fn first_seen(&mut self, now: Instant, conn: ConnId, is_ipv4: bool) {
         let Some(presence) = self.presence(conn) else { return };
         let running =
-            presence.asked.iter().chain(&presence.targeted).filter_map(|ticket| self.tickets.get(ticket));
+            presence.requested.iter().chain(&presence.targeted).filter_map(|ticket| self.tickets.get(ticket));
         let unmet = running.filter(|record| record.direct_after.is_none());
         let pairs: BTreeSet<(ConnId, ConnId)> = unmet.map(|record| (record.asker, record.target)).collect();
         for (asker_conn, target_conn) in pairs {
@@ -74,7 +74,7 @@ impl Broker {
     /// followed by others.
     pub(crate) fn seen_elsewhere(&mut self, now: Instant, conn: ConnId) {
         let Some(presence) = self.presence(conn) else { return };
-        let running = presence.asked.iter().filter_map(|ticket| self.tickets.get(ticket));
+        let running = presence.requested.iter().filter_map(|ticket| self.tickets.get(ticket));
         let unmet = running.filter(|record| record.direct_after.is_none());
         let targets: BTreeSet<ConnId> = unmet.map(|record| record.target).collect();
         for target_conn in targets {
@@ -89,7 +89,7 @@ impl Broker {
 
     /// Both nodes may have one more ticket.
     pub(crate) fn has_room(&self, asker: &Presence, target: &Presence) -> bool {
-        asker.asked.len() < self.limits.tickets_per_asker
+        asker.requested.len() < self.limits.tickets_per_asker
             && target.targeted.len() < self.limits.tickets_per_target
     }
 
@@ -109,7 +109,7 @@ impl Broker {
         let both = [record.asker, record.target];
         let Some(side) = both.into_iter().position(|side| side == conn) else { return };
         let passive_target = record.is_target_passive.then_some(record.target);
-        self.pairs.said(&record.cluster, record.nodes, ticket, (side, outcome));
+        self.pairs.record_outcome(&record.cluster, record.nodes, ticket, (side, outcome));
         self.note_path(now, both, ticket, (outcome, rtt));
         if is_late {
             return self.end_ticket(ticket);
@@ -148,7 +148,7 @@ impl Broker {
     fn take_running(&mut self, ticket: TicketId) -> Option<Ticket> {
         let record = self.tickets.remove(&ticket)?;
         if let Some(asker) = self.presence_mut(record.asker) {
-            asker.asked.remove(&ticket);
+            asker.requested.remove(&ticket);
         }
         if let Some(target) = self.presence_mut(record.target) {
             target.targeted.remove(&ticket);

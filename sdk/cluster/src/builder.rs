@@ -339,7 +339,7 @@ impl Builder {
             };
         }
         let node = join(node).await?;
-        hear_of_peers(&node).await;
+        wait_for_peers(&node).await;
         #[cfg(feature = "seed")]
         if let (true, Some(port), Some(membership)) = (is_seed, port, node.membership()) {
             let key = membership.split(' ').next().unwrap_or_default();
@@ -393,7 +393,7 @@ async fn join(node: meetpoint::Builder) -> Result<Node, StartError> {
 
 /// Waits until the server has named the nodes that are there: a member that knows of none would found a cluster of its own. The server
 /// does so before it says how this node can be reached.
-async fn hear_of_peers(node: &Node) {
+async fn wait_for_peers(node: &Node) {
     let mut events = node.events();
     let mut until = Instant::now() + PEERS_TIMEOUT;
     while node.peers().is_empty() {

@@ -130,7 +130,7 @@ impl Inner {
         tasks.spawn_essential("health", link_health::measure(core(), health.clone()));
         tasks.spawn_essential(
             "report",
-            report::tell_server(core(), services.clone(), keeper.clone(), health.clone()),
+            report::report_to_server(core(), services.clone(), keeper.clone(), health.clone()),
         );
     }
 }

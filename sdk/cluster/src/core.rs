@@ -148,7 +148,7 @@ impl Core {
     }
 
     /// Tells an event to all that watch.
-    pub(crate) fn tell(&self, event: Event) {
+    pub(crate) fn emit(&self, event: Event) {
         if let Some(events) = self.event_sender.upgrade() {
             // Nobody may be listening.
             let _ = events.send(event);

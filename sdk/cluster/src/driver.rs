@@ -105,7 +105,7 @@ impl Driver {
         if let Err(failure) = tasks.supervise("membership", self.event_loop()).await {
             // No goodbye: the panic may have been the machine's own.
             tracing::error!(%failure, "this member ends");
-            self.tell(Event::TaskFailed(failure));
+            self.emit(Event::TaskFailed(failure));
         }
     }
 
@@ -192,7 +192,7 @@ impl Driver {
             return false;
         }
         self.is_following = true;
-        self.tell(Event::FoundedAnew);
+        self.emit(Event::FoundedAnew);
         let (does, leaves) = match self.new_founder {
             Some(NewFounder::Join) => ("this member joins that one", false),
             Some(NewFounder::Leave) => ("this member leaves", true),
@@ -213,10 +213,10 @@ impl Driver {
             self.handle(Input::Removed(own));
             return self.carry_out();
         }
-        self.tell(Event::Rejected(refusal));
+        self.emit(Event::Rejected(refusal));
     }
 
-    fn tell(&self, event: Event) {
+    fn emit(&self, event: Event) {
         let ends_member = match event {
             Event::Rejected(_) | Event::NameTaken { .. } | Event::TaskFailed(_) => true,
             Event::FoundedAnew => self.new_founder == Some(NewFounder::Leave),
@@ -265,10 +265,10 @@ impl Driver {
                 }
                 Output::Event(told) => {
                     if let Some(event) = event(now, &machine, &told) {
-                        self.tell(event);
+                        self.emit(event);
                     }
                     if told == (MachineEvent::Down { node: machine.id(), reason: Reason::Removed }) {
-                        self.tell(Event::Rejected(Refusal::new(Code::Removed)));
+                        self.emit(Event::Rejected(Refusal::new(Code::Removed)));
                     }
                 }
             }

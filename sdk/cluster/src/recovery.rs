@@ -69,7 +69,7 @@ pub(crate) async fn follow(
                         sessions,
                         "a lost member's work is taken over"
                     );
-                    core.tell(Event::Recovered { member: lost, dead_after, recovered_after, sessions });
+                    core.emit(Event::Recovered { member: lost, dead_after, recovered_after, sessions });
                 });
             }
             _ => {}

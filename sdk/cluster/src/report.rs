@@ -21,20 +21,20 @@ const LINKS_STEP: u8 = 5;
 const WORK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until this member ends.
-pub(crate) async fn tell_server(
+pub(crate) async fn report_to_server(
     core: Weak<Core>,
     services: Arc<Services>,
     keeper: Arc<Keeper>,
     health: Arc<Health>,
 ) {
-    let (mut told, mut work) = (None, Work::default());
+    let (mut reported, mut work) = (None, Work::default());
     while let Some(core) = core.upgrade().filter(|core| !core.has_ended()) {
         let others = member_report(&core.machine());
         let seen =
             others.map(|others| MemberReport { work: work.sample(&services, &keeper, &health), ..others });
-        if let Some(report) = seen.clone().filter(|_| seen != told) {
+        if let Some(report) = seen.clone().filter(|_| seen != reported) {
             core.node.report_members(report).await;
-            told = seen;
+            reported = seen;
         }
         drop(core);
         tokio::time::sleep(MEMBERS_INTERVAL).await;
@@ -45,7 +45,7 @@ pub(crate) async fn tell_server(
 #[derive(Default)]
 struct Work {
     seen: Option<(Instant, HashMap<String, OfferedService>)>,
-    told: Option<MemberWork>,
+    reported: Option<MemberWork>,
 }
 
 impl Work {
@@ -54,26 +54,27 @@ impl Work {
         let now = Instant::now();
         let since = self.seen.as_ref().map(|(at, _)| now.saturating_duration_since(*at));
         if since.is_some_and(|since| since < WORK_INTERVAL) {
-            return self.told.clone();
+            return self.reported.clone();
         }
         let offered = services.offered();
         let before = self.seen.take().map(|(_, services)| services).unwrap_or_default();
         let links = health.all();
         let scores: usize = links.iter().map(|link| usize::from(link.score)).sum();
         let links = scores.checked_div(links.len()).map(|score| score as u8);
-        let told_links = self.told.as_ref().and_then(|told| told.links);
-        let is_same = links.zip(told_links).is_some_and(|(now, told)| now.abs_diff(told) < LINKS_STEP);
+        let reported_links = self.reported.as_ref().and_then(|reported| reported.links);
+        let is_same =
+            links.zip(reported_links).is_some_and(|(now, reported)| now.abs_diff(reported) < LINKS_STEP);
         let sessions = keeper.counters();
         let work = MemberWork {
             services: offered.iter().map(|now| work_since(before.get(&now.name), now, since)).collect(),
             sessions: sessions.owned as u64,
             moved: sessions.migrations,
-            links: if is_same { told_links } else { links },
+            links: if is_same { reported_links } else { links },
         };
         let is_idle = work.services.is_empty() && work.sessions == 0 && work.links.is_none();
         self.seen = Some((now, offered.into_iter().map(|service| (service.name.clone(), service)).collect()));
-        self.told = (!is_idle).then_some(work);
-        self.told.clone()
+        self.reported = (!is_idle).then_some(work);
+        self.reported.clone()
     }
 }
 

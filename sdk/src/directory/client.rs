@@ -16,7 +16,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 
-use super::error::{DirectoryError, is_passing};
+use super::error::{DirectoryError, is_transient};
 use super::queue::Answer;
 pub(super) use crate::clock::unix_ms;
 use crate::network::http::{self, HttpError, Method, Request, Response};
@@ -162,7 +162,7 @@ impl Client {
                 Ok(accepted) => Answer::Accepted(accepted),
                 Err(error) => Answer::Failed(format!("the server's answer can't be read: {error}")),
             },
-            status if is_passing(status) => Answer::Away,
+            status if is_transient(status) => Answer::Away,
             400 | 409 | 413 | 415 | 422 => Answer::Refused(refused(&answer).to_string()),
             _ => Answer::Failed(refused(&answer).to_string()),
         })

@@ -95,9 +95,9 @@ impl From<ProtocolError> for DirectoryError {
 
 impl DirectoryError {
     /// Whether the same request may succeed later.
-    pub(super) fn is_passing(&self) -> bool {
+    pub(super) fn is_transient(&self) -> bool {
         match self {
-            Self::Refused { status, .. } => is_passing(*status),
+            Self::Refused { status, .. } => is_transient(*status),
             Self::NoServer | Self::Open(_) | Self::Http(_) => true,
             _ => false,
         }
@@ -105,7 +105,7 @@ impl DirectoryError {
 }
 
 /// The server is overloaded, starting, without space, or behind a proxy that does not reach it.
-pub(super) fn is_passing(status: u16) -> bool {
+pub(super) fn is_transient(status: u16) -> bool {
     matches!(status, 408 | 429 | 502..=504 | 507)
 }
 

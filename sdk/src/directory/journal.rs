@@ -48,7 +48,7 @@ impl Journal {
             let line = line(note);
             let outcome = self.file.write_all(line.as_bytes());
             self.len += line.len();
-            self.tell(&outcome);
+            self.record_outcome(&outcome);
         }
     }
 
@@ -58,7 +58,7 @@ impl Journal {
             return;
         }
         let outcome = self.write_anew(notes);
-        self.tell(&outcome);
+        self.record_outcome(&outcome);
     }
 
     fn write_anew(&mut self, notes: impl Iterator<Item = Note>) -> io::Result<()> {
@@ -74,7 +74,7 @@ impl Journal {
         Ok(())
     }
 
-    fn tell(&mut self, outcome: &io::Result<()>) {
+    fn record_outcome(&mut self, outcome: &io::Result<()>) {
         if let Err(error) = outcome
             && self.is_whole
         {

@@ -30,7 +30,7 @@ pub struct MissingBlocks {
     directory: Directory,
     next_look: Instant,
     /// The rare blocks that were told, in the server's order.
-    told: Vec<RareBlock>,
+    reported: Vec<RareBlock>,
     changes: VecDeque<Rarity>,
 }
 
@@ -45,7 +45,7 @@ impl Directory {
         MissingBlocks {
             directory: self.clone(),
             next_look: Instant::now(),
-            told: Vec::new(),
+            reported: Vec::new(),
             changes: VecDeque::new(),
         }
     }
@@ -69,10 +69,10 @@ impl MissingBlocks {
             self.next_look = Instant::now() + self.directory.0.watch_interval;
             match listed {
                 Ok((rare, is_whole)) => {
-                    let Changes { well, rare: new } = changes(&self.told, &rare, is_whole);
+                    let Changes { well, rare: new } = changes(&self.reported, &rare, is_whole);
                     let well = well.into_iter().map(Rarity::Well);
                     self.changes = well.chain(new.into_iter().map(Rarity::Rare)).collect();
-                    self.told = rare;
+                    self.reported = rare;
                 }
                 Err(DirectoryError::Refused { status, code, detail, hint })
                     if (400..500).contains(&status) && ![408, 429].contains(&status) =>

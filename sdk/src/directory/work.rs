@@ -68,7 +68,12 @@ impl Work {
 }
 
 /// Tells the server until the node ends. `about` has what does not change.
-pub(super) async fn tell(work: Arc<Work>, client: Arc<Client>, shared: Arc<Shared>, mut about: Announcement) {
+pub(super) async fn report(
+    work: Arc<Work>,
+    client: Arc<Client>,
+    shared: Arc<Shared>,
+    mut about: Announcement,
+) {
     work.used.notified().await;
     let mut minutes = interval(REPORT_INTERVAL);
     minutes.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -32,7 +32,7 @@ pub(super) struct Worker {
     queue: Queue,
     journal: Option<Journal>,
     client: Arc<Client>,
-    said: mpsc::Receiver<WorkerCommand>,
+    commands: mpsc::Receiver<WorkerCommand>,
     flushes: HashMap<u32, oneshot::Sender<Result<(), DirectoryError>>>,
     flush: u32,
     sending: Option<Sending>,
@@ -43,9 +43,9 @@ impl Worker {
         queue: Queue,
         journal: Option<Journal>,
         client: Arc<Client>,
-        said: mpsc::Receiver<WorkerCommand>,
+        commands: mpsc::Receiver<WorkerCommand>,
     ) -> Self {
-        Self { queue, journal, client, said, flushes: HashMap::new(), flush: 0, sending: None }
+        Self { queue, journal, client, commands, flushes: HashMap::new(), flush: 0, sending: None }
     }
 
     /// Runs until the node ends. All earlier updates are then in the file.
@@ -62,8 +62,8 @@ impl Worker {
                 }
             };
             tokio::select! {
-                said = self.said.recv(), if self.queue.has_room() => match said {
-                    Some(said) => self.hear(said),
+                command = self.commands.recv(), if self.queue.has_room() => match command {
+                    Some(command) => self.handle_command(command),
                     None => return,
                 },
                 answer = answered(&mut self.sending) => self.queue.handle(now(), Input::Answer(answer)),
@@ -71,15 +71,15 @@ impl Worker {
                 () = &mut ended => break,
             }
         }
-        self.said.close();
-        while let Some(said) = self.said.recv().await {
-            self.hear(said);
+        self.commands.close();
+        while let Some(command) = self.commands.recv().await {
+            self.handle_command(command);
         }
         self.perform();
     }
 
-    fn hear(&mut self, said: WorkerCommand) {
-        let input = match said {
+    fn handle_command(&mut self, command: WorkerCommand) {
+        let input = match command {
             WorkerCommand::Updates(updates) => Input::Say(updates),
             WorkerCommand::Flush(reply) => {
                 self.flush = self.flush.wrapping_add(1);

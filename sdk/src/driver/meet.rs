@@ -48,8 +48,8 @@ struct IntroducerLink {
 pub(super) struct Meet {
     lines: HashMap<NodeId, IntroducerLink>,
     last_number: u64,
-    tell: mpsc::Sender<(NodeId, u64, GuestEvent)>,
-    told: mpsc::Receiver<(NodeId, u64, GuestEvent)>,
+    sender: mpsc::Sender<(NodeId, u64, GuestEvent)>,
+    receiver: mpsc::Receiver<(NodeId, u64, GuestEvent)>,
     /// `None` if this node introduces nobody.
     guests: Option<Accepting>,
     serving: Serving,
@@ -58,7 +58,7 @@ pub(super) struct Meet {
 
 impl Meet {
     pub(super) fn new(quic: &Quic, acceptor: Acceptor, accepting: CancellationToken, tasks: &Tasks) -> Self {
-        let (tell, told) = mpsc::channel(EVENT_QUEUE);
+        let (sender, receiver) = mpsc::channel(EVENT_QUEUE);
         let guests = cfg!(feature = "rendezvous").then(|| quic.accept(ALPN).ok()).flatten();
         let stop = accepting.clone();
         tasks.spawn_essential("acceptor", async move {
@@ -68,13 +68,13 @@ impl Meet {
             }
         });
         let serving = Serving::new();
-        Self { lines: HashMap::new(), last_number: 0, tell, told, guests, serving, accepting }
+        Self { lines: HashMap::new(), last_number: 0, sender, receiver, guests, serving, accepting }
     }
 
     /// The next event. Cancelling loses nothing.
     pub(super) async fn next(&mut self) -> MeetEvent {
         tokio::select! {
-            Some((peer, number, event)) = self.told.recv() => MeetEvent::Guest(peer, number, event),
+            Some((peer, number, event)) = self.receiver.recv() => MeetEvent::Guest(peer, number, event),
             Some(accepted) = next(&mut self.guests) => MeetEvent::Accepted(accepted),
             served = self.serving.next() => MeetEvent::Served(served),
         }
@@ -96,7 +96,7 @@ impl Meet {
     pub(super) fn end(&mut self) {
         self.accepting.cancel();
         self.lines.clear();
-        self.told.close();
+        self.receiver.close();
         self.serving = Serving::new();
     }
 }
@@ -147,7 +147,7 @@ impl Driver {
         }
     }
 
-    pub(super) fn tell_introducer(&mut self, peer: NodeId, message: GuestMessage) {
+    pub(super) fn send_to_introducer(&mut self, peer: NodeId, message: GuestMessage) {
         // A peer that does not read its messages can't introduce anybody.
         if self.meet.lines.get(&peer).is_some_and(|line| line.messages.try_send(message).is_err()) {
             self.meet.lines.remove(&peer);
@@ -163,7 +163,7 @@ impl Driver {
         let number = self.meet.last_number;
         let (messages, outgoing) = mpsc::channel(OUTGOING_QUEUE);
         self.meet.lines.insert(peer, IntroducerLink { number, messages });
-        let events = self.meet.tell.clone();
+        let events = self.meet.sender.clone();
         self.spawn(
             "introducer connection",
             channel::guest(self.parts.quic.clone(), (peer, number, path.rtt), outgoing, events),

@@ -74,10 +74,10 @@ impl Driver {
                 Output::CloseStream { stream } => self.parts.mux.streams().close(stream),
                 Output::Channel { pair, channel } => self.parts.mux.paths().set_channel(pair, channel),
                 Output::Path { peer, path } => self.path(peer, path),
-                Output::Hear { peer, pair } => self.hear(peer, pair),
+                Output::Hear { peer, pair } => self.accept_from(peer, pair),
                 Output::OpenIntroducer { peer } => self.open_introducer(peer),
                 Output::CloseIntroducer { peer } => self.meet.close_introducer(&peer),
-                Output::ToIntroducer { peer, message } => self.tell_introducer(peer, message),
+                Output::ToIntroducer { peer, message } => self.send_to_introducer(peer, message),
                 Output::ConnectEnded { request, result } => self.connect_ended(request, result),
                 Output::Membership(membership) => {
                     let server_unix_ms = self.parts.agent.server_unix_ms(Instant::now());
@@ -188,7 +188,7 @@ impl Driver {
             Base::Main | Base::Relay(_) | Base::Carrier(_) => None,
         };
         self.parts.mux.punch_sockets().carry(path.pair.remote, extra);
-        self.hear(peer, path.pair);
+        self.accept_from(peer, path.pair);
         // Before the table, since a connection that waits for a route then reads the path.
         let name = self.parts.agent.peer_name(&peer).map(ToString::to_string);
         let capabilities = self.parts.agent.peer_capabilities(&peer).iter().map(ToString::to_string);
@@ -206,11 +206,11 @@ impl Driver {
         self.parts.mux.release_early_packets(Instant::now());
     }
 
-    fn hear(&self, peer: NodeId, pair: CandidatePair) {
+    fn accept_from(&self, peer: NodeId, pair: CandidatePair) {
         if !self.parts.allowlist.admit(peer) {
             return tracing::warn!(%peer, "too many peers: this one is not admitted");
         }
-        if let Err(error) = self.parts.mux.paths().hear(&peer, pair) {
+        if let Err(error) = self.parts.mux.paths().accept_from(&peer, pair) {
             tracing::warn!(%peer, remote = %pair.remote, %error, "address not taken");
         }
     }

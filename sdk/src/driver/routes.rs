@@ -17,14 +17,14 @@ type Traced = (u32, Vec<Option<IpAddr>>);
 /// Traces routes for the agent, one in each network.
 #[derive(Debug)]
 pub(super) struct Routes {
-    tell: mpsc::Sender<Traced>,
-    told: mpsc::Receiver<Traced>,
+    sender: mpsc::Sender<Traced>,
+    receiver: mpsc::Receiver<Traced>,
 }
 
 impl Routes {
     pub(super) fn new() -> Self {
-        let (tell, told) = mpsc::channel(ANSWER_QUEUE);
-        Self { tell, told }
+        let (sender, receiver) = mpsc::channel(ANSWER_QUEUE);
+        Self { sender, receiver }
     }
 
     /// The future that finds them. The caller runs it.
@@ -36,17 +36,17 @@ impl Routes {
         most: u8,
         egress: &Arc<Egress>,
     ) -> impl Future<Output = ()> + Send + 'static {
-        let (egress, tell) = (Arc::clone(egress), self.tell.clone());
+        let (egress, sender) = (Arc::clone(egress), self.sender.clone());
         async move {
             let hops = route::trace(&egress, to, &payload, most).await;
             // The driver may be gone.
-            let _ = tell.send((number, hops)).await;
+            let _ = sender.send((number, hops)).await;
         }
     }
 
     /// The next answer. Cancelling loses nothing.
     pub(super) async fn traced(&mut self) -> Traced {
-        match self.told.recv().await {
+        match self.receiver.recv().await {
             Some(traced) => traced,
             // This holds a sender itself.
             None => std::future::pending().await,

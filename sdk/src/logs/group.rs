@@ -35,7 +35,7 @@ pub struct Group {
     membership: Arc<Membership>,
     prefetch: u32,
     jobs: VecDeque<wire::Job>,
-    asked: Option<Pending>,
+    requested: Option<Pending>,
 }
 
 impl Group {
@@ -50,7 +50,7 @@ impl Group {
             client.ask(Ask::Join { log: log.name.to_string(), group, settings, holding: Vec::new() });
         let membership = Arc::new(Membership { client, reader: joined.id });
         joined.await?;
-        Ok(Self { membership, prefetch: 1, jobs: VecDeque::new(), asked: None })
+        Ok(Self { membership, prefetch: 1, jobs: VecDeque::new(), requested: None })
     }
 
     /// Fetches up to this many entries at a time instead of one. That saves round trips, but entries may wait here while another reader is
@@ -77,10 +77,10 @@ impl Group {
                 });
             }
             let reply = self
-                .asked
+                .requested
                 .get_or_insert_with(|| client.ask(Ask::Take { reader: *reader, max: self.prefetch }))
                 .await;
-            self.asked = None;
+            self.requested = None;
             let Reply::Jobs(jobs) = reply? else { return Err(unexpected()) };
             self.jobs = jobs.into();
         }

@@ -40,7 +40,7 @@ pub(super) struct Pages {
     pub(super) client: Client,
     /// The request for the next page.
     read: Read,
-    asked: Option<Pending>,
+    requested: Option<Pending>,
 }
 
 impl Pages {
@@ -48,23 +48,24 @@ impl Pages {
         Self {
             client,
             read: Read { source, created_ms, from, max: MAX_PAGE_ENTRIES as u32, waits: true },
-            asked: None,
+            requested: None,
         }
     }
 
     /// The next page, which is empty only at the end and if the call does not wait. Cancelling loses nothing.
     pub(super) async fn next(&mut self, waits: bool) -> Result<Page, LogError> {
         if self.read.waits != waits {
-            (self.read.waits, self.asked) = (waits, None);
+            (self.read.waits, self.requested) = (waits, None);
         }
         loop {
-            let was_asked_earlier = self.asked.is_some();
-            let reply = self.asked.get_or_insert_with(|| self.client.ask(Ask::Read(self.read.clone()))).await;
-            self.asked = None;
+            let was_asked_earlier = self.requested.is_some();
+            let reply =
+                self.requested.get_or_insert_with(|| self.client.ask(Ask::Read(self.read.clone()))).await;
+            self.requested = None;
             let Reply::Page(page) = reply? else { return Err(unexpected()) };
             if !page.entries.is_empty() {
                 (self.read.from, self.read.created_ms) = (page.next, Some(page.created_ms));
-                self.asked = Some(self.client.ask(Ask::Read(self.read.clone())));
+                self.requested = Some(self.client.ask(Ask::Read(self.read.clone())));
                 return Ok(page);
             }
             if !was_asked_earlier && !waits {

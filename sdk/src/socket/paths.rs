@@ -232,8 +232,8 @@ impl PathTable {
 
     /// Takes data of `peer` from `pair` too, as soon as the peer has a route. Without one QUIC's answer would be lost and repeated
     /// after a second, while the peer repeats its packet after milliseconds. Nothing is sent to `pair`.
-    pub(crate) fn hear(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
-        self.table.write().hear(peer, normal(pair)).map(|_| ())
+    pub(crate) fn accept_from(&self, peer: &NodeId, pair: CandidatePair) -> Result<(), PathError> {
+        self.table.write().accept_from(peer, normal(pair)).map(|_| ())
     }
 
     /// Ends a peer's path: nothing is sent to it, nothing heard from it. When it has a path again, data is taken from its former
@@ -375,7 +375,7 @@ impl Sources<'_> {
 impl Table {
     fn set(&mut self, id: &NodeId, pair: CandidatePair, is_jumbo: bool) -> Result<(), PathError> {
         let route = self.route_by(pair);
-        let peer = self.hear(id, pair)?;
+        let peer = self.accept_from(id, pair)?;
         (peer.route, peer.is_jumbo) = (route, is_jumbo);
         Ok(())
     }
@@ -408,7 +408,7 @@ impl Table {
         }
     }
 
-    fn hear(&mut self, id: &NodeId, remote: CandidatePair) -> Result<&mut Peer, PathError> {
+    fn accept_from(&mut self, id: &NodeId, remote: CandidatePair) -> Result<&mut Peer, PathError> {
         let addr = SyntheticAddr::of(id);
         match self.peers.get(&addr) {
             Some(peer) if peer.id != *id => return Err(PathError::Collision),

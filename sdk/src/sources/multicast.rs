@@ -93,7 +93,7 @@ impl Multicast {
         UdpSocket::from_std(socket.into())
     }
 
-    async fn hear(self, seeds: &Seeds) -> Result<(), SourceError> {
+    async fn receive(self, seeds: &Seeds) -> Result<(), SourceError> {
         let socket = self.listen()?;
         let mut joined = BTreeSet::new();
         let mut rejoin_at = Instant::now();
@@ -145,7 +145,7 @@ impl SeedSource for Multicast {
     }
 
     fn search<'a>(&'a self, seeds: &'a Seeds) -> Search<'a> {
-        Box::pin(self.hear(seeds))
+        Box::pin(self.receive(seeds))
     }
 }
 

@@ -235,7 +235,7 @@ impl Pool {
 
     /// Takes note of what a source tells. The place of a withdrawn server may be given to a new one, except for that of
     /// `current`, where the node still may be a member.
-    pub(crate) fn hear(&mut self, event: &SourceEvent, current: usize) -> Option<PoolChange> {
+    pub(crate) fn apply(&mut self, event: &SourceEvent, current: usize) -> Option<PoolChange> {
         let SeedChange::Withdrawn { address } = &event.change else {
             return self.found(&Server::of_event(event, self.insecure_http)?, current);
         };
@@ -446,7 +446,7 @@ mod tests {
             ("a", withdrawn("five"), None),
         ] {
             let case = format!("{source}: {change:?}");
-            let change = pool.hear(&event(source, change), current);
+            let change = pool.apply(&event(source, change), current);
             assert_eq!(
                 change.map(|change| (change.server, change.rank, change.label.is_some())),
                 expect,
@@ -462,8 +462,8 @@ mod tests {
         let mut pool = Pool::new(&[], Default::default(), false, Arc::default());
         for number in 0..3 * MAX_SERVERS {
             let host = format!("host{number}");
-            assert!(pool.hear(&event("a", found(&host, 1)), 0).is_some(), "{number}");
-            assert!(pool.hear(&event("a", withdrawn(&host)), 0).is_some(), "{number}");
+            assert!(pool.apply(&event("a", found(&host, 1)), 0).is_some(), "{number}");
+            assert!(pool.apply(&event("a", withdrawn(&host)), 0).is_some(), "{number}");
         }
         assert_eq!(pool.servers.len(), 2);
     }

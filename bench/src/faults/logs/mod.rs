@@ -164,7 +164,9 @@ impl Checks {
             }
             match ask().await {
                 Ok(Some(answer)) => return Ok(answer),
-                Err(BenchError::Log(error)) if users::is_passing(&error) => eprintln!("{otherwise}: {error}"),
+                Err(BenchError::Log(error)) if users::is_transient(&error) => {
+                    eprintln!("{otherwise}: {error}")
+                }
                 Ok(None) => {}
                 Err(error) => return Err(error),
             }

@@ -63,7 +63,7 @@ impl Users {
             Ok(number) => self.note(asked, Action::Appended(Entry { number, value })),
             Err(LogError::Unknown(_)) => self.note(asked, Action::MaybeAppended(value)),
             Err(LogError::Refused(Refusal::Conflict { next })) => self.note(asked, Action::End(next - 1)),
-            Err(ref error) if is_passing(error) => {}
+            Err(ref error) if is_transient(error) => {}
             Err(error) => return Err(error.into()),
         }
         Ok(outcome.ok())
@@ -101,7 +101,7 @@ impl Users {
             let _turn = self.gate.read().await;
             let asked = self.now();
             let info = match log.info().await {
-                Err(error) if is_passing(&error) => continue,
+                Err(error) if is_transient(&error) => continue,
                 info => info?,
             };
             // An answer that tells its age may be of any earlier moment.
@@ -147,7 +147,7 @@ impl Users {
 }
 
 /// Whether a fault explains an error. Nothing was changed then.
-pub(super) const fn is_passing(error: &LogError) -> bool {
+pub(super) const fn is_transient(error: &LogError) -> bool {
     matches!(
         error,
         LogError::Unavailable(_)

@@ -38,7 +38,7 @@ impl Agent {
                 .collect();
             if !carriers.is_empty() || path.has_detours() {
                 let after = self.detours.unwrap_or_default();
-                self.tell_path(now, id, Input::Carriers { carriers: &carriers, after });
+                self.feed_path(now, id, Input::Carriers { carriers: &carriers, after });
             }
         }
     }

@@ -23,13 +23,13 @@ impl Agent {
         let revoked = std::mem::take(&mut membership.revoked);
         self.env.event(Event::Joined { effective, kind, again });
         self.present.clear();
-        self.told_candidates = None;
+        self.reported_candidates = None;
         let keeps_leases = membership.leases;
         let former = self.membership.as_ref().map(|former| &former.certificate.name);
         let is_renamed = former.is_some_and(|former| *former != membership.certificate.name);
         self.settle_in(now, membership);
-        self.tell_members();
-        self.tell_offers_anew(now);
+        self.send_member_report();
+        self.resend_offers(now);
         self.leases.joined(&mut self.env, now, keeps_leases);
         for text in &revoked {
             self.peer_revoked(now, text);
@@ -97,14 +97,14 @@ impl Agent {
         self.end_introducers();
         if self.network.reach().is_some_and(|reach| reach.private_only) {
             self.end_relays(now);
-            self.tell_paths(now, || path::Input::Restrict);
+            self.feed_paths(now, || path::Input::Restrict);
         }
         self.nat.review_mapping(&mut self.env, &self.network);
-        self.tell_candidates();
+        self.send_candidates();
         if let Some(servers) = servers {
             self.nat.start_with(&mut self.env, &self.network, now, servers);
             // Relays have to know that an answer is expected.
-            self.hear_nat(now);
+            self.drain_nat(now);
         }
         if !self
             .sites
@@ -157,7 +157,7 @@ impl Agent {
     /// The membership goes on, with a fresh STUN credential: the mappings stay observed.
     pub(super) fn renewed(&mut self, now: Instant, renewal: Renewal) {
         let Some(membership) = &mut self.membership else { return };
-        membership.clock = membership.clock.told(now, renewal.certificate.not_before_unix_s);
+        membership.clock = membership.clock.synced(now, renewal.certificate.not_before_unix_s);
         membership.certificate = renewal.certificate;
         if membership.stun.is_some() && renewal.stun.is_some() {
             membership.stun = renewal.stun;
@@ -177,7 +177,7 @@ impl Agent {
         if network.is_reordered(&self.network) {
             // Another interface has the default route now.
             self.network = network;
-            return self.tell_candidates();
+            return self.send_candidates();
         }
         let (has_lost_some, has_gained_some) =
             (self.network.has_more_than(&network), network.has_come_back(&self.network));
@@ -185,15 +185,15 @@ impl Agent {
         if has_lost_some {
             self.rendezvous.moved();
             // Some pair may have led there.
-            self.tell_paths(now, || path::Input::Revalidate);
+            self.feed_paths(now, || path::Input::Revalidate);
         }
         self.nat.forget(&mut self.env);
         self.nat.review_mapping(&mut self.env, &self.network);
         self.budget.sockets.network_changed();
-        self.tell_candidates();
+        self.send_candidates();
         self.nat.refresh(now);
         self.relays.probe(now, &mut self.env);
-        self.tell_paths(now, || path::Input::NewNetwork);
+        self.feed_paths(now, || path::Input::NewNetwork);
         self.nat.start(&mut self.env, &self.network, now);
         if has_gained_some {
             self.control(now, |control, env| control.network_gained(env, now));
@@ -210,7 +210,7 @@ impl Agent {
         self.source = source.or(self.source);
         self.control(now, |control, env| control.rerouted(env, now, has_moved));
         self.nat.refresh(now);
-        self.tell_paths(now, || path::Input::Revalidate);
+        self.feed_paths(now, || path::Input::Revalidate);
         if has_moved {
             for peer in self.reached_peers() {
                 self.ask_anew(now, peer);
@@ -222,7 +222,7 @@ impl Agent {
     pub(super) fn rebound(&mut self, now: Instant) {
         self.follow_with_relays(now);
         for peer in self.reached_peers() {
-            self.tell_path(now, peer, path::Input::Rebound);
+            self.feed_path(now, peer, path::Input::Rebound);
         }
     }
 
@@ -239,20 +239,20 @@ impl Agent {
     }
 
     /// Sends this node's candidates to the server, if they have changed.
-    pub(super) fn tell_candidates(&mut self) {
+    pub(super) fn send_candidates(&mut self) {
         let (true, Some(reach)) = (self.control.is_member(), self.network.reach()) else { return };
         let mapped = if reach.private_only { Vec::new() } else { self.nat.mapped().to_vec() };
         let told = [self.host_candidates(), self.relays.candidates(), mapped];
-        if self.told_candidates.as_ref() != Some(&told) {
+        if self.reported_candidates.as_ref() != Some(&told) {
             let [host, relay, mapped] = told.clone();
             self.env.send(ClientMessage::Candidates { host, relay, mapped });
-            self.told_candidates = Some(told);
+            self.reported_candidates = Some(told);
         }
     }
 
     /// Sends the server this node's report on the members of the cluster layer. The server forgets the report when the presence
     /// ends.
-    pub(super) fn tell_members(&mut self) {
+    pub(super) fn send_member_report(&mut self) {
         if let (true, Some(report)) = (self.reads_new_types(), &self.member_report) {
             self.env.send(ClientMessage::Members(report.clone()));
         }

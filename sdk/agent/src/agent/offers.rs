@@ -14,7 +14,7 @@ pub(super) struct Offers {
     /// The application's current offers.
     own: Vec<Offer>,
     /// The offers that the current server knows. It forgets them when the presence ends.
-    told: Vec<Offer>,
+    reported: Vec<Offer>,
     /// The earliest time for the next message.
     next: Option<Instant>,
 }
@@ -23,25 +23,25 @@ impl Agent {
     pub(super) fn set_offers(&mut self, now: Instant, mut offers: Vec<Offer>) {
         Offer::limit(&mut offers);
         self.offers.own = offers;
-        self.tell_offers(now);
+        self.send_offers(now);
     }
 
     /// Sends the offers to a server that knows none yet.
-    pub(super) fn tell_offers_anew(&mut self, now: Instant) {
-        (self.offers.told, self.offers.next) = (Vec::new(), None);
-        self.tell_offers(now);
+    pub(super) fn resend_offers(&mut self, now: Instant) {
+        (self.offers.reported, self.offers.next) = (Vec::new(), None);
+        self.send_offers(now);
     }
 
     /// Sends the offers if they have changed, now or as soon as the minimum interval allows.
-    pub(super) fn tell_offers(&mut self, now: Instant) {
-        if self.offers.own == self.offers.told || !self.reads_new_types() {
+    pub(super) fn send_offers(&mut self, now: Instant) {
+        if self.offers.own == self.offers.reported || !self.reads_new_types() {
             return;
         }
         let wait = self.offers.next.filter(|next| now < *next);
         self.timers.set(Timer::Offers, wait);
         if wait.is_none() {
             self.env.send(ClientMessage::Offers { offers: self.offers.own.clone() });
-            self.offers.told.clone_from(&self.offers.own);
+            self.offers.reported.clone_from(&self.offers.own);
             self.offers.next = Some(now + MIN_SEND_INTERVAL);
         }
     }

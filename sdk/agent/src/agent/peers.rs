@@ -198,7 +198,7 @@ impl Agent {
         if !introduced.is_asked {
             peer.last_request = Some(now);
         }
-        self.tell_path(now, id, Input::Introduced(Box::new(introduced)));
+        self.feed_path(now, id, Input::Introduced(Box::new(introduced)));
     }
 
     /// The peer of a running ticket has relayed addresses that it did not have before. Nothing else becomes known late.
@@ -207,7 +207,7 @@ impl Agent {
         let candidates = candidates.iter().take(MAX_RELAY_CANDIDATES);
         let relayed = candidates.filter(|candidate| candidate.kind == CandidateKind::Relay);
         let remotes: Vec<SocketAddr> = relayed.map(|candidate| addr::unmap(candidate.addr)).collect();
-        self.tell_path(now, peer, Input::Relayed { ticket, remotes: &remotes });
+        self.feed_path(now, peer, Input::Relayed { ticket, remotes: &remotes });
     }
 
     /// Passes a check to the path of the peer that sent it, if this node has such a path.
@@ -217,7 +217,7 @@ impl Agent {
         let may_answer = matches!(pair.base, Base::Carrier(_)) || self.network.may_answer(pair.remote);
         let senders = senders().filter(|_| may_answer);
         match senders.and_then(|senders| self.peers.range(senders).find_map(of_peer)) {
-            Some((peer, ticket)) => self.tell_path(now, peer, Input::Check { pair, ticket, check }),
+            Some((peer, ticket)) => self.feed_path(now, peer, Input::Check { pair, ticket, check }),
             None => self.env.counters.checks_refused += 1,
         }
     }
@@ -226,20 +226,20 @@ impl Agent {
     pub(super) fn check_answered(&mut self, now: Instant, pair: CandidatePair, answer: &Datagram<'_>) {
         let sent = self.budget.sent.get(&answer.id());
         match sent.map(|sent| sent.peer).filter(|peer| self.peers.contains_key(peer)) {
-            Some(peer) => self.tell_path(now, peer, Input::Answer { pair, answer }),
+            Some(peer) => self.feed_path(now, peer, Input::Answer { pair, answer }),
             None => self.env.counters.unsolicited += 1,
         }
     }
 
     /// Gives a path an input, and carries out its outputs.
-    pub(super) fn tell_path(&mut self, now: Instant, peer: NodeId, input: Input<'_>) {
+    pub(super) fn feed_path(&mut self, now: Instant, peer: NodeId, input: Input<'_>) {
         self.with_path(now, peer, |path, cx| path.handle(now, cx, input));
     }
 
     /// Gives all paths an input.
-    pub(super) fn tell_paths(&mut self, now: Instant, input: impl Fn() -> Input<'static>) {
+    pub(super) fn feed_paths(&mut self, now: Instant, input: impl Fn() -> Input<'static>) {
         for peer in self.peers.keys().copied().collect::<Vec<NodeId>>() {
-            self.tell_path(now, peer, input());
+            self.feed_path(now, peer, input());
         }
     }
 
@@ -320,7 +320,7 @@ impl Agent {
                     self.env.send(ClientMessage::Unsolicited { ticket });
                 }
             }
-            Said::Outcome { ticket, outcome, rtt } => self.tell_result(ticket, outcome, rtt),
+            Said::Outcome { ticket, outcome, rtt } => self.report_result(ticket, outcome, rtt),
             Said::Over { ticket, plan } => {
                 self.tickets.running.remove(&ticket);
                 for number in self.requests.of_ticket(ticket) {
@@ -354,7 +354,7 @@ impl Agent {
         }
     }
 
-    fn tell_result(&mut self, ticket: TicketId, outcome: TicketOutcome, rtt: Option<Duration>) {
+    fn report_result(&mut self, ticket: TicketId, outcome: TicketOutcome, rtt: Option<Duration>) {
         if self.control.is_member() {
             let rtt_us = rtt.map(|rtt| u32::try_from(rtt.as_micros()).unwrap_or(u32::MAX));
             self.env.send(ClientMessage::TicketResult { ticket, outcome, rtt_us });
@@ -377,7 +377,7 @@ impl Agent {
     /// The shell has opened `count` of the requested sockets.
     pub(super) fn sockets_opened(&mut self, now: Instant, first: u16, count: u16) {
         if let Some((peer, ticket)) = self.budget.sockets.guessing() {
-            self.tell_path(now, peer, Input::SocketsOpened { ticket, first, count });
+            self.feed_path(now, peer, Input::SocketsOpened { ticket, first, count });
         }
     }
 
@@ -408,7 +408,7 @@ impl Agent {
             self.drop_request(number);
         }
         let was_open = self.peers.get(&peer).is_some_and(|peer| peer.path.is_open());
-        self.tell_path(now, peer, Input::Release);
+        self.feed_path(now, peer, Input::Release);
         if was_open && self.reads_new_types() {
             self.env.send(ClientMessage::PathEnded { peer });
         }
@@ -435,7 +435,7 @@ impl Agent {
             self.revoked.remove(&first);
         }
         if self.peers.get(&peer).is_some_and(|peer| peer.member_until_unix_s <= until_unix_s) {
-            self.tell_path(now, peer, Input::Revoked);
+            self.feed_path(now, peer, Input::Revoked);
             self.release(now, peer);
         }
     }

@@ -21,23 +21,23 @@ impl Agent {
             challenged: &|server| self.nat.challenged(server),
         };
         act(&mut self.relays, &mut cx);
-        self.hear_relays(now);
+        self.drain_relays(now);
     }
 
     /// Acts on changes of allocations.
-    fn hear_relays(&mut self, now: Instant) {
+    fn drain_relays(&mut self, now: Instant) {
         while let Some(news) = self.relays.poll_news() {
             match news {
                 News::Granted(id) => {
-                    self.tell_candidates();
-                    self.tell_paths(now, || path::Input::Allocated(id));
+                    self.send_candidates();
+                    self.feed_paths(now, || path::Input::Allocated(id));
                     self.replace_relays(now);
                 }
-                News::Moved(id) => self.tell_paths(now, || path::Input::AllocationMoved(id)),
-                News::Lost(id) => self.tell_paths(now, || path::Input::AllocationLost(id)),
+                News::Moved(id) => self.feed_paths(now, || path::Input::AllocationMoved(id)),
+                News::Lost(id) => self.feed_paths(now, || path::Input::AllocationLost(id)),
                 News::Channel { pair, channel } => {
                     self.env.push(Output::Channel { pair, channel });
-                    self.tell_paths(now, || path::Input::Channel { pair, is_there: channel.is_some() });
+                    self.feed_paths(now, || path::Input::Channel { pair, is_there: channel.is_some() });
                 }
                 News::Unreachable => {
                     if self.relays.server().is_some_and(|relay| self.sites.give_up(relay)) {
@@ -45,14 +45,14 @@ impl Agent {
                         self.want_relay(now);
                     }
                 }
-                News::Candidates => self.tell_candidates(),
+                News::Candidates => self.send_candidates(),
                 News::Leave { id, all: false } => {
                     let peers = self.peers_with(|path| path.depends_on(id));
                     peers.into_iter().for_each(|peer| self.ask_anew(now, peer));
                 }
                 News::Leave { id, all: true } => {
                     let peers = self.peers_with(|path| path.uses(id));
-                    self.tell_paths(now, || path::Input::AllocationLost(id));
+                    self.feed_paths(now, || path::Input::AllocationLost(id));
                     peers.into_iter().for_each(|peer| self.ask_anew(now, peer));
                 }
             }
@@ -138,7 +138,7 @@ impl Agent {
     /// A relay's answer or indication.
     pub(super) fn turn_message(&mut self, now: Instant, from: (Socket, SocketAddr), datagram: &Datagram<'_>) {
         let carried = self.relays.handle(now, &mut self.env, from, datagram);
-        self.hear_relays(now);
+        self.drain_relays(now);
         if let Some((pair, data)) = carried {
             self.relayed(now, pair, data);
         }

@@ -206,20 +206,20 @@ impl Agent {
         let Some(membership) = self.membership.as_ref().filter(|_| *state == State::Opening) else { return };
         *state = State::Open;
         let certificate = Box::new(membership.certificate.clone());
-        self.tell_introducer(peer, GuestMessage::Hello { certificate });
+        self.send_to_introducer(peer, GuestMessage::Hello { certificate });
         for number in self.requests.unanswered() {
             self.ask_introducer(peer, number);
         }
     }
 
-    fn tell_introducer(&mut self, peer: NodeId, message: GuestMessage) {
+    fn send_to_introducer(&mut self, peer: NodeId, message: GuestMessage) {
         self.env.push(Output::ToIntroducer { peer, message });
     }
 
     fn ask_introducer(&mut self, introducer: NodeId, number: u32) {
         let Some(request) = self.requests.get(number) else { return };
         let message = GuestMessage::Connect { request: number, peer: request.peer().to_owned() };
-        self.tell_introducer(introducer, message);
+        self.send_to_introducer(introducer, message);
     }
 
     /// Asks all introducers for the peer of a request.
@@ -232,7 +232,7 @@ impl Agent {
     /// Cancels a request at the introducers.
     pub(super) fn withdraw_request(&mut self, number: u32) {
         for introducer in self.rendezvous.open() {
-            self.tell_introducer(introducer, GuestMessage::Cancel { request: number });
+            self.send_to_introducer(introducer, GuestMessage::Cancel { request: number });
         }
     }
 
@@ -295,7 +295,7 @@ impl Agent {
         let certificate = meeting.certificate;
         let given = Given { introducer, requests, certificate, secret, half, until };
         self.rendezvous.given.insert(meeting.ticket, given);
-        self.tell_introducer(introducer, message);
+        self.send_to_introducer(introducer, message);
         Some(())
     }
 

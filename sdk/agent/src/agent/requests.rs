@@ -25,8 +25,8 @@ impl Agent {
         let mut peers = self.peers.iter();
         let reached = peers.find(|(id, known)| known.path.is_open() && known.answers_to(id, &peer));
         if let Some((&id, _)) = reached {
-            self.tell_path(now, id, path::Input::Hold);
-            self.tell_path(now, id, path::Input::Reused);
+            self.feed_path(now, id, path::Input::Hold);
+            self.feed_path(now, id, path::Input::Reused);
             self.env.push(Output::ConnectEnded { request, result: Ok(id) });
         } else if self.requests.is_full() {
             let refusal = Refusal::new(Code::TooManyIntroductions);
@@ -102,7 +102,7 @@ impl Agent {
             Purpose::Repair(peer) => self.schedule_repair(now, peer),
             // The path may still work. If it is lost, a repair follows.
             Purpose::Roam(_) => {}
-            Purpose::Upgrade(peer) => self.tell_path(now, peer, path::Input::NotIntroduced),
+            Purpose::Upgrade(peer) => self.feed_path(now, peer, path::Input::NotIntroduced),
         }
     }
 
@@ -127,7 +127,7 @@ impl Agent {
             self.timers.set(Timer::Repair(id), None);
         }
         if is_held {
-            self.tell_path(now, id, path::Input::Hold);
+            self.feed_path(now, id, path::Input::Hold);
         }
         for number in open {
             self.cancel_request(number);
@@ -162,7 +162,7 @@ impl Agent {
     /// Asks for an introduction to a peer that is only relayed.
     pub(super) fn upgrade(&mut self, now: Instant, peer: NodeId) {
         if !self.control.is_member() || self.requests.is_full() {
-            self.tell_path(now, peer, path::Input::NotIntroduced);
+            self.feed_path(now, peer, path::Input::NotIntroduced);
         } else if self.requests.of_agent(peer).is_empty() {
             let number = self.requests.open(now, Purpose::Upgrade(peer), peer.to_string(), false);
             self.send_request(number);

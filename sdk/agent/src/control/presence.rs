@@ -44,7 +44,7 @@ pub(super) struct Presence {
     /// When another server is tried next.
     pub(super) trial_at: Option<Instant>,
     pub(super) heard: Instant,
-    pub(super) asked: Instant,
+    pub(super) requested: Instant,
     pub(super) probed: Option<Instant>,
     pub(super) idle: Duration,
     pub(super) pings: u64,
@@ -96,7 +96,7 @@ impl Control {
         };
         let lifetime_s = certificate.not_after_unix_s.saturating_sub(made_s).min(MAX_CERTIFICATE_LIFETIME_S);
         presence.renewal = Some(RenewalPlan::new(env, now, Duration::from_secs(lifetime_s)));
-        tell_membership(env, cluster_key, &renewal.certificate);
+        publish_membership(env, cluster_key, &renewal.certificate);
         Step::Renewed(Box::new(renewal))
     }
 }
@@ -108,12 +108,12 @@ impl Presence {
 
     pub(super) fn ping(&mut self, env: &mut Env, now: Instant) {
         self.pings += 1;
-        self.asked = now;
+        self.requested = now;
         env.send(ClientMessage::Ping { seq: self.pings });
     }
 
     pub(super) fn next_ping(&self) -> Instant {
-        self.heard.max(self.asked) + self.idle / PINGS_PER_IDLE
+        self.heard.max(self.requested) + self.idle / PINGS_PER_IDLE
     }
 
     pub(super) fn message(&mut self, env: &mut Env, message: ServerMessage) -> Step {
@@ -148,7 +148,7 @@ impl RenewalPlan {
     }
 }
 
-pub(super) fn tell_membership(env: &mut Env, cluster_key: PublicKey, certificate: &CertificateText) {
+pub(super) fn publish_membership(env: &mut Env, cluster_key: PublicKey, certificate: &CertificateText) {
     let membership = meetpoint_proto::MembershipCertificate { cluster_key, certificate: certificate.clone() };
     // The node shows it to servers that are not the cluster's home.
     env.config.membership = Some(membership.clone());

@@ -10,7 +10,7 @@ use meetpoint_proto::wire::{
 };
 use meetpoint_proto::{Code, LeaseName};
 
-use super::{Leases, RETRY_DELAY, Timer, tell};
+use super::{Leases, RETRY_DELAY, Timer, emit};
 use crate::api::LeaseNews;
 use crate::env::Env;
 
@@ -74,7 +74,7 @@ impl Leases {
         let Some((_, numbers)) = self.decisions.open.take() else { return };
         let mut values = result.as_ref().map(|values| values.iter()).unwrap_or_default();
         for lease in numbers {
-            tell(
+            emit(
                 env,
                 lease,
                 match (values.next(), &result) {
@@ -92,7 +92,7 @@ impl Leases {
         let open = self.decisions.open.take().map(|(_, numbers)| numbers).unwrap_or_default();
         let waiting = self.decisions.waiting.drain(..).map(|wanted| wanted.lease);
         for lease in open.into_iter().chain(waiting) {
-            tell(env, lease, LeaseNews::Refused(Refusal::new(Code::NoLeases)));
+            emit(env, lease, LeaseNews::Refused(Refusal::new(Code::NoLeases)));
         }
     }
 }

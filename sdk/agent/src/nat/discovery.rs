@@ -140,7 +140,7 @@ pub(crate) struct Discovery {
     /// The two mappings of some pair had the same port.
     has_repeats: bool,
     /// The behavior that was reported last.
-    told: Option<NatBehavior>,
+    reported: Option<NatBehavior>,
     /// The NAT is said to be symmetric.
     is_hinted: bool,
 }
@@ -168,7 +168,7 @@ impl Discovery {
             ports: Vec::new(),
             pairs: 0,
             has_repeats: false,
-            told: None,
+            reported: None,
             is_hinted: false,
         }
     }
@@ -458,7 +458,7 @@ impl Discovery {
         self.has_repeats |= ports.iter().any(|port| self.ports.contains(port));
         self.ports.append(&mut ports);
         if self.more_sockets == ALLOCATOR_SOCKETS {
-            self.tell(env);
+            self.report(env);
         }
         let is_in_doubt =
             || matches!(self.allocator(), Some(Allocator::Block { .. })) && self.reuse().is_none();
@@ -478,7 +478,7 @@ impl Discovery {
     }
 
     fn conclude(&mut self, env: &mut Env) {
-        self.tell(env);
+        self.report(env);
         let id = env.transaction_id();
         if let Some(question) = env.route.ask(id, self.server.primary, self.external) {
             env.push(question);
@@ -487,7 +487,7 @@ impl Discovery {
     }
 
     /// Reports the behavior found so far, if it has changed.
-    fn tell(&mut self, env: &mut Env) {
+    fn report(&mut self, env: &mut Env) {
         let allocator = self.allocator();
         let is_block = matches!(allocator, Some(Allocator::Block { .. }));
         let port_reuse = self.reuse().filter(|_| is_block);
@@ -495,7 +495,7 @@ impl Discovery {
         let (double_nat, depth) = (env.double_nat, env.route.depth());
         let behavior = NatBehavior { allocator, port_reuse, lifetime_s, double_nat, depth, ..self.found };
         self.found = behavior;
-        if self.told.replace(behavior) != Some(behavior) {
+        if self.reported.replace(behavior) != Some(behavior) {
             env.send(ClientMessage::Behavior { behavior });
             env.event(Event::Behavior(behavior));
         }

@@ -73,14 +73,14 @@ enum Phase {
 #[derive(Debug, Clone, Copy)]
 struct Question {
     id: TransactionId,
-    asked: Instant,
+    requested: Instant,
     sent: usize,
 }
 
 impl Question {
     fn deadline(&self) -> Instant {
         let next = SEND_SCHEDULE_MS.get(self.sent).map(|ms| Duration::from_millis(*ms));
-        self.asked + next.unwrap_or(ANSWER_TIMEOUT)
+        self.requested + next.unwrap_or(ANSWER_TIMEOUT)
     }
 }
 
@@ -222,7 +222,7 @@ impl Lifetime {
     }
 
     fn begin(&mut self, env: &mut Env, now: Instant) {
-        self.question = Some(Question { id: env.transaction_id(), asked: now, sent: 0 });
+        self.question = Some(Question { id: env.transaction_id(), requested: now, sent: 0 });
         self.repeat(env, now);
     }
 

@@ -403,7 +403,7 @@ impl Nat {
         }
         if let (Some(behavior), Some(life)) = (&mut self.behavior, done.remembered()) {
             behavior.lifetime_s = Some(whole_seconds(life));
-            self.tell_behavior();
+            self.report_behavior();
         }
     }
 
@@ -429,7 +429,7 @@ impl Nat {
             return;
         }
         self.behavior = Some(NatBehavior { udp_blocked: is_blocked, ..NatBehavior::default() });
-        self.tell_behavior();
+        self.report_behavior();
         if !is_blocked {
             // The server answers now.
             self.discoveries = 0;
@@ -438,7 +438,7 @@ impl Nat {
         }
     }
 
-    fn tell_behavior(&mut self) {
+    fn report_behavior(&mut self) {
         if let Some(behavior) = self.behavior.filter(|_| self.servers.is_some()) {
             self.news.push_back(News::Behavior(behavior));
         }
@@ -466,7 +466,7 @@ impl Nat {
             env.double_nat = is_double;
             if let Some(behavior) = &mut self.behavior {
                 behavior.double_nat = is_double;
-                self.tell_behavior();
+                self.report_behavior();
             }
         }
     }
@@ -487,11 +487,11 @@ impl Nat {
         if !env.route.is_asked_by(number) {
             return;
         }
-        env.route.told(hops);
+        env.route.set_hops(hops);
         let depth = env.route.depth();
         if let Some(behavior) = self.behavior.as_mut().filter(|behavior| behavior.depth != depth) {
             behavior.depth = depth;
-            self.tell_behavior();
+            self.report_behavior();
         }
     }
 }

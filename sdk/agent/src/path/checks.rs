@@ -111,7 +111,7 @@ impl PathAgent {
         }
         if let Base::Carrier(_) = pair.base {
             // This side decides by itself whether it takes the same detour.
-            if self.pairs.hear(pair) {
+            if self.pairs.accept_from(pair) {
                 self.push(Output::Hear(pair));
             }
             return self.answer_check(cx, pair, ticket, check);
@@ -130,7 +130,7 @@ impl PathAgent {
         if is_passive && is_direct {
             self.push(Output::Unsolicited { ticket, from: pair.remote.ip() });
         }
-        if self.pairs.hear(pair) && cx.is_ready(pair) {
+        if self.pairs.accept_from(pair) && cx.is_ready(pair) {
             self.push(Output::Hear(pair));
         }
         self.push(Output::Bind(pair));

@@ -145,7 +145,7 @@ pub(super) fn is_worth_it(trip: Duration, instead_of: Duration) -> bool {
 impl PathAgent {
     /// The path that data takes now.
     pub(super) fn path(&self) -> Option<Path> {
-        let own = self.pairs.told()?;
+        let own = self.pairs.reported()?;
         let Some((carrier, rtt)) = self.detours.taken() else { return Some(own) };
         Some(Path { pair: self.pair_by(carrier), rtt, instead_of: Some(own.rtt), ..own })
     }

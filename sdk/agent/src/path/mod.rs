@@ -409,7 +409,7 @@ impl PathAgent {
 
     /// Some pair through this allocation is valid, or may have become so for the peer by this side's answer.
     pub(crate) fn uses(&self, id: AllocationId) -> bool {
-        self.pairs.use_allocation(id) || (!self.tickets.is_empty() && self.pairs.hear_through(id))
+        self.pairs.use_allocation(id) || (!self.tickets.is_empty() && self.pairs.accepts_through(id))
     }
 
     /// A valid pair goes through this allocation, and no other could take its place.
@@ -475,7 +475,7 @@ impl PathAgent {
 
     /// Data can go on this pair from now on.
     fn channel_made(&mut self, cx: &mut Context<'_>, pair: CandidatePair) {
-        if self.pairs.hears(pair) {
+        if self.pairs.accepts_from(pair) {
             self.push(Output::Hear(pair));
         } else if !self.pairs.is_valid(pair) {
             return;

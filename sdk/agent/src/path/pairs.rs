@@ -120,7 +120,7 @@ pub(super) struct Pairs {
     avoids_udp: bool,
     valid: BTreeMap<CandidatePair, Valid>,
     selected: Option<CandidatePair>,
-    told: Option<Path>,
+    reported: Option<Path>,
     elapsed: Duration,
     /// A direct pair has been selected from then on.
     direct_since: Option<Instant>,
@@ -151,12 +151,12 @@ impl Pairs {
 
     /// The round trip on the selected pair, as it was last reported.
     pub(super) fn rtt(&self) -> Option<Duration> {
-        self.told.map(|path| path.rtt)
+        self.reported.map(|path| path.rtt)
     }
 
     /// The selected pair as it was reported last.
-    pub(super) fn told(&self) -> Option<Path> {
-        self.told
+    pub(super) fn reported(&self) -> Option<Path> {
+        self.reported
     }
 
     /// The usual round trip on the selected pair.
@@ -216,7 +216,7 @@ impl Pairs {
     }
 
     /// A keyed check of the peer came on this pair; true if none had before.
-    pub(super) fn hear(&mut self, pair: CandidatePair) -> bool {
+    pub(super) fn accept_from(&mut self, pair: CandidatePair) -> bool {
         let known = self.heard.iter().position(|heard| *heard == pair);
         if let Some(at) = known {
             self.heard.remove(at);
@@ -227,7 +227,7 @@ impl Pairs {
     }
 
     /// True if keyed checks of the peer came on this pair.
-    pub(super) fn hears(&self, pair: CandidatePair) -> bool {
+    pub(super) fn accepts_from(&self, pair: CandidatePair) -> bool {
         self.heard.contains(&pair)
     }
 
@@ -423,7 +423,7 @@ impl Pairs {
         let best = ready.min_by_key(|(pair, valid)| (valid.rank(), valid.smoothed + handicap(pair), **pair));
         let Some((&best, best_valid)) = best else {
             let was_open = self.selected.take().is_some();
-            (self.told, self.direct_since) = (None, None);
+            (self.reported, self.direct_since) = (None, None);
             if was_open {
                 self.heard.clear();
             }
@@ -441,10 +441,10 @@ impl Pairs {
         }
         let rtt = self.valid.get(&chosen).map_or(Duration::ZERO, |pair| pair.newest);
         let path = Path { pair: chosen, kind, rtt, instead_of: None, elapsed: self.elapsed };
-        if self.told.is_some_and(|told| !is_worth_telling(&told, &path)) {
+        if self.reported.is_some_and(|reported| !is_worth_reporting(&reported, &path)) {
             return Change::None;
         }
-        self.told = Some(path);
+        self.reported = Some(path);
         Change::Selected(path)
     }
 
@@ -466,7 +466,7 @@ impl Pairs {
         self.valid.keys().any(|pair| pair.base == Base::Relay(id))
     }
 
-    pub(super) fn hear_through(&self, id: AllocationId) -> bool {
+    pub(super) fn accepts_through(&self, id: AllocationId) -> bool {
         self.heard.iter().any(|pair| pair.base == Base::Relay(id))
     }
 
@@ -515,10 +515,10 @@ fn is_clearly_quicker(best: &Valid, current: &Valid) -> bool {
 }
 
 /// Whether a change is reported: another pair, or a round trip that differs by more than a fifth and a millisecond.
-fn is_worth_telling(told: &Path, path: &Path) -> bool {
-    let difference = told.rtt.abs_diff(path.rtt);
-    (told.pair, told.kind) != (path.pair, path.kind)
-        || difference > (told.rtt / 5).max(Duration::from_millis(1))
+fn is_worth_reporting(reported: &Path, path: &Path) -> bool {
+    let difference = reported.rtt.abs_diff(path.rtt);
+    (reported.pair, reported.kind) != (path.pair, path.kind)
+        || difference > (reported.rtt / 5).max(Duration::from_millis(1))
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ pub(crate) struct LatestAnnouncement {
     pub(crate) name: NodeName,
     pub(crate) source: IpAddr,
     pub(crate) heard: Instant,
-    pub(crate) said: Arc<Announcement>,
+    pub(crate) reported: Arc<Announcement>,
     /// `None`: the node has a control connection.
     pub(crate) stay: Option<AnnouncedPresence>,
 }
@@ -46,6 +46,6 @@ impl Announced {
 
     /// An announcement with this stamp does not count. If the node has not got the answer, it sends the last one again.
     pub(crate) fn is_stale(&self, stamp: Stamp) -> bool {
-        if self.stamps.is_last(stamp) { self.current.is_none() } else { self.stamps.is_over(stamp) }
+        if self.stamps.is_last(stamp) { self.current.is_none() } else { self.stamps.is_replay(stamp) }
     }
 }

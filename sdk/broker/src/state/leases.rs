@@ -54,7 +54,7 @@ pub(crate) enum Expiry {
 
 impl Leases {
     /// Notes the holder that the registry has. Returns the holder that has lost the lease.
-    pub(crate) fn told(
+    pub(crate) fn set_holder(
         &mut self,
         now: Instant,
         name: LeaseName,
@@ -174,7 +174,7 @@ mod tests {
         let (now, mut leases) = (Instant::now(), Leases::default());
         leases.ask(name(), taker(1, true), false);
         assert_eq!(leases.turn(now, &name()), Some(Turn::Next(taker(1, true))));
-        leases.told(now, name(), Some(holder(1, 1)));
+        leases.set_holder(now, name(), Some(holder(1, 1)));
         leases.answered(&name());
         (now, leases)
     }
@@ -190,7 +190,7 @@ mod tests {
         // Expiry alone frees nothing: the registry comes first.
         assert_eq!(leases.standing(now + TTL, &name()), Some(Expiry::Over { token: 1 }));
         assert_eq!(leases.turn(now, &name()), None);
-        assert_eq!(leases.told(now + TTL, name(), None), Some(holder(1, 1)));
+        assert_eq!(leases.set_holder(now + TTL, name(), None), Some(holder(1, 1)));
         assert_eq!(leases.turn(now, &name()), Some(Turn::Next(taker(2, true))));
         assert_eq!(leases.turn(now, &name()), None, "one at a time");
         leases.answered(&name());
@@ -218,7 +218,7 @@ mod tests {
         let again = LeaseTaker { conn: ConnId(9), ..taker(1, false) };
         leases.ask(name(), again.clone(), false);
         assert_eq!(leases.turn(now, &name()), Some(Turn::Next(again)));
-        assert_eq!(leases.told(now, name(), Some(holder(1, 1))), None, "nobody has lost it");
+        assert_eq!(leases.set_holder(now, name(), Some(holder(1, 1))), None, "nobody has lost it");
         assert_eq!(leases.token_of(&name(), node(1), 1), Some(1));
         assert_eq!(leases.token_of(&name(), node(1), 2), None);
 

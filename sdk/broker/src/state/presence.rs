@@ -87,7 +87,7 @@ pub(crate) struct Presence {
     pub(crate) requests: BTreeMap<u32, Request>,
     /// Requests about leases that are not answered, by number.
     pub(crate) lease_requests: BTreeMap<u32, LeaseName>,
-    pub(crate) asked: BTreeSet<TicketId>,
+    pub(crate) requested: BTreeSet<TicketId>,
     pub(crate) targeted: BTreeSet<TicketId>,
     pub(crate) paths: PathReports,
     /// The node's report on the other members, if it runs the cluster layer.
@@ -149,7 +149,7 @@ pub(crate) struct PingState {
     /// When the unanswered ping was sent.
     pub(crate) sent: Option<Instant>,
     /// When the last ping was sent.
-    pub(crate) asked: Option<Instant>,
+    pub(crate) requested: Option<Instant>,
     pub(crate) rtt: Option<Duration>,
 }
 
@@ -221,7 +221,7 @@ impl Presence {
             ping: PingState::default(),
             requests: BTreeMap::new(),
             lease_requests: BTreeMap::new(),
-            asked: BTreeSet::new(),
+            requested: BTreeSet::new(),
             targeted: BTreeSet::new(),
             paths: PathReports::default(),
             report: None,

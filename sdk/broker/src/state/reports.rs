@@ -19,17 +19,17 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    pub(crate) fn new(own: NodeId, mut said: MemberReport) -> Self {
-        said.truncate();
+    pub(crate) fn new(own: NodeId, mut reported: MemberReport) -> Self {
+        reported.truncate();
         // If a node is in several lists the last one counts.
         let lists = [
-            (MemberState::Suspect, said.suspect),
-            (MemberState::Parted, said.parted),
-            (MemberState::Dead, said.dead),
+            (MemberState::Suspect, reported.suspect),
+            (MemberState::Parted, reported.parted),
+            (MemberState::Dead, reported.dead),
         ];
         let named =
             lists.into_iter().flat_map(|(state, list)| list.into_iter().map(move |node| (node, state)));
-        Self { others: named.filter(|(node, _)| *node != own).collect(), work: said.work }
+        Self { others: named.filter(|(node, _)| *node != own).collect(), work: reported.work }
     }
 
     /// The node is on the other side of a partition.

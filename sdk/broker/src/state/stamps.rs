@@ -26,7 +26,7 @@ impl Stamps {
     }
 
     /// The message has counted before, or a newer one has.
-    pub(crate) fn is_over(&self, stamp: Stamp) -> bool {
+    pub(crate) fn is_replay(&self, stamp: Stamp) -> bool {
         // A time that is still to come tells nothing: the clock here was set back.
         let is_older = stamp.counted_ms() < self.last_ms && self.last_ms <= stamp.arrived_ms;
         let is_forgotten = self.signed_ms.len() == MAX_STAMPS
@@ -66,12 +66,12 @@ mod tests {
         stamps.note(early);
         // The clock is set right.
         let right = stamp(NOON_MS + 1_000, NOON_MS + 1_003);
-        assert!(!stamps.is_over(right));
+        assert!(!stamps.is_replay(right));
         stamps.note(right);
         for arrived_ms in [2_000, 4 * MINUTE_MS, 9 * MINUTE_MS].map(|after_ms| NOON_MS + after_ms) {
-            assert!(stamps.is_over(Stamp { arrived_ms, ..early }), "recorded, and sent at {arrived_ms}");
-            assert!(stamps.is_over(stamp(NOON_MS + 999, arrived_ms)), "signed before the last one");
-            assert!(!stamps.is_over(stamp(arrived_ms - 1, arrived_ms)));
+            assert!(stamps.is_replay(Stamp { arrived_ms, ..early }), "recorded, and sent at {arrived_ms}");
+            assert!(stamps.is_replay(stamp(NOON_MS + 999, arrived_ms)), "signed before the last one");
+            assert!(!stamps.is_replay(stamp(arrived_ms - 1, arrived_ms)));
         }
     }
 
@@ -80,8 +80,8 @@ mod tests {
         let mut stamps = Stamps::default();
         let early = stamp(NOON_MS + 4 * MINUTE_MS, NOON_MS + 4 * MINUTE_MS);
         stamps.note(early);
-        assert!(!stamps.is_over(stamp(NOON_MS, NOON_MS)));
-        assert!(stamps.is_over(Stamp { arrived_ms: NOON_MS, ..early }));
+        assert!(!stamps.is_replay(stamp(NOON_MS, NOON_MS)));
+        assert!(stamps.is_replay(Stamp { arrived_ms: NOON_MS, ..early }));
     }
 
     #[test]
@@ -94,8 +94,8 @@ mod tests {
         assert_eq!(stamps.signed_ms.len(), MAX_STAMPS);
         for second in 0..100 {
             let recorded = stamp(NOON_MS + (200 + second) * 1_000, NOON_MS + 400_000);
-            assert!(stamps.is_over(recorded), "{second}");
+            assert!(stamps.is_replay(recorded), "{second}");
         }
-        assert!(!stamps.is_over(stamp(NOON_MS + 300_000, NOON_MS + 300_001)));
+        assert!(!stamps.is_replay(stamp(NOON_MS + 300_000, NOON_MS + 300_001)));
     }
 }

@@ -68,7 +68,7 @@ pub use overlay::RINGS;
 pub use quorum::{ParseQuorumError, Quorum, QuorumRecord, QuorumRefusal, QuorumStatus, listed};
 pub use record::{MAX_DETAILS, Member, Profile, Standing};
 pub use routing::{
-    Assessment, Candidate, Choice, History, Hotspot, Hotspots, Key, Nearness, Offer, Outcome, Router,
+    Assessment, Candidate, Capacity, Choice, History, Hotspot, Hotspots, Key, Nearness, Outcome, Router,
     Strategy, Target, Weights,
 };
 pub use sessions::{
@@ -80,3 +80,7 @@ pub use state::{
 pub use topics::{Gossip, MessageId, Output as TopicOutput, Published, Topics};
 pub use view::MAX_MEMBERS;
 pub use wire::MAX_FRAME;
+
+/// The former name of [`Capacity`].
+#[deprecated(note = "use Capacity")]
+pub type Offer = Capacity;

@@ -178,7 +178,7 @@ impl Membership {
             match timer {
                 Timer::Detector => self.detector.handle_timeout(now),
                 Timer::News => self.spread(now),
-                Timer::Details => self.tell_details(now),
+                Timer::Details => self.publish_details(now),
                 Timer::Compare => self.compare(now),
                 Timer::Contacts => self.ask_contacts(now),
                 Timer::Retry => self.retry_dead(now),

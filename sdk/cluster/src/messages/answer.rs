@@ -155,7 +155,7 @@ impl Answer {
         deadline: Instant,
     ) -> Self {
         let cancelled = CancellationToken::new();
-        messenger.asked().0.lock().insert((to, id), cancelled.clone());
+        messenger.inbound_requests().0.lock().insert((to, id), cancelled.clone());
         let _drain_guard = messenger.drain_guard();
         Self {
             messenger: messenger.clone(),
@@ -201,7 +201,7 @@ impl Answer {
 
 impl Drop for Answer {
     fn drop(&mut self) {
-        self.messenger.asked().0.lock().remove(&(self.to, self.id));
+        self.messenger.inbound_requests().0.lock().remove(&(self.to, self.id));
         if !self.is_sent {
             self.messenger.post(self.to, self.priority, &Head::Dropped { id: self.id }, Bytes::new());
         }

@@ -134,7 +134,7 @@ impl Gossip {
     fn compare(&self, messenger: &Messenger, neighbour: NodeId) {
         let state = self.state.lock();
         if !state.is_empty() {
-            tell(messenger, neighbour, &GossipMessage::Compare(state.digest().sum()));
+            send_gossip(messenger, neighbour, &GossipMessage::Compare(state.digest().sum()));
         }
     }
 
@@ -150,16 +150,16 @@ impl Gossip {
             GossipMessage::Compare(sum) => {
                 let digest = self.state.lock().digest();
                 if digest.sum() != sum {
-                    tell(messenger, from, &GossipMessage::Digest { digest, is_answer: false });
+                    send_gossip(messenger, from, &GossipMessage::Digest { digest, is_answer: false });
                 }
             }
             GossipMessage::Digest { digest, is_answer } => {
                 let state = self.state.lock();
                 let (differing, own) = (state.differing(&digest), state.digest());
                 drop(state);
-                tell_changes(messenger, from, differing);
+                send_changes(messenger, from, differing);
                 if !is_answer {
-                    tell(messenger, from, &GossipMessage::Digest { digest: own, is_answer: true });
+                    send_gossip(messenger, from, &GossipMessage::Digest { digest: own, is_answer: true });
                 }
             }
             GossipMessage::Changes(changes) => changes.into_iter().for_each(|change| self.changed(change)),
@@ -170,7 +170,9 @@ impl Gossip {
         loop {
             let output = self.topics.lock().poll_output();
             match output {
-                Some(TopicOutput::Send { to, gossip }) => tell(messenger, to, &GossipMessage::Topic(gossip)),
+                Some(TopicOutput::Send { to, gossip }) => {
+                    send_gossip(messenger, to, &GossipMessage::Topic(gossip))
+                }
                 Some(TopicOutput::Deliver(message)) => self.deliver(message),
                 None => return,
             }
@@ -231,23 +233,23 @@ impl Gossip {
     }
 }
 
-fn tell(messenger: &Messenger, to: NodeId, talk: &GossipMessage) {
+fn send_gossip(messenger: &Messenger, to: NodeId, talk: &GossipMessage) {
     messenger.gossip(to, postcard::to_allocvec(talk).unwrap_or_default().into());
 }
 
 /// As many messages as the changes need.
-fn tell_changes(messenger: &Messenger, to: NodeId, changes: Vec<Change>) {
+fn send_changes(messenger: &Messenger, to: NodeId, changes: Vec<Change>) {
     let (mut part, mut len) = (Vec::new(), 0);
     for change in changes {
         len += change.key.len() + change.value.as_ref().map_or(0, Bytes::len);
         part.push(change);
         if len >= MAX_CHANGES_LEN {
-            tell(messenger, to, &GossipMessage::Changes(std::mem::take(&mut part)));
+            send_gossip(messenger, to, &GossipMessage::Changes(std::mem::take(&mut part)));
             len = 0;
         }
     }
     if !part.is_empty() {
-        tell(messenger, to, &GossipMessage::Changes(part));
+        send_gossip(messenger, to, &GossipMessage::Changes(part));
     }
 }
 

@@ -107,7 +107,7 @@ struct Inner {
     counters: Counters,
     room: Arc<Semaphore>,
     waiting: PendingRequests,
-    asked: InboundRequests,
+    inbound_requests: InboundRequests,
     gossip: Arc<Gossip>,
     kept: Kept,
     tasks: Tasks,
@@ -138,7 +138,7 @@ impl Messenger {
             counters: Counters::default(),
             room: Arc::new(Semaphore::new(MAX_RECEIVED_LEN)),
             waiting: PendingRequests::default(),
-            asked: InboundRequests::default(),
+            inbound_requests: InboundRequests::default(),
             gossip: gossip.clone(),
             kept: Kept::new(node.logs(), events.downgrade()),
             tasks,
@@ -247,8 +247,8 @@ impl Messenger {
         &self.0.waiting
     }
 
-    fn asked(&self) -> &InboundRequests {
-        &self.0.asked
+    fn inbound_requests(&self) -> &InboundRequests {
+        &self.0.inbound_requests
     }
 
     fn inbox(&self, peer: NodeId, lane: Lane) -> SharedInbox {
@@ -364,7 +364,7 @@ impl Messenger {
             Head::Answer { id } => self.waiting().answered(own, *id, Ok(payload)),
             Head::Dropped { id } => self.waiting().answered(own, *id, Err(RequestError::Dropped)),
             Head::Failed { id } => self.waiting().answered(own, *id, Err(RequestError::failed(&payload))),
-            Head::Cancel { id } => self.asked().cancel(own, *id),
+            Head::Cancel { id } => self.inbound_requests().cancel(own, *id),
             Head::Message { .. } | Head::Request { .. } | Head::Gossip => {}
         }
     }

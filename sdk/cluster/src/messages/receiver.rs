@@ -62,7 +62,7 @@ async fn serve(
     };
     tokio::select! {
         ended = from.read_messages(&mut reader) => ended,
-        ended = tell(&mut send, told) => ended,
+        ended = send_outcomes(&mut send, told) => ended,
     }
 }
 
@@ -105,7 +105,7 @@ impl IncomingLane<'_> {
                 self.deliver(receipt, name, payload, request).await;
             }
             Some(Head::Cancel { id }) => {
-                self.messenger.asked().cancel(peer, id);
+                self.messenger.inbound_requests().cancel(peer, id);
                 receipt.taken();
             }
             Some(Head::Answer { id }) => {
@@ -160,7 +160,7 @@ impl IncomingLane<'_> {
 }
 
 /// Tells the sender what became of its messages, as many as there are at once.
-async fn tell(
+async fn send_outcomes(
     stream: &mut SendStream,
     mut outcomes: mpsc::UnboundedReceiver<(u64, Result<(), Refusal>)>,
 ) -> Result<(), FrameError> {

@@ -167,7 +167,7 @@ impl Services {
     fn count(&self, target: &Target) {
         let counters = &self.counters;
         counters.routed.fetch_add(1, Relaxed);
-        match target.offer().near {
+        match target.capacity().near {
             Nearness::Rack | Nearness::Datacenter => counters.near.fetch_add(1, Relaxed),
             Nearness::Elsewhere => counters.far.fetch_add(1, Relaxed),
         };

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use meetpoint::NodeId;
-use meetpoint_cluster_machine::{History, Nearness, Offer, Router, Strategy, Target};
+use meetpoint_cluster_machine::{Capacity, History, Nearness, Router, Strategy, Target};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{broadcast, watch};
 use tokio::time::{sleep, timeout};
@@ -217,17 +217,17 @@ fn router(
             && services.split(',').any(|name| name == service)
     };
     let target = |member: &Member| {
-        let offer = offer(member, here);
+        let capacity = capacity(member, here);
         let known = before.and_then(|router| router.targets().iter().find(|known| known.id == member.id));
         if let Some(known) = known {
-            known.set_offer(offer);
+            known.set_capacity(capacity);
             return known.clone();
         }
         Arc::new(Target::new(
             Instant::now(),
             member.id,
             &member.name,
-            offer,
+            capacity,
             before.is_none(),
             history(&member.name),
         ))
@@ -236,7 +236,7 @@ fn router(
     Router::new(members.iter().filter(offers).map(target).collect(), seed)
 }
 
-fn offer(member: &Member, here: Option<&Member>) -> Offer {
+fn capacity(member: &Member, here: Option<&Member>) -> Capacity {
     let is_same =
         |of: fn(&Member) -> &Option<String>| of(member).is_some() && here.map(of) == Some(of(member));
     let near = match (is_same(|member| &member.datacenter), is_same(|member| &member.rack)) {
@@ -247,7 +247,7 @@ fn offer(member: &Member, here: Option<&Member>) -> Offer {
     };
     let capacity = f64::from(member.capacity.unwrap_or(1).max(1));
     let used = member.capacity.and(member.processes).map_or(0.0, |processes| f64::from(processes) / capacity);
-    Offer { capacity, used, near }
+    Capacity { capacity, used, near }
 }
 
 /// An answer.

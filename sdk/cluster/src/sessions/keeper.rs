@@ -70,14 +70,14 @@ enum Requester {
 pub(crate) struct Keeper {
     machine: Mutex<Machine>,
     messenger: Messenger,
-    asked: Mutex<HashMap<u64, Requester>>,
+    requesters: Mutex<HashMap<u64, Requester>>,
     /// Letters that wait until earlier ones have arrived.
     posted: Mutex<HashMap<NodeId, Vec<SessionMessage>>>,
     last: AtomicU64,
     /// This member keeps sessions of others also before its own program has any.
     helps: bool,
     /// The value of [`METADATA`] that this member tells the others. Empty: it does not keep sessions.
-    told: Mutex<&'static str>,
+    advertised: Mutex<&'static str>,
     started: OnceCell<()>,
     /// This member knows the others that keep sessions.
     is_ready: AtomicBool,
@@ -94,11 +94,11 @@ impl Keeper {
         Self {
             machine: Mutex::new(Machine::new(own, IDLE_TIMEOUT, MAX_KEPT_LEN)),
             messenger,
-            asked: Mutex::default(),
+            requesters: Mutex::default(),
             posted: Mutex::default(),
             last: AtomicU64::new(0),
             helps,
-            told: Mutex::new(""),
+            advertised: Mutex::new(""),
             started: OnceCell::new(),
             is_ready: AtomicBool::new(false),
             greeted: Mutex::default(),
@@ -123,7 +123,7 @@ impl Keeper {
     /// Begins to keep sessions, at their first use.
     pub(super) async fn start(self: &Arc<Self>, core: &Core) -> Result<(), MetadataError> {
         let start = || async {
-            self.tell(core, HERE).await?;
+            self.advertise(core, HERE).await?;
             self.meet(core).await;
             Ok(())
         };
@@ -162,38 +162,38 @@ impl Keeper {
     }
 
     fn is_keeping(&self) -> bool {
-        !self.told.lock().is_empty()
+        !self.advertised.lock().is_empty()
     }
 
     /// Another member uses sessions: this one keeps some of them. It has none yet, and knows from the others' metadata who has.
     async fn help(self: &Arc<Self>, core: &Core) {
         // Without room in its metadata it can't.
-        if self.helps && !self.is_keeping() && self.tell(core, HERE).await.is_ok() {
+        if self.helps && !self.is_keeping() && self.advertise(core, HERE).await.is_ok() {
             self.see_members();
             self.is_ready.store(true, Relaxed);
         }
     }
 
     /// Tells the others by the metadata whether this member keeps sessions.
-    async fn tell(&self, core: &Core, what: &'static str) -> Result<(), MetadataError> {
-        let before = self.set_told(core, what);
-        let told = core.describe(|_| ()).await;
-        if told.is_err() {
-            self.set_told(core, before);
+    async fn advertise(&self, core: &Core, what: &'static str) -> Result<(), MetadataError> {
+        let before = self.set_advertised(core, what);
+        let advertised = core.describe(|_| ()).await;
+        if advertised.is_err() {
+            self.set_advertised(core, before);
         }
-        told
+        advertised
     }
 
-    fn set_told(&self, core: &Core, what: &'static str) -> &'static str {
-        let mut told = self.told.lock();
+    fn set_advertised(&self, core: &Core, what: &'static str) -> &'static str {
+        let mut advertised = self.advertised.lock();
         core.set_feature_metadata(METADATA, (!what.is_empty()).then(|| what.to_owned()));
-        std::mem::replace(&mut *told, what)
+        std::mem::replace(&mut *advertised, what)
     }
 
     /// Hands over what this member has, before it leaves.
     pub(crate) async fn leave(self: &Arc<Self>, core: &Core) {
         let has_some = |counters: SessionCounters| counters.owned + counters.copies > 0;
-        if !has_some(self.counters()) || self.tell(core, LEAVING).await.is_err() {
+        if !has_some(self.counters()) || self.advertise(core, LEAVING).await.is_err() {
             return;
         }
         let others = self.machine.lock().others();
@@ -232,7 +232,7 @@ impl Keeper {
 
     fn ask_for(self: &Arc<Self>, asker: Requester, key: &str, wish: SessionRequest) {
         let number = self.last.fetch_add(1, Relaxed);
-        self.asked.lock().insert(number, asker);
+        self.requesters.lock().insert(number, asker);
         self.step(|machine| machine.ask(Instant::now(), number, key, wish));
     }
 
@@ -255,7 +255,7 @@ impl Keeper {
             }
         }
         for (number, answer) in answers {
-            match self.asked.lock().remove(&number) {
+            match self.requesters.lock().remove(&number) {
                 // The program may have stopped waiting.
                 Some(Requester::Program(reply)) => drop(reply.send(answer)),
                 // All answers can be written.
@@ -345,7 +345,9 @@ impl Keeper {
         let greeted = greeted.clone();
         let is_leaving = |member: &Member| match greeted.get(&member.id) {
             Some(true) => Some(true),
-            greeted => member.metadata.get(METADATA).map(|told| told == LEAVING).or(greeted.copied()),
+            greeted => {
+                member.metadata.get(METADATA).map(|advertised| advertised == LEAVING).or(greeted.copied())
+            }
         };
         let hosts = members.iter().filter_map(|member| host(member, is_leaving(member)?, &members)).collect();
         self.step(|machine| machine.set_hosts(now, hosts));
@@ -370,7 +372,7 @@ impl Keeper {
                 },
                 event = events.recv() => {
                     if let Ok(Event::Up { member: other, .. } | Event::Updated(other)) = &event
-                        && other.metadata.get(METADATA).is_some_and(|told| told == HERE)
+                        && other.metadata.get(METADATA).is_some_and(|advertised| advertised == HERE)
                         && let Some(core) = core.upgrade()
                     {
                         self.help(&core).await;

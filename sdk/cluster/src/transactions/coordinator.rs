@@ -101,7 +101,7 @@ impl Transactions {
             Err(TransactionError::Unknown(_)) => return Err(decided.err().unwrap_or(TransactionError::Late)),
             Err(_) => false,
         };
-        let told = tell(core, self, id, is_committed, parts);
+        let told = broadcast_decision(core, self, id, is_committed, parts);
         if is_committed {
             // A participant that is asked from now on shows the outcome.
             let _ = timeout(COMMIT_TIMEOUT, told).await;
@@ -163,7 +163,7 @@ async fn decide(core: &Core, transactions: &Transactions, id: TransactionId) -> 
 }
 
 /// Tells all what is decided. Ends when all have done it; if it is dropped, that goes on.
-async fn tell(
+async fn broadcast_decision(
     core: &Core,
     transactions: &Arc<Transactions>,
     id: TransactionId,
@@ -173,7 +173,7 @@ async fn tell(
     let (messenger, transactions) = (core.messenger.clone(), transactions.clone());
     let (done, all) = oneshot::channel::<()>();
     core.messenger.tasks().spawn("transaction outcome", async move {
-        let told = parts.iter().map(|part| tell_participant(&messenger, part, id, is_committed));
+        let told = parts.iter().map(|part| send_decision(&messenger, part, id, is_committed));
         if join_all(told).await.into_iter().all(|is_done| is_done) {
             transactions.ended(id);
         }
@@ -184,7 +184,7 @@ async fn tell(
 }
 
 /// True if the participant has done it.
-async fn tell_participant(messenger: &Messenger, part: &Part, id: TransactionId, is_committed: bool) -> bool {
+async fn send_decision(messenger: &Messenger, part: &Part, id: TransactionId, is_committed: bool) -> bool {
     let until = Instant::now() + TELL_TIMEOUT;
     while Instant::now() < until {
         let told =

@@ -41,8 +41,8 @@ pub(crate) async fn guest(
             if let Ok((send, recv)) = connection.open_bi().await
                 && events.send((peer, number, GuestEvent::Opened)).await.is_ok()
             {
-                let said = |message| (peer, number, GuestEvent::Incoming(message));
-                converse((send, recv), messages, &events, said).await;
+                let to_event = |message| (peer, number, GuestEvent::Incoming(message));
+                converse((send, recv), messages, &events, to_event).await;
             }
             connection.close(CLOSE_DONE, b"");
         }
@@ -59,13 +59,13 @@ pub(crate) async fn host<Event>(
     connection: Connection,
     messages: mpsc::Receiver<IntroducerMessage>,
     events: &mpsc::Sender<Event>,
-    said: impl Fn(GuestMessage) -> Event,
+    to_event: impl Fn(GuestMessage) -> Event,
 ) {
     // One stream is all that this protocol uses.
     connection.set_max_concurrent_uni_streams(VarInt::from_u32(0));
     connection.set_max_concurrent_bi_streams(VarInt::from_u32(1));
     if let Ok(Ok(stream)) = timeout(SEND_TIMEOUT, connection.accept_bi()).await {
-        converse(stream, messages, events, said).await;
+        converse(stream, messages, events, to_event).await;
     }
     connection.close(CLOSE_DONE, b"");
 }
@@ -80,7 +80,7 @@ async fn converse<Incoming: DeserializeOwned, Event>(
     (mut send, mut recv): (SendStream, RecvStream),
     mut messages: mpsc::Receiver<impl Serialize>,
     events: &mpsc::Sender<Event>,
-    said: impl Fn(Incoming) -> Event,
+    to_event: impl Fn(Incoming) -> Event,
 ) {
     let write = async {
         while let Some(message) = messages.recv().await {
@@ -92,7 +92,7 @@ async fn converse<Incoming: DeserializeOwned, Event>(
     };
     let read = async {
         while let Some(message) = read(&mut recv).await {
-            if events.send(said(message)).await.is_err() {
+            if events.send(to_event(message)).await.is_err() {
                 return;
             }
         }

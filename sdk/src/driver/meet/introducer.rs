@@ -42,19 +42,19 @@ pub(crate) struct Serving {
     introducer: Option<Introducer>,
     lines: HashMap<NodeId, GuestLink>,
     last_number: u64,
-    tell: mpsc::Sender<Served>,
-    told: mpsc::Receiver<Served>,
+    sender: mpsc::Sender<Served>,
+    receiver: mpsc::Receiver<Served>,
 }
 
 impl Serving {
     pub(crate) fn new() -> Self {
-        let (tell, told) = mpsc::channel(EVENT_QUEUE);
-        Self { introducer: None, lines: HashMap::new(), last_number: 0, tell, told }
+        let (sender, receiver) = mpsc::channel(EVENT_QUEUE);
+        Self { introducer: None, lines: HashMap::new(), last_number: 0, sender, receiver }
     }
 
     /// The next event of a guest; never ends. Cancelling loses nothing.
     pub(crate) async fn next(&mut self) -> Served {
-        match self.told.recv().await {
+        match self.receiver.recv().await {
             Some(served) => served,
             // This holds a sender itself.
             None => std::future::pending().await,
@@ -93,12 +93,12 @@ impl Serving {
         let number = self.last_number;
         let (messages, outgoing) = mpsc::channel(OUTGOING_QUEUE);
         self.lines.insert(peer, GuestLink { number, observed, messages });
-        let tell = self.tell.clone();
+        let sender = self.sender.clone();
         tasks.spawn("guest connection", async move {
-            let said = |message| Served { peer, number, message: Some(message) };
-            channel::host(connection, outgoing, &tell, said).await;
+            let to_event = |message| Served { peer, number, message: Some(message) };
+            channel::host(connection, outgoing, &sender, to_event).await;
             // The driver may be gone.
-            let _ = tell.send(Served { peer, number, message: None }).await;
+            let _ = sender.send(Served { peer, number, message: None }).await;
         });
         tracing::debug!(%peer, %observed, "a guest");
         self.feed(now, IntroducerInput::Opened { peer, observed });

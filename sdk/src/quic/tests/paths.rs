@@ -194,7 +194,7 @@ async fn a_stream_goes_on_through_another_node() {
     // The two sides change one after the other, as they do.
     echo_between(&connecting, &accepted, &data, |number| match number {
         8 => {
-            b.mux.paths().hear(&a.id, detour(&a)).unwrap();
+            b.mux.paths().accept_from(&a.id, detour(&a)).unwrap();
             a.mux.paths().set(&b.id, detour(&b)).unwrap();
         }
         24 => b.mux.paths().set(&a.id, detour(&a)).unwrap(),

@@ -77,10 +77,10 @@ async fn another_process_is_a_restart() {
 #[test]
 fn receive_only_pair_is_not_used_for_sending() {
     let (paths, peer) = (PathTable::default(), node(1));
-    paths.hear(&peer, CandidatePair::main(remote(1))).unwrap();
+    paths.accept_from(&peer, CandidatePair::main(remote(1))).unwrap();
     assert_eq!((paths.route_to(&peer), heard(&paths, [1])), (None, vec![]), "no answer could go out yet");
     paths.set(&peer, CandidatePair::main(remote(2))).unwrap();
-    paths.hear(&peer, CandidatePair::main(remote(3))).unwrap();
+    paths.accept_from(&peer, CandidatePair::main(remote(3))).unwrap();
     assert_eq!(paths.route_to(&peer), Some(Route::Direct(remote(2))));
     assert_eq!(heard(&paths, 1..=4), [1, 2, 3]);
 }

@@ -88,10 +88,10 @@ impl Applier<'_> {
                 break;
             }
         }
-        counts.into_iter().try_for_each(|((id, sender), count)| self.tell_sender(id, sender, count))
+        counts.into_iter().try_for_each(|((id, sender), count)| self.notify_sender(id, sender, count))
     }
 
-    fn tell_sender(&mut self, mailbox: u64, sender: String, count: u64) -> Result<()> {
+    fn notify_sender(&mut self, mailbox: u64, sender: String, count: u64) -> Result<()> {
         self.effects.expired += count;
         let Some(Log { key, state, .. }) = self.open_id(mailbox)? else { return Ok(()) };
         let (cluster, notice) =

@@ -138,7 +138,7 @@ impl Shard {
 impl RunningShard {
     fn run(mut self) {
         // Before the first datagram, because credentials can't be checked without the time.
-        self.tell_wall_time(Instant::now());
+        self.sync_wall_time(Instant::now());
         apply_keys(&mut self.keys, &mut self.machine, Instant::now());
         let mut ready = Vec::new();
         while !self.stop.is_cancelled() {
@@ -160,7 +160,7 @@ impl RunningShard {
             self.handle_event(now, *event);
         }
         if self.next_wall <= now {
-            self.tell_wall_time(now);
+            self.sync_wall_time(now);
         }
         if self.machine.poll_timeout().is_some_and(|due| due <= now) {
             self.machine.handle_timeout(now);
@@ -183,7 +183,7 @@ impl RunningShard {
         due.saturating_duration_since(Instant::now())
     }
 
-    fn tell_wall_time(&mut self, now: Instant) {
+    fn sync_wall_time(&mut self, now: Instant) {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let unix_ms = u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX);
         self.machine.handle(now, Input::Wall { unix_ms });
@@ -310,7 +310,7 @@ impl RunningShard {
                 Output::Probe { from, to, payload } => self.probe(from, to, &payload),
                 Output::Observed { username, source, .. } => self.observed(&username, source),
                 Output::Allocated { presence, relayed } => {
-                    self.tell_broker(StunObservation::Allocated {
+                    self.report_observation(StunObservation::Allocated {
                         presence,
                         relayed: relayed.into_iter().flatten().collect(),
                     });
@@ -361,10 +361,10 @@ impl RunningShard {
 
     fn observed(&self, username: &str, source: SocketAddr) {
         let Some(presence) = meetpoint_turn::node_presence(username) else { return };
-        self.tell_broker(StunObservation::Observed { presence, source });
+        self.report_observation(StunObservation::Observed { presence, source });
     }
 
-    fn tell_broker(&self, seen: StunObservation) {
+    fn report_observation(&self, seen: StunObservation) {
         if self.observations.try_send(seen).is_err() {
             trace!("the broker is busy; an observation was dropped");
         }

@@ -190,11 +190,11 @@ impl Membership {
         details.truncate(MAX_DETAILS);
         self.pending_details = Some(details);
         if self.timers.get(&Timer::Details).is_none() {
-            self.tell_details(now);
+            self.publish_details(now);
         }
     }
 
-    pub(super) fn tell_details(&mut self, now: Instant) {
+    pub(super) fn publish_details(&mut self, now: Instant) {
         let own = self.view.own();
         let Some(details) = self.pending_details.take().filter(|details| *details != own.profile.details)
         else {

@@ -74,7 +74,7 @@ impl Membership {
     }
 
     /// Sends a member all entries of the groups in which its digests differ.
-    pub(super) fn tell_difference(&mut self, to: NodeId, theirs: &[u64; GROUPS]) {
+    pub(super) fn send_difference(&mut self, to: NodeId, theirs: &[u64; GROUPS]) {
         let ours = self.view.digests();
         if ours == *theirs {
             return;

@@ -59,7 +59,7 @@ impl Membership {
             }
             Kind::PingRequest(target) => self.probe_for(now, from, target),
             Kind::IndirectAck(target) => self.heard(now, target),
-            Kind::Digests(digests) => self.tell_difference(from, &digests),
+            Kind::Digests(digests) => self.send_difference(from, &digests),
         }
         if is_doubted {
             // This member's earlier refutation was lost: send it again.

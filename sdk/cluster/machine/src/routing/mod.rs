@@ -30,7 +30,7 @@ use crate::rank::{hash, mix, rank};
 pub use history::{Assessment, History};
 pub use hotspots::{Hotspot, Hotspots};
 pub use strategy::{Candidate, Choice, Strategy, Weights};
-pub use target::{Nearness, Offer, Outcome, Target};
+pub use target::{Capacity, Nearness, Outcome, Target};
 
 /// A member whose load exceeds the average by this factor gets no further calls by key.
 const MAX_RELATIVE_LOAD: f64 = 1.25;

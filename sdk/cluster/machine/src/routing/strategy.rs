@@ -8,7 +8,7 @@ use meetpoint_proto::NodeId;
 
 use super::history::Handicap;
 use super::samples::Bounds;
-use super::target::{Nearness, Offer, Target};
+use super::target::{Capacity, Nearness, Target};
 use crate::rank::mix;
 
 /// Up to this many members are all compared. With more, a random sample of [`SAMPLE_LEN`] is compared.
@@ -115,8 +115,8 @@ impl Strategy {
             Self::RoundRobin => in_turn(targets, turn).find(&is_free),
             Self::Weighted => weighted(now, free, chance),
             Self::Locality => {
-                let nearest = free().map(|target| target.offer().near).min()?;
-                in_turn(targets, turn).find(|target| target.offer().near == nearest && is_free(target))
+                let nearest = free().map(|target| target.capacity().near).min()?;
+                in_turn(targets, turn).find(|target| target.capacity().near == nearest && is_free(target))
             }
             Self::Own(choose) => {
                 let all: Vec<&Arc<Target>> = free().collect();
@@ -129,7 +129,7 @@ impl Strategy {
 }
 
 fn candidate(target: &Target) -> Candidate {
-    let Offer { capacity, near, .. } = target.offer();
+    let Capacity { capacity, near, .. } = target.capacity();
     Candidate { id: target.id, in_flight: target.in_flight(), pace: target.pace(), capacity, near }
 }
 
@@ -182,7 +182,7 @@ pub(super) fn best_bounds<'a>(now: Instant, targets: impl Iterator<Item = &'a Ar
 /// The logarithm of a product, so that the weights are its exponents. With equal weights of load and latency the first two factors are
 /// the time that an answer will take.
 fn cost(now: Instant, target: &Target, quickest: Duration, weights: &Weights, handicap: Handicap) -> f64 {
-    let Offer { used, near, .. } = target.offer();
+    let Capacity { used, near, .. } = target.capacity();
     let free = (1.0 - used).clamp(0.05, 1.0);
     let distance = match near {
         Nearness::Rack => 1.0,
@@ -208,7 +208,7 @@ fn weighted<'a, I: Iterator<Item = &'a Arc<Target>>>(
     free: impl Fn() -> I,
     chance: u64,
 ) -> Option<&'a Arc<Target>> {
-    let weight = |target: &Target| target.offer().capacity.max(0.0) * target.share(now);
+    let weight = |target: &Target| target.capacity().capacity.max(0.0) * target.share(now);
     let all: f64 = free().map(|target| weight(target)).sum();
     let mut left = all * unit(chance);
     free().find(|target| {

@@ -42,7 +42,7 @@ pub enum Nearness {
 
 /// The capacity and location that a member publishes.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Offer {
+pub struct Capacity {
     /// The member's capacity, relative to the others.
     pub capacity: f64,
     /// The share of the capacity that the member's program reports as in use, from 0 to 1.
@@ -88,7 +88,7 @@ pub struct Target {
     pace_us: AtomicU32,
     /// Calls of others that the member was working on, and when it said so.
     others: AtomicU32,
-    told_us: AtomicU64,
+    reported_us: AtomicU64,
     failures: AtomicU32,
     closed_until_us: AtomicU64,
 }
@@ -101,7 +101,7 @@ impl Target {
         now: Instant,
         id: NodeId,
         name: &str,
-        offer: Offer,
+        capacity: Capacity,
         is_known: bool,
         history: Arc<History>,
     ) -> Self {
@@ -117,31 +117,44 @@ impl Target {
             in_flight: AtomicU32::new(0),
             pace_us: AtomicU32::new(0),
             others: AtomicU32::new(0),
-            told_us: AtomicU64::new(0),
+            reported_us: AtomicU64::new(0),
             failures: AtomicU32::new(0),
             closed_until_us: AtomicU64::new(0),
         };
-        target.set_offer(offer);
+        target.set_capacity(capacity);
         target
     }
 
     /// The capacity and location that the member publishes.
     #[must_use]
-    pub fn offer(&self) -> Offer {
+    pub fn capacity(&self) -> Capacity {
         let number = |bits: &AtomicU32| f32::from_bits(bits.load(Relaxed)).into();
         let near = match self.near.load(Relaxed) {
             0 => Nearness::Rack,
             1 => Nearness::Datacenter,
             _ => Nearness::Elsewhere,
         };
-        Offer { capacity: number(&self.capacity), used: number(&self.used), near }
+        Capacity { capacity: number(&self.capacity), used: number(&self.used), near }
     }
 
     /// Updates the member's capacity and location.
-    pub fn set_offer(&self, Offer { capacity, used, near }: Offer) {
+    pub fn set_capacity(&self, Capacity { capacity, used, near }: Capacity) {
         self.capacity.store((capacity as f32).to_bits(), Relaxed);
         self.used.store((used as f32).to_bits(), Relaxed);
         self.near.store(near as u8, Relaxed);
+    }
+
+    /// The former name of [`Target::capacity`].
+    #[deprecated(note = "use capacity")]
+    #[must_use]
+    pub fn offer(&self) -> Capacity {
+        self.capacity()
+    }
+
+    /// The former name of [`Target::set_capacity`].
+    #[deprecated(note = "use set_capacity")]
+    pub fn set_offer(&self, capacity: Capacity) {
+        self.set_capacity(capacity);
     }
 
     fn micros(&self, at: Instant) -> u64 {
@@ -172,18 +185,18 @@ impl Target {
     /// eventually. Without a measurement the member counts as the quickest.
     pub(super) fn pace_now(&self, now: Instant, quickest: Duration) -> f64 {
         let (pace, quickest) = (f64::from(self.pace_us.load(Relaxed)), quickest.as_micros() as f64);
-        let age = self.micros(now).saturating_sub(self.told_us.load(Relaxed)) as f64;
+        let age = self.micros(now).saturating_sub(self.reported_us.load(Relaxed)) as f64;
         let trust = (-age / SERVICE_TIME_HALF_LIFE.as_micros() as f64).exp2();
         if pace <= quickest { quickest } else { quickest + (pace - quickest) * trust }
     }
 
     /// The member's estimated calls plus one, relative to its capacity.
     pub(super) fn load(&self, now: Instant) -> f64 {
-        let age = self.micros(now).saturating_sub(self.told_us.load(Relaxed)) as f64;
+        let age = self.micros(now).saturating_sub(self.reported_us.load(Relaxed)) as f64;
         let trust = OTHERS_WEIGHT * (-age / OTHERS_HALF_LIFE.as_micros() as f64).exp2();
         let others = f64::from(self.others.load(Relaxed)) * trust;
         (f64::from(self.in_flight()) + others + 1.0)
-            / (self.offer().capacity.max(f64::EPSILON) * self.share(now))
+            / (self.capacity().capacity.max(f64::EPSILON) * self.share(now))
     }
 
     /// How much of its share a new member gets.
@@ -214,7 +227,7 @@ impl Target {
                     load.saturating_add(1).saturating_sub(in_flight),
                 );
                 self.others.store(load.saturating_sub(in_flight), Relaxed);
-                self.told_us.store(self.micros(now), Relaxed);
+                self.reported_us.store(self.micros(now), Relaxed);
             }
             Outcome::Overloaded => self.close(now + OVERLOAD_BACKOFF),
             Outcome::HandlerFailed => self.history.failed(now),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meetpoint_cluster_machine::{History, Nearness, Offer, Outcome, Router, Strategy, Target};
+use meetpoint_cluster_machine::{Capacity, History, Nearness, Outcome, Router, Strategy, Target};
 use meetpoint_proto::NodeId;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
@@ -152,12 +152,12 @@ pub(crate) fn run(schedule: Schedule, strategy: &Strategy, seed: u64, length: Du
 
 /// A router to `members` members, whose ids begin with their number.
 pub(crate) fn router(now: Instant, members: u16, seed: u64) -> Router {
-    let offer = Offer { capacity: 1.0, used: 0.0, near: Nearness::Rack };
+    let capacity = Capacity { capacity: 1.0, used: 0.0, near: Nearness::Rack };
     let target = |number: u16| {
         let mut id = [7; 32];
         id[..2].copy_from_slice(&number.to_le_bytes());
         let history = Arc::new(History::new(now, Duration::ZERO));
-        Arc::new(Target::new(now, NodeId::from_bytes(id), &number.to_string(), offer, true, history))
+        Arc::new(Target::new(now, NodeId::from_bytes(id), &number.to_string(), capacity, true, history))
     };
     Router::new((0..members).map(target).collect(), seed)
 }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meetpoint_cluster_machine::{
-    History, Hotspot, Hotspots, Key, Nearness, Offer, Outcome, Router, Strategy, Target,
+    Capacity, History, Hotspot, Hotspots, Key, Nearness, Outcome, Router, Strategy, Target,
 };
 use meetpoint_proto::NodeId;
 
 const SECOND: Duration = Duration::from_secs(1);
-const OFFER: Offer = Offer { capacity: 1.0, used: 0.0, near: Nearness::Elsewhere };
+const CAPACITY: Capacity = Capacity { capacity: 1.0, used: 0.0, near: Nearness::Elsewhere };
 
 #[allow(clippy::disallowed_methods, reason = "any instant will do")]
 fn start() -> Instant {
@@ -25,8 +25,8 @@ fn history(now: Instant) -> Arc<History> {
     Arc::new(History::new(now, Duration::ZERO))
 }
 
-fn target(now: Instant, number: u8, offer: Offer) -> Arc<Target> {
-    Arc::new(Target::new(now, id(number), &number.to_string(), offer, true, history(now)))
+fn target(now: Instant, number: u8, capacity: Capacity) -> Arc<Target> {
+    Arc::new(Target::new(now, id(number), &number.to_string(), capacity, true, history(now)))
 }
 
 fn one(bytes: &[u8]) -> Key<'_> {
@@ -54,7 +54,7 @@ fn share(
 #[test]
 fn a_member_that_fails_is_left_alone_for_a_while() {
     let now = start();
-    let router = Router::new(vec![target(now, 1, OFFER), target(now, 2, OFFER)], 1);
+    let router = Router::new(vec![target(now, 1, CAPACITY), target(now, 2, CAPACITY)], 1);
     let bad = &router.targets()[0];
     for _ in 0..5 {
         assert!(bad.is_open(now));
@@ -80,7 +80,7 @@ fn a_member_that_fails_is_left_alone_for_a_while() {
 #[test]
 fn an_overloaded_member_gets_calls_again_soon() {
     let now = start();
-    let busy = target(now, 1, OFFER);
+    let busy = target(now, 1, CAPACITY);
     busy.begin();
     busy.begin();
     busy.end(now, now, Outcome::Overloaded);
@@ -90,7 +90,7 @@ fn an_overloaded_member_gets_calls_again_soon() {
 #[test]
 fn quicker_members_get_more_calls() {
     let now = start();
-    let router = Router::new((1..=4).map(|number| target(now, number, OFFER)).collect(), 1);
+    let router = Router::new((1..=4).map(|number| target(now, number, CAPACITY)).collect(), 1);
     let slow = |member| if member == id(1) { 100 } else { 10 };
     let shares = share(&router, now, &Strategy::Adaptive, slow);
     assert!(shares.get(&id(1)).is_none_or(|calls| *calls < 20), "{shares:?}");
@@ -102,9 +102,9 @@ fn quicker_members_get_more_calls() {
 #[test]
 fn nearer_and_larger_members_are_preferred() {
     let now = start();
-    let near = Offer { near: Nearness::Rack, ..OFFER };
-    let large = Offer { capacity: 3.0, ..OFFER };
-    let router = Router::new(vec![target(now, 1, near), target(now, 2, large), target(now, 3, OFFER)], 1);
+    let near = Capacity { near: Nearness::Rack, ..CAPACITY };
+    let large = Capacity { capacity: 3.0, ..CAPACITY };
+    let router = Router::new(vec![target(now, 1, near), target(now, 2, large), target(now, 3, CAPACITY)], 1);
     let shares = share(&router, now, &Strategy::Locality, |_| 1);
     assert_eq!(shares, BTreeMap::from([(id(1), 1_000)]));
     let shares = share(&router, now, &Strategy::Weighted, |_| 1);
@@ -114,7 +114,7 @@ fn nearer_and_larger_members_are_preferred() {
 #[test]
 fn only_the_keys_of_a_new_member_move() {
     let now = start();
-    let members = |count| Router::new((1..=count).map(|number| target(now, number, OFFER)).collect(), 1);
+    let members = |count| Router::new((1..=count).map(|number| target(now, number, CAPACITY)).collect(), 1);
     let (before, after) = (members(9), members(10));
     let at = |router: &Router, key: u32| {
         router.choose(now, &Strategy::Adaptive, Some(one(&key.to_le_bytes())), &[]).expect("a member").id
@@ -128,7 +128,7 @@ fn only_the_keys_of_a_new_member_move() {
 #[test]
 fn a_member_with_too_many_calls_gets_no_more_by_key() {
     let now = start();
-    let router = Router::new((1..=4).map(|number| target(now, number, OFFER)).collect(), 1);
+    let router = Router::new((1..=4).map(|number| target(now, number, CAPACITY)).collect(), 1);
     for _ in 0..100 {
         router.choose(now, &Strategy::Adaptive, Some(one(b"hot")), &[]).expect("a member").begin();
     }
@@ -139,8 +139,8 @@ fn a_member_with_too_many_calls_gets_no_more_by_key() {
 #[test]
 fn a_new_member_begins_slowly() {
     let now = start();
-    let new = Arc::new(Target::new(now, id(1), "1", OFFER, false, history(now)));
-    let router = Router::new(vec![new, target(now, 2, OFFER)], 1);
+    let new = Arc::new(Target::new(now, id(1), "1", CAPACITY, false, history(now)));
+    let router = Router::new(vec![new, target(now, 2, CAPACITY)], 1);
     let calls = |at| share(&router, at, &Strategy::Weighted, |_| 1).get(&id(1)).copied().unwrap_or(0);
     let (first, later) = (calls(now), calls(now + 11 * SECOND));
     assert!(first < 150 && (400..600).contains(&later), "{first} {later}");
@@ -170,7 +170,7 @@ fn a_key_with_too_many_calls_is_shared() {
     }
     assert_eq!(hotspots.count(now + SECOND * 300, b"hot", 2), None, "it is over");
 
-    let router = Router::new((1..=5).map(|number| target(now, number, OFFER)).collect(), 1);
+    let router = Router::new((1..=5).map(|number| target(now, number, CAPACITY)).collect(), 1);
     let mut chosen = BTreeMap::new();
     for _ in 0..300 {
         let key = Key { bytes: b"hot", members: 3 };

@@ -53,7 +53,7 @@ impl Logs {
         responses: mpsc::Sender<Vec<Response>>,
     ) -> End {
         let (role, mut role_changes) = self.role().await;
-        let mut session = Session {
+        let mut connection = LogConnection {
             logs: self.clone(),
             caller,
             role,
@@ -68,13 +68,13 @@ impl Logs {
             takes: Arc::new(Semaphore::new(MAX_TAKES)),
         };
         let end = tokio::select! {
-            end = session.run(requests) => end,
+            end = connection.run(requests) => end,
             _ = role_changes.changed() => End::RoleChanged,
         };
         if end != End::RoleChanged {
             let failures: Vec<Action> =
-                session.readers.drain().filter_map(|(_, reader)| reader.lose()).collect();
-            session.store_all(failures).await;
+                connection.readers.drain().filter_map(|(_, reader)| reader.lose()).collect();
+            connection.store_all(failures).await;
         }
         end
     }
@@ -88,7 +88,7 @@ struct Open {
     answer: Answer,
 }
 
-struct Session {
+struct LogConnection {
     logs: Logs,
     caller: Caller,
     role: Role,
@@ -108,7 +108,7 @@ struct Session {
 /// The result of a request, and the permit that limits the memory of unsent ones.
 type Done = (Result<Reply, Refusal>, Option<OwnedSemaphorePermit>);
 
-impl Session {
+impl LogConnection {
     async fn run(&mut self, requests: impl Stream<Item = Vec<Request>>) -> End {
         let (mut requests, responses) = (pin!(requests), self.responses.clone());
         let (mut heard, mut check) = (Instant::now(), pin!(sleep_until(Instant::now())));
