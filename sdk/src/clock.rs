@@ -32,7 +32,7 @@ impl Clocks {
         Self { steady: Instant::now(), wall: SystemTime::now() }
     }
 
-    /// True if the wall clock has made a step since the last time that this was true.
+    /// Whether the wall clock has jumped since the last call that returned true.
     pub(crate) fn have_parted(&mut self, now: Self) -> bool {
         let passed = now.steady.saturating_duration_since(self.steady);
         let expected = self.wall.checked_add(passed).unwrap_or(now.wall);

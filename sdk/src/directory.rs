@@ -52,7 +52,7 @@ use serve::Serving;
 use work::Work;
 use worker::{Worker, WorkerCommand};
 
-/// Calls that wait until they are in the queue, which has the real limit.
+/// The capacity of the worker's command channel. The update queue behind it has the effective limit.
 const COMMAND_QUEUE: usize = 64;
 
 /// The settings of a node's directory client. For [`Builder::directory`](crate::Builder::directory).
@@ -87,8 +87,8 @@ impl Settings {
         self
     }
 
-    /// How often a batch is sent again that the server answers by an error: 5 times if not set. Then it is given up, and
-    /// [`Directory::flush`] tells. A server that is away or overloaded does not count: batches wait for it.
+    /// How often a batch is retried after a server error: 5 times if not set. Then it is dropped, and [`Directory::flush`]
+    /// reports the loss. An unreachable or overloaded server uses up no attempts: batches wait for it.
     pub fn retry_attempts(mut self, attempts: u32) -> Self {
         self.policy.retry_attempts = attempts;
         self
@@ -221,8 +221,8 @@ impl Directory {
 
     /// Tells the directory that this node has a block. `metadata` replaces what is known of the block; `None` leaves it as it is.
     ///
-    /// This and the other updates return at once: they are sent in batches. Of more than 10,000 that wait for the server, the next ones
-    /// wait for room.
+    /// This and the other updates return at once: they are sent in batches. While 10,000 updates are pending, further calls wait
+    /// for room.
     ///
     /// # Errors
     /// [`DirectoryError`], if it can't be sent.

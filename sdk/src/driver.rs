@@ -377,7 +377,7 @@ impl Driver {
         match event {
             ControlEvent::Opened { local, remote, seeds, polls } => {
                 self.parts.shared.set_polls(polls);
-                // Before the server can say that this node has to join elsewhere.
+                // Add the seeds before the server can tell this node to join elsewhere.
                 seeds.into_iter().for_each(|seed| self.heard_of(&SourceEvent::of_seed(seed)));
                 self.report_interfaces();
                 self.perform();

@@ -1,15 +1,15 @@
 //! Asks the router to map one of its ports to the node's socket: by PCP or NAT-PMP (RFC 6887, RFC 6886), or by UPnP (IGD).
 //!
-//! One task, told by the agent whether a mapping is of use: it is not in an effectively PRIVATE cluster, nor for a node with
-//! a public address. All protocols are asked at once, and one of them makes the mapping. A lease is renewed at half of its
-//! life, and made again at once when the router has lost it. It is taken back when the node leaves, when the cluster becomes
-//! PRIVATE, or when the machine has another router. If the router can't be told, the mapping ends with its lease.
+//! One task does this whenever the agent wants a mapping, which excludes effectively PRIVATE clusters and nodes with a public
+//! address. All protocols are tried concurrently, and one of them creates the mapping. A lease is renewed after half of its
+//! lifetime, and recreated at once if the router loses it. The mapping is deleted when the node leaves, the cluster becomes
+//! PRIVATE, or the machine's router changes. If the router is unreachable then, the mapping expires with its lease.
 //!
 //! A router's answer is only a claim: the server counts a mapped address only if it observes the node at the same IP, and calls the node
 //! reachable only when a dial-back has come in by it.
 //!
-//! The protocols are spoken by this module and not by crates: `crab_nat` was measured at 13 crates more, does not tell that
-//! a router has restarted, and has sockets of its own, which would go around the gate ([`crate::network::egress`]).
+//! The protocols are implemented here: `crab_nat` was measured at 13 more crates, does not report a router's restart, and has its
+//! own sockets, which would bypass the egress filter ([`crate::network::egress`]).
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -47,7 +47,7 @@ const MAX_RARE_RETRY_DELAY: Duration = Duration::from_secs(30 * 60);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long PCP and NAT-PMP may still take once UPnP has answered. They need one exchange, and UPnP at least four.
 const PMP_TIMEOUT_AFTER_UPNP: Duration = Duration::from_millis(250);
-/// How long the removal of a mapping may keep a process from its end.
+/// How long deleting a mapping may delay the exit of the process.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The mapping that the task is to keep.
@@ -56,7 +56,7 @@ struct WantedMapping {
     gateway: Option<Gateway>,
 }
 
-/// The driver's end. Dropping it takes the mapping back.
+/// The driver's handle. Dropping it deletes the mapping.
 #[derive(Debug)]
 pub(crate) struct PortMap {
     wish: watch::Sender<Option<WantedMapping>>,
@@ -64,7 +64,8 @@ pub(crate) struct PortMap {
 }
 
 impl PortMap {
-    /// Nothing is asked yet. The task ends when it has taken its mapping back after the driver's end is dropped.
+    /// Returns the handle and its task, which is idle until a mapping is wanted. When the handle is dropped, the task deletes its
+    /// mapping and ends.
     pub(crate) fn new(
         port: u16,
         lease: Duration,
@@ -108,7 +109,7 @@ enum MapError {
     /// The gate is closed.
     #[error(transparent)]
     Blocked(#[from] Blocked),
-    /// The machine has no router that it knows of.
+    /// The machine has no known default gateway.
     #[error("no default router is known")]
     NoGateway,
     /// Nothing answered.
@@ -145,7 +146,7 @@ impl Lease {
         (lifetime / 2).clamp(RENEWAL_INTERVAL_RANGE.0, RENEWAL_INTERVAL_RANGE.1)
     }
 
-    /// Waits until the router has lost its mappings. By UPnP it does not tell.
+    /// Waits until the router has lost its mappings. Never returns for UPnP, which does not report that.
     async fn lost(&mut self) {
         match self {
             Self::Pmp(lease) => lease.lost().await,
@@ -246,7 +247,7 @@ impl Task {
         }
     }
 
-    /// Keeps a mapping until it fails or another wish is there; false if the driver is gone.
+    /// Renews a mapping until it fails or the driver's request changes. Returns false if the driver is gone.
     async fn keep(&mut self, mut lease: Lease) -> bool {
         let addr = lease.addr();
         tracing::info!(%addr, "the router has mapped a port");
@@ -281,7 +282,7 @@ impl Task {
     }
 }
 
-/// Asks by all protocols at once, and has the first that answers make the mapping.
+/// Tries all protocols concurrently, and creates the mapping with the first that answers.
 async fn find(
     port: u16,
     lease: Duration,

@@ -326,8 +326,8 @@ pub enum Input<'a> {
     },
     /// The cluster secrets to join by from now on, the newest first. The present session stays.
     Secrets(Vec<ClusterSecret>),
-    /// The cluster that the node was in is gone, and the application takes the next one of its name instead. Nothing changes while the node
-    /// is at a server.
+    /// Forget the node's cluster, which is gone, and accept the next one of the same name. Has no effect while the node is
+    /// connected to a server.
     ForgetCluster,
     /// Work waits for the server. If the server is silent, the node goes to another one before the idle timeout.
     ProbeServer,

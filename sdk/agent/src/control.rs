@@ -225,8 +225,8 @@ impl Control {
         }
     }
 
-    /// The route to the server has changed. Connections from an address that the node has left are dead without a
-    /// word, so a new one is opened at once, and a failure that another uplink may cure is forgotten.
+    /// Handles a changed route to the server. A connection from a former address dies silently, so a new one is opened at once. A
+    /// pending retry also starts at once, because another uplink may work.
     pub(crate) fn rerouted(&mut self, env: &mut Env, now: Instant, has_moved: bool) -> Step {
         match &mut self.state {
             State::Member(_) if has_moved => {

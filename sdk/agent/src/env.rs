@@ -38,7 +38,7 @@ pub(crate) struct Env {
 #[derive(Debug, Default)]
 struct RecentDestinations {
     last: BTreeMap<IpAddr, Instant>,
-    /// Some addresses had to be forgotten; until then nothing is known.
+    /// Set when addresses were evicted: until this time, any address may have been a destination.
     lost_until: Option<Instant>,
 }
 
@@ -153,7 +153,7 @@ pub(crate) struct ServerClock {
 const CLOCK_STEP_S: u64 = 5;
 
 impl ServerClock {
-    /// This clock, after the server has said that it is `unix_s` now.
+    /// Returns this clock synchronised with the server's time `unix_s`. An offset below [`CLOCK_STEP_S`] is ignored.
     pub(crate) fn synced(self, now: Instant, unix_s: u64) -> Self {
         let is_right = self.unix_s(now).abs_diff(unix_s) < CLOCK_STEP_S;
         if is_right { self } else { Self { at: now, unix_ms: unix_s.saturating_mul(1000) } }

@@ -28,7 +28,7 @@ pub(crate) struct Keepalive {
 }
 
 impl Keepalive {
-    /// The longest silence that is safe: the NAT's memory, less what repetitions take.
+    /// The keepalive interval: the NAT's mapping lifetime, less the time for retransmissions.
     pub(crate) fn interval(&self) -> Duration {
         let life = self.measured.or(self.forgotten);
         life.map_or(DEFAULT_INTERVAL, |life| {
@@ -36,12 +36,12 @@ impl Keepalive {
         })
     }
 
-    /// The longest silence that the NAT was seen to remember.
+    /// The longest idle time that a mapping was seen to survive.
     pub(crate) fn lifetime(&self) -> Option<Duration> {
         self.measured
     }
 
-    /// The NAT has remembered a silence of this length.
+    /// Notes that a mapping has survived this idle time.
     pub(crate) fn measured(&mut self, life: Duration) {
         self.measured = Some(life);
         self.forgotten = None;

@@ -285,7 +285,7 @@ impl Leases {
         }
     }
 
-    /// The server has counted the TTL from a moment after `sent`.
+    /// Schedules the renewal and the loss of a grant. Both count from `sent`, which is before the server began its TTL.
     fn hold(&mut self, env: &mut Env, lease: u32, sent: Instant) {
         let Some(Lease { ttl, grant: Some(grant), .. }) = self.leases.get_mut(&lease) else { return };
         if grant.standing == GrantState::Lost {

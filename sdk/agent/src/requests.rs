@@ -143,7 +143,7 @@ impl Requests {
         self.numbers(|request| request.ticket == Some(ticket))
     }
 
-    /// The requests that a path to this peer fulfils. A relayed one is what an upgrade is to replace.
+    /// The requests that a path to this peer fulfils. A relayed path does not fulfil an upgrade that still waits for its ticket.
     pub(crate) fn for_peer(&self, node: &NodeId, name: &NodeName, is_direct: bool) -> Vec<u32> {
         let is_open = |request: &Request| {
             matches!(request.purpose, Purpose::Upgrade(_)) && request.ticket.is_none() && !is_direct

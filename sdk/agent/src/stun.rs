@@ -1,9 +1,8 @@
 //! The STUN and TURN messages that a node writes and reads (RFC 8489, RFC 8656).
 //!
-//! Stricter than the codec: integrity is MESSAGE-INTEGRITY-SHA256 at full length, and a challenge that does not
-//! offer it is none. A node uses the servers of its cluster only, all of which do, so a challenge without it was
-//! changed on its way to force a weaker one. Writing cannot fail, since all our attributes have fixed or bounded
-//! lengths.
+//! Stricter than the codec: integrity is MESSAGE-INTEGRITY-SHA256 at full length, and a challenge that does not offer it is not
+//! accepted. A node uses the servers of its cluster only, all of which do, so a challenge without it was changed on its way to
+//! force a weaker one. Writing cannot fail, since all our attributes have fixed or bounded lengths.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -287,7 +286,7 @@ pub(crate) fn binding_authenticated(id: TransactionId, credential: &Credential) 
 /// The USERNAME of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CheckName<'a> {
-    /// `to:from`, which every peer reads; it is told besides that shorter ones would do.
+    /// `to:from`, which every peer understands. The check also advertises support for short names.
     Long(&'a str),
     /// The beginning of `from`, for a peer that has said that it reads that.
     Short(&'a str),
@@ -356,7 +355,7 @@ fn finish_check(mut writer: Writer, name: CheckName<'_>, key: &Key) -> Vec<u8> {
     writer.finish().into()
 }
 
-/// The answer to a check; one that asks is told that short names would do.
+/// The response to a check. It advertises support for short names if the check does.
 pub(crate) fn check_answer(
     check: &Datagram<'_>,
     mapped: SocketAddr,
@@ -464,7 +463,7 @@ pub(crate) mod testing {
             self.address(attr::XOR_PEER_ADDRESS)
         }
 
-        /// An Allocate of a client that would move.
+        /// Whether the message requests a mobility ticket.
         pub(crate) fn asks_for_ticket(&self) -> bool {
             self.message.attribute(attr::MOBILITY_TICKET).is_some_and(<[u8]>::is_empty)
         }

@@ -65,7 +65,7 @@ impl Broker {
         let Some(cluster) = self.clusters.get(&of) else { return };
         let last = cluster.announcements.get(&node);
         if last.zip(stamp).is_some_and(|(last, stamp)| last.stamps.is_last(stamp)) {
-            // The node has not got the answer, and asks again.
+            // A retry: the node has missed the answer.
             return;
         }
         let is_alone = !said.connected && !cluster.members.contains_key(&node);

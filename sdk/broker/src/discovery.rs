@@ -42,7 +42,7 @@ impl Broker {
         }
     }
 
-    /// STUN does not decide on this member's class.
+    /// Stops classifying this member by STUN.
     pub(crate) fn stop_discovery(&mut self, conn: ConnId) {
         let Some(presence) = self.presence_mut(conn) else { return };
         presence.discovery = None;

@@ -206,7 +206,8 @@ impl Broker {
         cluster.leases.answered(name);
         let held = cluster.leases.token_of(name, node, request);
         match result {
-            // The node has withdrawn the request meanwhile. One whose connection broke repeats it.
+            // The node has withdrawn the request meanwhile. A node whose connection broke keeps the grant, because it will repeat
+            // the request.
             Ok(LeaseChanged::Taken { token, .. }) if is_here && !is_wanted => {
                 self.change_lease(cluster_name, name, None, LeaseAct::End { token });
             }

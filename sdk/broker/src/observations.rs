@@ -36,7 +36,7 @@ impl Broker {
         self.look_for_proxy(conn, source.ip());
     }
 
-    /// A linked seed has done so. It speaks only for its own cluster, and only of public addresses.
+    /// A linked seed has authenticated a Binding. The seed is trusted only for its own cluster, and only for public addresses.
     pub(crate) fn observed_by_seed(
         &mut self,
         now: Instant,

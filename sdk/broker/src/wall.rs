@@ -37,7 +37,7 @@ impl Broker {
 
     fn renew_outdated(&mut self, now: Instant, conn: ConnId) {
         if let Some(presence) = self.presence_mut(conn) {
-            // An answer that is on its way counts from the time before.
+            // A renewal that is in flight still uses the old time.
             (presence.is_outdated, presence.renewing) = (true, false);
         }
         self.renew(conn);

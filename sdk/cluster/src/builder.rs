@@ -1,11 +1,11 @@
-//! Forms a cluster: starts a node, and where it is needed a server, from what people type.
+//! Forms a cluster from the user's settings: starts a node and, on a seed, a server.
 //!
 //! A member **founds** the cluster if it names no other seed, or itself as the first one. It then runs the cluster's server,
 //! which needs the feature `seed`. All others join by any of the seeds that they name. With that feature each member that has a
 //! port is a seed too. A member that names neither seed nor port joins the seed at the default port of its machine, if there is one.
 //!
-//! Members have a new key at each start, unless they are told to keep theirs, and so no claim to their name once they are gone. The one
-//! that comes back in a new container or from another address gets it at once.
+//! By default a member has a new key at each start, so it has no claim to its name once it is gone. A member that returns in a
+//! new container or from another address therefore gets the name at once.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -36,14 +36,15 @@ use network::Network;
 
 /// The port of a seed, for TCP and UDP.
 pub const DEFAULT_PORT: u16 = 4369;
-/// How long a new member tries to get its name. If the former one has crashed with its machine, the server needs 3 s to find that out.
+/// How long a new member tries to get its name. If the name's previous holder has crashed with its machine, the server needs 3 s
+/// to find that out.
 const NAME_TIMEOUT: Duration = Duration::from_secs(5);
 const NAME_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for the server to name its nodes, which it does right after the welcome.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a founder that has just started to join its own server.
 const FOUNDER_TIMEOUT: Duration = Duration::from_millis(500);
-/// Timeout for another member to answer. That takes a second, unless no path leads to any.
+/// Timeout for the first answer of another member. It takes about a second if any member is reachable.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a path through a third member has to be quicker before it is taken.
 const DETOUR_AFTER: Duration = Duration::from_secs(60);
@@ -147,7 +148,7 @@ impl Builder {
         seeds.into_iter().fold(self, Self::seed)
     }
 
-    /// Some seed is named, so this member does not found the cluster unless it is the first of them.
+    /// Whether a seed or a source of seeds is set. If so, this member founds the cluster only if it is the first seed.
     #[must_use]
     pub fn has_seeds(&self) -> bool {
         !self.seeds.is_empty() || self.has_sources
@@ -172,29 +173,29 @@ impl Builder {
         self
     }
 
-    /// This member's reaction when the founder has come back without its data folder: it joins the cluster that the founder has founded
-    /// anew, if it is not set. One that has joined by a token goes on without the founder.
+    /// Sets what this member does when the founder returns without its data folder and founds a new cluster. By default it joins
+    /// the new cluster; a member that joined with a token continues without the founder.
     pub fn new_founder(mut self, does: NewFounder) -> Self {
         self.new_founder = Some(does);
         self
     }
 
-    /// Whether this member keeps [sessions](Cluster::sessions) of others' users: yes, if it is not set. One that uses sessions itself
-    /// always does.
+    /// Whether this member stores [sessions](Cluster::sessions) for other members; on by default. A member that uses sessions
+    /// itself always does.
     pub fn keeps_sessions(mut self, keeps: bool) -> Self {
         self.keeps_sessions = keeps;
         self
     }
 
-    /// Any other setting of the node below, as in `.node(|node| node.datacenter("north"))`. Unlike other nodes those of members take
-    /// detours ([`meetpoint::Builder::detours`]); `.node(|node| node.detours(None))` ends that.
+    /// Changes any other setting of the underlying node, as in `.node(|node| node.datacenter("north"))`. A member's node takes
+    /// detours by default ([`meetpoint::Builder::detours`]); `.node(|node| node.detours(None))` turns them off.
     pub fn node(mut self, set: impl FnOnce(meetpoint::Builder) -> meetpoint::Builder) -> Self {
         self.node = set(self.node);
         self
     }
 
-    /// Founds the cluster or joins it. Then this member knows the others, and can send them something. Only if none of them can be reached,
-    /// it returns after ten seconds all the same, and goes on trying.
+    /// Founds or joins the cluster, and returns when this member knows the others and can send to them. If none of them is
+    /// reachable, it returns after ten seconds and keeps trying in the background.
     ///
     /// # Errors
     /// [`StartError`]; nothing is left behind.
@@ -331,7 +332,7 @@ impl Builder {
             node = node.insecure_http(true);
         }
         for seed in seeds.iter().filter(|seed| !is_same_name(seed.name.as_str(), &self.name)) {
-            // By TLS also on this machine, so that the seed has to prove the secret.
+            // Use TLS even on this machine, so that the seed has to prove the secret.
             node = if secrets.is_empty() {
                 node.seed(seed)
             } else {
@@ -391,8 +392,8 @@ async fn join(node: meetpoint::Builder) -> Result<Node, StartError> {
     }
 }
 
-/// Waits until the server has named the nodes that are there: a member that knows of none would found a cluster of its own. The server
-/// does so before it says how this node can be reached.
+/// Waits until the server has listed the present nodes, because a member that knows none would found its own cluster. The server
+/// sends the list before this node's classification.
 async fn wait_for_peers(node: &Node) {
     let mut events = node.events();
     let mut until = Instant::now() + PEERS_TIMEOUT;

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use meetpoint::Node;
 
-/// A clock counts as right if it differs from the server's by less. Synchronised clocks agree better than a node can measure.
+/// The offset from the server's clock below which this machine's clock counts as correct. Synchronised clocks agree better than a
+/// node can measure.
 const MAX_ERROR_MS: u64 = 5_000;
 
 /// This machine's clock.

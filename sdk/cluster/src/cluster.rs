@@ -182,14 +182,14 @@ impl Cluster {
         &self.0.core.messenger
     }
 
-    /// The node below, for connections and protocols of the program's own.
+    /// The underlying node, for the program's own connections and protocols.
     #[must_use]
     pub fn node(&self) -> &Node {
         &self.0.core.node
     }
 
-    /// The directory of blocks: which members have which, and how to get one. It is that of the node below, whose settings are those of
-    /// [`Builder::node`](crate::Builder::node).
+    /// The block directory: which members have which blocks, and how to fetch one. It belongs to the underlying node, and is
+    /// configured with [`Builder::node`](crate::Builder::node).
     #[must_use]
     pub fn directory(&self) -> Directory {
         self.0.core.node.directory()
@@ -230,8 +230,9 @@ impl Cluster {
         self.0.secrets.lock().0.first().cloned()
     }
 
-    /// Ends this member in order. From now on it takes no messages, and `/health` says so. What it has sent, and the requests that it
-    /// is answering, get ten seconds. Then it says goodbye to the members and leaves the server; the server of a seed ends too.
+    /// Shuts this member down gracefully. It stops accepting messages, which `/health` reports, and waits up to ten seconds for
+    /// sent messages and running requests. Then it notifies the other members and leaves the server. A seed also stops its
+    /// server.
     pub async fn stop(&self) {
         self.say_goodbye().await;
         self.0.core.node.leave().await;

@@ -24,13 +24,13 @@ use crate::shared::SharedMembership;
 
 /// The protocol (ALPN) by which members tell each other who is alive.
 const PROTOCOL: &str = "cluster/1";
-/// Events that a slow reader may be behind before it misses some.
+/// How many events a slow reader may lag behind before it misses some.
 const MAX_EVENTS: usize = 1_024;
 /// Commands that wait for the driver.
 const MAX_COMMANDS: usize = 16;
 /// How long a founder that has started again waits for its members.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Once one member has answered, this one waits so long for the others that it was told of, and for the quorum rule.
+/// Timeout for the remaining contacts and the quorum rule, counted from the first member's answer.
 const CONTACTS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between two checks whether another member has answered.
 const JOIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -43,7 +43,7 @@ pub(crate) struct Settings {
     pub(crate) new_founder: Option<NewFounder>,
     /// This member has founded the cluster in an earlier run, and others may come back to it.
     pub(crate) awaits_others: bool,
-    /// Metadata of features from the beginning.
+    /// The initial metadata of the features.
     pub(crate) metadata: BTreeMap<&'static str, String>,
     /// The seed of the machine's random numbers. It must be unpredictable.
     pub(crate) rng_seed: [u8; 32],
@@ -60,7 +60,7 @@ pub(crate) struct Core {
     pub(crate) tasks: Tasks,
     machine: SharedMembership,
     commands: mpsc::Sender<Command>,
-    /// Never read: watches begin as copies of it, and end with the driver, which has the sender.
+    /// Never read: watches resubscribe from it. They end with the driver, which owns the sender.
     events: broadcast::Receiver<Event>,
     /// For events that are not the driver's.
     event_sender: broadcast::WeakSender<Event>,
@@ -142,7 +142,7 @@ impl Core {
         self.events.resubscribe()
     }
 
-    /// For events that are not the driver's. It does not keep the events open.
+    /// A sender for events from outside the driver. It is weak, so it does not keep the channel open.
     pub(crate) fn event_sender(&self) -> broadcast::WeakSender<Event> {
         self.event_sender.clone()
     }
@@ -168,7 +168,7 @@ impl Core {
     /// Waits until another member has told this one who is in the cluster, or until it is clear that there is none.
     pub(crate) async fn joined(&self) {
         self.wait_until(Membership::has_joined).await;
-        // A node that does not answer may be no member.
+        // The wait is bounded, because a contact that does not answer may not be a member.
         let knows_all = |machine: &Membership| machine.knows_contacts() && machine.quorum_record().is_some();
         let _ = timeout(CONTACTS_TIMEOUT, self.wait_until(knows_all)).await;
     }
@@ -203,7 +203,7 @@ impl Core {
         self.paths.lock().iter().map(|(peer, path)| (*peer, *path.borrow())).collect()
     }
 
-    /// This member's state, if it is another one than the others see.
+    /// This member's state while it is joining or leaving, which can differ from what the others see.
     pub(crate) fn own_state(&self) -> Option<State> {
         if self.messenger.is_leaving() || self.has_ended() {
             Some(State::Left)
@@ -212,7 +212,7 @@ impl Core {
         }
     }
 
-    /// Changes what this member tells of itself. The metadata of features is added to whatever the program says.
+    /// Changes the details that this member publishes. The features' metadata is added to the program's.
     pub(crate) async fn describe(&self, change: impl FnOnce(&mut Details)) -> Result<(), MetadataError> {
         {
             let mut machine = self.machine();

@@ -31,8 +31,8 @@ pub enum Event {
     },
     /// A member has other metadata.
     Updated(Member),
-    /// Many members went silent together: the network between them and this one has failed. There is no [`Event::Down`]
-    /// for them. Told again if more of them are found.
+    /// Many members went silent together: the network between them and this one has failed. There is no [`Event::Down`] for them.
+    /// The event is repeated if more of them are found.
     Partition {
         /// Members on this side, this one included.
         here: usize,
@@ -96,7 +96,7 @@ pub enum Event {
     /// A background task of this member or its node has failed, and the member has ended with it. To the others it looks like a crash. The
     /// last event.
     TaskFailed(meetpoint::TaskFailure),
-    /// This reader was too slow and has missed so many events; [`Watch::members`](crate::Watch::members) has the present
+    /// This reader was too slow and has missed this many events; [`Cluster::members`](crate::Cluster::members) has the current
     /// state.
     Missed(u64),
 }

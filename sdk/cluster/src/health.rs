@@ -50,7 +50,7 @@ pub enum Problem {
     },
     /// No connection to a member can be made, though others reach it.
     NoConnection(String),
-    /// A service of this member has as many calls as it takes.
+    /// A service of this member has reached its limit of concurrent calls.
     Busy(String),
     /// This machine's clock is wrong.
     Clock(ClockError),

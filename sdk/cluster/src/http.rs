@@ -32,18 +32,18 @@ use tokio::time::timeout;
 
 use crate::cluster::{Cluster, Inner};
 
-/// Requests at a time. Others wait to be accepted.
+/// The maximum number of concurrent requests. Further connections wait to be accepted.
 const MAX_REQUESTS: usize = 32;
-/// Requests at a time by the socket file, where some last as long as their program.
+/// The maximum number of concurrent requests on the socket file, where some last as long as their client runs.
 const MAX_OPERATOR_REQUESTS: usize = 1_024;
-/// Timeout for the head of a request to arrive; and for the answer to leave, if anybody may ask.
+/// Timeout for reading a request's head. On the public listener it also limits sending the response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which an idle listener checks whether its member is gone.
 const LISTENER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Cluster {
-    /// Answers `GET /health` with 200 while this member should get requests ([`Status::is_healthy`](crate::Status::is_healthy)), else
-    /// with 503; and `GET /metrics`. Both end with this member. Gives the address, for port 0.
+    /// Answers `GET /health` with 200 while this member should get requests ([`Status::is_healthy`](crate::Status::is_healthy)),
+    /// else with 503; and `GET /metrics`. Both end with this member. Returns the bound address, which is useful with port 0.
     ///
     /// # Errors
     /// If the address can't be used.

@@ -16,9 +16,9 @@
 //! # }
 //! ```
 //!
-//! A [`Cluster`] runs on a [`Node`](meetpoint::Node), as a protocol beside others. Who may join is the server's to decide;
-//! who is alive the members find out among themselves, so the loss of the server is no member's death. What is decided,
-//! and how, is in `meetpoint-cluster-machine`. Here are its shell and the public API:
+//! A [`Cluster`] runs on a [`Node`](meetpoint::Node), as a protocol beside others. The server decides who may join. The members
+//! detect failures among themselves, so losing the server marks no member as dead. The state machines are in
+//! `meetpoint-cluster-machine`; this crate has their IO shell and the public API:
 //!
 //! * `cluster`: the API, by subject. `builder`, `secrets`, `error`: how a member starts.
 //! * `seed`: the server that a seed runs (feature `seed`). `seeds`: how the others learn of it.

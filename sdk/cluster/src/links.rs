@@ -19,7 +19,8 @@ const MAX_WAITING: usize = 16;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time until the next attempt after a connection could not be made. Probes of a dead member are more frequent.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// Time without a frame after which a connection may be that of a former process of the member. Another one that brings frames replaces it.
+/// The silence after which a connection may belong to a former process of the member. Another connection that delivers frames
+/// then replaces it.
 const QUIET_TIMEOUT: Duration = Duration::from_secs(1);
 /// The connection is no longer needed.
 const CLOSE_IDLE: u32 = 0;
@@ -180,7 +181,7 @@ impl Links {
         }
     }
 
-    /// Closes what nothing has used for a while, and forgets failures.
+    /// Closes idle connections to members that are not neighbours, and drops expired retry delays.
     pub(crate) fn tidy(&mut self, now: Instant) {
         let neighbours = &self.neighbours;
         let mut paths = self.paths.lock();

@@ -48,7 +48,7 @@ pub struct Member {
 /// The state of a member in the failure detector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
-    /// This member itself, until another one has answered it. The others are told of once they are alive.
+    /// Only for this member itself, until another one has answered it. Other members are first reported when they are alive.
     Joining,
     /// The member answers.
     Alive,

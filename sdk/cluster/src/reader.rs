@@ -17,7 +17,7 @@ pub(crate) enum Read<T> {
 /// Reads a channel by `next` and as a [`Stream`](futures_util::Stream) alike.
 #[derive(Debug)]
 pub(crate) struct Reader<T> {
-    /// Gives the channel back, for the next one.
+    /// The pending receive. It returns the channel for the next read.
     next: ReusableBoxFuture<'static, (Result<T, RecvError>, Receiver<T>)>,
 }
 

@@ -27,7 +27,7 @@ pub(crate) struct Recoveries {
     pub(crate) rolling_restarts: AtomicU64,
 }
 
-/// Since when a member does not answer, and how many sessions had moved here then.
+/// For each suspected member: when the suspicion began, and the count of session migrations at that time.
 type Suspicions = HashMap<NodeId, (Instant, u64)>;
 
 /// Reports how this member has taken over the work of lost members.
@@ -57,7 +57,7 @@ pub(crate) async fn follow(
                 recoveries.failovers.fetch_add(1, Relaxed);
                 let (core, keeper) = (core.clone(), keeper.clone());
                 running.messenger.tasks().spawn_isolated("recovery report", async move {
-                    // Sessions that have not moved by then can't.
+                    // Sessions that have not moved by the timeout are presumed stuck.
                     let _ = timeout(RECOVERY_TIMEOUT, settled(&core, &keeper)).await;
                     let Some(core) = core.upgrade() else { return };
                     let sessions = keeper.counters().migrations - moved;

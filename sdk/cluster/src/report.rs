@@ -1,4 +1,4 @@
-//! Tells the server how the members look from here, and what this one does, for its operator.
+//! Reports this member's view of the others and its own work to the server, for the operator.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -15,7 +15,8 @@ use crate::sessions::Keeper;
 
 /// Interval between two samples of the members, so the server gets one report a second at most.
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
-/// The least change of the connections' score that is told: it always changes a little, and all members have one.
+/// The smallest change of the link score that is reported. The score always fluctuates, so every member would otherwise keep
+/// reporting.
 const LINKS_STEP: u8 = 5;
 /// Interval between two samples of this member's work, which changes all the time.
 const WORK_INTERVAL: Duration = Duration::from_secs(5);
@@ -49,7 +50,7 @@ struct Work {
 }
 
 impl Work {
-    /// `None`: nothing that others would want to know.
+    /// Samples this member's work. `None` if there is nothing to report.
     fn sample(&mut self, services: &Services, keeper: &Keeper, health: &Health) -> Option<MemberWork> {
         let now = Instant::now();
         let since = self.seen.as_ref().map(|(at, _)| now.saturating_duration_since(*at));
@@ -93,7 +94,7 @@ fn work_since(before: Option<&OfferedService>, now: &OfferedService, since: Opti
     }
 }
 
-/// `None` as long as no other member has answered: those that a report does not name count as alive.
+/// This member's report on the others. `None` until it has joined, because members that a report omits count as alive.
 fn member_report(machine: &Membership) -> Option<MemberReport> {
     if !machine.has_joined() {
         return None;

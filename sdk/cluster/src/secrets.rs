@@ -5,17 +5,17 @@ use meetpoint_proto::text::trim;
 
 use crate::error::StartError;
 
-/// The one in use and the next, or the one before.
+/// The current secret, and one more during a rotation.
 const MAX_SECRETS: usize = 2;
 /// The prefix of secrets that `meetpoint secrets create` has made.
 const GENERATED_PREFIX: &str = "mps1";
-/// A secret of a person's own is warned of below this: 32 hexadecimal digits are 128 random bits.
+/// The length below which a user-chosen secret causes a warning: 32 hexadecimal digits are 128 random bits.
 const MIN_SECRET_CHARS: usize = 32;
 /// The minimum length of a secret in a file. An attacker who answers one connection in place of a seed would guess a shorter one within
 /// seconds.
 const MIN_CHARS_IN_FILE: usize = 8;
-/// `openssl rand -base64` and `base64` break their output after 64 and 76 characters. A line with fewer characters than the second number
-/// beside such a long one is the rest of it, rather than a secret of its own.
+/// `openssl rand -base64` and `base64` wrap their output after 64 and 76 characters. In a file with such a long line, a line
+/// shorter than [`MIN_CHARS_BESIDE`] is taken for the rest of a wrapped secret.
 const BROKEN_LINE_CHARS: usize = 64;
 const MIN_CHARS_BESIDE: usize = 16;
 
@@ -47,7 +47,7 @@ impl Secrets {
     }
 }
 
-/// Reads the secrets. One that people can guess is warned of.
+/// Parses the secrets, and warns of any that is easy to guess.
 pub(crate) fn parse_secrets(texts: &[String]) -> Result<Vec<ClusterSecret>, StartError> {
     if texts.len() > MAX_SECRETS {
         return Err(StartError::TooManySecrets);

@@ -1,7 +1,8 @@
 //! The server inside a seed: `meetpoint-server` behind the member's port, for TCP and UDP.
 //!
-//! The founder's is the cluster's home: it alone lets new members join. Any other member's server knows the cluster by its public
-//! key. It tells who wants to join where the home is, and introduces members to each other while the home is away.
+//! The founder's server is the cluster's home server, and the only one that admits new members. The other members' servers know
+//! only the cluster's public key. They refer joining nodes to the home server, and introduce members to each other while it is
+//! away.
 //!
 //! The home keeps its registry in a folder. That has the cluster's key, so a seed that starts again with its folder is the same seed, and
 //! its members return to it. With a temporary folder it founds another cluster each time, and its members have to be started
@@ -84,7 +85,7 @@ impl Server {
         let failed = |error: &dyn std::fmt::Display| StartError::Server(error.to_string());
         let is_temporary = match settings.data {
             Data::Temporary => true,
-            // Away from the home there is nothing to keep.
+            // Only the home server has data to keep.
             Data::Default => home.is_some(),
             Data::Folder(_) => false,
         };

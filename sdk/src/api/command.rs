@@ -18,13 +18,13 @@ pub(crate) enum Command {
     Connect { peer: String, wait: bool, reply: ConnectReply },
     /// The cluster secrets to join by from now on.
     Secrets(Vec<ClusterSecret>),
-    /// The application takes the next cluster of this name for its own.
+    /// Forgets the current cluster, so that the node accepts the next one of the same name.
     ForgetCluster,
     /// Work waits for the server, which may have gone silent.
     ProbeServer,
     /// A server that the application has heard of, by URL.
     Server(String),
-    /// How the members of the cluster layer look from here.
+    /// This node's report on the members of the cluster layer.
     Members(MemberReport),
     /// The services that other nodes can use here.
     Offers(Vec<Offer>),
@@ -42,7 +42,7 @@ pub(crate) enum Command {
     Leave,
 }
 
-/// Answers a connect request: the peer, held in use; or why not.
+/// Answers a connect request with the peer and a guard that keeps its path in use, or with an error.
 pub(crate) type ConnectReply = oneshot::Sender<Result<(NodeId, Arc<PeerUse>), Refusal>>;
 
 /// Answers the wish for a lease.

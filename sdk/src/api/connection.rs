@@ -60,7 +60,7 @@ impl Connection {
         Self { local, state, path, paths, _release }
     }
 
-    /// Waits for its end, and does not keep it alive meanwhile.
+    /// Waits until the connection ends, without keeping it alive.
     pub(crate) fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
         self.state.ended.clone().cancelled_owned()
     }

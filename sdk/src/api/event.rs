@@ -70,7 +70,7 @@ pub enum Event {
     TaskFailed(TaskFailure),
     /// The node has left. The last event.
     Left,
-    /// This reader was too slow and has missed so many events.
+    /// This reader was too slow and has missed this many events.
     Missed(u64),
 }
 

@@ -123,7 +123,7 @@ pub(crate) async fn take(
     Ok(Lease { name, token, state, lost, commands: commands.clone(), hold })
 }
 
-/// Writes a value under a name, and gives the first one that was written there.
+/// Proposes a value for a name, and returns the first value that was written under it.
 pub(crate) fn decide(
     dialer: Dialer,
     name: &str,

@@ -16,7 +16,7 @@ use super::path_info::PathInfo;
 use crate::server::stream::OpenOptions;
 use crate::trace::{Causes, Introductions};
 
-/// Events that a slow reader may be behind before it misses some.
+/// How many events a slow reader may lag behind before it misses some.
 const EVENT_QUEUE: usize = 256;
 
 /// The node's state, written by the driver alone.
@@ -306,7 +306,7 @@ impl Shared {
         }
     }
 
-    /// The server has made a certificate at this time, by its clock.
+    /// Stores the membership certificate, and computes the clock offset from the server's current time.
     pub(crate) fn set_membership(&self, membership: MembershipCertificate, server_unix_ms: Option<u64>) {
         let mut state = self.state.lock();
         state.membership = Some(membership);

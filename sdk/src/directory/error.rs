@@ -12,7 +12,7 @@ use crate::network::http::HttpError;
 use crate::quic::ProtocolError;
 use crate::server::stream::OpenError;
 
-/// Why the directory was not told something, or did not answer.
+/// Why an update or a query of the directory failed.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DirectoryError {
@@ -104,7 +104,7 @@ impl DirectoryError {
     }
 }
 
-/// The server is overloaded, starting, without space, or behind a proxy that does not reach it.
+/// Whether a status is transient: the server is overloaded, starting, out of space, or unreachable for its proxy.
 pub(super) fn is_transient(status: u16) -> bool {
     matches!(status, 408 | 429 | 502..=504 | 507)
 }

@@ -21,9 +21,9 @@ use crate::api::protocol::{ConnectError, Dialer};
 
 /// Holders that are asked, the nearest first. The others are hardly better.
 const MAX_HOLDERS: usize = 16;
-/// An introduction and a handshake take less, unless the holder is gone.
+/// Timeout for the introduction and the handshake. Only a holder that is gone takes this long.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
-/// Hole punching has mostly ended by then. After that the path is taken for a relayed one.
+/// How long to wait for a direct path. Hole punching has usually ended by then, so the path then counts as relayed.
 const DIRECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a holder has not sent the block.

@@ -65,7 +65,7 @@ pub(super) enum Answer {
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Output {
-    /// To be kept before the outputs behind it are carried out.
+    /// A journal entry, to be written before the following outputs are carried out.
     Note(Note),
     Send(Arc<Batch>),
     Flushed {

@@ -65,7 +65,7 @@ impl Directory {
         Ok(block_key(&self.0.client.cluster, &id).into())
     }
 
-    /// Asks the server, and again if it has no time: many nodes come back together after it was away.
+    /// Requests a comparison, and retries while the server is busy: many nodes return together after its outage.
     pub(super) async fn compare<T: DeserializeOwned>(
         &self,
         what: &str,

@@ -1,6 +1,6 @@
-//! Tells which blocks too few present nodes have, and which of them enough have again.
+//! Reports the blocks that too few present nodes have, and their recovery.
 //!
-//! The server's list is read regularly, and compared with what was told. Its order never changes.
+//! The server's list is polled, and compared with the blocks already reported. Its order never changes.
 
 use std::collections::VecDeque;
 
@@ -18,7 +18,7 @@ const MAX_WATCHED: usize = 1_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rarity {
-    /// Fewer present nodes have the block than should. Told again when their number changes.
+    /// Fewer present nodes have the block than should. Reported again when their number changes.
     Rare(RareBlock),
     /// Enough present nodes have it again, or it is no longer in the directory.
     Well(BlockId),
@@ -35,11 +35,11 @@ pub struct MissingBlocks {
 }
 
 impl Directory {
-    /// Tells which blocks fewer present nodes have than should, first those of now, and which of them enough have again. So a node can
-    /// [fetch](Directory::fetch) and [share](Directory::share) a copy.
+    /// Reports the blocks that too few present nodes have, starting with the current ones, and reports when each has enough
+    /// holders again. So a node can [fetch](Directory::fetch) and [share](Directory::share) a copy.
     ///
-    /// All nodes that watch hear of a block at about the same time: let each wait for a moment of its own, and then look whether the block
-    /// is still rare. If more than 1,000 are rare, the others follow as the first ones are well again.
+    /// All watching nodes learn of a block at about the same time: let each wait for a random delay, and then check whether the
+    /// block is still rare. At most 1,000 rare blocks are watched; the others follow as these recover.
     #[must_use]
     pub fn watch_missing(&self) -> MissingBlocks {
         MissingBlocks {

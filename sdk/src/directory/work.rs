@@ -67,7 +67,7 @@ impl Work {
     }
 }
 
-/// Tells the server until the node ends. `about` has what does not change.
+/// Sends periodic reports to the server until the node ends. `about` has their constant fields.
 pub(super) async fn report(
     work: Arc<Work>,
     client: Arc<Client>,

@@ -90,7 +90,7 @@ impl Worker {
         self.queue.handle(now(), input);
     }
 
-    /// Carries out all outputs that there are. The file is written here and not on another thread: a line goes to the system's memory.
+    /// Carries out all pending outputs. The journal is written on this thread, because an append only reaches the page cache.
     fn perform(&mut self) {
         while let Some(output) = self.queue.poll_output() {
             match output {

@@ -189,7 +189,7 @@ impl Driver {
         };
         self.parts.mux.punch_sockets().carry(path.pair.remote, extra);
         self.accept_from(peer, path.pair);
-        // Before the table, since a connection that waits for a route then reads the path.
+        // Publish the path before the route: a connection that the route wakes reads it at once.
         let name = self.parts.agent.peer_name(&peer).map(ToString::to_string);
         let capabilities = self.parts.agent.peer_capabilities(&peer).iter().map(ToString::to_string);
         let identity =

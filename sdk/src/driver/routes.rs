@@ -27,7 +27,7 @@ impl Routes {
         Self { sender, receiver }
     }
 
-    /// The future that finds them. The caller runs it.
+    /// Returns a future that traces the route. The caller runs it.
     pub(super) fn trace(
         &self,
         number: u32,

@@ -1,5 +1,5 @@
-//! Whether data flows between this node and a peer. The agent checks a path with data every five seconds, and an idle one
-//! only as often as the NAT's memory needs.
+//! Whether data flows between this node and a peer. The agent checks a path with data every five seconds, and an idle one only as
+//! often as the NAT's mapping timeout requires.
 //!
 //! QUIC does not tell what it sends, so the packets are counted in the path table ([`crate::socket::paths`]). A few of them now and
 //! then are QUIC's keepalives and no data. If packets are sent and none is received, the path may be broken, which this

@@ -34,7 +34,7 @@ const MAX_SILENT_PERIODS: u32 = 10;
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The pause after a server has turned out to have no logs, unless there is a new request or another server.
 const UNSUPPORTED_RETRY_DELAY: Duration = Duration::from_secs(600);
-/// The interval of checks whether everything was told, while the node leaves.
+/// The interval at which a leaving node checks whether all writes are flushed.
 const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Clones share their requests and their session.

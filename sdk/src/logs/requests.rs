@@ -33,7 +33,7 @@ struct Open {
     answer: oneshot::Sender<Answer>,
     /// `None` if the request is never given up.
     began: Option<Now>,
-    /// The sessions that got the request, and have not said that they did nothing.
+    /// The number of times that the request was sent and may have taken effect.
     unanswered: u32,
     _room: Option<OwnedSemaphorePermit>,
 }
@@ -172,7 +172,7 @@ impl Requests {
         !self.open.is_empty() || self.readers.values().any(|reader| !reader.is_leaving)
     }
 
-    /// Whether the server has all that this node has to tell it.
+    /// Whether this node has no writes left for the server.
     pub(super) fn is_flushed(&self) -> bool {
         (self.readers.is_empty() || self.sent.is_none()) && !self.open.values().any(Open::is_write)
     }
@@ -200,7 +200,7 @@ impl Requests {
         self.give_up(|open| open.is_late(now), &trouble, &LogError::Unavailable(trouble.clone()));
     }
 
-    /// Gives up the requests that would wait for a server without logs in vain.
+    /// Fails the requests that a server without logs would never answer.
     pub(super) fn unsupported(&mut self) {
         let is_mailbox = |open: &Open| matches!(open.ask, Ask::Read(Read { source: Source::Mailbox(_), .. }));
         self.give_up(

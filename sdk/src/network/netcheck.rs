@@ -20,7 +20,7 @@ const MAX_DATAGRAM_LEN: usize = 2048;
 /// routers are asked for their addresses, which tells how many NATs there may be. `None` if the server does not answer.
 ///
 /// # Errors
-/// The machine has no socket or no randomness to give.
+/// If no socket can be opened, or the system provides no randomness.
 pub async fn nat_behavior(server: StunServer) -> io::Result<Option<NatBehavior>> {
     let (ipv6, egress) = (server.primary.is_ipv6(), Egress::default());
     let mut socket = fresh_socket(ipv6)?;

@@ -40,7 +40,8 @@ pub(crate) async fn trace(egress: &Egress, to: SocketAddr, request: &[u8], most:
                 break;
             }
         };
-        // Behind a silent router only a proof would be of use, which is rare.
+        // Try only once behind a silent router: only an answer from the node's external address would still help, and that is
+        // rare.
         let waits = if hops.contains(&None) { &REPORT_TIMEOUTS[..1] } else { &REPORT_TIMEOUTS[..] };
         let hop = hop(egress, &reports, request, ttl, waits).await;
         hops.push(hop);

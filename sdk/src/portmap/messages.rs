@@ -10,7 +10,7 @@ pub(super) const MAX_LEN: usize = 1_100;
 /// Versions, in the first byte of both (RFC 6887, section 19; RFC 6886, section 3.2).
 const PCP: u8 = 2;
 const NAT_PMP: u8 = 0;
-/// An answer has this bit before the number of what was asked.
+/// The bit that marks an opcode as a response.
 const ANSWER: u8 = 0x80;
 /// PCP's ANNOUNCE (RFC 6887, section 14.1), and NAT-PMP's question for the public address.
 pub(super) const HELLO: u8 = 0;
@@ -18,12 +18,12 @@ pub(super) const HELLO: u8 = 0;
 pub(super) const MAP: u8 = 1;
 /// UDP's number (IANA's protocol numbers).
 const UDP: u8 = 17;
-/// A PCP header, and one with a mapping behind it.
+/// The length of a PCP header, and that of a MAP message.
 const PCP_LEN: usize = 24;
 const PCP_MAP_LEN: usize = 60;
 /// NAT-PMP's answer with an address.
 const NAT_PMP_HELLO_LEN: usize = 12;
-/// The router does not know the version that it was asked by; the same number in both protocols.
+/// The result code for an unsupported version, in both protocols.
 pub(super) const UNSUPPORTED_VERSION: u16 = 1;
 
 /// Either protocol.
@@ -74,7 +74,7 @@ pub(super) fn hello(protocol: Protocol, client: IpAddr) -> Vec<u8> {
     }
 }
 
-/// Asks for a mapping of `port`, at best as `suggested`; without a lifetime for its end.
+/// Encodes a MAP request for `port`. `suggested` is a hint; lifetime 0 deletes the mapping.
 pub(super) fn map(
     protocol: Protocol,
     client: IpAddr,
@@ -115,7 +115,7 @@ fn octets(ip: IpAddr) -> [u8; 16] {
     ip.octets()
 }
 
-/// Reads the beginning of an answer; `None` if it is none.
+/// Parses the header of a response. `None` if the datagram is not a response.
 pub(super) fn header(answer: &[u8]) -> Option<Header> {
     let number = |at: usize| answer.get(at..)?.first_chunk().map(|bytes| u32::from_be_bytes(*bytes));
     match *answer {
@@ -136,7 +136,7 @@ fn is_pcp_len(len: usize) -> bool {
     (PCP_LEN..=MAX_LEN).contains(&len) && len.is_multiple_of(4)
 }
 
-/// The router's address towards the world, in NAT-PMP's answer to [`HELLO`].
+/// The router's external address, from NAT-PMP's response to [`HELLO`].
 pub(super) fn external(answer: &[u8]) -> Option<IpAddr> {
     let &[a, b, c, d] = answer.get(8..NAT_PMP_HELLO_LEN)? else { return None };
     let external = Ipv4Addr::new(a, b, c, d);
@@ -176,9 +176,9 @@ impl Epoch {
         let (before, now) = (f64::from(self.epoch_s), f64::from(later.epoch_s));
         let elapsed = later.at.saturating_duration_since(self.at).as_secs_f64();
         match protocol {
-            // RFC 6886, section 3.6: it is behind what seven eighths of the time would have made of it, by over 2 s.
+            // RFC 6886, section 3.6: the epoch is over 2 s behind its previous value plus 7/8 of the elapsed time.
             Protocol::NatPmp => now + 2.0 < before + elapsed * 7.0 / 8.0,
-            // RFC 6887, section 8.5: it went back by over a second, or the two clocks differ by over a sixteenth and 2 s.
+            // RFC 6887, section 8.5: the epoch went back by over a second, or the two clocks differ by over a sixteenth and 2 s.
             Protocol::Pcp => {
                 let passed = now - before;
                 passed < -1.0 || elapsed + 2.0 < passed * 15.0 / 16.0 || passed + 2.0 < elapsed * 15.0 / 16.0

@@ -1,8 +1,8 @@
 //! Port mapping by PCP (RFC 6887), or by NAT-PMP (RFC 6886) where the router knows only that.
 //!
-//! Both are asked at once whether the router is there, since many routers do not answer to the protocol that they do not
-//! know. The answers tell since when the router has its mappings ([`Epoch`]). A router that has restarted has none, and its
-//! clock has begun anew; it says so to all on the link, which may be lost, so it is also asked every minute.
+//! The router is probed with both protocols at once, since many routers ignore a protocol that they do not support. Each response
+//! carries the age of the router's mapping table ([`Epoch`]), which a restart resets. A restarted router announces itself by
+//! multicast. That may get lost, so the router is also polled every minute.
 
 use std::future::pending;
 use std::io;
@@ -23,9 +23,10 @@ use crate::network::interfaces;
 
 /// The port at which routers answer to both protocols.
 const ROUTER_PORT: u16 = 5_351;
-/// The port at which hosts hear a router that has restarted (RFC 6886, section 3.2.1; RFC 6887, section 14.1.2).
+/// The port at which hosts receive a router's restart announcements (RFC 6886, section 3.2.1; RFC 6887, section 14.1.2).
 const HOST_PORT: u16 = 5_350;
-/// When copies of a request are sent, counted from the first, and when there is no answer any more. A router is a hop away.
+/// When a request is sent and resent, and when it times out, counted from the first send. The times are short because the router
+/// is one hop away.
 const SEND_TIMES: [Duration; 3] = [Duration::ZERO, Duration::from_millis(250), Duration::from_millis(750)];
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1_750);
 /// How long a router that has answered by NAT-PMP may take to answer by PCP. If it knows both, it answers to both at
@@ -33,7 +34,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(1_750);
 const PCP_TIMEOUT: Duration = Duration::from_millis(100);
 /// How often a router is asked whether it has restarted. It takes 36 bytes or less, on the link only.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// Between two checks, whatever is announced.
+/// The minimum time between two checks, however many announcements arrive.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Why there is no mapping.
@@ -86,7 +87,7 @@ impl Client {
         Ok(Self { socket, router, local, egress: Arc::clone(egress) })
     }
 
-    /// Sends the requests until `read` has what it wants of the answers, or the router has had enough time.
+    /// Sends and resends the requests until `read` accepts a response, or until the timeout.
     pub(super) async fn ask<T>(
         &self,
         requests: &[Vec<u8>],
@@ -96,12 +97,12 @@ impl Client {
         let mut buffer = [0; MAX_LEN + 1];
         for copy in 0..SEND_TIMES.len() {
             for request in requests {
-                // The network may be unreachable at this moment; a copy follows.
+                // The network may be unreachable at this moment; the request is resent.
                 let _ = self.egress.send_to(&SockRef::from(&self.socket), self.router, request);
             }
             let until = started + SEND_TIMES.get(copy + 1).copied().unwrap_or(ANSWER_TIMEOUT);
             while let Ok(received) = timeout_at(until, self.socket.recv_from(&mut buffer)).await {
-                // An error is a late report about something sent, a stranger's datagram nothing to go by.
+                // Ignore errors, which are late ICMP reports, and datagrams from other senders.
                 let Some((len, _)) = received.ok().filter(|(_, source)| *source == self.router) else {
                     continue;
                 };
@@ -114,7 +115,7 @@ impl Client {
         None
     }
 
-    /// The question whether the router is there.
+    /// Encodes the request that probes for the router.
     pub(super) fn hello_of(&self, protocol: Protocol) -> Vec<u8> {
         messages::hello(protocol, self.local)
     }
@@ -169,12 +170,12 @@ pub(super) struct Lease {
     asked_s: u32,
     granted_s: u32,
     epoch: Epoch,
-    /// Hears the router when it has restarted; `None` if the port can't be had.
+    /// Receives the router's restart announcements; `None` if the port could not be bound.
     announcements: Option<UdpSocket>,
 }
 
 impl Lease {
-    /// Asks for a mapping, at best of the same number.
+    /// Requests a mapping, preferably with the same external port.
     pub(super) async fn ask(
         egress: &Arc<Egress>,
         ports: Ports,
@@ -207,7 +208,7 @@ impl Lease {
         Duration::from_secs(self.granted_s.into())
     }
 
-    /// The address may be another one afterwards.
+    /// Renews the mapping. The external address may change.
     pub(super) async fn renew(&mut self) -> Result<(), PmpError> {
         if self.protocol == Protocol::NatPmp {
             let hello = self.client.hello(&[self.protocol]).await.ok_or(PmpError::NoAnswer)?;
@@ -223,7 +224,7 @@ impl Lease {
     /// Waits until the router has lost its mappings or has another address. Cancelling loses nothing.
     pub(super) async fn lost(&mut self) {
         loop {
-            // Whether it was announced does not matter: the answer to a question does.
+            // An announcement only triggers the check early; the router's response decides.
             let _ = timeout(CHECK_INTERVAL, self.announced()).await;
             if self.is_lost().await {
                 return;
@@ -233,14 +234,14 @@ impl Lease {
     }
 
     async fn is_lost(&mut self) -> bool {
-        // A router that is silent may be restarting. What it then says is told by its next answer.
+        // A silent router may be restarting. The epoch in its next response will show that.
         let Some(hello) = self.client.hello(&[self.protocol]).await else { return false };
         let has_ended = self.epoch.has_ended(self.protocol, hello.epoch);
         self.epoch = hello.epoch;
         has_ended || (self.protocol == Protocol::NatPmp && hello.external != Some(self.external.ip()))
     }
 
-    /// Waits until the router says something to all on the link.
+    /// Waits for a multicast announcement from the router.
     async fn announced(&self) {
         let Some(socket) = &self.announcements else { return pending().await };
         loop {
@@ -263,7 +264,7 @@ impl Lease {
         Ok(())
     }
 
-    /// Asks for the mapping, or by a lifetime of 0 for its end.
+    /// Requests the mapping. Lifetime 0 deletes it.
     async fn request(&mut self, lifetime_s: u32) -> Result<Mapped, PmpError> {
         let Self { client, protocol, nonce, port, external, .. } = self;
         let request = messages::map(*protocol, client.local, nonce, *port, *external, lifetime_s);
@@ -284,7 +285,7 @@ impl Lease {
     }
 }
 
-/// Several programs of one machine may listen.
+/// Binds the announcement port with `SO_REUSEADDR`, because several programs on one machine may listen.
 fn listen(port: u16) -> io::Result<UdpSocket> {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, None)?;
     socket.set_reuse_address(true)?;

@@ -13,8 +13,8 @@ use super::upnp;
 use crate::network::egress::Egress;
 use crate::network::interfaces;
 
-/// How long a router may take to answer by UPnP. It answers a search when it likes within a second, and is then asked
-/// for two documents.
+/// How long a router may take to answer by UPnP. It may delay its answer to a search by up to a second, and is then asked for two
+/// documents.
 const UPNP_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The port-mapping protocols that a router answers to.
@@ -29,14 +29,14 @@ pub struct PortMapping {
     pub nat_pmp: bool,
     /// UPnP, as an Internet Gateway Device.
     pub upnp: bool,
-    /// The router's own address towards the world, as it says by NAT-PMP or UPnP.
+    /// The router's external address, as it reports it by NAT-PMP or UPnP.
     pub external: Option<IpAddr>,
 }
 
-/// Asks this machine's router by which protocols it would map a port. It takes some seconds if it answers by none.
+/// Probes which port-mapping protocols this machine's router supports. Takes a few seconds if it supports none.
 ///
 /// # Errors
-/// The machine has no socket to give.
+/// If no socket can be opened.
 pub async fn port_mapping() -> io::Result<PortMapping> {
     let egress = Arc::new(Egress::default());
     let router = interfaces::default_gateway().map(|gateway| IpAddr::V4(gateway.ip));

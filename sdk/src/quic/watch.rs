@@ -5,7 +5,7 @@
 //!
 //! * when there has been no path for the node's path loss timeout;
 //! * soon after the peer's node has ended, as the server says, and at once when it has been started anew;
-//! * when there is a path, and nothing of the connection comes by it: the peer has it no more.
+//! * when there is a path, but no packet of the connection arrives on it: the peer has dropped the connection.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(40);
 /// How long a peer may take to answer after its node has left the server. It answers if it has only gone to another server.
 const GOODBYE_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a path may bring nothing of a connection. The keepalive brings something twice in this time.
+/// How long a connection that has a path may receive nothing. Two keepalives fall within this time.
 pub(super) const UNHEARD_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// QUIC's own limit, which comes last.
@@ -84,7 +84,8 @@ async fn report_losses(paths: &PathTable, peer: NodeId, connection: &Connection)
     }
 }
 
-/// Waits until the peer's node has ended without a word that arrived: the packet that closes a connection may get lost.
+/// Waits until the peer's node has left its server and no longer answers. The packet that closes the connection may have been
+/// lost.
 async fn unanswered_goodbye(paths: &PathTable, peer: &NodeId, connection: &Connection) {
     loop {
         paths.left(peer).await;
@@ -110,7 +111,7 @@ async fn is_probe_unanswered(connection: &Connection) -> bool {
     is_asked && connection.stats().udp_rx.datagrams == heard
 }
 
-/// Waits until there has been a path for long, and nothing of the connection has come by it.
+/// Waits until the connection has received nothing for a long time, although it had a path.
 async fn unheard(paths: &PathTable, peer: &NodeId, connection: &Connection) {
     loop {
         paths.routed(peer).await;

@@ -209,7 +209,7 @@ impl PathTable {
         }
     }
 
-    /// Waits until data to `peer` goes another way than this; gives that way.
+    /// Waits until the route to `peer` differs from `from`, and returns the new route.
     pub(crate) async fn moved(&self, peer: &NodeId, from: Option<Route>) -> Option<Route> {
         self.until(|| self.route_to(peer) != from).await;
         self.route_to(peer)
@@ -288,7 +288,7 @@ impl PathTable {
         Some((peer.route?, peer.is_jumbo))
     }
 
-    /// Waits until data is sent to a peer whose counts are not read. They are from then on.
+    /// Waits until data is sent to a peer whose counters are not watched. The peer is watched from then on.
     pub(crate) async fn woken(&self) {
         self.woken.notified().await;
     }
@@ -445,7 +445,7 @@ impl Table {
         }
     }
 
-    /// Makes room in the place of a peer that has no path.
+    /// Evicts a peer that has no path.
     fn forget_one(&mut self) -> Result<(), PathError> {
         let unrouted = self.peers.iter().find(|(_, peer)| peer.route.is_none()).map(|(addr, _)| *addr);
         let peer = unrouted.and_then(|addr| self.peers.remove(&addr)).ok_or(PathError::Full)?;

@@ -76,7 +76,8 @@ impl Pieces {
         meta.len = kept;
     }
 
-    /// Takes a piece without its mark. One that is not the next of its packet ends that.
+    /// Adds a piece without its mark, and returns the packet if it is complete. A piece that is out of order discards the partial
+    /// packet.
     fn join(&self, sender: SyntheticAddr, piece: &[u8]) -> Option<Vec<u8>> {
         let (&[high, low, index, count], part) = piece.split_first_chunk()?;
         let (number, mut incomplete) = ([high, low], self.incomplete.lock());

@@ -139,7 +139,7 @@ impl SeedSource for Dns {
 #[derive(Debug)]
 pub(crate) struct Watched {
     dns: Dns,
-    /// The answer of then, until it has been told.
+    /// The answer from the node's start, until it has been reported.
     answer: Mutex<Option<Named>>,
 }
 

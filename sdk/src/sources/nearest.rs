@@ -15,10 +15,11 @@ use crate::network::egress::Egress;
 
 /// How long to wait for the first server to answer. If none does, all keep their rank.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// A server is near if its connection takes at most twice as long as the quickest one, and this.
+/// A server is near if its connection takes at most twice as long as the quickest one, plus this tolerance.
 const LATENCY_TOLERANCE: Duration = Duration::from_millis(5);
 
-/// Measures the best of them, if there are several, and puts those that are not near behind them.
+/// Measures the servers of the best priority, if there are several of equal weight, and ranks the distant ones after the near
+/// ones.
 pub(crate) async fn prefer_nearest(servers: &mut [Server], egress: &Arc<Egress>) {
     let Some(best) = servers.iter().map(|server| server.rank).min_by_key(|rank| rank.priority) else {
         return;

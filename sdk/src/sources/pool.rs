@@ -239,7 +239,7 @@ impl Pool {
         let SeedChange::Withdrawn { address } = &event.change else {
             return self.found(&Server::of_event(event, self.insecure_http)?, current);
         };
-        // Whether it was TLS does not tell one server of a source from another.
+        // Match the address both with and without TLS: the scheme does not distinguish a source's servers.
         let urls = [false, true].map(|insecure_http| url_of(address, insecure_http));
         let is_it = |member: &Member| urls.iter().flatten().any(|url| *url == member.options.server);
         let server = self.servers.iter().position(is_it)?;
@@ -388,7 +388,7 @@ impl ConnectFailures {
 }
 
 impl fmt::Display for ConnectFailures {
-    /// Each server by its label; one alone is not confused with others.
+    /// Lists each server's label with its failure.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, (label, failure)) in self.servers.iter().enumerate() {
             f.write_str(if at > 0 { "; " } else { "" })?;

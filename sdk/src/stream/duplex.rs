@@ -28,7 +28,7 @@ pub struct Stream {
     shutdown: Option<Waiting<Result<Option<VarInt>, StoppedError>>>,
     recv: Receiving,
     connection: Connection,
-    /// Last, because its drop may wait for the end of the others.
+    /// Declared last, because dropping it may wait for the other fields to be dropped.
     _node: Node,
 }
 

@@ -1,7 +1,7 @@
 //! Batches: the commands that all servers apply in the same order, and the positions in that order.
 //!
-//! Batches are stored and sent in postcard's format. Fields never change, new variants go at the end, and a rule that is to decide otherwise
-//! needs a new variant: servers of two releases apply the same batches.
+//! Batches are stored and sent in postcard's format. Fields never change, new variants go at the end, and a changed rule needs a
+//! new variant: servers of two releases apply the same batches.
 
 use bytes::Bytes;
 use meetpoint_proto::logs::{Change, GroupSettings, Outcome, Refusal};
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The most commands of a batch.
 pub(crate) const MAX_COMMANDS: usize = 8_192;
 
-/// One leader's period. Later ones are greater, and no two leaders have the same, even after a disk was rolled back.
+/// One leader's period. Later epochs are greater, and no two leaders have the same epoch, even after a disk was rolled back.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Epoch(pub(crate) u64);
 
@@ -86,7 +86,7 @@ pub struct Member {
 /// One step of a batch.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Command {
-    /// Present if the command may be repeated, and has to count once.
+    /// Identifies a command that may be retried, so that it is applied once.
     pub(crate) ticket: Option<Ticket>,
     pub(crate) action: Action,
 }
@@ -111,7 +111,7 @@ pub(crate) struct Ticket {
 pub(crate) enum Action {
     /// A change that has passed [`Change::check`]. `by` is present for the changes of mailboxes.
     Change { cluster: ClusterKey, by: Option<Box<Member>>, change: Change },
-    /// Stands for a change that the leader has refused. If the request is a repetition, its first outcome holds instead.
+    /// A change that the leader has refused. If the request is a retry, its first outcome applies instead.
     Refuse(Refusal),
     /// Creates a group, or replaces its settings.
     ConfigureGroup { cluster: ClusterKey, log: String, group: String, settings: GroupSettings },
@@ -119,7 +119,7 @@ pub(crate) enum Action {
     Finish { group: u64, number: u64 },
     /// A group has failed on an entry. `is_delayed`: the entry waits before its next attempt.
     Fail { group: u64, number: u64, reason: String, is_delayed: bool },
-    /// Removes some of what is too old, too much, or deleted.
+    /// Removes a limited amount of data that has expired, exceeds a size limit, or was deleted.
     Sweep,
     /// Deletes the logs and mailboxes of a cluster.
     DeleteCluster(ClusterKey),

@@ -64,7 +64,7 @@ impl Claims {
         is_free
     }
 
-    /// Gives a reader an entry that it got in an earlier session. The entries that the cursor passes by that become ready.
+    /// Gives a reader an entry that it held on an earlier connection. Entries that the cursor skips become ready.
     pub(crate) fn reclaim(&mut self, now: Instant, reader: ReaderId, number: u64) {
         let (cursor, room) = self.fresh();
         if number >= cursor + room as u64 {
@@ -92,7 +92,7 @@ impl Claims {
         is_held
     }
 
-    /// Has an entry given out again from a time on.
+    /// Schedules an entry for redelivery at `at`.
     pub(crate) fn release(&mut self, at: Instant, number: u64) {
         self.delayed.insert((at, number));
     }

@@ -1,4 +1,4 @@
-//! A session: the requests of one connection, in their order, and their answers in any order.
+//! One client's connection: requests are handled in order, and answered in any order.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::poll_fn;
@@ -21,30 +21,30 @@ use crate::logs::{Caller, Logs, Role};
 use crate::reader::{Join, Reader};
 use crate::term::Answer;
 
-/// The silence after which a session without groups ends.
+/// The silence after which a connection without groups ends.
 const IDLE_TIMEOUT: Duration = IDLE_PING_INTERVAL.saturating_mul(5);
-/// The interval of checks for silence and for overdue entries while the session reads in groups.
+/// The interval of checks for silence and for overdue entries while the connection reads in groups.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// No further request is read while so many answers are open or unsent.
+/// The number of pending or unsent answers at which no further request is read.
 const MAX_OPEN_ANSWERS: usize = 8 * MAX_OPEN_CHANGES;
 
-/// The pages that wait for the network, and the requests for jobs. Each may have a megabyte or more.
+/// The limits on unsent pages and on open requests for jobs. Each may take a megabyte or more.
 const MAX_UNSENT_PAGES: usize = 8;
 const MAX_TAKES: usize = 256;
 
-/// Why a session has ended.
+/// Why a connection has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
     /// The requests have ended.
     Closed,
     /// The client has been silent for too long.
     Silent,
-    /// This server has begun or stopped to lead. The client should connect again, and repeat its open requests.
+    /// This server has gained or lost leadership. The client should connect again, and repeat its open requests.
     RoleChanged,
 }
 
 impl Logs {
-    /// Serves a session. Each item of `requests` is a sign of life, also an empty one. If this future is dropped, the session's entries go to
+    /// Serves a connection. Each item of `requests` is a sign of life, also an empty one. If this future is dropped, the connection's entries go to
     /// other readers without counting as failed.
     pub async fn serve(
         &self,
@@ -140,7 +140,7 @@ impl LogConnection {
                 }
                 () = &mut check => {
                     if self.open.len() >= MAX_OPEN_ANSWERS / 2 {
-                        // The leader holds this session up, not its client.
+                        // The connection is stalled by the leader, so the client does not count as silent.
                         heard = Instant::now();
                     }
                     let Some(next) = self.check(heard).await else { return End::Silent };
@@ -245,7 +245,7 @@ impl LogConnection {
         Ok(())
     }
 
-    /// Runs a query. If too many results wait for the network, it drops its own, and runs again when there is room.
+    /// Runs a query. If too many results are unsent, its result is dropped, and the query runs again when there is room.
     fn query<F>(
         &mut self,
         id: u64,
@@ -272,7 +272,7 @@ impl LogConnection {
         let responses = self.responses.clone();
         let task = self.tasks.spawn(async move {
             let (result, _permit) = work.await;
-            // The session may be ending.
+            // The connection may be ending.
             let _ = responses.send(vec![Response { id, result }]).await;
             id
         });
@@ -285,7 +285,7 @@ fn check_room(readers: usize) -> Result<(), Refusal> {
     if readers < MAX_READERS { Ok(()) } else { Err(Refusal::Full(Limit::Readers(MAX_READERS as u64))) }
 }
 
-/// Waits for the next answer, and moves all that are there to `unsent`. False if the term has ended.
+/// Waits for the next answer, and moves all completed answers to `unsent`. False if the term has ended.
 async fn collect_answers(open: &mut VecDeque<Open>, unsent: &mut Vec<Response>) -> bool {
     poll_fn(|cx| {
         let before = unsent.len();

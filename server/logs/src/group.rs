@@ -25,7 +25,7 @@ pub(crate) struct Group {
     claims: Mutex<Claims>,
     /// Held by the reader that gets the next entries. The others wait in order.
     turn: tokio::sync::Mutex<()>,
-    /// An entry was released, or finished where the limit held others back.
+    /// Notified when an entry is released, or when a finished entry makes room below the limit of unfinished ones.
     changed: Notify,
     last_reader: AtomicU64,
     readers: AtomicU32,
@@ -66,7 +66,7 @@ impl Group {
         self.claims.lock()
     }
 
-    /// Adds a reader that holds these entries from an earlier session.
+    /// Adds a reader that holds these entries from an earlier connection.
     pub(crate) fn add_reader(&self, holding: &[u64]) -> ReaderId {
         let (now, reader) = (Instant::now(), self.last_reader.fetch_add(1, Relaxed));
         self.readers.fetch_add(1, Relaxed);
@@ -145,7 +145,7 @@ impl Group {
         }
     }
 
-    /// Adds what only the leader's memory has to the stored state.
+    /// Adds the leader's in-memory state to a group's stored state.
     pub(crate) fn describe(&self, info: &mut GroupInfo) {
         let (held, longest) = self.claims().holds(Instant::now());
         (info.readers, info.held, info.held_longest_ms) =

@@ -142,7 +142,7 @@ impl<'a> Leader<'a> {
             if matches!(decision, Err(Refusal::Full(_))) {
                 self.context.counters.refused_full.fetch_add(1, Relaxed);
             }
-            // The session may have ended.
+            // The connection may have ended.
             let _ = item.answer.send(decision);
         }
         Ok(())

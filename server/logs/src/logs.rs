@@ -123,7 +123,7 @@ impl Logs {
         Self { replica, quota, role: watch::Sender::new(Role::TakingOver), counters: Arc::default() }
     }
 
-    /// Refuses all changes from now on, for this reason. Reads tell their age.
+    /// Makes the logs read-only, for this reason. Reads then report the age of this server's copy.
     pub fn only_read(&self, reason: &str) {
         self.role.send_if_modified(|role| {
             let was_reading = matches!(role, Role::Reading(_));
@@ -320,7 +320,8 @@ impl Logs {
         self.query(move |db| read::aside(db, &key, &group, after, limit.min(LIST_LEN))).await?
     }
 
-    /// A page of a log, or of one of the caller's mailboxes. A read that does not wait includes every acknowledged entry, or tells its age.
+    /// A page of a log, or of one of the caller's mailboxes. A read that does not wait includes every acknowledged entry, or
+    /// reports the age of this server's copy.
     ///
     /// # Errors
     /// [`Refusal`]. A copy that may be old answers [`Refusal::Unavailable`] for a log or a number that it does not know.

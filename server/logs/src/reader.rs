@@ -1,4 +1,4 @@
-//! A reader of a group, as part of its session.
+//! A reader of a group, as part of its connection.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -15,7 +15,7 @@ use crate::logs::{Logs, unreadable};
 use crate::store::{LogKey, read};
 use crate::term::Term;
 
-/// The longest time for which a reader can put an entry off.
+/// The longest time for which a reader can postpone an entry.
 const MAX_DELAY: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The reader's entries go to others when it is dropped.
@@ -64,7 +64,7 @@ impl Reader {
         async move { group.take(&replica, id, max, || is_there.load(Relaxed)).await.map_err(unreadable)? }
     }
 
-    /// Ends the work on an entry, and returns what has to be stored. Only its holder can fail on an entry or put it off.
+    /// Settles an entry, and returns the command to store. Only the entry's holder can fail or postpone it.
     pub(crate) fn settle(&self, number: u64, verdict: Verdict) -> Option<Action> {
         match verdict {
             Verdict::Done => {
@@ -101,8 +101,8 @@ impl Reader {
             .collect()
     }
 
-    /// Ends a reader that is gone without a word. Its oldest entry has failed: it may be what made the reader crash, while the others may not
-    /// have been begun.
+    /// Ends a reader that was lost without leaving. Only its oldest entry counts as failed: that one may have crashed the reader,
+    /// which may not have started on the others.
     pub(crate) fn lose(self) -> Option<Action> {
         let oldest = *self.group.claims().held_by(Instant::now(), self.id, Duration::ZERO).first()?;
         self.fail(oldest, "its reader was lost".to_owned(), false)

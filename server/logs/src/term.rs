@@ -1,6 +1,6 @@
-//! One period of leading, as sessions see it: the queue of commands, and the groups that have readers.
+//! One period of leading, as connections see it: the queue of commands, and the groups that have readers.
 //!
-//! When a term ends, its queued commands are dropped together and its sessions end. So a writer that repeats its open requests in order never
+//! When a term ends, its queued commands are dropped together and its connections end. So a writer that repeats its open requests in order never
 //! finds a later one applied before an earlier one.
 
 use std::collections::HashMap;

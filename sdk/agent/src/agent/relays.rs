@@ -102,7 +102,7 @@ impl Agent {
         self.relays.set_server(self.sites.relay(self.nat.server()), self.sites.relay_ips());
     }
 
-    /// A STUN server has answered. That does not count while the relay's own one is asked in vain.
+    /// Notes that a STUN server has answered. Ignored while the relay's own STUN server does not answer.
     pub(super) fn udp_works(&mut self, now: Instant) {
         let beside_relay = self.relays.server().into_iter().flat_map(|relay| &relay.stun);
         if beside_relay.filter_map(|server| self.nat.answers(server.primary)).max() == Some(false) {

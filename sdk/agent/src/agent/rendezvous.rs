@@ -34,8 +34,8 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Halves that this node has sent and whose other half has not arrived.
 const MAX_MEETINGS: usize = 32;
-/// Halves that one introducer can have of this node within [`RATE_WINDOW`], and those for one peer. The punch of each is
-/// bounded like any other; this bounds how many there are.
+/// The maximum number of ticket halves that this node signs within [`RATE_WINDOW`], per introducer and per peer. The punch of
+/// each is bounded like any other; this bounds how many there are.
 const MAX_HALVES: u32 = 32;
 const MAX_HALVES_PER_PEER: u32 = 8;
 const RATE_WINDOW: Duration = Duration::from_secs(60);

@@ -69,7 +69,7 @@ impl Sites {
         }
     }
 
-    /// The relay to use: one that peers on the internet reach, at best beside the STUN server that observes the node.
+    /// The relay to use: one that peers on the internet reach, preferably beside the STUN server that observes the node.
     pub(super) fn relay(&self, observer: Option<SocketAddr>) -> Option<relay::Server> {
         let is_other = |server: &StunServer| Some(server.primary) != observer;
         let is_private = |relay: &relay::Server| !relay.access.relay.iter().copied().any(addr::is_public);

@@ -61,7 +61,7 @@ pub(crate) struct Servers {
     left: Vec<usize>,
     /// The number of servers that have refused in this round because they can't serve this node.
     unfit: usize,
-    /// The longest wait that a server of this round has asked for which is too short to be an order.
+    /// The longest pause that a server has requested in this round, among those too short to count as an assigned retry time.
     pause: Duration,
     trials: Backoff,
     last_tried: usize,
@@ -192,8 +192,8 @@ impl Servers {
         self.end_round();
     }
 
-    /// The current server takes no nodes until then: the first one of a round among the others, or `None` if there is no
-    /// other to go to.
+    /// Excludes the current server until `until`, and begins a round among the others. Returns its first server, or `None` if no
+    /// other is available.
     pub(crate) fn leave(&mut self, now: Instant, until: Instant, rng: &mut impl Rng) -> Option<usize> {
         let is_other_free =
             self.known.iter().enumerate().any(|(at, known)| at != self.current && known.is_free(now));

@@ -295,7 +295,7 @@ impl Discovery {
             (Class::Request | Class::Indication, _) => return,
         };
         if matches!(outcome, Outcome::Mapped(_)) {
-            // An answer to a repeated request makes it look longer, never shorter.
+            // Keep the minimum: a retransmission can only inflate the measured round trip.
             self.rtt = Some(self.rtt.map_or(rtt, |known| known.min(rtt)));
         }
         self.settle(test, outcome);

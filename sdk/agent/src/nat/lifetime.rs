@@ -91,9 +91,9 @@ pub(crate) struct Lifetime {
     hint: Option<Duration>,
     phase: Phase,
     question: Option<Question>,
-    /// The silence on trial; `None`: whether the question is answered at all.
+    /// The idle time under test; `None` for the control request, which checks that answers arrive at all.
     silence: Option<Duration>,
-    /// A silence that was not answered, until the control says whether that counts.
+    /// An idle time after which no answer came, until the control request shows whether that result counts.
     doubted: Option<Duration>,
     remembered: Option<Duration>,
     forgotten: Duration,
@@ -135,12 +135,12 @@ impl Lifetime {
         self.phase == Phase::Done
     }
 
-    /// The longest silence that the NAT has remembered.
+    /// The longest idle time that the mapping has survived.
     pub(crate) fn remembered(&self) -> Option<Duration> {
         self.remembered
     }
 
-    /// The shortest silence that the NAT has forgotten; `None` if it has forgotten none.
+    /// The shortest idle time after which the mapping had expired; `None` if it never has.
     pub(crate) fn forgotten(&self) -> Option<Duration> {
         (self.forgotten < LIFETIME_RANGE.1).then_some(self.forgotten)
     }

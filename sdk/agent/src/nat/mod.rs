@@ -173,7 +173,7 @@ impl Nat {
         let Some(servers) = &self.servers else { return };
         let reachable = self.observers.values().map(Failover::server);
         let reachable = reachable.filter(|server| network.has_uplink(server.primary.is_ipv6()));
-        // NAT is IPv4's business; IPv6 is looked at where there is nothing else.
+        // NATs mostly concern IPv4, so IPv6 is tested only if there is no IPv4 server.
         let tells = |server: &StunServer| server.alternate.is_some() || server.alternate_port.is_some();
         let server = reachable.filter(tells).min_by_key(|server| server.primary.is_ipv6());
         if let Some(server) = server.filter(|_| self.discovery.is_none()) {
@@ -444,7 +444,7 @@ impl Nat {
         }
     }
 
-    /// The router leads these addresses to the node now.
+    /// Sets the addresses that the router has mapped to the node.
     pub(crate) fn set_mapped(&mut self, env: &mut Env, addrs: Vec<SocketAddr>) {
         self.mapped = addrs.into_iter().map(addr::unmap).take(MAX_MAPPED_CANDIDATES).collect();
         self.compare_mappings(env);

@@ -237,14 +237,14 @@ impl PathAgent {
         since
     }
 
-    /// Has the relay let the far ends of these pairs in, by one request for each allocation.
+    /// Creates TURN permissions for the remote addresses of these pairs, with one request for each allocation.
     pub(super) fn permit(&mut self, pairs: &[CandidatePair]) {
         for (allocation, remotes) in by_allocation(pairs) {
             self.push(Output::Permit { allocation, remotes });
         }
     }
 
-    /// Has channels made for the first of these pairs.
+    /// Binds TURN channels for the first few of these pairs.
     pub(super) fn bind_early(&mut self, pairs: &[CandidatePair]) {
         for (allocation, remotes) in by_allocation(pairs) {
             for remote in remotes.into_iter().take(EARLY_CHANNELS) {

@@ -156,7 +156,7 @@ pub(crate) enum Output {
     Transmit { pair: CandidatePair, payload: Vec<u8>, ttl: Option<u8> },
     /// Create permissions for these addresses, before anything is sent to them through the allocation.
     Permit { allocation: AllocationId, remotes: Vec<SocketAddr> },
-    /// Have a channel made for this pair, if it goes through an allocation.
+    /// Bind a TURN channel for this pair, if it goes through an allocation.
     Bind(CandidatePair),
     /// Ports are guessed from now on, from `count` extra sockets, or from the main one if there are none. Sockets of earlier
     /// guesses that no path uses are to be closed first.

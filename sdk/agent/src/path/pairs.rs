@@ -21,7 +21,7 @@ use crate::stun::Avoidance;
 use avoidance::Penalty;
 
 /// Time between two consent checks of a pair that carries data (RFC 7675, section 5.1: 5 s, varied by a fifth). Where none flows,
-/// only the NATs' memory has to be renewed.
+/// only the NATs' mappings have to be kept alive.
 const CONSENT_INTERVAL: Duration = Duration::from_secs(5);
 /// Time between consent checks while one is unanswered.
 const CONSENT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -215,7 +215,7 @@ impl Pairs {
         self.consent.next()
     }
 
-    /// A keyed check of the peer came on this pair; true if none had before.
+    /// Accepts the peer's data on this pair, after an authenticated check on it. Returns true if the pair is new.
     pub(super) fn accept_from(&mut self, pair: CandidatePair) -> bool {
         let known = self.heard.iter().position(|heard| *heard == pair);
         if let Some(at) = known {
@@ -226,7 +226,7 @@ impl Pairs {
         known.is_none()
     }
 
-    /// True if keyed checks of the peer came on this pair.
+    /// Whether the peer's data is accepted on this pair, because authenticated checks came on it.
     pub(super) fn accepts_from(&self, pair: CandidatePair) -> bool {
         self.heard.contains(&pair)
     }

@@ -19,7 +19,7 @@ const CHECK_DELAY: Duration = Duration::from_millis(20);
 const UNHEARD_CHECK_DELAY: Duration = Duration::from_millis(300);
 /// How much later than the peer's first check an opener leaves. Without a router between the two NATs it reaches the peer's.
 const OPENER_DELAY: Duration = Duration::from_millis(10);
-/// How long the peer may take for its guesses, each of which an early packet would take elsewhere.
+/// How long the peer may take for its guesses. An early packet from this side would move them to other ports.
 const GUESSING_TIME: Duration = Duration::from_millis(1_800);
 /// How long a ticket that can't succeed lasts: behaviours are claims, and a few checks cost little.
 const HOPELESS_TICKET_LIFETIME: Duration = Duration::from_millis(800);

@@ -77,8 +77,8 @@ pub(super) struct Punch {
     pub(super) is_unhurried: bool,
     /// The peer's NAT is one that early packets confuse: the peer sends first, also towards a relay.
     pub(super) is_peer_first: bool,
-    /// The server need not be told of the outcome: the peer, who has asked for it to repair a direct path, does that,
-    /// or another ticket has taken its place.
+    /// Whether the outcome need not be reported to the server: either the peer requested the ticket to repair a direct path and
+    /// reports it, or another ticket has replaced this one.
     pub(super) is_told_elsewhere: bool,
     expires: Instant,
     direct: Option<Instant>,
@@ -113,7 +113,7 @@ impl Punch {
             is_unhurried: false,
             is_told_elsewhere: false,
             is_peer_first: false,
-            // A start behind the expiry would be a ticket for nothing.
+            // A ticket must not expire before it starts.
             expires: expires.max(start),
             direct: None,
             sent: 0,
@@ -163,7 +163,7 @@ impl Punch {
         self.held = targets.to_vec();
     }
 
-    /// The checks do not depend on a sign of the peer.
+    /// Stops packets of the peer from releasing the held checks early.
     pub(super) fn hold_none(&mut self) {
         self.held.clear();
     }

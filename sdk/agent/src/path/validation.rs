@@ -84,8 +84,8 @@ impl PathAgent {
         }
     }
 
-    /// Nothing but a relay connects the two, and the selected pair outlives another mapping: the own allocation follows, and
-    /// at the peer's this node is let in by its IP address, from whatever port. If it is not, the pair's silence tells.
+    /// Whether only a relay connects the two nodes, and the selected pair survives a NAT rebinding: this node's allocation moves
+    /// with it, and the peer's permission covers all ports of its IP address. If that fails, unanswered checks reveal it.
     fn is_kept_by_relay(&self, cx: &Context<'_>) -> bool {
         let is_relayed = self.settles_for_relay && self.kind() == Some(PathKind::Relayed);
         let selected = self.pairs.selected().filter(|_| is_relayed);

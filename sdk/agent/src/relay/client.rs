@@ -242,7 +242,7 @@ impl Client {
         self.over(if self.is_granted() { RECONNECT_DELAY } else { RETRY_DELAY });
     }
 
-    /// Has the server tell now whether it still has the allocation, and has that follow to where this node is.
+    /// Checks now whether the server still has the allocation, and moves it to this node's current address.
     pub(crate) fn probe(&mut self, env: &mut Env, now: Instant) {
         let is_asked = |ask: &Ask| matches!(ask, Ask::Refresh(_) | Ask::Follow { .. });
         if !self.is_granted() || self.transactions.values().any(|running| is_asked(&running.ask)) {
@@ -276,7 +276,7 @@ impl Client {
         self.probe(env, now);
     }
 
-    /// Has the allocation follow, if there is a ticket for that.
+    /// Moves the allocation to the node's current address, if there is a mobility ticket.
     fn follow(&mut self, env: &mut Env, now: Instant) -> bool {
         let ticket = self.ticket.clone();
         let has_one = ticket.is_some();

@@ -54,7 +54,7 @@ pub(crate) enum Use {
 }
 
 impl Relays {
-    /// An allocation of the present presence, or one that is being made.
+    /// Whether the current presence has an allocation, or is requesting one.
     pub(super) fn has_allocation(&self) -> bool {
         let is_its = |client: &Client| !client.is_ending() && !self.is_outdated(client);
         !self.opening.is_empty() || self.clients.values().any(is_its)

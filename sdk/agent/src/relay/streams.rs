@@ -77,7 +77,7 @@ impl Relays {
         self.open_next(now, env);
     }
 
-    /// Keeps an allocation over a stream beside the one over UDP, or no longer.
+    /// Sets whether an allocation over a stream is kept beside the one over UDP.
     pub(super) fn keep_stream(&mut self, now: Instant, env: &mut Env, is_needed: bool) {
         self.keeps_stream = is_needed;
         let lasts = |client: &Client| {

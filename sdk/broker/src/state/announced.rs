@@ -44,7 +44,8 @@ impl Announced {
         self.current.as_ref().is_some_and(|current| current.stay.is_some())
     }
 
-    /// An announcement with this stamp does not count. If the node has not got the answer, it sends the last one again.
+    /// Whether an announcement with this stamp is stale. A retry of the current announcement is not: the node may have missed the
+    /// answer.
     pub(crate) fn is_stale(&self, stamp: Stamp) -> bool {
         if self.stamps.is_last(stamp) { self.current.is_none() } else { self.stamps.is_replay(stamp) }
     }

@@ -67,7 +67,7 @@ impl Leases {
         (Some(before.token) != token).then_some(before)
     }
 
-    /// A node wants the lease. It is first if it has waited already.
+    /// Queues a node for the lease. `is_first` puts a node that has already waited at the front.
     pub(crate) fn ask(&mut self, name: LeaseName, taker: LeaseTaker, is_first: bool) {
         let waiting = &mut self.0.entry(name).or_default().waiting;
         if is_first { waiting.push_front(taker) } else { waiting.push_back(taker) }

@@ -62,7 +62,7 @@ impl PathReports {
         connected.map(|(peer, _)| peer)
     }
 
-    /// Forgets a path that is given up. False if there was none: that an introduction led to no path stays known.
+    /// Forgets a path that was given up. Returns false if there was none; the report of a failed introduction is kept.
     pub(crate) fn end(&mut self, peer: &NodeId) -> bool {
         let had_path = self.0.get(peer).is_some_and(|known| known.outcome != TicketOutcome::Failed);
         had_path && self.0.remove(peer).is_some()

@@ -329,7 +329,7 @@ impl Presence {
     }
 }
 
-/// The part of an instance that others may know. It does not show the rest.
+/// The public part of an instance id: its first four bytes, which do not reveal the rest.
 fn process_number(instance: InstanceId) -> u32 {
     instance.as_bytes().iter().take(size_of::<u32>()).fold(0, |number, byte| number << 8 | u32::from(*byte))
 }

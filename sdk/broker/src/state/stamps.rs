@@ -1,19 +1,19 @@
-//! Replay protection for a node's signed messages: each counts once, and none after a newer one.
+//! Replay protection for a node's signed messages: each is accepted once, and none after a newer one.
 //!
-//! Clocks may be wrong, and be corrected. The time at which a message was signed counts for no later than its arrival, so a node
-//! whose clock was ahead is heard again as soon as it is right. A recorded message could use that, so the messages that have
-//! counted are remembered by their time stamps.
+//! Clocks may be wrong, and be corrected. A message's signing time is capped at its arrival time, so a node whose clock was ahead
+//! is accepted again as soon as the clock is right. A replay could exploit that, so the time stamps of accepted messages are
+//! remembered.
 
 use crate::api::Stamp;
 
-/// Time stamps that are remembered of a node. With a message each ten seconds they span the ten minutes in which a signature
-/// counts. If a node sends more, its messages that are older than these no longer count.
+/// The number of time stamps remembered for a node. At one message every ten seconds they span the ten minutes for which a
+/// signature is valid. If a node sends more, messages older than all remembered ones are rejected.
 const MAX_STAMPS: usize = 60;
 
-/// The messages of a node that have counted.
+/// The time stamps of a node's accepted messages.
 #[derive(Debug, Default)]
 pub(crate) struct Stamps {
-    /// The time for which the last message counts.
+    /// The signing time of the last message, capped at its arrival.
     last_ms: u64,
     /// When the messages were signed, in the order of their arrival.
     signed_ms: Vec<u64>,
@@ -25,16 +25,16 @@ impl Stamps {
         self.signed_ms.last() == Some(&stamp.signed_ms)
     }
 
-    /// The message has counted before, or a newer one has.
+    /// Whether the message is a replay, or older than the last accepted one.
     pub(crate) fn is_replay(&self, stamp: Stamp) -> bool {
-        // A time that is still to come tells nothing: the clock here was set back.
+        // Ignore a `last_ms` in the future: this machine's clock was set back.
         let is_older = stamp.counted_ms() < self.last_ms && self.last_ms <= stamp.arrived_ms;
         let is_forgotten = self.signed_ms.len() == MAX_STAMPS
             && self.signed_ms.iter().all(|signed_ms| stamp.signed_ms < *signed_ms);
         is_older || is_forgotten || self.signed_ms.contains(&stamp.signed_ms)
     }
 
-    /// Notes a message that counts.
+    /// Records an accepted message.
     pub(crate) fn note(&mut self, stamp: Stamp) {
         if self.is_last(stamp) {
             return;

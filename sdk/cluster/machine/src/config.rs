@@ -16,8 +16,8 @@ pub struct Config {
     pub suspicion: Duration,
     /// How many times longer a suspicion lasts that no other member confirms (Lifeguard, section 4.2). 1: no longer.
     pub lone_suspicion: u32,
-    /// How many times its probe limits a member adds to them at most when it may be the slow one itself (Lifeguard's local
-    /// health, section 4.1). 0: it always blames the others, as in plain SWIM.
+    /// The upper bound of Lifeguard's local health (section 4.1). Each point lengthens the probe timeouts of a member that may
+    /// itself be slow by their base value. 0 turns this off, as in plain SWIM.
     pub max_local_health: u32,
     /// The number of members that are asked to probe indirectly.
     pub indirect_probes: usize,

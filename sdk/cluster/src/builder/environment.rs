@@ -55,7 +55,7 @@ impl Builder {
         Self::new(name).or_env()
     }
 
-    /// Takes each of these settings from the environment that is not set yet.
+    /// Fills the settings that are still unset from the environment.
     ///
     /// # Errors
     /// As [`Builder::from_env`].

@@ -1,4 +1,4 @@
-//! Handlers that a member has from its first message on.
+//! Handlers that are registered before a member receives its first message.
 
 use std::fmt;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ impl Handlers {
 }
 
 impl Builder {
-    /// Has requests and messages of this name handled from the first one on, as [`Cluster::serve`] does.
+    /// Registers a handler as [`Cluster::serve`] does, but before the first request or message can arrive.
     pub fn serve<F, Done>(self, name: &str, handler: F) -> Self
     where
         F: Fn(Received) -> Done + Send + Sync + 'static,

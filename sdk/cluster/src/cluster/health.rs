@@ -9,9 +9,9 @@ use crate::health::Problem;
 use crate::member::State;
 
 impl Cluster {
-    /// How this member is connected to another one, and why not better, in a sentence for people. Tells also what a detour saves, and
-    /// what [`Cluster::why_unreachable`] does. A further line for each service that this member has called there has the weight that
-    /// routing has learned, and its reasons.
+    /// Describes for people how this member is connected to another one, and why there is no better path. The text includes the
+    /// time that a detour saves and the result of [`Cluster::why_unreachable`]. For each service called at that member, a further
+    /// line has the learned routing weight and its reasons.
     #[must_use]
     pub fn explain(&self, member: &str) -> String {
         let path = self.node().explain(member);

@@ -7,7 +7,7 @@ use meetpoint::{Lease, LeaseError};
 
 use super::Cluster;
 
-/// After this time another member can lead when the leader is gone.
+/// The TTL of a leader's lease: the time until another member can replace a leader that is gone.
 const LEADER_TTL: Duration = Duration::from_secs(10);
 
 impl Cluster {

@@ -39,7 +39,7 @@ impl Cluster {
     /// Sends a message and does not wait: it may get lost with the member. It is delivered at most once.
     ///
     /// # Errors
-    /// [`NotSent`]. [`NotSent::Full`]: so much waits for this member that [`Cluster::send`] would wait.
+    /// [`NotSent`]. [`NotSent::Full`]: the queue to that member is full, so [`Cluster::send`] would wait.
     pub fn try_send(&self, to: &str, message: Message) -> Result<(), NotSent> {
         self.messenger().try_send(to, message)
     }
@@ -71,7 +71,8 @@ impl Cluster {
         self.messenger().request(peer, message, within).await
     }
 
-    /// Takes messages and requests of this name from now on, and those that were kept. Others of a name that nobody takes are refused.
+    /// Starts receiving messages and requests of this name, including kept messages. Other messages are refused if their name has
+    /// no receiver.
     ///
     /// # Errors
     /// [`NameInUse`].
@@ -126,8 +127,8 @@ impl Cluster {
         Ok(from_bytes(&answer)?)
     }
 
-    /// Lets only some members send messages and requests of these names; a `*` at the end stands for any rest. Of several rules for
-    /// a name one has to accept the sender. Names without a rule are open to all members.
+    /// Restricts which members may send messages and requests of these names; a trailing `*` matches any suffix. If several rules
+    /// match a name, one of them must accept the sender. Names without a rule are open to all members.
     pub fn allow(&self, names: &str, from: impl Fn(&Member) -> bool + Send + Sync + 'static) {
         self.messenger().allow(names, from);
     }
@@ -170,8 +171,8 @@ impl Cluster {
         self.messenger().state()
     }
 
-    /// Sends what a reader gives, of any length, and waits until the other program has all of it. `progress` is told how many bytes
-    /// were sent so far. Gives their number in the end.
+    /// Streams the content of a reader, of any length, and waits until the other program has all of it. `progress` is called with
+    /// the number of bytes sent so far. Returns the total.
     ///
     /// # Errors
     /// [`TransferError`]. The other program sees an error too.

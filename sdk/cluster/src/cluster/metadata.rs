@@ -6,8 +6,8 @@ use super::Cluster;
 use crate::details::{Details, MetadataError};
 
 impl Cluster {
-    /// Changes what this member tells of itself. The others hear of it once a second at most, so a number of tasks can be set as
-    /// often as it changes.
+    /// Changes the details that this member publishes. Changes are sent at most once a second, so a value such as a task count
+    /// can be set whenever it changes.
     ///
     /// # Errors
     /// [`MetadataError`] if it is too long.

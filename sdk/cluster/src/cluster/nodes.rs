@@ -1,4 +1,4 @@
-//! Adding members, and taking them out in order.
+//! Adding members, and removing them gracefully.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum AddError {
-    /// The members share no secret, so others join by whatever this one did.
+    /// The members share no secret, so a new member has to join in the same way as this one.
     #[error("this member has not joined by a secret: start the new one as this one was started")]
     NoSecret,
     /// No member is a seed.
@@ -68,9 +68,9 @@ impl Cluster {
         Ok([("NODE_NAME", name.to_owned()), ("CLUSTER_SEEDS", seeds.join(",")), ("CLUSTER_SECRET", secret)])
     }
 
-    /// Has a member leave for good, and waits until it has: it hands over its sessions, finishes what it has begun, and says goodbye. Its
-    /// program has to wait for [`Cluster::ending_requested`]. A dead member is no longer counted for the majority; should it come back all
-    /// the same, it is a member again.
+    /// Asks a member to leave permanently, and waits until it has handed over its sessions, finished its work and left. Its
+    /// program has to wait for [`Cluster::ending_requested`]. A dead member is no longer counted for the majority; should it come
+    /// back all the same, it is a member again.
     ///
     /// # Errors
     /// [`RemoveError`].

@@ -22,9 +22,9 @@ impl Cluster {
         quorum::change(self.core(), rule).await
     }
 
-    /// Does work while this side of the cluster has the [quorum](Cluster::quorum). It begins once that is
-    /// so, is dropped at its next `await` when the quorum is lost, and begins anew when it is back. Gives what the work gives;
-    /// `None` once this member has left.
+    /// Runs `work` while this side of the cluster has the [quorum](Cluster::quorum). The future is dropped at its next `await`
+    /// when the quorum is lost, and started again when the quorum returns. Returns its output, or `None` once this member has
+    /// left.
     pub async fn with_quorum<W: Future>(&self, mut work: impl FnMut() -> W) -> Option<W::Output> {
         let mut watch = self.watch();
         loop {

@@ -1,7 +1,7 @@
 //! Restarting members one after the other, while the others do their work.
 //!
-//! A member is asked to restart. Its program ends in order, which hands its work over, and whatever supervises it (systemd, Docker,
-//! Kubernetes) starts it again. Only then it is the next one's turn.
+//! A member is asked to restart. Its program shuts down gracefully, which hands its work over, and its supervisor (systemd,
+//! Docker, Kubernetes) starts it again. Only then is the next member asked.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
@@ -129,7 +129,7 @@ impl RollingRestart {
         Self { max_unavailable: members.max(1), ..self }
     }
 
-    /// Waits so long after each member that is back.
+    /// Sets the pause after each member's return.
     pub fn delay(self, delay: Duration) -> Self {
         Self { delay, ..self }
     }
@@ -167,7 +167,7 @@ impl RollingRestart {
                 tell(RestartStep::Asked(member.name.clone()));
                 away.spawn(is_back(self.cluster.clone(), member, self.patience));
             }
-            // A task that panics is as if the member were not back.
+            // A task that has panicked reports no step, and the restart continues.
             let Some(back) = away.join_next().await else { break };
             if let Ok(back) = back {
                 tell(back?);
@@ -207,10 +207,11 @@ fn has_tag(member: &Member, tag: &str) -> bool {
     }
 }
 
-/// Waits until a member was started anew, and does for the others what it did before.
+/// Waits until a new process of the member is alive and publishes all the metadata keys that it had before.
 async fn is_back(cluster: Cluster, before: Member, patience: Duration) -> Result<RestartStep, RestartError> {
     let begun = Instant::now();
-    // The member's clock may have been set meanwhile. Processes that have left are earlier ones.
+    // Start times are compared only for equality, because the member's clock may have been set. Processes that have left are
+    // earlier ones.
     let is_another = |member: &Member| {
         member.name == before.name
             && member.state != State::Left

@@ -14,7 +14,7 @@ use crate::services::{Call, CallError, OfferError, OfferedService, Offering, Ser
 
 /// Calls of one service that a member handles at the same time, unless the program sets another limit.
 const MAX_CALLS: usize = 100;
-/// A key with more calls a second is shared by more members, unless the program sets another rate.
+/// The default call rate above which a key is spread over more members.
 const HOT_CALLS_PER_SECOND: u32 = 1_000;
 
 impl Cluster {
@@ -35,8 +35,8 @@ impl Cluster {
         self.0.services.call(self.core(), &call).await
     }
 
-    /// Calls with a value that serde knows, and gets one. The service's handler reads it by [`Received::decode`](crate::Received::decode),
-    /// or is one of [`Service::serve_as`](crate::Service::serve_as).
+    /// Calls a service with a request and an answer that serde encodes. The service's handler reads it by
+    /// [`Received::decode`](crate::Received::decode), or is one of [`Service::serve_as`](crate::Service::serve_as).
     ///
     /// # Errors
     /// [`CallError`].
@@ -88,8 +88,8 @@ impl Service {
         self
     }
 
-    /// If one [key](crate::Call::key) has more calls a second, over a minute, more members share them: 1,000 if not set. Tell so by
-    /// [`Event::Hotspot`](crate::Event::Hotspot).
+    /// Sets the calls per second, averaged over a minute, above which a [key](crate::Call::key) is spread over more members:
+    /// 1,000 if not set. [`Event::Hotspot`](crate::Event::Hotspot) reports such a key.
     pub fn hot_above(mut self, calls_per_second: u32) -> Self {
         self.offering.hot = calls_per_second;
         self

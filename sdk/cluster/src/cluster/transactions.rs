@@ -23,7 +23,8 @@ impl Cluster {
         Transaction { cluster: self.clone(), within: REQUEST_TIMEOUT, parts: Vec::new() }
     }
 
-    /// Takes part in transactions under this name. Ends those of an earlier run in the background.
+    /// Registers a transaction participant under this name. Unfinished transactions of an earlier run are recovered in the
+    /// background.
     ///
     /// # Errors
     /// [`ParticipantError`].

@@ -1,8 +1,8 @@
 //! Routes by which scripts receive messages and answer requests.
 //!
-//! A message is on its way to a script for as long as nobody has read it from the connection, and what a script has read when it ends is
-//! gone with it. So a script says by `/taken` when it has a message, and only then the sender hears that it was taken. The next message
-//! comes after that. One that the script has not taken when it ends waits for the next script.
+//! A message is lost if its script exits before reading or processing it. So a script acknowledges each message by `/taken`. Only
+//! then does the sender learn that it was taken, and the next message follows. A message that is unacknowledged when its script
+//! exits is delivered to the next script.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -26,7 +26,7 @@ use super::{CurrentMember, reply};
 use crate::cluster::{Cluster, Inner};
 use crate::messages::{Held, Mailbox, NameInUse, Received};
 
-/// A script that has ended a moment ago still has its connection, and with it the name.
+/// How long a script waits for a name that is in use: the connection of a script that has just exited may still hold it.
 const NAME_TIMEOUT: Duration = Duration::from_secs(1);
 const NAME_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -44,7 +44,8 @@ struct Incoming {
     /// The script answers requests by `/answer`. Requests to other scripts fail at once.
     #[serde(default)]
     answers: bool,
-    /// The script says by `/taken` what it has. To one of an earlier release all that is sent counts as taken.
+    /// Whether the script acknowledges messages by `/taken`. Scripts of earlier releases do not, so their messages count as taken
+    /// when sent.
     #[serde(default)]
     confirms: bool,
 }

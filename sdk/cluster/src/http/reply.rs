@@ -30,7 +30,7 @@ pub(super) fn with_payload(mut value: Value, payload: &Bytes) -> Value {
     value
 }
 
-/// Says how many were left out before this one, if any were.
+/// Adds the number of items that were missed before this one, if any.
 pub(super) fn with_missed(mut value: Value, missed: u64) -> Value {
     if missed > 0 {
         value["missed"] = missed.into();

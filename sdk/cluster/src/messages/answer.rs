@@ -17,7 +17,7 @@ use super::frame::Head;
 use super::message::{MAX_PAYLOAD_LEN, Message, NotSent, Priority, RequestError, SendError};
 use super::{DrainGuard, Messenger};
 
-/// Bytes that an answer may have besides the program's payload: a service adds how much its member has to do.
+/// Bytes that an answer may have besides the program's payload: a service adds its member's load.
 const MAX_ENVELOPE_LEN: usize = 64;
 
 /// An answer is too long for a message. The requester is told so.
@@ -59,7 +59,7 @@ impl PendingRequests {
         }
     }
 
-    /// Nothing will answer any more: this member has ended.
+    /// Drops all pending requests, because this member has ended.
     pub(super) fn clear(&self) {
         self.requests.lock().clear();
     }
@@ -177,7 +177,7 @@ impl Answer {
         self.cancelled.clone()
     }
 
-    /// If the answer is too long, the request fails for that reason. This member itself may have an answer of any length.
+    /// Sends the answer, or fails the request if the answer is too long. Answers to this member itself have no length limit.
     pub(super) fn send(mut self, payload: Bytes) -> Result<(), AnswerTooLong> {
         let len = payload.len();
         if len > MAX_PAYLOAD_LEN + MAX_ENVELOPE_LEN && self.to != self.messenger.0.own.0 {
@@ -190,8 +190,8 @@ impl Answer {
         Ok(())
     }
 
-    /// Fails the request with this reason. An earlier release does not know this kind of answer, and learns from the next one that there is
-    /// none.
+    /// Fails the request with this reason. Earlier releases do not know `Head::Failed`, and rely on the `Head::Dropped` that
+    /// follows.
     pub(super) fn fail(self, reason: String) {
         let mut reason = Bytes::from(reason);
         reason.truncate(MAX_PAYLOAD_LEN);
@@ -217,7 +217,8 @@ struct OutboundRequest {
 }
 
 impl OutboundRequest {
-    /// If no answer has come, none is wanted any more. The other member is told so, unless the request was never sent; then this is true.
+    /// Cancels the request if it is still unanswered. Returns true if it was never sent, in which case the other member is not
+    /// notified.
     fn end(&self) -> bool {
         let Self { messenger, to, id, priority } = self;
         if !messenger.waiting().close(*id) {

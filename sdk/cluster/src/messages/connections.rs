@@ -91,7 +91,7 @@ impl Connections {
         self.slots.lock().values().filter_map(open).collect()
     }
 
-    /// Members to which no connection can be made, as it seems.
+    /// The members to which no connection has opened within [`CONNECT_TIMEOUT`].
     pub(super) fn missing(&self) -> Vec<NodeId> {
         let missing = self.missing.lock();
         missing.iter().filter(|(_, since)| since.elapsed() > CONNECT_TIMEOUT).map(|(peer, _)| *peer).collect()

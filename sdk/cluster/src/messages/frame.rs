@@ -23,8 +23,8 @@ pub(super) const REVISION: u16 = 1;
 pub(super) const MAX_FRAME_LEN: usize = MAX_PAYLOAD_LEN + 1_024;
 /// The longest frame of the other direction, and of a hello: all gaps of a full window.
 pub(super) const MAX_NOTICE_LEN: usize = 64 << 10;
-/// Instead of a lane: the stream is a transfer. The name follows as a string, the receiver agrees by a notice, and then come
-/// bytes without frames; a notice at the end says that its program has them.
+/// The lane number that marks a stream as a transfer. The name follows as a string, the receiver accepts with a notice, and the
+/// data follows unframed. A final notice confirms that the receiver's program has it.
 pub(super) const TRANSFER: u8 = u8::MAX;
 /// Bytes read at once.
 const CHUNK_LEN: usize = 64 << 10;
@@ -33,7 +33,7 @@ const CHUNK_LEN: usize = 64 << 10;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Hello {
     pub(super) revision: u16,
-    /// Names the sender's messages on this stream and those before it. Their numbers go on.
+    /// Identifies the sender's sequence of message numbers, which continues across streams.
     pub(super) series: u64,
     /// [`Lane::number`](super::message::Lane::number), or [`TRANSFER`].
     pub(super) lane: u8,
@@ -67,7 +67,7 @@ pub(super) enum Head {
     Message {
         name: String,
     },
-    /// `id` is the sender's; it stops waiting after so long.
+    /// A request, with the sender's id for it and the sender's timeout.
     Request {
         id: u64,
         name: String,
@@ -177,14 +177,14 @@ pub(super) fn head(head: &Head, trace: &[u8]) -> Bytes {
     bytes.freeze()
 }
 
-/// Appends a message's frame but for the payload.
+/// Appends a message's frame without the payload.
 pub(super) fn put_message(batch: &mut BytesMut, number: u64, head: &Bytes, payload: &Bytes) {
     batch.put_u32_le((8 + head.len() + payload.len()) as u32);
     batch.put_u64_le(number);
     batch.put_slice(head);
 }
 
-/// Takes a message's frame apart; without a head if this revision does not know its kind.
+/// Parses a message's frame. The head is `None` if this revision does not know its kind.
 pub(super) fn read_message(mut frame: Bytes) -> Result<(u64, Option<Traced>, Bytes), FrameError> {
     if frame.len() < 10 {
         return Err(postcard::Error::DeserializeUnexpectedEnd.into());

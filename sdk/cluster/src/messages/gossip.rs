@@ -25,7 +25,7 @@ use crate::reader::CountingReader;
 const CHANGES: &str = "";
 /// Time between two comparisons of the shared state with a neighbour.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
-/// Messages of a topic that a slow subscriber may be behind before it misses some.
+/// How many messages of a topic a slow subscriber may lag behind before it misses some.
 const MAX_SUBSCRIBER_LAG: usize = 1_024;
 /// Bytes of changes in one message.
 const MAX_CHANGES_LEN: usize = 256 << 10;
@@ -34,9 +34,9 @@ const MAX_CHANGES_LEN: usize = 256 << 10;
 #[derive(Debug, Serialize, Deserialize)]
 enum GossipMessage {
     Topic(TopicGossip),
-    /// The sender's state in one number. Another one is answered by a digest.
+    /// A checksum of the sender's state. A receiver whose checksum differs answers with a digest.
     Compare(u64),
-    /// The sender's state, by buckets; it wants the other's too, unless this is the answer.
+    /// A digest of the sender's state, by bucket. It requests the receiver's digest, unless `is_answer` is set.
     Digest {
         digest: Digest,
         is_answer: bool,
@@ -130,7 +130,7 @@ impl Gossip {
         }
     }
 
-    /// Compares the shared state with a neighbour's. If there is none, nothing is sent.
+    /// Compares the shared state with a neighbour's. Sends nothing if this member's state is empty.
     fn compare(&self, messenger: &Messenger, neighbour: NodeId) {
         let state = self.state.lock();
         if !state.is_empty() {
@@ -217,7 +217,7 @@ impl Gossip {
         topics.last(topic).map(|last| TopicMessage { from: last.id.from, payload: last.payload.clone() })
     }
 
-    /// Nothing follows for subscribers, nor for readers of the shared state.
+    /// Ends all subscriptions and all readers of the shared state.
     pub(crate) fn close(&self) {
         self.subscribers.lock().clear();
         *self.changes.lock() = broadcast::Sender::new(1);
@@ -307,8 +307,8 @@ impl Stream for StateChanges {
 
 /// A small map that all members write and all have. Made by [`Cluster::state`](crate::Cluster::state).
 ///
-/// The last write of a key wins, on all members alike. Writes reach the others within a few round trips, and a member that was away
-/// within seconds after it is back. For what needs agreement before it is acknowledged, this is the wrong place.
+/// The last write of a key wins, on all members alike. Writes reach the others within a few round trips, and a member that was
+/// away within seconds after it is back. Do not use it for writes that need consensus.
 #[derive(Debug, Clone, Copy)]
 pub struct State<'a> {
     pub(crate) gossip: &'a Gossip,
@@ -329,7 +329,7 @@ impl State<'_> {
         state.iter().map(|(key, value)| (key.to_owned(), value.clone())).collect()
     }
 
-    /// Writes a value. A member can have written 1 MiB.
+    /// Writes a value. Each member's keys and values are limited to 1 MiB in total.
     ///
     /// # Errors
     /// [`WriteError`]; nothing has changed.
@@ -347,12 +347,13 @@ impl State<'_> {
         self.gossip.write(self.messenger, key, None)
     }
 
-    /// Keeps changes for the first reader: a start ends when others are known, and the member may have their settings by then.
+    /// Buffers changes for the first reader, because other members' state may arrive before the start has returned.
     pub(crate) fn keep_first_changes(&self) {
         *self.gossip.first_changes.lock() = Some(self.gossip.changes.lock().subscribe());
     }
 
-    /// Changes from now on, this member's own included. Right after the member's start also those since then.
+    /// Returns the changes from now on, including this member's own. A first reader right after the member's start also gets the
+    /// changes since the start.
     #[must_use]
     pub fn changes(&self) -> StateChanges {
         StateChanges(CountingReader::new(self.watch()))

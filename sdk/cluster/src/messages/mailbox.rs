@@ -16,7 +16,7 @@ use super::names::{NameInUse, Names, Queue};
 /// Messages of one name that wait for the program. A stream that brings one more waits too.
 pub(super) const MAX_WAITING: usize = 1_024;
 
-/// Tells the sender that the program has taken a message; that it was refused, if dropped.
+/// Acknowledges a message to its sender. Dropping the receipt refuses the message.
 #[derive(Debug)]
 pub(super) struct Receipt(Option<Source>);
 
@@ -70,7 +70,7 @@ impl Receipt {
             }
             Some(Source::Stream { inbox, series, number, outcomes }) => {
                 inbox.lock().take(series, number);
-                // If the stream is gone, the next one begins with what was taken.
+                // If the stream is gone, the next stream's welcome lists the taken messages.
                 let _ = outcomes.send((number, outcome));
             }
             None => {}
@@ -105,7 +105,7 @@ impl Mailbox {
 
     /// The next message; its sender learns now that it was taken. `None` once this member has left. Cancelling loses nothing.
     ///
-    /// A program that does not come for its messages slows their senders down: when 1,024 wait, streams stop.
+    /// A program that does not read its mailbox applies backpressure: the senders' streams stall when 1,024 messages are queued.
     pub async fn next(&mut self) -> Option<Received> {
         self.next_held().await.map(Held::done)
     }
@@ -115,7 +115,7 @@ impl Mailbox {
         self.0.next().await.map(Held)
     }
 
-    /// A message that was not taken after all comes next again, to this mailbox or to the next one of its name.
+    /// Requeues a message at the front, for this mailbox or the next one of its name.
     #[cfg(feature = "http")]
     pub(crate) fn give_back(&mut self, held: Held) {
         self.0.give_back(held.0);

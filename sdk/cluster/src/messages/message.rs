@@ -24,7 +24,7 @@ pub const MAX_PAYLOAD_LEN: usize = 16 << 20;
 #[serde(rename_all = "lowercase")]
 #[repr(u8)]
 pub enum Priority {
-    /// For much data that nobody waits for. It has a connection of its own, so it delays no other message.
+    /// For bulk data that is not urgent. It has a connection of its own, so it delays no other message.
     Low,
     /// The default.
     #[default]
@@ -91,7 +91,7 @@ impl Message {
         }
     }
 
-    /// A message whose payload is a value that serde knows, in postcard's format. [`Received::decode`] reads it.
+    /// A message whose payload is a value that serde encodes, in postcard's format. [`Received::decode`] reads it.
     ///
     /// # Errors
     /// If the value can't be written.
@@ -99,7 +99,7 @@ impl Message {
         Ok(Self::new(name, to_bytes(value)?))
     }
 
-    /// Names the key that a request belongs to, and how many members share it. Keys that are too long are not told.
+    /// Sets the request's routing key, and how many members share it. A key that is too long is omitted.
     pub(crate) fn key(self, key: &Bytes, members: u8) -> Self {
         Self { key: (key.len() <= MAX_NAME_LEN).then(|| (key.clone(), members)), ..self }
     }
@@ -154,7 +154,7 @@ impl Received {
         from_bytes(&self.payload)
     }
 
-    /// Answers a request with a value that serde knows.
+    /// Answers a request with a value that serde encodes.
     ///
     /// # Errors
     /// If the value can't be written, or is too long; the request fails then.
@@ -182,7 +182,7 @@ impl Received {
         self.answer.as_ref().map(Answer::deadline)
     }
 
-    /// Is cancelled when the sender does not want the answer any more. Never for a message that is no request.
+    /// A token that is cancelled when the sender no longer wants the answer. It is never cancelled for a plain message.
     #[must_use]
     pub fn cancelled(&self) -> CancellationToken {
         self.answer.as_ref().map(Answer::cancelled).unwrap_or_default()
@@ -196,17 +196,17 @@ impl Received {
         Self { from: self.from, from_name, name, payload, key, shared_by, answer, kept: None, trace }
     }
 
-    /// Answers a request by an error, which its sender gets as [`RequestError::Failed`]. Nothing happens if it is none, or if nobody waits
-    /// any more.
+    /// Answers a request by an error, which its sender gets as [`RequestError::Failed`]. Nothing happens if this is not a
+    /// request, or if nobody waits any more.
     pub fn fail(mut self, reason: impl fmt::Display) {
         if let Some(answer) = self.answer.take() {
             answer.fail(reason.to_string());
         }
     }
 
-    /// Answers a request; nothing happens if it is none, or if nobody waits any more. A request that is dropped without an
-    /// answer fails at once ([`RequestError::Dropped`]). So does one whose answer has more than [`MAX_PAYLOAD_LEN`] bytes: its sender gets
-    /// [`RequestError::Failed`], and this program's log says so.
+    /// Answers a request; nothing happens if this is not a request, or if nobody waits any more. A request that is dropped
+    /// without an answer fails at once ([`RequestError::Dropped`]). So does one whose answer has more than [`MAX_PAYLOAD_LEN`]
+    /// bytes: its sender gets [`RequestError::Failed`], and this program's log says so.
     pub fn answer(self, payload: impl Into<Bytes>) {
         // Both sides have been told why.
         let _ = self.reply(payload.into());
@@ -335,7 +335,7 @@ pub enum RequestError {
     /// No answer came in time. The other program is told that none is wanted any more.
     #[error("no answer within {0:?}")]
     Late(Duration),
-    /// The other program has answered that it could not do it. This is what it says.
+    /// The other program has failed the request, with this reason.
     #[error("the member's program could not do it: {0}")]
     Failed(String),
     /// The other program has dropped the request without an answer; a handler that panics does so too.

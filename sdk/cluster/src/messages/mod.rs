@@ -95,7 +95,7 @@ struct Inner {
     own: (NodeId, String),
     /// Tells this process from an earlier one with the same key.
     process: u64,
-    /// Counts senders, from a random number on, which tells them from those of an earlier process.
+    /// The counter for the senders' series. It starts at a random number, so that they differ from those of an earlier process.
     last_series: AtomicU64,
     members: SharedMembership,
     connections: Connections,
@@ -184,7 +184,7 @@ impl Messenger {
         self.connections().stats()
     }
 
-    /// Members to which no connection can be made, as it seems.
+    /// The members that seem to be unreachable.
     pub(crate) fn without_connection(&self) -> Vec<NodeId> {
         self.connections().missing()
     }
@@ -262,8 +262,8 @@ impl Messenger {
         }
         let series = self.0.last_series.fetch_add(1, Relaxed);
         let sender = Arc::new(Sender::new(peer, lane, series));
-        // A member that has left is not lost again, so messages to it would wait for ever. One that is only thought to be dead may ask for
-        // something.
+        // No further `Down` event comes for a member that has left, so messages to it would wait forever. A member that is only
+        // presumed dead keeps its sender, because it may still send requests.
         if self.has_left(&peer) {
             sender.give_up();
         } else {
@@ -299,7 +299,7 @@ impl Messenger {
         self.connections().close(self, member);
     }
 
-    /// Forgets what came from members that will not be back. Any other one may repeat a message that was taken.
+    /// Drops the inboxes of members that will not return. The other inboxes are needed to detect duplicates.
     fn forget_inboxes(&self) {
         let mut inboxes = self.0.inboxes.lock();
         let members = self.0.members.lock();
@@ -347,7 +347,7 @@ impl Messenger {
         found.map(|known| known.id).ok_or_else(|| NotSent::NoMember(member.to_owned()))
     }
 
-    /// Sends an answer, or what else programs do not see.
+    /// Sends an answer or another internal message.
     fn post(&self, to: NodeId, priority: Priority, head: &Head, payload: Bytes) {
         if to == self.0.own.0 {
             return self.post_to_own(head, payload);
@@ -357,7 +357,7 @@ impl Messenger {
         self.sender(to, Lane { priority, is_inner: true }).push(self, message);
     }
 
-    /// An answer, or its end, of this member to itself.
+    /// Handles an internal message that this member sends to itself.
     fn post_to_own(&self, head: &Head, payload: Bytes) {
         let own = self.0.own.0;
         match head {
@@ -369,8 +369,8 @@ impl Messenger {
         }
     }
 
-    /// Tells a neighbour something of topics or shared state. If too much waits for it already this is left out: both are
-    /// repaired later.
+    /// Sends a neighbour gossip about topics or shared state. It is dropped if the queue is full, because both protocols repair
+    /// losses.
     pub(crate) fn gossip(&self, to: NodeId, payload: Bytes) {
         let sender = self.sender(to, Lane { priority: Priority::Normal, is_inner: true });
         if let Some(room) = sender.try_reserve(payload.len()) {
@@ -511,7 +511,7 @@ impl Drop for StopGuard {
     }
 }
 
-/// Ends what waits for members that are gone, and connections to processes that were replaced.
+/// Fails pending messages to members that are down, and closes connections to processes that were replaced.
 async fn follow(messenger: Messenger, mut events: broadcast::Receiver<Event>) {
     let StopGuard(messenger) = &StopGuard(messenger);
     let mut started = HashMap::new();

@@ -41,14 +41,14 @@ pub(super) struct Names<T> {
 #[derive(Debug)]
 struct Named<T> {
     sender: mpsc::Sender<T>,
-    /// The items for the next receiver, and until when it is waited for. `None`: there is a receiver.
+    /// The items queued for the next receiver, and their deadline. `None` while there is a receiver.
     unclaimed: Option<(Items<T>, Instant)>,
 }
 
 /// The items of one name, in order.
 #[derive(Debug)]
 struct Items<T> {
-    /// A receiver did not take them after all.
+    /// Items that a receiver has given back.
     returned: VecDeque<T>,
     items: mpsc::Receiver<T>,
 }
@@ -91,7 +91,7 @@ impl<T> Names<T> {
         Ok(Queue { name: name.to_owned(), items, names: self.clone() })
     }
 
-    /// Waits until there is room for one more. If nobody takes its name, it is dropped.
+    /// Queues an item, and waits for room if necessary. The item is dropped if its name has no queue.
     pub(super) async fn put(&self, name: &str, item: T) {
         let queue = self.queue(name);
         if let Some(queue) = queue {
@@ -155,7 +155,7 @@ impl<T> Names<T> {
         }
     }
 
-    /// Drops what has waited for a receiver in vain, for as long as the member runs.
+    /// Drops the queues that get no receiver before their deadline. Runs as long as the member.
     pub(super) async fn drop_unclaimed(self: Arc<Self>) {
         loop {
             let changed = self.changed.notified();
@@ -227,7 +227,7 @@ impl<T> Queue<T> {
         }
     }
 
-    /// The receiver could not take it. It comes next again, to this receiver or to the one after it.
+    /// Requeues an item at the front, for this receiver or the next one.
     #[cfg(any(feature = "http", test))]
     pub(super) fn give_back(&mut self, item: T) {
         self.items.returned.push_front(item);

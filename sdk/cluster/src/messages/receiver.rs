@@ -1,4 +1,5 @@
-//! One stream of another member's messages: each goes to where the program takes its name, and the sender is told.
+//! Receives one stream of another member's messages: delivers each to the mailbox of its name, and reports the outcome to the
+//! sender.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -159,7 +160,7 @@ impl IncomingLane<'_> {
     }
 }
 
-/// Tells the sender what became of its messages, as many as there are at once.
+/// Reports the outcomes of messages to their sender, in batches.
 async fn send_outcomes(
     stream: &mut SendStream,
     mut outcomes: mpsc::UnboundedReceiver<(u64, Result<(), Refusal>)>,

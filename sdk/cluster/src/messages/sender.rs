@@ -31,7 +31,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Bytes of messages that are copied together and written at once. Longer messages are written by themselves.
 const BATCH_LEN: usize = 64 << 10;
 
-/// A message that its sender waits for, or not.
+/// A queued message. The program may be waiting for its outcome.
 #[derive(Debug)]
 pub(super) struct Outgoing {
     pub(super) head: Bytes,
@@ -67,7 +67,8 @@ struct State {
 pub(super) struct Sender {
     peer: NodeId,
     lane: Lane,
-    /// Names the messages that are numbered here. After a member was lost, they are numbered anew, and it may never have noticed.
+    /// Identifies this sequence of message numbers. Numbering restarts after the receiver was declared lost, which the receiver
+    /// may not have noticed.
     series: u64,
     state: Mutex<State>,
     wake: Notify,
@@ -80,7 +81,7 @@ impl Sender {
         Self { peer, lane, series, state: Mutex::default(), wake: Notify::new(), room }
     }
 
-    /// Waits until there is room for a payload of this length. One that is longer than all room takes all of it.
+    /// Waits until the queue has room for a payload of this length. A payload larger than the queue reserves all of it.
     pub(super) async fn reserve(&self, len: usize) -> Option<OwnedSemaphorePermit> {
         self.room.clone().acquire_many_owned(cost(len)).await.ok()
     }

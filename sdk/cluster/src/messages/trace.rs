@@ -11,7 +11,7 @@ use opentelemetry::trace::{SpanBuilder, SpanKind, TraceContextExt as _};
 #[cfg(feature = "opentelemetry")]
 use opentelemetry::{Context, global};
 
-/// A longer context stays behind: it would not fit in front of a message.
+/// The maximum length of a context. A longer one is not sent, because it would not fit in a message's head.
 #[cfg(feature = "opentelemetry")]
 const MAX_LEN: usize = 512;
 

@@ -102,7 +102,7 @@ pub(super) async fn receive(
     if !streams.is_taken(&name).await {
         return write(&mut send, &Notice::Refused { number: 0, refusal: Refusal::NoReceiver }).await;
     }
-    // The sender begins after this, so nothing of it is in the reader yet.
+    // The sender sends data only after this notice, so the frame reader has buffered none of it.
     write(&mut send, &Notice::Taken(Vec::new())).await?;
     let connection = &shared.connection;
     let (from, from_name) = (connection.peer(), connection.peer_name().to_owned());

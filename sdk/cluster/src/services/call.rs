@@ -35,7 +35,7 @@ impl Call {
         Self { service, payload, key: None, is_repeatable: false, within: REQUEST_TIMEOUT }
     }
 
-    /// A call whose payload is a value that serde knows.
+    /// A call whose payload is a value that serde encodes.
     ///
     /// # Errors
     /// If the value can't be written.
@@ -55,7 +55,7 @@ impl Call {
         Self { is_repeatable: true, ..self }
     }
 
-    /// Waits so long for an answer, whoever gives it.
+    /// Sets the timeout of the call, over all members that are tried.
     #[must_use]
     pub fn within(self, within: Duration) -> Self {
         Self { within, ..self }
@@ -69,7 +69,7 @@ pub enum CallError {
     /// No living member offers it.
     #[error("no member offers the service {0}")]
     NoMember(String),
-    /// All members that were asked have too much to do.
+    /// All members that were tried are overloaded.
     #[error("the members that offer the service {0} have too much to do")]
     Overloaded(String),
     /// The last member that was asked has not answered. Unless the call is [repeatable](Call::repeatable), it may have been handled.

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::Services;
 use crate::clock::Clock;
 
-/// With more histories, those of members that are away are dropped. One has up to 4 KB.
+/// The number of histories above which those of absent members are dropped. Each takes up to 4 KB.
 const MAX_HISTORIES: usize = 4_096;
 
 /// The histories by service and name of the member. They outlast a suspicion or a restart of that member.

@@ -1,7 +1,7 @@
 //! Services: calls that any of several members can answer, and their routing.
 //!
-//! A member that offers a service says so in its metadata, so everybody knows who does. The caller picks one of them; how is decided in
-//! `meetpoint_cluster_machine` (`routing`). An answer tells how much its member has to do.
+//! A member that offers a service says so in its metadata, so everybody knows who does. The caller picks one of them; how is
+//! decided in `meetpoint_cluster_machine` (`routing`). Each answer reports its member's load.
 //!
 //! * `offer`: a service of this member. `call`: calls. `learned`: what the calls have shown of each member.
 
@@ -38,8 +38,9 @@ const MAX_ROUTERS: usize = 1_024;
 /// How long a key counts as shared by several members after the last answer that said so.
 const SHARED_FOR: Duration = Duration::from_secs(10);
 const MAX_HOTSPOTS: usize = 1_024;
-/// A member that leaves answers calls until none has come for the first time, and at most for the second.
+/// Idle time after which a leaving member stops answering calls.
 const CALM_PERIOD: Duration = Duration::from_millis(200);
+/// Upper bound of the wait for that idle time.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time between a change of the members and the new choice of routes, since members often come or change together.
 const SETTLE_DELAY: Duration = Duration::from_millis(20);
@@ -103,7 +104,8 @@ impl Services {
         core.set_feature_metadata(SERVICES, (!names.is_empty()).then(|| names.join(",")));
     }
 
-    /// Answers calls until callers know that this member leaves: they learn it from the others' news, or by an answer.
+    /// Withdraws this member's services, and keeps answering until calls stop. Callers learn of the withdrawal by gossip or from
+    /// an answer.
     pub(crate) async fn leave(&self, core: &Core) {
         let offered = std::mem::take(&mut *self.offered.lock());
         if offered.is_empty() {
@@ -256,7 +258,7 @@ enum Answer {
     Done {
         /// Calls that the member is working on.
         load: u32,
-        /// So many members should share the call's key. 0: this one leaves, and wants no further calls.
+        /// The number of members that should share the call's key. 0: this member is leaving, and wants no further calls.
         members: u8,
         payload: Bytes,
     },

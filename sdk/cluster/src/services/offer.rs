@@ -24,7 +24,7 @@ pub(crate) struct Offering {
     pub(crate) name: String,
     /// Calls at the same time. Further ones are refused.
     pub(crate) limit: usize,
-    /// A key with more calls a second is shared by more members.
+    /// The calls per second above which a key is spread over more members.
     pub(crate) hot: u32,
 }
 
@@ -40,7 +40,7 @@ pub struct OfferedService {
     pub limit: usize,
     /// Calls that it has answered so far.
     pub answered: u64,
-    /// Calls that it has refused because it had too much to do.
+    /// Calls that were refused because of overload.
     pub refused: u64,
     /// The time that all the answers have taken together.
     pub busy: Duration,
@@ -129,7 +129,7 @@ impl Services {
         Ok(())
     }
 
-    /// Tells the others that this member offers a service, or does no longer.
+    /// Announces or withdraws a service of this member.
     async fn announce(
         &self,
         core: &Core,
@@ -183,7 +183,7 @@ impl Dispatcher {
         });
     }
 
-    /// An answer, and what its caller should know of this member.
+    /// Encodes an answer, with this member's load and the number of members that should share the key.
     fn answer(&self, members: u8, payload: Bytes) -> Bytes {
         let load = u32::try_from(self.in_flight()).unwrap_or(u32::MAX);
         let members = if self.is_leaving.load(Relaxed) { 0 } else { members };

@@ -35,7 +35,7 @@ const HERE: &str = "here";
 const LEAVING: &str = "leaving";
 /// Bytes of letters in one message.
 const MAX_LETTERS_LEN: usize = 4 << 20;
-/// Members that have greeted this one, before those are forgotten that are no members any more.
+/// The number of remembered greetings above which those of former members are dropped.
 const MAX_GREETED: usize = 4_096;
 /// Delay between a change of the members and the next reading of them, since they often come or change together.
 const SETTLE_DELAY: Duration = Duration::from_millis(20);
@@ -48,9 +48,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A message between members about sessions. All but the last kind are requests.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum KeeperMessage {
-    /// The sender keeps sessions from now on, or hands over what it has. The receiver does too if it answers. Metadata comes later.
+    /// The sender starts keeping sessions, or is handing them over. The receiver answers only if it keeps sessions too. This
+    /// arrives sooner than the sender's metadata.
     Presence { is_leaving: bool },
-    /// The sender's program wants this of a session that belongs to the receiver.
+    /// A request of the sender's program about a session that the receiver owns.
     Wish { key: String, wish: SessionRequest },
     /// For the receiver's machine.
     Letters(Vec<SessionMessage>),
@@ -71,7 +72,7 @@ pub(crate) struct Keeper {
     machine: Mutex<Machine>,
     messenger: Messenger,
     requesters: Mutex<HashMap<u64, Requester>>,
-    /// Letters that wait until earlier ones have arrived.
+    /// Messages to each member, queued behind the batch that is in flight.
     posted: Mutex<HashMap<NodeId, Vec<SessionMessage>>>,
     last: AtomicU64,
     /// This member keeps sessions of others also before its own program has any.
@@ -130,7 +131,8 @@ impl Keeper {
         self.started.get_or_try_init(start).await.copied()
     }
 
-    /// Learns who keeps sessions already, and tells them that this member does from now on. Before that it does not know what there is.
+    /// Finds the members that keep sessions, and announces this one to them. Until then this member cannot locate existing
+    /// sessions.
     async fn meet(self: &Arc<Self>, core: &Core) {
         // Without an answer this member is alone for now.
         let _ = timeout(GREETING_TIMEOUT, core.joined()).await;
@@ -151,7 +153,7 @@ impl Keeper {
         self.is_ready.store(true, Relaxed);
     }
 
-    /// Says whether this member keeps sessions, and gives those that do too.
+    /// Announces that this member keeps sessions or is leaving. Returns those of `others` that keep sessions.
     async fn greet(&self, others: Vec<NodeId>, is_leaving: bool) -> Vec<NodeId> {
         let greetings = others.into_iter().map(|other| async move {
             let greeting = Message::encode(NAME, &KeeperMessage::Presence { is_leaving }).ok()?;
@@ -165,7 +167,8 @@ impl Keeper {
         !self.advertised.lock().is_empty()
     }
 
-    /// Another member uses sessions: this one keeps some of them. It has none yet, and knows from the others' metadata who has.
+    /// Starts keeping sessions because another member uses them. This member has none yet, and finds the other keepers in their
+    /// metadata.
     async fn help(self: &Arc<Self>, core: &Core) {
         // Without room in its metadata it can't.
         if self.helps && !self.is_keeping() && self.advertise(core, HERE).await.is_ok() {
@@ -236,7 +239,7 @@ impl Keeper {
         self.step(|machine| machine.ask(Instant::now(), number, key, wish));
     }
 
-    /// Lets the machine do something, and does what it says.
+    /// Runs `act` on the machine, and carries out its outputs.
     fn step(self: &Arc<Self>, act: impl FnOnce(&mut Machine)) {
         let mut letters: BTreeMap<NodeId, Vec<SessionMessage>> = BTreeMap::new();
         let mut answers = Vec::new();
@@ -268,7 +271,7 @@ impl Keeper {
         }
     }
 
-    /// Sends letters to a member. Those that come while others are on their way go together after them.
+    /// Sends messages to a member. While one batch is in flight, further messages are collected for the next.
     fn post(self: &Arc<Self>, to: NodeId, letters: Vec<SessionMessage>) {
         match self.posted.lock().entry(to) {
             Entry::Occupied(mut waiting) => return waiting.get_mut().extend(letters),
@@ -285,7 +288,7 @@ impl Keeper {
         });
     }
 
-    /// `None`: nothing waits, and the next letter begins anew.
+    /// Takes the next batch for a member. If there is none, removes the queue, so that the next message starts a new sender task.
     fn next_letters(&self, to: NodeId) -> Option<Vec<SessionMessage>> {
         let mut posted = self.posted.lock();
         let waiting = posted.get_mut(&to)?;
@@ -311,7 +314,7 @@ impl Keeper {
                     self.help(&core).await;
                 }
                 if !self.is_keeping() {
-                    // The sender learns so, because there is no answer.
+                    // The missing answer tells the sender that this member keeps no sessions.
                     return;
                 }
                 self.greeted.lock().insert(from, is_leaving);

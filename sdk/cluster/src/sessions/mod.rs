@@ -1,6 +1,6 @@
 //! Sessions: state that a program keeps for its users, and that outlives any one member.
 //!
-//! Once a member uses sessions all of them keep some, but for those that have said no. Where, and how they move, is decided in
+//! Once one member uses sessions, all members keep some, unless they have opted out. Placement and migration are decided in
 //! `meetpoint_cluster_machine` (`sessions`).
 //!
 //! * `keeper`: the task that feeds the machine.
@@ -60,7 +60,8 @@ pub enum SessionError {
     /// This member has left.
     #[error("this member has left the cluster")]
     Left,
-    /// The owner of the session has not answered within ten seconds, and no other member took its place. What was to be stored may be.
+    /// The owner of the session has not answered within ten seconds, and no other member took its place. A write may still have
+    /// taken effect.
     #[error("no member has answered for the session within {REQUEST_TIMEOUT:?}")]
     Late,
 }

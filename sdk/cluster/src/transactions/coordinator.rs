@@ -17,9 +17,10 @@ use super::{COMMIT, CoordinatorRequest, TransactionId, Transactions, message_nam
 use crate::core::Core;
 use crate::messages::{Message, Messenger, NotSent, REQUEST_TIMEOUT, RequestError, SendError, from_bytes};
 
-/// Old decisions that the registry is told to forget with a new one.
+/// The maximum number of old decisions that are deleted from the registry along with a new one.
 const MAX_FORGOTTEN: usize = 64;
-/// How long a participant is told the decision until it says that this is done. After that it asks the registry itself.
+/// How long the decision is resent to a participant that has not acknowledged it. After that the participant asks the registry
+/// itself.
 const TELL_TIMEOUT: Duration = Duration::from_secs(30);
 const TELL_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// How long [`Transactions::commit`] waits for the participants at most.
@@ -34,7 +35,7 @@ pub(crate) struct Part {
     pub(crate) payload: Bytes,
 }
 
-/// Why nothing was done, or why that is not known.
+/// Why a transaction was aborted, or why its outcome is unknown.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum TransactionError {
@@ -103,14 +104,14 @@ impl Transactions {
         };
         let told = broadcast_decision(core, self, id, is_committed, parts);
         if is_committed {
-            // A participant that is asked from now on shows the outcome.
+            // Wait for the participants, so that a read after the commit sees its outcome.
             let _ = timeout(COMMIT_TIMEOUT, told).await;
         }
         decided.map(|()| id)
     }
 }
 
-/// Asks all whether they can do their parts.
+/// Phase one: asks all participants to prepare their parts.
 async fn prepare(
     messenger: &Messenger,
     id: TransactionId,
@@ -162,7 +163,8 @@ async fn decide(core: &Core, transactions: &Transactions, id: TransactionId) -> 
     }
 }
 
-/// Tells all what is decided. Ends when all have done it; if it is dropped, that goes on.
+/// Phase two: sends the decision to all participants, and waits until each has acknowledged it or timed out. Sending continues if
+/// this future is dropped.
 async fn broadcast_decision(
     core: &Core,
     transactions: &Arc<Transactions>,
@@ -179,7 +181,7 @@ async fn broadcast_decision(
         }
         drop(done);
     });
-    // The other end says nothing, and is dropped at the end.
+    // The task signals its end by dropping the sender.
     let _ = all.await;
 }
 

@@ -1,8 +1,8 @@
 //! Transactions over several members: all of them do their part, or none.
 //!
-//! This is two-phase commit, without its weakness. The members are asked whether they can do their parts. If all can, "commit" is decided
-//! in the server's registry, before anybody is told; the first decision stays. So nobody depends on the member that began: whoever waits
-//! for too long writes "abort" there, and learns what is decided.
+//! This is two-phase commit that does not block on a failed coordinator. If all participants have prepared their parts, "commit"
+//! is written to the server's registry before any of them is told. The first decision written there is final. A participant that
+//! has waited too long proposes "abort" there, and so learns the outcome.
 //!
 //! * `coordinator`: the member that begins a transaction. `participant`: those that do its parts.
 
@@ -23,9 +23,10 @@ pub(crate) use coordinator::Part;
 pub use coordinator::TransactionError;
 pub use participant::{Participant, ParticipantError};
 
-/// The registry remembers decisions for a week. Nobody asks it about older transactions, since it would give the wrong answer.
+/// The maximum age of a transaction that is looked up in the registry. The registry forgets decisions after a week, and would
+/// then give a wrong answer.
 const MAX_AGE: Duration = Duration::from_secs(6 * 24 * 60 * 60);
-/// Ended transactions that wait until the registry is told. It forgets more by itself after a week.
+/// The maximum number of ended transactions queued for deletion from the registry. Any others expire there after a week.
 const MAX_ENDED: usize = 10_000;
 const COMMIT: &[u8] = b"commit";
 const ABORT: &[u8] = b"abort";

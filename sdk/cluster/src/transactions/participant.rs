@@ -29,8 +29,8 @@ const ASK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// For each transaction `prepare` is called first. If it gives `Ok`, either `commit` or `abort` follows, sooner or later. A program that
 /// stores its data notes in `prepare` what it has promised, and gives that in `unfinished` when it is started again.
 pub trait Participant: Send + Sync + 'static {
-    /// Makes sure that the part can be done, but does not do it. From `Ok` on it has to stay possible, so what it needs is reserved. Or why
-    /// it can't be done.
+    /// Checks that the part can be done and reserves what it needs, but does not do it. After `Ok` the commit must remain
+    /// possible. An error gives the reason for refusing.
     fn prepare(&self, id: TransactionId, part: Bytes) -> impl Future<Output = Result<(), String>> + Send;
 
     /// Does the part. After a restart it may be called for one that is done already.
@@ -77,7 +77,7 @@ pub enum ParticipantError {
 type Prepared = Arc<Mutex<HashMap<TransactionId, Option<oneshot::Sender<(bool, Received)>>>>>;
 
 impl Transactions {
-    /// Takes part in transactions under this name. Ends those of an earlier run in the background.
+    /// Registers a participant under this name. Unfinished transactions of an earlier run are recovered in the background.
     pub(crate) async fn participate(
         self: &Arc<Self>,
         core: &Arc<Core>,
@@ -85,7 +85,7 @@ impl Transactions {
         participant: impl Participant,
     ) -> Result<(), ParticipantError> {
         let (participant, prepared) = (Arc::new(participant), Prepared::default());
-        // Before anything new comes, so that none of it is taken for old.
+        // Read these before receiving requests, so that no new transaction is mistaken for one of an earlier run.
         let unfinished = participant.unfinished().await;
         let mailbox = core.messenger.receive(&message_name(name))?;
         for id in unfinished {
@@ -160,7 +160,7 @@ fn answer(request: Received, answer: &Result<(), String>) {
 struct Job {
     id: TransactionId,
     coordinator: NodeId,
-    /// The coordinator has given up, and should have said so.
+    /// The deadline for the coordinator's decision.
     until: Instant,
     events: broadcast::Receiver<Event>,
     decision: oneshot::Receiver<(bool, Received)>,

@@ -8,7 +8,7 @@ use meetpoint_proto::directory::{BlockId, Heat, Update};
 /// The maximum length of a batch, as text within JSON. The server's limit is 64 KiB for a request, of which the signature and sums of uses
 /// take a part.
 pub(in crate::directory) const MAX_BATCH_LEN: usize = 56 << 10;
-/// By so many bytes a sum of uses may be longer than the first of them.
+/// The bytes by which an update may grow when further uses are added to its count.
 const SUM_GROWTH_LEN: usize = 16;
 /// The most that one update may report.
 pub(in crate::directory) const MAX_HEAT: f64 = 1e9;

@@ -76,7 +76,7 @@ impl Reports {
         let (len, source) = match received {
             Ok(received) => (received.bytes, received.address),
             Err(Errno::EAGAIN) => return Err(io::ErrorKind::WouldBlock.into()),
-            // The error of which the queue has just told, or tells next.
+            // The socket's error queue reports the same error.
             Err(_) => return Ok(None),
         };
         let is_from_there = source.is_some_and(|source| SocketAddr::V4(source.into()) == self.server);

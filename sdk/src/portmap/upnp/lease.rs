@@ -9,7 +9,7 @@ use super::{Router, UpnpError};
 const DESCRIPTION: &str = "meetpoint";
 /// A lease without an end.
 const PERMANENT: u32 = 0;
-/// Requests for one mapping, each changed by what was wrong with the one before.
+/// The maximum number of requests for one mapping. Each is adjusted to the previous error.
 const MAX_TRIES: usize = 6;
 
 /// The terms that a mapping is asked for.
@@ -30,12 +30,12 @@ impl Terms {
     /// port of the router to this machine. 728 says that the router has no place for one more mapping.
     fn after(self, error: u16) -> Option<Self> {
         match error {
-            // OnlyPermanentLeasesSupported, and Invalid Args, which some routers say of any lease with an end.
+            // OnlyPermanentLeasesSupported, and Invalid Args, which some routers return for any finite lease.
             725 | 402 if self.lease_s != PERMANENT => Some(Self { lease_s: PERMANENT, ..self }),
             // SamePortValuesRequired.
             724 if self.external != self.internal => Some(Self { external: self.internal, ..self }),
-            // ConflictInMappingEntry, ConflictWithOtherMechanisms, and what routers say of a port that they do not give:
-            // Action Failed, Action not authorized.
+            // ConflictInMappingEntry, ConflictWithOtherMechanisms, and the errors with which routers refuse a port: Action
+            // Failed, Action not authorized.
             718 | 729 | 501 | 606 => Some(Self { external: other_port(self.external), ..self }),
             _ => None,
         }
@@ -73,7 +73,7 @@ impl Lease {
         self.lifetime
     }
 
-    /// The port may be another one afterwards.
+    /// Renews the mapping. The external port may change.
     pub(in crate::portmap) async fn renew(&mut self) -> Result<(), UpnpError> {
         self.router.learn_external().await?;
         self.add().await
@@ -115,7 +115,7 @@ impl Lease {
     }
 }
 
-/// Another port, far from it, that is none of a system's.
+/// Derives another port to try: far from `port`, and never a system port.
 fn other_port(port: u16) -> u16 {
     port.wrapping_mul(31).wrapping_add(7_919) | 0x8000
 }

@@ -8,7 +8,7 @@ use quick_xml::Reader;
 use quick_xml::escape::resolve_predefined_entity;
 use quick_xml::events::Event;
 
-/// Elements within each other. The description of a router has about ten.
+/// The maximum nesting depth. A router's description has about ten levels.
 const MAX_DEPTH: usize = 64;
 
 /// An element.
@@ -20,13 +20,13 @@ pub(super) struct Element {
 }
 
 impl Element {
-    /// The elements of this name within this one, in the order of the document. Of two within each other the outer one.
+    /// The descendants with this name, in document order. A match is not searched for nested matches.
     pub(super) fn all<'a>(&'a self, name: &str) -> Vec<&'a Element> {
         let within = |child: &'a Element| if child.name == name { vec![child] } else { child.all(name) };
         self.children.iter().flat_map(within).collect()
     }
 
-    /// The text of the first element of this name within this one that has text only.
+    /// The text of the first descendant with this name that contains only text.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         self.children.iter().find_map(|child| {
             let is_it = child.name == name && child.children.is_empty();
@@ -35,7 +35,7 @@ impl Element {
     }
 }
 
-/// The document, as an element around its root. What can't be read of it is missing.
+/// Parses a document into an element that wraps its root. Unreadable parts are omitted.
 pub(super) fn parse(document: &str) -> Element {
     let mut reader = Reader::from_str(document);
     let config = reader.config_mut();

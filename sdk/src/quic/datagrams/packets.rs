@@ -60,7 +60,7 @@ struct Partial {
 }
 
 impl Assembler {
-    /// Takes a part, without mark and flow; gives the packet that it completes. What makes no sense is dropped.
+    /// Adds a part, without mark and flow number, and returns the packet if it is complete. Invalid parts are dropped.
     pub(crate) fn take(&mut self, mut bytes: Bytes) -> Option<Bytes> {
         let shape = usize::from(*bytes.first()?);
         let (count, at) = ((shape >> 4) + 1, shape & 0xF);
@@ -89,7 +89,7 @@ impl Assembler {
         Some(packet.freeze())
     }
 
-    /// Where the packet of this number is; room is made for a new one.
+    /// The index of the partial packet with this number. A new one is added, which may evict others.
     fn place(&mut self, number: u32, count: usize) -> usize {
         if let Some(place) = self.partial.iter().position(|partial| partial.number == number) {
             return place;

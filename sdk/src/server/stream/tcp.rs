@@ -114,7 +114,7 @@ async fn resolve(egress: &Egress, server: &ServerUrl) -> Result<Vec<SocketAddr>,
 fn with_endpoints(tcp: TcpStream) -> io::Result<Connected> {
     // Messages are small and awaited, so they are not held back to be merged.
     tcp.set_nodelay(true)?;
-    // Without this option, a message behind bulk data is only later.
+    // Without this option, a message behind bulk data is merely delayed.
     #[cfg(any(target_os = "linux", target_os = "android"))]
     let _ = socket2::SockRef::from(&tcp).set_tcp_notsent_lowat(128 * 1024);
     Ok(Connected { local: tcp.local_addr()?, remote: tcp.peer_addr()?, tcp: Box::new(tcp) })

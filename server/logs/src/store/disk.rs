@@ -13,7 +13,7 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// The disk of a folder, which need not exist yet. A disk that does not tell its size counts as endless.
+    /// The disk of a folder, which need not exist yet. A disk of unknown size counts as unlimited.
     pub(crate) fn of(folder: &Path) -> Self {
         let stats = folder.ancestors().take(2).find_map(|folder| fs4::statvfs(folder).ok());
         stats.map_or(Self { free: u64::MAX, total: u64::MAX }, |stats| Self {
@@ -31,7 +31,8 @@ impl Disk {
         self.free >= self.reserve()
     }
 
-    /// Whether even a leader's batches are refused. With disks of one size, the leader stops well before.
+    /// Whether the disk is so full that even the leader's batches are refused. If all disks have the same size, the leader stops
+    /// well before that.
     pub(crate) fn is_exhausted(self) -> bool {
         self.free < self.reserve() / 2
     }

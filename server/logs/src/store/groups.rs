@@ -125,8 +125,8 @@ impl Log<'_> {
         Ok(())
     }
 
-    /// Moves the group's `next` past an entry, and returns its failures. The entries on the way are unfinished. `None` if the entry is gone,
-    /// or the group does not wait for it.
+    /// Moves the group's `next` past an entry, and returns its failures. Skipped entries are recorded as unfinished. `None` if
+    /// the entry is gone, or the group does not wait for it.
     fn reach(&self, group: &mut Group, number: u64) -> Result<Option<u32>> {
         if number < group.next {
             return group.failures(self.db, number);

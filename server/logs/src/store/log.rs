@@ -151,7 +151,7 @@ impl<'db> Log<'db> {
         db.run("DELETE FROM clusters WHERE key = ? AND logs = 0", (key.cluster.0,)).map(drop)
     }
 
-    /// The row id of an entry of this log. Numbers beyond the highest one count as that.
+    /// The row id of an entry of this log. The number is clamped to the highest possible one.
     pub(super) fn row_id(&self, number: u64) -> u64 {
         row_id(self.id, number)
     }

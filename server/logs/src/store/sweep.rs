@@ -1,4 +1,5 @@
-//! Sweeps: commands that remove what is too old, too much, or deleted. Each does a limited amount, so that appends wait little.
+//! Sweeps: commands that remove data that has expired, exceeds a size limit, or was deleted. Each does limited work, so that it
+//! hardly delays appends.
 
 use meetpoint_proto::logs::{ENTRY_OVERHEAD, MAX_NUMBER};
 use rusqlite::Connection;

@@ -38,7 +38,8 @@ impl Writer {
         Ok(Self { id, stored_until_ms, outcomes: outcomes.unwrap_or_default() })
     }
 
-    /// The decision on a request that is not new. One that a later request has overtaken is refused, so that their order holds.
+    /// The earlier decision on a retried request; `None` if the request is new. A request that a later one has overtaken is
+    /// refused, to preserve their order.
     pub(super) fn earlier(&self, ticket: Ticket) -> Option<Decision> {
         (ticket.id < self.outcomes.next).then(|| {
             let open = &self.outcomes.open;

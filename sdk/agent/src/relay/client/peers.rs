@@ -98,8 +98,8 @@ impl Client {
         (!self.numbers.contains_key(&number)).then_some(number)
     }
 
-    /// Numbers go round, so that one comes back only after thousands of others: a server keeps the peer that a number stood for for
-    /// ten minutes, and another five (RFC 8656, section 12).
+    /// The next free channel number. Numbers are used in rotation, because a server reserves a number for its peer for ten
+    /// minutes, plus five after expiry (RFC 8656, section 12).
     fn free_number(&mut self) -> Option<u16> {
         for _ in CHANNELS {
             let number = self.next_number;

@@ -42,7 +42,7 @@ impl Membership {
         self.timers.set(Timer::Contacts, Some(until));
     }
 
-    /// A contact is away, or no member. Without any a member founds its cluster.
+    /// Drops a contact that is away or is not a member. A member without contacts founds its own cluster.
     pub(super) fn drop_contact(&mut self, node: &NodeId) {
         if self.contacts.remove(node) {
             self.look_at_quorum();

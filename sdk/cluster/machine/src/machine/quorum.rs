@@ -119,7 +119,8 @@ impl Membership {
         }
         let wanted = Confirmation { version: record.version, roster: self.view.roster() };
         let own = self.view.own().confirmation;
-        // Each confirmation is gossiped to all, so it follows the roster only while the change can end.
+        // Each confirmation is gossiped to all members, so it is updated for a new roster only while all are present and the
+        // change can complete.
         let is_due = own.is_none_or(|own| own.version != wanted.version)
             || own != Some(wanted) && self.view.present() == self.view.registered();
         if is_due {

@@ -17,8 +17,8 @@ use super::samples::{Answer, Averages, Bounds, HOUR_S, Samples};
 
 /// The smallest weight that learning gives a member. The largest is 1.
 const MIN_WEIGHT: f64 = 1.0 / 16.0;
-/// A member that fails this share of the calls more than the best one has half the weight. The share counts squared: at a high
-/// load, a member that fails now and then is worth more than the errors cost.
+/// The excess error rate, compared with the best member, that halves a member's weight. It counts squared: under high load, the
+/// capacity of a member that rarely fails is worth more than its errors cost.
 const HALVING_ERROR_SHARE: f64 = 0.2;
 /// A member with a lowered weight gets a trial call after it has missed its turn so many times.
 const TURNS_PER_TRIAL: usize = 64;

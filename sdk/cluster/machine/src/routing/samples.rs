@@ -75,7 +75,7 @@ pub(super) struct Averages {
     pub(super) latency: Average,
     latency_per_call: Average,
     pub(super) load: Average,
-    /// Of 1 for each failed call and 0 for each other.
+    /// The error rate: a failed call counts as 1, any other as 0.
     pub(super) errors: Average,
 }
 

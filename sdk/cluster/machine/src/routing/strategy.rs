@@ -94,7 +94,7 @@ impl fmt::Debug for Strategy {
 }
 
 impl Strategy {
-    /// `chance` is random, and `turn` rises by one.
+    /// Picks a target. `chance` is a random number, and `turn` increases by one with each call.
     pub(super) fn pick(
         &self,
         now: Instant,
@@ -189,7 +189,7 @@ fn cost(now: Instant, target: &Target, quickest: Duration, weights: &Weights, ha
         Nearness::Datacenter => 2.0,
         Nearness::Elsewhere => 4.0_f64,
     };
-    // The part of a learned slowdown that the present service time shows too counts once.
+    // Do not count a learned slowdown twice if the current service time already shows it.
     let pace = target.pace_now(now, quickest);
     let shown = (pace / quickest.as_micros() as f64).min(handicap.slowdown);
     weights.load * target.load(now).ln()

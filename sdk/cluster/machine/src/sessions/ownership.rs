@@ -294,8 +294,8 @@ impl Sessions {
         }
     }
 
-    /// No other member can own a session if at most one has not answered, or if more than half have. `silent`: besides those that are
-    /// known to be away.
+    /// No other member can own a session if at most one has not answered, or if more than half have. `silent` does not include
+    /// the members that are known to be away.
     pub(super) fn is_sure(&self, silent: usize) -> bool {
         let away = self.hosts.iter().filter(|host| host.presence == Presence::Away).count();
         let missing = away + silent;
