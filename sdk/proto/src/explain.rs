@@ -244,7 +244,7 @@ pub fn sentence(evidence: &Evidence<'_>) -> String {
                 write!(text, "they met directly {} ago, after {elapsed_ms} ms", span(*ago_ms))
             }
             Outcome::Pending => write!(text, "they are being introduced"),
-            Outcome::Relayed => write!(text, "they were met by a relay {} ago", span(*ago_ms)),
+            Outcome::Relayed => write!(text, "they were connected through the relay {} ago", span(*ago_ms)),
             Outcome::Failed if failed == 1 => {
                 write!(text, "an introduction {} ago found no direct path", span(*ago_ms))
             }

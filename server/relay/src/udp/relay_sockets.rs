@@ -29,7 +29,7 @@ impl RelaySocket {
         }
         match system::set_dont_fragment(&self.socket, self.is_ipv6, dont_fragment) {
             Ok(()) => self.dont_fragment = dont_fragment,
-            Err(error) => debug!(%error, "a relay socket does not take how to fragment"),
+            Err(error) => debug!(%error, "failed to set DONT-FRAGMENT on a relay socket"),
         }
     }
 }
