@@ -1,6 +1,7 @@
 //! Tests of the `meetpoint` binary, run as a separate process.
 
 mod config;
+mod documents;
 mod help;
 mod output;
 mod running;

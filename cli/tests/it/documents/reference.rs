@@ -6,10 +6,9 @@ use std::fmt::Write;
 use std::fs;
 
 use clap::builder::ValueRange;
-use clap::{Arg, ArgAction, Command, CommandFactory};
+use clap::{Arg, ArgAction, Command};
 
 use super::root;
-use crate::args::Cli;
 
 /// With this variable, the test writes the document instead of comparing it.
 const UPDATE_VARIABLE: &str = "MEETPOINT_UPDATE";
@@ -124,7 +123,7 @@ fn allowed(path: &[&str], arg: &Arg) -> String {
 fn expected_values(path: &[&str], arg: &Arg) -> Option<String> {
     let invalid = format!("--{}={INVALID_VALUE}", arg.get_long()?);
     let words = ["meetpoint"].iter().chain(path).map(|word| (*word).to_owned()).chain([invalid]);
-    let error = Cli::command().try_get_matches_from(words).err()?;
+    let error = meetpoint_cli::command().try_get_matches_from(words).err()?;
     let source = error.source()?;
     if source.is::<std::num::ParseIntError>() {
         return Some("a number".to_owned());
@@ -221,7 +220,7 @@ fn introduction(command: &Command) -> String {
 }
 
 fn page() -> String {
-    let mut command = Cli::command();
+    let mut command = meetpoint_cli::command();
     command.build();
     let mut page = introduction(&command);
     let everywhere = command.get_arguments().filter(|arg| arg.is_global_set());

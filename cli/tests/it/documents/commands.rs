@@ -1,11 +1,10 @@
 //! Every `meetpoint` command line in a document parses: commands, flags, and values that are not placeholders.
 
+use clap::Command;
 use clap::builder::ValueParser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Command, CommandFactory};
 
 use super::{Document, Line, all};
-use crate::args::Cli;
 
 /// Languages of code blocks that contain shell commands.
 const SHELLS: [&str; 4] = [CONSOLE, "sh", "bash", "shell"];
@@ -159,7 +158,7 @@ fn parse_error(shown: &CommandLine) -> Option<String> {
     let kept = without_ellipses(&shown.words);
     let is_part = !shown.is_whole || kept.len() < shown.words.len();
     let words = [vec!["meetpoint".to_owned()], kept].concat();
-    for command in [lenient(Cli::command()), Cli::command()] {
+    for command in [lenient(meetpoint_cli::command()), meetpoint_cli::command()] {
         let Err(error) = command.try_get_matches_from(&words) else { continue };
         let value = match error.get(ContextKind::InvalidValue) {
             Some(ContextValue::String(value)) => value,
