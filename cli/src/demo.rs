@@ -13,6 +13,7 @@ use meetpoint_lab::Lab;
 
 use crate::args::DemoArgs;
 use crate::exit::Failure;
+use crate::log::target;
 use crate::output;
 use crate::signals::Stop;
 
@@ -113,7 +114,7 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            tracing::warn!(path = %self.0.display(), %error, "could not remove the demo's data");
+            tracing::warn!(target: target::DEMO, path = %self.0.display(), %error, "could not remove the demo's data");
         }
     }
 }

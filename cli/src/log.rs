@@ -1,6 +1,7 @@
 //! The log, written to stderr because stdout is for the output of commands.
 
 mod repeats;
+pub(crate) mod target;
 
 use std::convert::Infallible;
 use std::io::IsTerminal;

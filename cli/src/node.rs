@@ -15,6 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::args::{Discover, NodeArgs, SeedOrUrl};
 use crate::exit::Failure;
+use crate::log::target;
 use crate::secret_file;
 use crate::signals::Stop;
 
@@ -194,7 +195,7 @@ async fn print_events(node: &Node, printer: &EventPrinter) -> Result<(), Failure
         }
         if let Event::Disconnected { retry_in, .. } = &event {
             let reason = node.server_error().unwrap_or_default();
-            tracing::warn!(reason, retry_in_ms = retry_in.as_millis(), "disconnected from the server");
+            tracing::warn!(target: target::NODE, reason, retry_in_ms = retry_in.as_millis(), "disconnected from the server");
         }
         printer.event(&event);
     }
@@ -304,7 +305,7 @@ async fn meet(
             Err(ConnectError::NodeEnded) => return Ok(()),
             // The peer is present but can't be reached, as on its way to another network. Only the first connect has to succeed.
             Err(error) if has_met => {
-                tracing::warn!(%peer, %error, "no path to the peer now; trying again");
+                tracing::warn!(target: target::NODE, %peer, %error, "no path to the peer now; trying again");
                 tokio::time::sleep(RECONNECT_INTERVAL).await;
                 continue;
             }
@@ -316,7 +317,7 @@ async fn meet(
         let outcome = echo_and_ping(&connection, &peer, &printer, interval).await;
         drop(path);
         if let Err(error) = outcome {
-            tracing::warn!(%peer, %error, "the connection ended; waiting for the peer");
+            tracing::warn!(target: target::NODE, %peer, %error, "the connection ended; waiting for the peer");
         }
     }
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use meetpoint::{Event, Events, OpenError, Refusal, ServerUrl, open_stream};
 use tokio::time::sleep_until;
 
+use crate::log::target;
 use crate::stored_login::Login;
 
 /// Shorter outages, such as a restart of the server, are not logged.
@@ -35,7 +36,7 @@ pub(crate) async fn report(mut events: Events, login: &Login) -> Infallible {
         let since = Instant::now();
         let Some((server, is_reported)) = outage(&mut events, login, refusal).await else { break };
         if is_reported {
-            tracing::info!(server, after_s = since.elapsed().as_secs(), "connected to the server again");
+            tracing::info!(target: target::OUTAGE, server, after_s = since.elapsed().as_secs(), "connected to the server again");
         }
     }
     // The node has ended.
@@ -73,16 +74,20 @@ fn is_news(reported: Option<&Cause>, cause: &Cause) -> bool {
 fn log_cause(server: &str, cause: &Cause) {
     match cause {
         Cause::Away(error) => tracing::warn!(
+            target: target::OUTAGE,
             server,
             error,
             "the server is lost: nobody can connect anew until it is back, which this machine goes on trying"
         ),
         Cause::OtherKey => tracing::warn!(
+            target: target::OUTAGE,
             server,
             "the server has another key than this machine knows. If it was set up anew, run `meetpoint invite` there, type its line here, and \
              start this command again. If not, somebody else answers in its place, and is told nothing"
         ),
-        Cause::Refuses(why) => tracing::warn!(server, why, "the server does not admit this machine now"),
+        Cause::Refuses(why) => {
+            tracing::warn!(target: target::OUTAGE, server, why, "the server does not admit this machine now")
+        }
     }
 }
 

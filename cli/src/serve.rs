@@ -9,6 +9,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::args::ServeCommand;
 use crate::exit::{Failure, StopSignal};
 use crate::log::LogFormat;
+use crate::log::target;
 use crate::output;
 use crate::signals::{Hangup, Hangups, Stop};
 use printed::TokenFiles;
@@ -127,8 +128,12 @@ pub(crate) fn allow_many_connections() {
         setrlimit(Resource::RLIMIT_NOFILE, wanted, hard).map(|()| (soft, hard))
     });
     match raised {
-        Ok((soft, hard)) => tracing::debug!(soft, hard, "raised the limit of open files"),
-        Err(error) => tracing::warn!(%error, "could not raise the limit of open files"),
+        Ok((soft, hard)) => {
+            tracing::debug!(target: target::SERVE, soft, hard, "raised the limit of open files")
+        }
+        Err(error) => {
+            tracing::warn!(target: target::SERVE, %error, "could not raise the limit of open files")
+        }
     }
 }
 

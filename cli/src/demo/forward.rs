@@ -11,6 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::exit::Failure;
+use crate::log::target;
 
 /// Pause after a failed accept, because the next one may fail at once for the same reason.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -35,7 +36,7 @@ async fn accept(listener: TcpListener, host: Host, http: SocketAddr) -> Infallib
                 connections.spawn(carry(browser, host.clone(), http));
             }
             Err(error) => {
-                tracing::warn!(%error, "accepting a connection of the browser failed");
+                tracing::warn!(target: target::DEMO_FORWARD, %error, "accepting a connection of the browser failed");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use meetpoint::{Classification, Event, PathInfo, Refusal};
 use serde_json::{Value, json};
 
+use crate::log::target;
 use crate::output;
 
 /// Writes events to stdout, each flushed.
@@ -70,7 +71,7 @@ impl EventPrinter {
                     format!("the cluster is now effectively {effective}")
                 });
             }
-            other => tracing::debug!(event = ?other),
+            other => tracing::debug!(target: target::NODE_PRINTER, event = ?other),
         }
     }
 

@@ -17,6 +17,7 @@ use crate::args::InviteArgs;
 use crate::exit::{Failure, StopSignal};
 use crate::invitation::{self, Guest};
 use crate::join;
+use crate::log::target;
 use crate::output;
 use crate::qr;
 use crate::signals::{Hangups, Stop};
@@ -143,6 +144,7 @@ impl Inviter {
             && let Some(near) = address::near(&self.client).await
         {
             tracing::warn!(
+                target: target::INVITE,
                 url = self.url,
                 "this machine can't reach the server at the invitation's URL, so the other one may need the server's relay (--relay-ip)"
             );

@@ -5,6 +5,7 @@ use meetpoint_server::Info;
 use tokio::task::JoinSet;
 
 use crate::args::{AnnounceArgs, AnnounceBy};
+use crate::log::target;
 
 /// The services in the announcement.
 const CAPABILITIES: [&str; 3] = ["rendezvous", "stun", "turn"];
@@ -29,7 +30,7 @@ pub(super) fn start(args: &AnnounceArgs, info: &Info) -> JoinSet<()> {
                 AnnounceBy::Mdns => announcer.mdns().await,
                 AnnounceBy::Multicast => announcer.multicast().await,
             };
-            tracing::warn!(?by, %error, "the server can't be announced on the LAN");
+            tracing::warn!(target: target::SERVE_ANNOUNCE, ?by, %error, "the server can't be announced on the LAN");
         });
     }
     tasks

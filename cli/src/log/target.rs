@@ -1,0 +1,10 @@
+//! Log targets that don't depend on a module's path. Log lines show them, and users name them in `--log-level`.
+
+pub(crate) const DEMO: &str = "meetpoint_cli::demo";
+pub(crate) const DEMO_FORWARD: &str = "meetpoint_cli::demo::forward";
+pub(crate) const INVITE: &str = "meetpoint_cli::operator::invite";
+pub(crate) const NODE: &str = "meetpoint_cli::node";
+pub(crate) const NODE_PRINTER: &str = "meetpoint_cli::node::printer";
+pub(crate) const OUTAGE: &str = "meetpoint_cli::outage";
+pub(crate) const SERVE: &str = "meetpoint_cli::serve";
+pub(crate) const SERVE_ANNOUNCE: &str = "meetpoint_cli::serve::announce";
