@@ -6,6 +6,7 @@ mod backup;
 mod ca;
 mod cluster;
 mod config;
+mod duration;
 mod identity;
 mod invite;
 mod leases;
@@ -20,6 +21,7 @@ mod relay;
 mod seeds;
 mod serve;
 mod servers;
+pub(crate) mod typed_invitation;
 mod upgrade;
 mod watch;
 

@@ -4,10 +4,11 @@ use std::fmt::Display;
 use std::process::ExitCode;
 
 use meetpoint::Refusal;
+use meetpoint_server::StartError;
 use tracing::{Level, enabled, error};
 
 use crate::log::LogFormat;
-use crate::stderr;
+use crate::log::stderr;
 
 /// No server answered.
 const NO_SERVER: u8 = 4;
@@ -42,6 +43,14 @@ impl Failure {
     /// Exit code 2: bad usage or configuration.
     pub(crate) fn usage(message: impl Display) -> Self {
         Self { code: USAGE, message: message.to_string(), is_temporary: false }
+    }
+
+    /// Exit code 2 if its configuration keeps a server or a seed from starting, else 1.
+    pub(crate) fn not_started(error: StartError) -> Self {
+        match error.exit_code() {
+            USAGE => Self::usage(error),
+            _ => Self::failed(error),
+        }
     }
 
     /// Exit code 3: the cluster rejected the node.

@@ -20,10 +20,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use crate::args::JoinArgs;
+use crate::args::typed_invitation::TypedInvitation;
 use crate::exit::Failure;
 use crate::join;
 use crate::reach::wire;
-use crate::typed_invitation::TypedInvitation;
 
 /// The protocol (ALPN) of these connections.
 pub(crate) const PROTOCOL: &str = "invitation/1";

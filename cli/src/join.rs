@@ -1,4 +1,9 @@
-//! Temporary nodes, with which commands join the cluster.
+//! Joining a cluster: the temporary nodes of commands. The modules below have the login and the contact with its server.
+
+pub(crate) mod home_server;
+pub(crate) mod outage;
+pub(crate) mod own_token;
+pub(crate) mod stored_login;
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -11,9 +16,9 @@ use meetpoint_server::read_secret;
 
 use crate::args::JoinArgs;
 use crate::exit::Failure;
-use crate::home;
-use crate::secret_file;
-use crate::stored_login::{self, Login};
+use crate::input::secret_file;
+use crate::os::home;
+use stored_login::Login;
 
 /// Random characters in the name of a temporary node.
 const NAME_LEN: usize = 8;

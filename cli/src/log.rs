@@ -1,6 +1,9 @@
 //! The log, written to stderr because stdout is for the output of commands.
 
+pub(crate) mod file;
+mod journal;
 mod repeats;
+pub(crate) mod stderr;
 pub(crate) mod target;
 
 use std::convert::Infallible;
@@ -14,7 +17,7 @@ use tracing_subscriber::reload::Handle;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
-use crate::{journal, stderr, terminal};
+use crate::terminal;
 use repeats::Repeats;
 
 /// Format of the log.

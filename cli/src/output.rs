@@ -2,13 +2,17 @@
 //!
 //! A command whose reader has closed the pipe, as in `meetpoint status | head -1`, ends quietly.
 
+pub(crate) mod progress;
+pub(crate) mod qr;
+pub(crate) mod table;
+
 use std::fmt::Display;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 
 use tracing::Level;
 
 use crate::exit::Failure;
-use crate::stderr;
+use crate::log::stderr;
 
 /// Prints lines to stdout.
 ///

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 use meetpoint_proto::SeedAddr;
 
-use crate::duration;
+use super::duration;
 
 /// `meetpoint cluster`.
 #[derive(Debug, Args)]

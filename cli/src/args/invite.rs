@@ -5,9 +5,9 @@ use std::time::Duration;
 use clap::Args;
 use meetpoint_server::invitation::Shell;
 
+use super::duration;
 use super::operator::ClusterArgs;
 use super::reach::Offer;
-use crate::duration;
 
 /// `meetpoint invite`.
 #[derive(Debug, Args)]

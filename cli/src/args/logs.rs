@@ -5,8 +5,8 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Subcommand};
 use meetpoint_server::parse_size;
 
+use super::duration;
 use super::operator::ClusterArgs;
-use crate::duration;
 
 /// `meetpoint log`.
 #[derive(Debug, Args)]

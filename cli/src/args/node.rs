@@ -10,7 +10,7 @@ use meetpoint_proto::name::{NodeName, name_like};
 use meetpoint_proto::text::trim;
 use meetpoint_proto::{ClusterNetwork, NetworkType, SeedAddr};
 
-use crate::duration;
+use super::duration;
 
 /// `meetpoint node`.
 #[derive(Debug, Args)]

@@ -11,7 +11,7 @@ use meetpoint_ingress::{Address, AddressPattern};
 
 use super::operator::ClusterArgs;
 use super::reach::JoinArgs;
-use crate::home::home;
+use crate::os::home::home;
 
 /// `meetpoint link`.
 #[derive(Debug, Args)]
@@ -22,7 +22,7 @@ pub(crate) struct LinkArgs {
     #[arg(value_name = "OFFER", required_unless_present = "revoke_all")]
     pub(crate) offer: Option<String>,
     /// How long the link is valid, as in 30m, 12h or 7d.
-    #[arg(long = "for", value_name = "TIME", default_value = "24h", value_parser = crate::duration::parse)]
+    #[arg(long = "for", value_name = "TIME", default_value = "24h", value_parser = crate::args::duration::parse)]
     pub(crate) lifetime: Duration,
     /// End all links to the offers of this machine, and cut their visitors off.
     #[arg(long, conflicts_with = "offer")]

@@ -10,9 +10,9 @@ use meetpoint_ingress::AcmeDirectory;
 use meetpoint_proto::name::{NodeName, is_same_name};
 use serde::{Deserialize, Serialize};
 
+use super::typed_invitation::TypedInvitation;
 use super::{Published, PublishedWith};
-use crate::home::home;
-use crate::typed_invitation::TypedInvitation;
+use crate::os::home::home;
 
 /// The server that a command joins at, with the credentials.
 #[derive(Debug, Clone, Args)]

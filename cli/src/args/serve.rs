@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use meetpoint::sources::MulticastGroup;
 use meetpoint_server::ServeArgs;
 
-use crate::duration;
+use super::duration;
 
 /// `meetpoint serve`.
 #[derive(Debug, Args)]

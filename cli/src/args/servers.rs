@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
+use super::duration;
 use super::operator::ServerArgs;
-use crate::duration;
 
 /// `meetpoint servers`.
 #[derive(Debug, Args)]

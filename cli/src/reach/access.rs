@@ -18,8 +18,8 @@ use super::stream::Stream;
 use super::up::own_key;
 use crate::args::GuestArgs;
 use crate::exit::Failure;
-use crate::home;
 use crate::join;
+use crate::os::home;
 use crate::output;
 
 /// Timeout for a server to admit the temporary node.

@@ -14,8 +14,8 @@ use super::manage::Machines;
 use super::wire::{self, Answer, Ask};
 use crate::args::{GuestArgs, OffersArgs};
 use crate::exit::Failure;
-use crate::operator::table::Table;
 use crate::output;
+use crate::output::table::Table;
 
 /// Most machines that are queried concurrently.
 const MAX_CONCURRENT_QUERIES: usize = 16;

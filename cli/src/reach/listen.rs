@@ -21,9 +21,9 @@ use super::{ACCEPT_RETRY_DELAY, forward, proxy, udp};
 use crate::args::{GuestArgs, Target};
 use crate::exit::Failure;
 use crate::join;
-use crate::outage;
+use crate::join::outage;
+use crate::os::signals::Stop;
 use crate::output;
-use crate::signals::Stop;
 
 /// A port of this machine.
 pub(super) enum Listener {

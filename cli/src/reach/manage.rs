@@ -18,8 +18,8 @@ use super::service;
 use crate::args::{JoinArgs, LinkArgs, OfferArgs, UpArgs};
 use crate::exit::Failure;
 use crate::join;
+use crate::join::stored_login::Login;
 use crate::output;
-use crate::stored_login::Login;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

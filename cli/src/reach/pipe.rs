@@ -11,7 +11,7 @@ use super::splice::{Ended, Output, Side, splice};
 use super::wire::{self, Ask};
 use crate::args::{PipeArgs, Target};
 use crate::exit::Failure;
-use crate::signals::Stop;
+use crate::os::signals::Stop;
 use crate::terminal;
 
 /// Runs until both directions have ended. In a terminal, input ends when the offer's output does.

@@ -19,8 +19,8 @@ use super::stream::Stream;
 use super::{requests, socks};
 use crate::args::{ProxyArgs, Target};
 use crate::exit::Failure;
+use crate::os::limits::allow_many_connections;
 use crate::output;
-use crate::serve::allow_many_connections;
 
 /// The suffix of host names that stand for nodes.
 const HOST_SUFFIX: &str = ".meet";

@@ -17,9 +17,9 @@ use meetpoint_proto::name::{NodeName, is_same_name};
 use super::list::{Machine, machines};
 use crate::args::SshConfigArgs;
 use crate::exit::Failure;
-use crate::home;
+use crate::os::home;
+use crate::os::program;
 use crate::output;
-use crate::program;
 use own_entries::{Claim, OwnEntries};
 
 /// The offer that is an SSH server.

@@ -24,14 +24,14 @@ use super::stream::Framing;
 use super::{SESSION_TIMEOUT, answer, service, udp};
 use crate::args::UpArgs;
 use crate::exit::Failure;
-use crate::home;
 use crate::join;
-use crate::login;
-use crate::outage;
+use crate::join::outage;
+use crate::join::stored_login::{self, Login};
+use crate::os::home;
+use crate::os::hostname::machine_name;
+use crate::os::limits::allow_many_connections;
+use crate::os::signals::Stop;
 use crate::output;
-use crate::serve::allow_many_connections;
-use crate::signals::Stop;
-use crate::stored_login::{self, Login};
 
 /// With `--keep-trying`: the delay after the first refusal. It doubles after each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(60);
@@ -47,7 +47,7 @@ pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
     }
     if args.name.is_none() {
         let remembered = stored_login::remembered()?.and_then(|login| login.name);
-        args.name = Some(remembered.unwrap_or_else(login::machine_name));
+        args.name = Some(remembered.unwrap_or_else(machine_name));
     }
     let table = Arc::new(OfferTable::new(&args)?);
     if args.install {

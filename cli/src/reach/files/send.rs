@@ -22,9 +22,9 @@ use super::{
 };
 use crate::args::SendFilesArgs;
 use crate::exit::Failure;
+use crate::os::signals::Stop;
 use crate::output;
-use crate::progress::Progress;
-use crate::signals::Stop;
+use crate::output::progress::Progress;
 
 /// Most files in one list, so that the answer stays within the limit of a list: it has a SHA-256 for each, in decimal numbers.
 const MAX_FILES: usize = 90_000;

@@ -18,7 +18,7 @@ use super::{Greeting, LentListener, Reply, Request, handover, socket};
 use crate::args::GuestArgs;
 use crate::exit::Failure;
 use crate::join;
-use crate::stored_login::Login;
+use crate::join::stored_login::Login;
 
 /// A client of the node of `meetpoint up`.
 pub(in crate::reach) struct Client {

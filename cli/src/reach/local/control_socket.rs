@@ -18,8 +18,8 @@ use super::super::manage::Manager;
 use super::super::splice::{Ended, Side, splice};
 use super::super::{ACCEPT_RETRY_DELAY, wire};
 use super::{Greeting, Reply, Request, handover, socket};
-use crate::home;
-use crate::stored_login::Login;
+use crate::join::stored_login::Login;
+use crate::os::home;
 
 /// Most warnings that are queued for a command. Further ones are dropped.
 const MAX_WARNINGS: usize = 16;

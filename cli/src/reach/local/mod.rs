@@ -20,8 +20,8 @@ use sha2::{Digest as _, Sha256};
 
 use super::listen::Destination;
 use super::manage::Question;
-use crate::home;
-use crate::stored_login::Login;
+use crate::join::stored_login::Login;
+use crate::os::home;
 
 pub(super) use client::{Client, StreamOutcome};
 pub(super) use control_socket::ControlSocket;

@@ -7,7 +7,7 @@ use meetpoint_ingress::{AccessKeys, Address, MAX_PUBLICATIONS, Mode, Offered, Pu
 use meetpoint_proto::name::is_same_name;
 
 use crate::args::{PublishOption, Published, PublishedWith};
-use crate::secret_file;
+use crate::input::secret_file;
 
 /// The flags that say what is published.
 #[derive(Debug, Clone, Default)]

@@ -11,7 +11,7 @@ use meetpoint_ingress::Vault;
 use meetpoint_io::file::{self, Mode};
 use parking_lot::Mutex;
 
-use crate::home;
+use crate::os::home;
 
 /// No host name has a space.
 const SECRET_ENTRY: &str = "link secret";

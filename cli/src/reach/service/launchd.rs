@@ -11,7 +11,7 @@ use super::settings::{self, Settings};
 use super::unix::{remove, run, write};
 use super::{FLAG, Manager, NAME, POLL_INTERVAL};
 use crate::exit::Failure;
-use crate::home;
+use crate::os::home;
 use crate::output;
 
 /// Timeout for launchd to forget a job. Until then it refuses another one of the same label.

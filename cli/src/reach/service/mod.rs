@@ -29,12 +29,11 @@ use super::local::Client;
 use super::manage;
 use crate::args::UpArgs;
 use crate::exit::Failure;
-use crate::home;
 use crate::join;
-use crate::log::LogFormat;
-use crate::log_file;
+use crate::log::{self, LogFormat};
+use crate::os::home;
+use crate::os::program;
 use crate::output;
-use crate::program;
 use settings::Settings;
 #[cfg(unix)]
 use unix as system;
@@ -146,7 +145,7 @@ pub(crate) fn host(file: &Path, run: fn(Vec<OsString>) -> ExitCode) -> ExitCode 
         Err(error) => return Failure::usage(home::unusable(file, &error)).report(LogFormat::Text),
     };
     home::set_folder(folder);
-    log_file::set(log);
+    log::file::set(log);
     let args = ["meetpoint".to_owned()].into_iter().chain(words).map(OsString::from).collect();
     system::host(Box::new(move || run(args)))
 }

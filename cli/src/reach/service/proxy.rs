@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use meetpoint_io::proxy::Variables;
 
 use crate::exit::Failure;
-use crate::{home, stored_login};
+use crate::join::stored_login;
+use crate::os::home;
 
 fn file() -> Option<PathBuf> {
     home::folder().map(|folder| folder.join("proxy.json"))

@@ -6,8 +6,9 @@ use meetpoint_server::{Origin, Seed, SeedArgs, Setting};
 
 use super::{Manager, remove, system};
 use crate::exit::Failure;
-use crate::serve::refused;
-use crate::{home, output, program};
+use crate::os::home;
+use crate::os::program;
+use crate::output;
 
 fn manager() -> Result<Box<dyn Manager + Send>, Failure> {
     system::seed_manager(home::folder().ok_or_else(home::missing)?).ok_or_else(|| {
@@ -31,10 +32,10 @@ pub(crate) fn install(mut args: SeedArgs, settings: &[Setting]) -> Result<(), Fa
     {
         words.extend(values.iter().map(|value| format!("--{name}={value}")));
     }
-    Seed::check(&args).map_err(refused)?;
+    Seed::check(&args).map_err(Failure::not_started)?;
     // A seed that runs has locked its data directory.
     manager.uninstall()?;
-    Seed::store_invitation(&args).map_err(refused)?;
+    Seed::store_invitation(&args).map_err(Failure::not_started)?;
     manager.install(&program::path()?, words)?;
     output::print(format_args!(
         "the seed is started, also after a restart of this machine: see {}",

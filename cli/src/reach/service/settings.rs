@@ -9,7 +9,7 @@ use meetpoint_io::file::{self, Mode, folder_of};
 use serde::{Deserialize, Serialize};
 
 use crate::exit::Failure;
-use crate::home;
+use crate::os::home;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Settings {

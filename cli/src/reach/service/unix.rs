@@ -13,9 +13,9 @@ use super::launchd::Launchd;
 use super::openrc::OpenRc;
 use super::systemd::{Systemd, UP, Unit};
 use crate::exit::Failure;
-use crate::home;
+use crate::os::home;
+use crate::os::program;
 use crate::output;
-use crate::program;
 
 /// The manager of this machine, for the user with this configuration folder.
 pub(super) fn manager(folder: PathBuf) -> Result<Box<dyn Manager + Send>, Failure> {

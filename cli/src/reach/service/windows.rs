@@ -24,8 +24,8 @@ use super::settings::{self, Settings};
 use super::{DESCRIPTION, FLAG, Manager, NAME, POLL_INTERVAL};
 use crate::exit::Failure;
 use crate::log::LogFormat;
-use crate::program;
-use crate::signals;
+use crate::os::program;
+use crate::os::signals;
 
 const ERROR_ACCESS_DENIED: i32 = 5;
 const ERROR_SERVICE_ALREADY_RUNNING: i32 = 1056;

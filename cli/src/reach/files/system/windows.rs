@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use meetpoint_io::file::{Mode, create_private_folder};
 
 use super::names::{for_windows, spell};
-use crate::home;
+use crate::os::home;
 
 /// The bits of a mode that let others than the owner read.
 const READABLE_BY_OTHERS: u32 = 0o044;

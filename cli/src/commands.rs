@@ -1,0 +1,14 @@
+//! The commands, one module each. `operator` has those that call a server's REST interface. Commands about offers are in `reach`.
+
+pub(crate) mod ca;
+pub(crate) mod cluster;
+pub(crate) mod config;
+pub(crate) mod demo;
+pub(crate) mod login;
+pub(crate) mod netcheck;
+pub(crate) mod node;
+pub(crate) mod operator;
+pub(crate) mod ping;
+pub(crate) mod seed;
+pub(crate) mod serve;
+pub(crate) mod upgrade;

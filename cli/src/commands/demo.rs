@@ -1,0 +1,120 @@
+//! `meetpoint demo`: a private cluster becomes public by a seed, on this one machine.
+//!
+//! As root on Linux, it creates a small internet of network namespaces, with an office and a home behind port-restricted NATs.
+//! Elsewhere everything runs on loopback, and the demo says what that does not show. Server and nodes are separate
+//! processes of this binary.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use meetpoint_lab::Lab;
+
+use crate::args::DemoArgs;
+use crate::exit::Failure;
+use crate::log::target;
+use crate::os::signals::Stop;
+use crate::output;
+
+mod forward;
+mod node;
+mod server;
+mod story;
+mod timeline;
+
+use story::Processes;
+use timeline::Timeline;
+
+/// Runs the demo until Ctrl-C (or, with `--once`, until its last step).
+pub(crate) async fn run(args: &DemoArgs) -> Result<(), Failure> {
+    let mut stop = Stop::new()?;
+    let stopping = Arc::new(AtomicBool::new(false));
+    let timeline = Timeline::new(Arc::clone(&stopping));
+    let loopback = args.loopback;
+    // The lab and the child processes are created, watched and removed by blocking code.
+    let mut running = tokio::task::spawn_blocking(move || start(&timeline, loopback));
+    let running = tokio::select! {
+        running = &mut running => running,
+        _ = stop.wait() => {
+            stopping.store(true, Ordering::Relaxed);
+            running.await
+        }
+    };
+    let running = running.map_err(|error| Failure::failed(format!("the demo failed: {error}")))??;
+    if !args.once && !stopping.load(Ordering::Relaxed) {
+        let server = &running.processes.server;
+        let (ui, forwarding) = forward::open(server.host.clone(), server.http).await?;
+        let token = server.admin_token_file();
+        output::print(format!(
+            "\nThe server's API is at http://{ui}/docs (Ctrl-C ends the demo).\nIts admin token is in {}",
+            token.display()
+        ))?;
+        tokio::select! {
+            _ = stop.wait() => {}
+            never = forwarding => match never {},
+        }
+    }
+    tokio::task::spawn_blocking(move || drop(running)).await.map_err(Failure::failed)
+}
+
+/// Everything that must exist as long as the demo. Dropped in this order: the processes, the namespaces, the files.
+struct Running {
+    processes: Processes,
+    _lab: Option<Lab>,
+    _scratch: Scratch,
+}
+
+fn start(timeline: &Timeline, loopback: bool) -> Result<Running, Failure> {
+    let scratch = Scratch::new()?;
+    let data = scratch.path().join("data");
+    let mut lab = if loopback { None } else { build_lab()? };
+    let processes = match &mut lab {
+        Some(lab) => story::behind_nats(timeline, lab, data)?,
+        None => story::on_loopback(timeline, data)?,
+    };
+    Ok(Running { processes, _lab: lab, _scratch: scratch })
+}
+
+/// Creates the lab. `None` if this machine does not support network namespaces.
+fn build_lab() -> Result<Option<Lab>, Failure> {
+    match Lab::new() {
+        Ok(lab) => Ok(Some(lab)),
+        Err(reason) if reason.is_unavailable() => {
+            output::print(format!("No NATs in this demo: {reason}"))?;
+            Ok(None)
+        }
+        Err(error) => Err(Failure::failed(error)),
+    }
+}
+
+/// A directory for the demo's data, removed at the end.
+struct Scratch(PathBuf);
+
+impl Scratch {
+    fn new() -> Result<Self, Failure> {
+        // A killed demo leaves its directory behind, and may have had the same process id.
+        let mut attempt = 0;
+        loop {
+            let name = format!("meetpoint-demo-{}-{attempt}", std::process::id());
+            let path = std::env::temp_dir().join(name);
+            match std::fs::create_dir(&path) {
+                Ok(()) => return Ok(Self(path)),
+                Err(error) if error.kind() == ErrorKind::AlreadyExists && attempt < 100 => attempt += 1,
+                Err(error) => return Err(Failure::failed(format!("{}: {error}", path.display()))),
+            }
+        }
+    }
+
+    fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        if let Err(error) = std::fs::remove_dir_all(&self.0) {
+            tracing::warn!(target: target::DEMO, path = %self.0.display(), %error, "could not remove the demo's data");
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! `meetpoint tokens rotate-admin`, `rotate-viewer` and `drop-replaced`: replaces the tokens of the REST interface.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use meetpoint_io::file::{AtomicFile, Mode, folder_of};
+use meetpoint_server::{date, give_to_owner_of, read_secret};
+use serde_json::{Value, json};
+
+use super::client::{Access, Client};
+use super::{show, text};
+use crate::args::{ApiRole, OverlapArgs, ServerArgs};
+use crate::exit::Failure;
+
+impl ApiRole {
+    const fn as_str(self) -> &'static str {
+        match self {
+            Self::Admin => "admin",
+            Self::Viewer => "viewer",
+        }
+    }
+}
+
+/// Replaces a token, and writes the new one to the file, which may be the server's own.
+pub(super) async fn rotate(
+    server: &ServerArgs,
+    role: ApiRole,
+    overlap: &OverlapArgs,
+    file: Option<&Path>,
+) -> Result<(), Failure> {
+    let path = format!("/v1/api-tokens/{}", role.as_str());
+    let client = Client::new(server, Access::Change)?;
+    let made = client.post(&path, &json!({ "overlap_s": overlap.overlap })).await?;
+    let Some(file) = file else {
+        return show(server, &made, || text(&made, "value"));
+    };
+    let token = text(&made, "value");
+    if let Err(error) = put(file, &token) {
+        // The server shows the token only once, so it is printed here.
+        let fate = match show(server, &made, || token) {
+            Ok(()) => "the new token was printed instead",
+            Err(_) => "the new token is lost: replace it again",
+        };
+        return Err(Failure::failed(format!("{}: {error}; {fate}", file.display())));
+    }
+    let (role, until) = (role.as_str(), made["before_until_unix_ms"].clone());
+    let result = json!({ "role": role, "file": file.display().to_string(), "before_until_unix_ms": until });
+    show(server, &result, || match &until {
+        Value::Null => format!("wrote the new {role} token to {}", file.display()),
+        until => format!(
+            "wrote the new {role} token to {}; the old one is accepted until {}",
+            file.display(),
+            date::utc(until.as_i64().unwrap_or_default())
+        ),
+    })
+}
+
+/// Ends the overlap: the replaced token is no longer accepted.
+pub(super) async fn drop_replaced(server: &ServerArgs, role: ApiRole) -> Result<(), Failure> {
+    let role = role.as_str();
+    Client::new(server, Access::Change)?.delete(&format!("/v1/api-tokens/{role}/before")).await?;
+    show(server, &json!({ "role": role, "dropped": true }), || format!("dropped the old {role} token"))
+}
+
+/// Writes the token with mode 0600, by renaming a complete file. The server has already written its own file.
+fn put(file: &Path, token: &str) -> io::Result<()> {
+    if read_secret(file).is_ok_and(|text| text == token) {
+        return Ok(());
+    }
+    let mut new = AtomicFile::create(file, "new", Mode::Private)?;
+    give_to_owner_of(new.as_file(), if file.exists() { file } else { folder_of(file) })?;
+    new.write_all(format!("{token}\n").as_bytes())?;
+    new.commit()
+}

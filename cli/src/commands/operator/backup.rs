@@ -1,0 +1,229 @@
+//! `meetpoint backup` and `meetpoint restore`.
+
+use std::io::{self, IsTerminal as _, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use data_encoding::BASE64;
+use meetpoint_io::file::{AtomicFile, Mode};
+use meetpoint_io::http::Method;
+use meetpoint_server::{BackupError, BackupInfo, date, is_of_server, restore, verify_backup};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tokio::io::AsyncReadExt as _;
+
+use super::client::{Access, Client};
+use super::{print, show, size};
+use crate::args::{BackupArgs, RestoreArgs};
+use crate::exit::Failure;
+use crate::os::signals::Stop;
+use crate::output::progress::Progress;
+
+/// The name of standard input and output.
+const PIPE: &str = "-";
+/// Bytes that are read at once from standard input.
+const CHUNK_BYTES: usize = 64 * 1024;
+/// Timeout for the head of the response. The server creates the whole backup before it; its own limit is the same.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(600);
+/// Timeout between two pieces of the body. The server's own limit is shorter.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// `meetpoint backup`.
+pub(crate) async fn backup(args: BackupArgs) -> Result<(), Failure> {
+    let mut stop = Stop::new()?;
+    let is_piped = args.file == Path::new(PIPE);
+    let target = match is_piped {
+        true if io::stdout().is_terminal() => {
+            return Err(Failure::usage("a backup is no text for a terminal: name a FILE, or pipe it on"));
+        }
+        true => args.file.clone(),
+        false => target(&args.file, args.force)?,
+    };
+    let client = Client::new(&args.server, Access::Change)?;
+    let (info, bytes) = tokio::select! {
+        outcome = fetch(&client, &target) => outcome?,
+        signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted; nothing was written")),
+    };
+    if is_piped {
+        return Ok(());
+    }
+    let file = args.file.display().to_string();
+    let mut result = describe(&info);
+    (result["file"], result["bytes"]) = (json!(file), json!(bytes));
+    show(&args.server, &result, || {
+        format!(
+            "{file} is a verified backup, of {}.\n{}\nWhoever has it can be this server and its clusters: keep it like private keys.",
+            size(bytes),
+            text(&info)
+        )
+    })
+}
+
+/// The path to write the backup to, with a link resolved, since it may lead to another disk. Only a regular file is replaced, and never one
+/// of a server's own.
+fn target(file: &Path, force: bool) -> Result<PathBuf, Failure> {
+    let target = if file.is_symlink() { file.canonicalize() } else { Ok(file.to_owned()) };
+    let why = match (&target, std::fs::metadata(file)) {
+        (Err(_), _) => "is a link to a file that is not there; is its disk mounted?",
+        (_, Ok(meta)) if meta.is_dir() => "is a directory; name a file in it",
+        (_, Ok(meta)) if !meta.is_file() => "is not a regular file; - is standard output",
+        (Ok(target), _) if is_of_server(target) => {
+            "belongs to a server, which would lose it; name a file elsewhere"
+        }
+        (_, Ok(_)) if !force => "exists already; use --force to overwrite it, or another FILE",
+        (Ok(target), _) => return Ok(target.clone()),
+    };
+    Err(Failure::usage(format!("{} {why}", file.display())))
+}
+
+/// A temporary file for a backup that passes through a pipe, since a backup is verified as a whole. It is never committed.
+fn piped_part() -> io::Result<AtomicFile> {
+    let target = std::env::temp_dir().join(format!("meetpoint-{}.backup", std::process::id()));
+    AtomicFile::create(&target, "part", Mode::Private)
+}
+
+/// Downloads and verifies the backup, and then gives the file its name, or writes it to standard output.
+async fn fetch(client: &Client, file: &Path) -> Result<(BackupInfo, u64), Failure> {
+    let progress = Progress::new();
+    progress.tell("waiting for the server", 0, 0);
+    let at = |error: io::Error| Failure::failed(format!("{}: {error}; nothing was written", file.display()));
+    let is_piped = file == Path::new(PIPE);
+    let mut part =
+        if is_piped { piped_part() } else { AtomicFile::create(file, "part", Mode::Private) }.map_err(at)?;
+    let mut answer = client.open(Method::POST, "/v1/backup", &[], HEAD_TIMEOUT).await?;
+    let total = answer.header("content-length").and_then(|text| text.parse().ok()).unwrap_or(0);
+    let digest = answer.header("repr-digest").map(str::to_owned);
+    let (mut hasher, mut done) = (Sha256::new(), 0);
+    loop {
+        let piece = tokio::time::timeout(PIECE_TIMEOUT, answer.chunk()).await;
+        let piece = piece.map_err(|_| Failure::failed("the server stopped sending; nothing was written"))?;
+        let broken =
+            |error| Failure::failed(format!("the download was interrupted: {error}; nothing was written"));
+        let Some(piece) = piece.map_err(broken)? else { break };
+        hasher.update(&piece);
+        part.write_all(&piece).map_err(at)?;
+        done += piece.len() as u64;
+        progress.tell("receiving", done, total);
+    }
+    let expected = format!("sha-256=:{}:", BASE64.encode(&hasher.finalize()));
+    if digest.as_deref() != Some(&*expected) || done != total {
+        return Err(Failure::failed("the backup was damaged in transit; nothing was written"));
+    }
+    progress.tell("checking", 0, 0);
+    let info = verify_backup(part.path()).await.map_err(Failure::failed)?;
+    if is_piped {
+        let copied =
+            std::fs::File::open(part.path()).and_then(|mut part| io::copy(&mut part, &mut io::stdout()));
+        copied
+            .and_then(|_| io::stdout().flush())
+            .map_err(|error| Failure::failed(format!("standard output: {error}")))?;
+    } else {
+        part.commit().map_err(at)?;
+    }
+    Ok((info, done))
+}
+
+/// `meetpoint restore`.
+pub(crate) async fn restore_file(mut args: RestoreArgs) -> Result<(), Failure> {
+    let mut stop = Stop::new()?;
+    let mut piped = None;
+    if args.file == Path::new(PIPE) {
+        let part = tokio::select! {
+            part = read_pipe() => part,
+            signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted; nothing was changed")),
+        };
+        let part = part.map_err(|error| Failure::failed(format!("standard input: {error}")))?;
+        args.file = part.path().to_owned();
+        piped = Some(part);
+    }
+    let outcome = restore_from(&args, &mut stop).await;
+    drop(piped);
+    outcome
+}
+
+async fn read_pipe() -> io::Result<AtomicFile> {
+    let (mut part, mut input, mut chunk) = (piped_part()?, tokio::io::stdin(), vec![0; CHUNK_BYTES]);
+    loop {
+        match input.read(&mut chunk).await? {
+            0 => return Ok(part),
+            len => part.write_all(&chunk[..len])?,
+        }
+    }
+}
+
+async fn restore_from(args: &RestoreArgs, stop: &mut Stop) -> Result<(), Failure> {
+    let progress = Progress::new();
+    if args.verify {
+        progress.tell("checking", 0, 0);
+        let info = tokio::select! {
+            outcome = verify_backup(&args.file) => outcome.map_err(Failure::failed)?,
+            signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted before the end of the check")),
+        };
+        drop(progress);
+        return print(args.json, &describe(&info), || {
+            format!("{} is intact.\n{}", args.file.display(), text(&info))
+        });
+    }
+    let work =
+        restore(&args.file, &args.data, args.force, |stage, done, total| progress.tell(stage, done, total));
+    let restored = tokio::select! {
+        outcome = work => outcome.map_err(refused)?,
+        signal = stop.wait() => return Err(Failure::stopped(signal, "interrupted; nothing was changed")),
+    };
+    drop(progress);
+    let (data, info) = (args.data.display(), &restored.info);
+    let mut result = describe(info);
+    result["data"] = json!(data.to_string());
+    result["kept"] = json!(restored.kept.as_ref().map(|kept| kept.display().to_string()));
+    print(args.json, &result, || {
+        let further = match &restored.kept {
+            Some(kept) => format!("The old files are in {}.", kept.display()),
+            None => "Does the server run on that it was made of? Stop it first: both have the same keys and nodes.".to_owned(),
+        };
+        format!("{data} is restored.\n{}\n{further}", text(info))
+    })
+}
+
+fn refused(error: BackupError) -> Failure {
+    match error {
+        BackupError::Occupied { .. } => Failure::usage(error),
+        error => Failure::failed(error),
+    }
+}
+
+fn describe(info: &BackupInfo) -> Value {
+    let counts: serde_json::Map<_, _> =
+        info.counts.iter().map(|(what, count)| ((*what).to_owned(), json!(count))).collect();
+    json!({
+        "made_unix_ms": info.made_unix_ms,
+        "server_version": info.server_version,
+        "schema": info.schema,
+        "fingerprint": info.fingerprint,
+        "audit_head": info.audit_head.to_string(),
+        "files": info.files,
+        "counts": counts,
+        "entries": info.entries,
+    })
+}
+
+fn text(info: &BackupInfo) -> String {
+    let counts = info.counts.iter().filter(|(_, count)| *count > 0);
+    let counted = |(what, count): &(&str, i64)| {
+        let what = what.replace('_', " ");
+        format!("{count} {}", if *count == 1 { what.trim_end_matches('s') } else { &what })
+    };
+    let entries = match info.entries {
+        0 => None,
+        1 => Some("1 entry of a log or kept message".to_owned()),
+        entries => Some(format!("{entries} entries of logs and kept messages")),
+    };
+    let counts: Vec<String> = counts.map(counted).chain(entries).collect();
+    format!(
+        "It was made at {} by meetpoint {}, and has {}.\nTo compare: certificate {}, audit log {}",
+        date::utc(info.made_unix_ms),
+        info.server_version,
+        counts.join(", "),
+        info.fingerprint,
+        info.audit_head,
+    )
+}

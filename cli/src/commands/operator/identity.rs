@@ -1,0 +1,194 @@
+//! `meetpoint secrets` and `meetpoint revocations`.
+
+use meetpoint_proto::NodeId;
+use meetpoint_proto::url::segment;
+use serde_json::{Value, json};
+
+use super::client::{Access, Client};
+use super::{PAGE_SIZE, named, show, text};
+use crate::args::{
+    ClusterArgs, ClusterSecretsArgs, ClusterSecretsCommand, RevocationsArgs, RevocationsCommand, ServerArgs,
+};
+use crate::exit::Failure;
+use crate::input::secret_file;
+use crate::output::table::Table;
+
+/// `meetpoint secrets`.
+pub(crate) async fn secrets(args: ClusterSecretsArgs) -> Result<(), Failure> {
+    match args.command {
+        ClusterSecretsCommand::Create { at: ClusterArgs { server, cluster }, secret_file } => {
+            let secret = secret_file::read_given("--secret-file", secret_file.as_deref())?;
+            let path = path(&cluster, "secrets");
+            let added =
+                Client::new(&server, Access::Change)?.post(&path, &json!({ "secret": secret })).await?;
+            show(&server, &added, || match added["value"].as_str() {
+                Some(made) => made.to_owned(),
+                None => format!("added secret {}", text(&added["secret"], "id")),
+            })?;
+        }
+        ClusterSecretsCommand::List { at: ClusterArgs { server, cluster } } => {
+            let list = Client::new(&server, Access::Read)?.get(&path(&cluster, "secrets")).await?;
+            let list = list["items"].clone();
+            show(&server, &list, || table(&list, &["ID", "CREATED"], ["id", "created_unix_ms"]))?;
+        }
+        ClusterSecretsCommand::Remove { at: ClusterArgs { server, cluster }, id } => {
+            let path = format!("{}/{}", path(&cluster, "secrets"), segment(&id));
+            Client::new(&server, Access::Change)?.delete(&path).await?;
+            show(&server, &json!({ "id": id, "removed": true }), || format!("removed {id}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// `meetpoint revocations`.
+pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
+    match args.command {
+        RevocationsCommand::List { at: ClusterArgs { server, cluster } } => {
+            let list =
+                Client::new(&server, Access::Read)?.list(&path(&cluster, "revocations"), PAGE_SIZE).await?;
+            let list = Value::Array(list);
+            show(&server, &list, || table(&list, &["NAME", "REMOVED"], ["name", "revoked_unix_ms"]))?;
+        }
+        RevocationsCommand::Add { at: ClusterArgs { server, cluster }, id } => {
+            if id.parse::<NodeId>().is_ok() {
+                let path = format!("{}/{}", path(&cluster, "nodes"), segment(&id));
+                Client::new(&server, Access::Change)?.delete(&path).await?;
+                return show(&server, &json!({ "id": id, "removed": true }), || format!("removed {id}"));
+            }
+            let locked = LockOut::new(&server, &cluster).await?.run(&id).await?;
+            show(&server, &locked.json(&id), || locked.text(&id))?;
+        }
+        RevocationsCommand::Lift { at: ClusterArgs { server, cluster }, id } => {
+            let client = Client::new(&server, Access::Change)?;
+            let list = client.list(&path(&cluster, "revocations"), PAGE_SIZE).await?;
+            // The server's error explains a malformed id.
+            let found = named(&list, &id).map_or_else(|_| id.clone(), |entry| text(entry, "id"));
+            client.delete(&format!("{}/{}", path(&cluster, "revocations"), segment(&found))).await?;
+            show(&server, &json!({ "id": found, "lifted": true }), || format!("{id} can join again"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Locks a machine out: its node, its tokens, and all other keys that came by a token of its own. Of a token that others share, only the
+/// temporary nodes of commands are removed too.
+struct LockOut {
+    client: Client,
+    cluster: String,
+    nodes: Vec<Value>,
+    tokens: Vec<Value>,
+}
+
+/// The nodes and tokens that were locked out, and the machines that were not.
+#[derive(Default)]
+struct LockedOut {
+    /// Ids of the nodes.
+    nodes: Vec<String>,
+    /// Ids of the tokens.
+    tokens: Vec<String>,
+    /// Names of the machine's further lasting keys.
+    aliases: Vec<String>,
+    /// Names of other machines that joined with the same tokens. They remain members.
+    others: Vec<String>,
+}
+
+impl LockOut {
+    async fn new(server: &ServerArgs, cluster: &str) -> Result<Self, Failure> {
+        let client = Client::new(server, Access::Change)?;
+        let nodes = client.list(&path(cluster, "nodes"), PAGE_SIZE).await?;
+        let tokens = client.list(&path(cluster, "join-tokens"), PAGE_SIZE).await?;
+        Ok(Self { client, cluster: cluster.to_owned(), nodes, tokens })
+    }
+
+    async fn run(&self, word: &str) -> Result<LockedOut, Failure> {
+        let node = named(&self.nodes, word).ok();
+        let came_by = node.and_then(|node| node["join_token"].as_str());
+        // An invited machine's token has the machine's name.
+        let is_its = |token: &&Value| {
+            (token["state"] != "revoked" || token["machine"] == true)
+                && (token["id"].as_str() == came_by
+                    || token["label"].as_str().is_some_and(|label| label.eq_ignore_ascii_case(word)))
+        };
+        let mut locked = LockedOut::default();
+        let mut own = Vec::new();
+        // The tokens are revoked first, so that no node joins with them meanwhile.
+        for token in self.tokens.iter().filter(is_its) {
+            let id = text(token, "id");
+            if token["machine"] == true {
+                // The server also finds the keys that have joined since the list was read.
+                self.client
+                    .delete(&format!("{}/{}/nodes", path(&self.cluster, "join-tokens"), segment(&id)))
+                    .await?;
+                own.push(id.clone());
+            } else {
+                self.delete("join-tokens", &id).await?;
+            }
+            locked.tokens.push(id);
+        }
+        let is_own = |node: &Value| own.contains(&text(node, "join_token"));
+        let by_tokens = self.nodes.iter().filter(|other| locked.tokens.contains(&text(other, "join_token")));
+        let (further, others): (Vec<&Value>, Vec<&Value>) = by_tokens
+            .filter(|other| Some(*other) != node)
+            .partition(|other| is_own(other) || other["ephemeral"] == true);
+        locked.aliases =
+            further.iter().filter(|key| key["ephemeral"] != true).map(|key| text(key, "name")).collect();
+        locked.others = others.into_iter().map(|other| text(other, "name")).collect();
+        if locked.tokens.is_empty() {
+            // No token has this name, so it is an error unless a node has it.
+            named(&self.nodes, word)?;
+        }
+        for node in node.into_iter().chain(further) {
+            let id = text(node, "id");
+            if !is_own(node) {
+                self.delete("nodes", &id).await?;
+            }
+            locked.nodes.push(id);
+        }
+        Ok(locked)
+    }
+
+    async fn delete(&self, what: &str, id: &str) -> Result<(), Failure> {
+        self.client.delete(&format!("{}/{}", path(&self.cluster, what), segment(id))).await
+    }
+}
+
+impl LockedOut {
+    fn json(&self, word: &str) -> Value {
+        let id = self.nodes.first().map_or(word, String::as_str);
+        json!({ "id": id, "removed": true, "nodes": self.nodes, "tokens": self.tokens, "others": self.others })
+    }
+
+    fn text(&self, word: &str) -> String {
+        let tokens = if self.tokens.is_empty() {
+            ", but it came by no join token of this cluster that still holds".to_owned()
+        } else {
+            format!(", and its join token {} admits nobody any more", self.tokens.join(", "))
+        };
+        let others = if self.others.is_empty() {
+            String::new()
+        } else {
+            format!(
+                "\nThese have come by the same token. They stay, but log them in anew by `meetpoint invite`: {}",
+                self.others.join(", ")
+            )
+        };
+        let aliases = if self.aliases.is_empty() {
+            String::new()
+        } else {
+            format!("\nIts other keys are locked out too: {}", self.aliases.join(", "))
+        };
+        format!("{word} is locked out{tokens}{aliases}{others}")
+    }
+}
+
+fn path(cluster: &str, what: &str) -> String {
+    format!("/v1/clusters/{}/{what}", segment(cluster))
+}
+
+fn table<const N: usize>(list: &Value, head: &[&str], fields: [&str; N]) -> String {
+    let mut table = Table::new(head);
+    for row in list.as_array().into_iter().flatten() {
+        table.row(fields.map(|field| text(row, field)));
+    }
+    table.to_string()
+}

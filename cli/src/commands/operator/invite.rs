@@ -1,0 +1,221 @@
+//! `meetpoint invite`: prints commands that install the program on another machine, and log it in.
+//!
+//! The command contains a join token that is valid for one machine and a few minutes. `meetpoint invite` joins the cluster with that token
+//! first, so that one use is left, and waits for the machine. The module `invitation` has the exchange between the two.
+
+use std::time::Duration;
+
+use meetpoint::{Builder, Node, StartError};
+use meetpoint_proto::{JoinToken, TokenScope};
+use meetpoint_server::invitation::{Lines, Shell};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::client::{Access, Client};
+use super::{show, text, tokens_path};
+use crate::args::InviteArgs;
+use crate::exit::{Failure, StopSignal};
+use crate::invitation::{self, Guest};
+use crate::join;
+use crate::log::target;
+use crate::os::signals::{Hangups, Stop};
+use crate::output;
+use crate::output::qr;
+use crate::terminal;
+
+mod address;
+
+/// Timeout for the server to admit this command.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for joining by an outside address, which this machine may not be able to reach.
+const OUTSIDE_JOIN_TIMEOUT: Duration = Duration::from_secs(4);
+/// Uses of the invitation's token: this command, and the invited machine.
+const INVITATION_USES: u32 = 2;
+
+/// Invites one machine.
+pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
+    let (mut stop, mut hangups) = (Stop::new()?, Hangups::new()?);
+    let client = Client::new(&args.at.server, Access::Change)?;
+    let url = match &args.url {
+        Some(url) => url.clone(),
+        None => address::best(&client, &args.at.cluster).await?,
+    };
+    let inviter = Inviter { client, args, url };
+    let token = inviter.make_token(
+        None,
+        json!({
+            "label": "invitation",
+            "expires_in_s": inviter.args.expires_in.as_secs().max(1),
+            "max_uses": INVITATION_USES,
+        }),
+    );
+    let (id, invitation) = token.await?;
+    let outcome = inviter.receive(&invitation, async {
+        tokio::select! {
+            signal = stop.wait() => signal,
+            // The terminal was closed.
+            _ = hangups.next() => StopSignal::Terminate,
+        }
+    });
+    let outcome = outcome.await;
+    let withdrawn = tokio::select! {
+        withdrawn = inviter.revoke(&id) => withdrawn,
+        _ = stop.wait() => Err(Failure::failed("interrupted")),
+    };
+    if let Err(error) = withdrawn {
+        output::complain(format_args!(
+            "the invitation could not be revoked, and stays valid until it expires: {}",
+            error.message()
+        ));
+    }
+    outcome
+}
+
+/// Creates the invitation, and admits the machine that uses it.
+struct Inviter {
+    client: Client,
+    args: InviteArgs,
+    /// The server's URL for the other machine.
+    url: String,
+}
+
+impl Inviter {
+    /// Creates a token, and returns it with its id. With `invitation` it is the own token of the machine that has used that.
+    async fn make_token(
+        &self,
+        invitation: Option<&JoinToken>,
+        mut body: Value,
+    ) -> Result<(String, JoinToken), Failure> {
+        body["scope"] = json!(TokenScope::Node.as_str());
+        let query =
+            invitation.map(|invitation| format!("?invitation={}", invitation.id())).unwrap_or_default();
+        let made = self.client.post(&(tokens_path(&self.args.at.cluster) + &query), &body).await?;
+        let token = text(&made, "secret").parse().map_err(Failure::failed)?;
+        Ok((text(&made["token"], "id"), token))
+    }
+
+    async fn revoke(&self, id: &str) -> Result<(), Failure> {
+        self.client.delete(&format!("{}/{id}", tokens_path(&self.args.at.cluster))).await
+    }
+
+    /// Waits for the machine that uses the invitation, and admits it.
+    async fn receive(
+        &self,
+        invitation: &JoinToken,
+        stopped: impl Future<Output = StopSignal>,
+    ) -> Result<(), Failure> {
+        let (node, guest) = tokio::select! {
+            arrived = self.show_and_wait(invitation) => arrived?,
+            () = sleep(self.args.expires_in) => {
+                return Err(Failure::failed("nobody has used the invitation, and it has expired: run `meetpoint invite` again"));
+            }
+            signal = stopped => {
+                return Err(Failure::stopped(signal, "interrupted: the invitation is withdrawn"));
+            }
+        };
+        // Admitting takes seconds at most, and is not interrupted: the machine would not know whether it can join.
+        let admitted = self.admit(guest, invitation).await;
+        node.leave().await;
+        admitted
+    }
+
+    async fn show_and_wait(&self, invitation: &JoinToken) -> Result<(Node, Guest), Failure> {
+        let node = self.join(invitation).await?;
+        let protocol = node.protocol(invitation::PROTOCOL).map_err(Failure::failed)?;
+        let server = address::with_pin(&self.url, invitation).await?;
+        let offers = self.args.offers.iter().map(ToString::to_string).collect();
+        self.print(&Lines::new(server, invitation, &self.args.at.cluster, offers))?;
+        tokio::select! {
+            Some(guest) = invitation::next_guest(&node, &protocol, invitation) => Ok((node, guest)),
+            failure = join::ended(node.events(), |_| ()) => Err(failure),
+        }
+    }
+
+    /// Joins by the URL that the other machine uses, so that peers see a public address of this node. Behind some routers that does not
+    /// work; then a local address is used.
+    async fn join(&self, invitation: &JoinToken) -> Result<Node, Failure> {
+        let by = |url: &str, join_timeout| {
+            let builder = Builder::default().server(url).insecure_http(self.args.at.server.insecure_http);
+            let builder = builder.cluster(&self.args.at.cluster).name(invitation::host_name(invitation));
+            builder.join_token(invitation.reveal()).give_up_after(join_timeout).start()
+        };
+        let mut joined = by(&self.url, OUTSIDE_JOIN_TIMEOUT).await;
+        if let Err(StartError::NoServer { .. }) = joined
+            && let Some(near) = address::near(&self.client).await
+        {
+            tracing::warn!(
+                target: target::INVITE,
+                url = self.url,
+                "this machine can't reach the server at the invitation's URL, so the other one may need the server's relay (--relay-ip)"
+            );
+            joined = by(&near, JOIN_TIMEOUT).await;
+        }
+        joined.map_err(join::refused)
+    }
+
+    /// Prints the invitation. The line to type comes last, because it has to be on the screen while this command waits.
+    fn print(&self, lines: &Lines) -> Result<(), Failure> {
+        if self.args.at.server.json {
+            return output::print(json!({
+                "command": lines.whole_login(),
+                "install": lines.install(Shell::Sh).text(),
+                "install_powershell": lines.install(Shell::Powershell).text(),
+            }));
+        }
+        let columns = terminal::size().map_or(usize::MAX, |(_, columns)| columns);
+        let line = self.args.install.map_or_else(|| lines.login(), |shell| lines.install(shell));
+        let until = spoken(self.args.expires_in);
+        let mut explanation =
+            format!("type this on the other machine. It works once, for {until}, while this command runs:");
+        if self.args.install.is_none() {
+            let [sh, powershell] =
+                [Shell::Sh, Shell::Powershell].map(|shell| lines.install(shell).wrapped(columns));
+            explanation = format!(
+                "paste one of these on the other machine. It works once, for {until}, while this command runs.\n\n\
+                 Linux and macOS:\n{sh}\n\nWindows, in PowerShell:\n{powershell}\n\nA machine that has the program:"
+            );
+        }
+        let shown = line.wrapped(columns);
+        let below_code = format!("meetpoint: {explanation}\n{shown}");
+        if let Some(code) = qr::draw(&line.text()).filter(|code| self.args.qr || fits(code, &below_code)) {
+            output::print(code.trim_end())?;
+        }
+        output::complain(explanation);
+        output::print(shown)
+    }
+
+    /// Makes the machine's own token, and gives it to the machine.
+    async fn admit(&self, guest: Guest, invitation: &JoinToken) -> Result<(), Failure> {
+        let machine = guest.machine.clone();
+        let (id, token) = self.make_token(Some(invitation), json!({ "label": machine.as_str() })).await?;
+        if let Err(error) = guest.give(invitation, token.reveal()).await {
+            self.revoke(&id).await?;
+            return Err(Failure::failed(format!(
+                "{machine} has broken off: {error}; run `meetpoint invite` again"
+            )));
+        }
+        let cluster = &self.args.at.cluster;
+        let joined = format!("{machine} has joined the cluster {cluster}, with the token {id}");
+        if self.args.install.is_some() && !self.args.at.server.json {
+            // A shell may read standard output.
+            output::complain(joined);
+            return Ok(());
+        }
+        show(&self.args.at.server, &json!({ "machine": machine.as_str(), "token": id }), || joined)
+    }
+}
+
+/// Whether the terminal has room for the code, and below it for the text and the cursor.
+fn fits(code: &str, text: &str) -> bool {
+    let Some((rows, columns)) = terminal::size() else { return false };
+    let (height, width) = qr::size(code);
+    let lines: usize = text.lines().map(|line| line.len().div_ceil(columns).max(1)).sum();
+    terminal::has_escape_codes() && width <= columns && height + lines < rows
+}
+
+fn spoken(time: Duration) -> String {
+    match time.as_secs() {
+        seconds if seconds % 60 == 0 => format!("{} min", seconds / 60),
+        seconds => format!("{seconds} s"),
+    }
+}

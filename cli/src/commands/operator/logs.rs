@@ -1,0 +1,147 @@
+//! `meetpoint log`: a cluster's logs, their groups, and the messages that are kept for members.
+//!
+//! * `append`, `read`: the entries. `socket`: the WebSocket of both, which does not count against the limit of REST requests.
+//! * `retries`: their pauses while the server is away. `tables`: the text of the other commands.
+
+mod append;
+mod read;
+mod retries;
+mod socket;
+mod tables;
+
+use meetpoint::clock::millis;
+use meetpoint_io::http::Method;
+use meetpoint_proto::url::segment;
+use meetpoint_server::date;
+use serde_json::{Value, json};
+
+use super::client::{Access, Client};
+use super::{PAGE_SIZE, show};
+use crate::args::{
+    AsideArgs, ClusterArgs, ConfigureArgs, GroupArgs, LogArgs, LogCommand, MailboxesArgs, MailboxesCommand,
+    OneLogArgs,
+};
+use crate::exit::Failure;
+use crate::output;
+
+/// `meetpoint log`.
+pub(crate) async fn log(args: LogArgs) -> Result<(), Failure> {
+    match args.command {
+        LogCommand::Append(args) => append::append(&args).await,
+        LogCommand::Read(args) => read::read(&args).await,
+        LogCommand::List(at) => list(&at, Access::Read, &cluster_path(&at, "logs"), tables::logs).await,
+        LogCommand::Show(of) => {
+            let log = Client::new(&of.at.server, Access::Read)?.get(&log_path(&of)).await?;
+            warn_if_old(&log);
+            show(&of.at.server, &log, || tables::log(&log))
+        }
+        LogCommand::Configure(args) => configure(&args).await,
+        LogCommand::Trim { of, before } => {
+            let path = format!("{}/entries?before={before}", log_path(&of));
+            let done = format!("removing the entries of {} before number {before}", of.log);
+            change(&of.at, Method::DELETE, &path, json!({ "log": of.log, "before": before }), done).await
+        }
+        LogCommand::Delete(of) => {
+            let result = json!({ "log": of.log, "deleted": true });
+            change(&of.at, Method::DELETE, &log_path(&of), result, format!("deleted {}", of.log)).await
+        }
+        LogCommand::DeleteGroup(args) => {
+            let GroupArgs { of, group } = &args;
+            let result = json!({ "log": of.log, "group": group, "deleted": true });
+            let done = format!("deleted the group {group} of {}", of.log);
+            change(&of.at, Method::DELETE, &group_path(&args), result, done).await
+        }
+        LogCommand::Aside(args) => {
+            list(&args.of.at, Access::Change, &format!("{}/aside", group_path(&args)), tables::aside).await
+        }
+        LogCommand::Retry(args) => settle(&args, Method::POST, "aside/retry", "retried").await,
+        LogCommand::Dismiss(args) => settle(&args, Method::DELETE, "aside", "dismissed").await,
+        LogCommand::Mailboxes(MailboxesArgs { command: None, at }) => {
+            list(&at, Access::Read, &cluster_path(&at, "mailboxes"), tables::mailboxes).await
+        }
+        LogCommand::Mailboxes(MailboxesArgs {
+            command: Some(MailboxesCommand::Delete { at, member }),
+            ..
+        }) => {
+            let path = cluster_path(&at, &format!("mailboxes/{}", segment(&member)));
+            let result = json!({ "member": member, "deleted": true });
+            change(&at, Method::DELETE, &path, result, format!("nothing is kept for {member} any more")).await
+        }
+    }
+}
+
+async fn list(
+    at: &ClusterArgs,
+    access: Access,
+    path: &str,
+    table: fn(&[Value]) -> String,
+) -> Result<(), Failure> {
+    let items = Client::new(&at.server, access)?.list(path, PAGE_SIZE).await?;
+    items.first().into_iter().for_each(warn_if_old);
+    show(&at.server, &Value::Array(items.clone()), || table(&items))
+}
+
+/// Makes a change whose response has no body, and prints `result` or `done`.
+async fn change(
+    at: &ClusterArgs,
+    method: Method,
+    path: &str,
+    result: Value,
+    done: String,
+) -> Result<(), Failure> {
+    Client::new(&at.server, Access::Change)?.call(method, path, None).await?;
+    show(&at.server, &result, || done)
+}
+
+/// Retries or dismisses entries that are set aside.
+async fn settle(args: &AsideArgs, method: Method, route: &str, done: &str) -> Result<(), Failure> {
+    let GroupArgs { of, group } = &args.by;
+    let (query, what) = match args.number.filter(|_| !args.all) {
+        Some(number) => (format!("?number={number}"), format!("entry {number}")),
+        None => (String::new(), "all entries that were set aside".to_owned()),
+    };
+    let path = format!("{}/{route}{query}", group_path(&args.by));
+    let result = json!({ "log": of.log, "group": group, "number": args.number, done: true });
+    change(&of.at, method, &path, result, format!("{done} {what}")).await
+}
+
+/// The server replaces all settings, so the present ones are read first.
+async fn configure(args: &ConfigureArgs) -> Result<(), Failure> {
+    let (client, path) = (Client::new(&args.of.at.server, Access::Change)?, log_path(&args.of));
+    let mut settings = client.find(&path).await?.map_or_else(|| json!({}), |mut log| log["settings"].take());
+    let given = [
+        ("max_age_ms", args.max_age.map(|age| json!(age.0))),
+        ("max_bytes", args.max_bytes.map(|size| json!(size.0))),
+        ("refuse_when_full", args.refuse_when_full.map(Value::from)),
+        ("until_read", args.until_read.map(Value::from)),
+        ("compacted", args.compacted.then_some(Value::Bool(true))),
+        ("id_window_ms", args.id_window.map(|window| millis(window).into())),
+    ];
+    if let Some(settings) = settings.as_object_mut() {
+        settings.extend(given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
+    }
+    let log = client.put(&path, &settings).await?;
+    show(&args.of.at.server, &log, || tables::log(&log))
+}
+
+/// Says on stderr if a response comes from a copy that no majority has confirmed.
+fn warn_if_old(response: &Value) {
+    if let Some(age_ms) = response["age_ms"].as_i64() {
+        output::complain(format_args!(
+            "no majority of the servers confirms this state: this server has heard of no change for {}",
+            date::span(age_ms / 1000)
+        ));
+    }
+}
+
+fn cluster_path(at: &ClusterArgs, rest: &str) -> String {
+    format!("/v1/clusters/{}/{rest}", segment(&at.cluster))
+}
+
+fn log_path(of: &OneLogArgs) -> String {
+    cluster_path(&of.at, &format!("logs/{}", segment(&of.log)))
+}
+
+fn group_path(args: &GroupArgs) -> String {
+    format!("{}/groups/{}", log_path(&args.of), segment(&args.group))
+}

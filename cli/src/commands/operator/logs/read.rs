@@ -1,0 +1,158 @@
+//! `meetpoint log read`: up to the log's present end by REST, or without end by WebSocket.
+
+use std::time::Duration;
+
+use data_encoding::BASE64;
+use meetpoint_proto::logs::{MAX_PAGE_ENTRIES, Refusal};
+use serde_json::Value;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::retries::Retries;
+use super::socket::{Socket, failure_of};
+use super::{log_path, warn_if_old};
+use crate::args::ReadArgs;
+use crate::commands::operator::client::{Access, Client};
+use crate::exit::Failure;
+use crate::os::signals::Stop;
+use crate::output;
+
+/// The shortest time between two requests for pages. It leaves half of the default `--limit-rest` to other callers with this token.
+const PAGE_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) async fn read(args: &ReadArgs) -> Result<(), Failure> {
+    let mut stop = Stop::new()?;
+    tokio::select! {
+        outcome = run(args) => outcome,
+        signal = stop.wait() => match args.follow {
+            true => Ok(()),
+            false => Err(Failure::stopped(signal, "interrupted before the end of the log")),
+        },
+    }
+}
+
+async fn run(args: &ReadArgs) -> Result<(), Failure> {
+    let (client, path) = (Client::new(&args.of.at.server, Access::Change)?, log_path(&args.of));
+    let log = client.get(&path).await?;
+    warn_if_old(&log);
+    let end = number(&log, "last") + 1;
+    let next = args.from.unwrap_or(if args.new { end } else { 0 });
+    let mut reader = Reader { args, client, path, log, next, left: args.count.unwrap_or(u64::MAX) };
+    reader.check(&reader.log)?;
+    let mut retries = if args.follow { Retries::endless() } else { Retries::limited() };
+    loop {
+        let outcome = if args.follow {
+            reader.follow(&mut retries).await
+        } else {
+            reader.until(end, &mut retries).await
+        };
+        match outcome {
+            Ok(()) => return Ok(()),
+            Err(failure) => retries.pause(failure).await?,
+        }
+        // Opening the socket would create a log that was deleted meanwhile.
+        while let Err(failure) = reader.check_again().await {
+            retries.pause(failure).await?;
+        }
+    }
+}
+
+struct Reader<'a> {
+    args: &'a ReadArgs,
+    client: Client,
+    path: String,
+    /// The log's state at the start.
+    log: Value,
+    /// The number that should come next. 0 before the first entry if any will do.
+    next: u64,
+    /// The entries that `--count` still allows.
+    left: u64,
+}
+
+impl Reader<'_> {
+    /// Fails unless this is the same log as at the start, and has not been set back behind the reader.
+    fn check(&self, log: &Value) -> Result<(), Failure> {
+        let next = number(log, "last") + 1;
+        if log["created_unix_ms"] != self.log["created_unix_ms"] {
+            Err(Failure::failed(Refusal::Replaced))
+        } else if self.next > next && log["age_ms"].is_null() {
+            Err(Failure::failed(Refusal::BeyondEnd { next }))
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn check_again(&self) -> Result<(), Failure> {
+        let log = self.client.get(&self.path).await?;
+        warn_if_old(&log);
+        self.check(&log)
+    }
+
+    /// Prints the entries below `end`.
+    async fn until(&mut self, end: u64, retries: &mut Retries) -> Result<(), Failure> {
+        let mut pace = interval(PAGE_INTERVAL);
+        pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        while self.next < end && self.left > 0 {
+            pace.tick().await;
+            let limit = self.left.min(MAX_PAGE_ENTRIES as u64);
+            let page =
+                self.client.get(&format!("{}/entries?from={}&limit={limit}", self.path, self.next)).await?;
+            retries.reset();
+            let entries = page["items"].as_array().map_or(&[][..], Vec::as_slice);
+            let missed_below = number(&page, "missed_below").min(end);
+            if entries.is_empty() {
+                self.skip_to(missed_below);
+                break;
+            }
+            for entry in entries {
+                self.skip_to(number(entry, "number").min(missed_below));
+                if number(entry, "number") >= end {
+                    return Ok(());
+                }
+                self.print(entry)?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn follow(&mut self, retries: &mut Retries) -> Result<(), Failure> {
+        let mut socket = Socket::open(&self.client, &self.path, Some(self.next)).await?;
+        retries.reset();
+        while self.left > 0 {
+            let mut frame = socket.next().await?;
+            let kind = frame.as_object_mut().and_then(|frame| frame.remove("type"));
+            match kind.as_ref().and_then(Value::as_str) {
+                Some("entry") => self.print(&frame)?,
+                Some("missed") => self.skip_to(number(&frame, "last") + 1),
+                Some("ended") => return Err(failure_of(&frame)),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Says on stderr if retention has removed the entries between the reader and this number.
+    fn skip_to(&mut self, number: u64) {
+        if (1..number).contains(&self.next) {
+            let (first, last) = (std::mem::replace(&mut self.next, number), number - 1);
+            output::complain(meetpoint::logs::LogError::Missed { first, last });
+        }
+    }
+
+    fn print(&mut self, entry: &Value) -> Result<(), Failure> {
+        (self.next, self.left) = (number(entry, "number") + 1, self.left.saturating_sub(1));
+        if self.args.of.at.server.json {
+            return output::print(entry);
+        }
+        let payload = match entry["text"].as_str() {
+            Some(text) => text.as_bytes().to_vec(),
+            None => BASE64
+                .decode(entry["base64"].as_str().unwrap_or_default().as_bytes())
+                .map_err(|error| Failure::failed(format!("entry {}: {error}", entry["number"])))?,
+        };
+        if self.args.raw { output::print_bytes(&payload, b"") } else { output::print_payload(&payload) }
+    }
+}
+
+fn number(of: &Value, field: &str) -> u64 {
+    of[field].as_u64().unwrap_or_default()
+}

@@ -1,0 +1,64 @@
+//! The WebSocket of one log, whose frames are JSON (`asyncapi.yaml`).
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use futures_util::{SinkExt as _, StreamExt as _};
+use meetpoint::ServerStream;
+use meetpoint_io::http::StatusCode;
+use meetpoint_proto::logs::IDLE_PING_INTERVAL;
+use serde_json::Value;
+use tokio::time::timeout;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
+
+use crate::commands::operator::client::{Client, problem};
+use crate::exit::Failure;
+
+/// The time without a frame or a ping after which the connection counts as lost.
+const SILENCE_TIMEOUT: Duration = IDLE_PING_INTERVAL.saturating_mul(3);
+
+/// A failure of the connection is temporary.
+pub(super) struct Socket(WebSocketStream<ServerStream>);
+
+impl Socket {
+    /// Opens the socket of the log at this path. With `from` it reads.
+    pub(super) async fn open(client: &Client, log_path: &str, from: Option<u64>) -> Result<Self, Failure> {
+        let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
+        client.upgrade(&format!("{log_path}/socket{query}")).await.map(Self)
+    }
+
+    pub(super) async fn send(&mut self, frame: Utf8Bytes) -> Result<(), Failure> {
+        timeout(SILENCE_TIMEOUT, self.0.send(Message::Text(frame))).await.map_err(silent)?.map_err(lost)
+    }
+
+    /// Waits for the next frame, and answers pings meanwhile. Cancel safe.
+    pub(super) async fn next(&mut self) -> Result<Value, Failure> {
+        loop {
+            match timeout(SILENCE_TIMEOUT, self.0.next()).await.map_err(silent)?.transpose().map_err(lost)? {
+                Some(Message::Text(text)) => {
+                    let bad = |error| Failure::failed(format!("the server's message is not JSON: {error}"));
+                    return serde_json::from_str(&text).map_err(bad);
+                }
+                Some(Message::Close(Some(close))) => return Err(lost(close.reason)),
+                Some(Message::Close(None)) | None => return Err(lost("the server closed it")),
+                Some(_) => {}
+            }
+        }
+    }
+}
+
+/// The failure that a frame `refused` or `ended` reports.
+pub(super) fn failure_of(frame: &Value) -> Failure {
+    let status = frame["problem"]["status"].as_u64().and_then(|status| u16::try_from(status).ok());
+    let status = status.and_then(|status| StatusCode::from_u16(status).ok());
+    problem(status.unwrap_or(StatusCode::BAD_REQUEST), &frame["problem"])
+}
+
+fn lost(why: impl Display) -> Failure {
+    Failure::no_server(format!("the connection was lost ({why})"))
+}
+
+fn silent(_: tokio::time::error::Elapsed) -> Failure {
+    lost("the server is silent")
+}

@@ -1,0 +1,127 @@
+//! `meetpoint ping`: joins the cluster as a temporary node, and measures the round trip to another node.
+
+use std::time::{Duration, Instant};
+
+use meetpoint::{Connection, Node, PathKind};
+use serde_json::json;
+
+use crate::args::PingArgs;
+use crate::exit::Failure;
+use crate::join;
+use crate::os::signals::Stop;
+use crate::output;
+
+/// A ping fills two datagrams: a receiver acknowledges every second packet at once, but may delay the acknowledgement
+/// of a single one (RFC 9000, section 13.2.1).
+const PING_BYTES: usize = 2000;
+
+/// Joins, pings and leaves.
+pub(crate) async fn run(args: PingArgs) -> Result<(), Failure> {
+    let mut stop = Stop::new()?;
+    tokio::select! {
+        outcome = ping(&args) => outcome,
+        signal = stop.wait() => Err(Failure::stopped(signal, "interrupted")),
+    }
+}
+
+async fn ping(args: &PingArgs) -> Result<(), Failure> {
+    let node = join::temporary(&args.join, "ping", args.timeout)?.start().await.map_err(join::refused)?;
+    let outcome = meet(args, &node).await;
+    node.leave().await;
+    let met = outcome?;
+    conclude(args, &met)
+}
+
+/// The results of the pings.
+struct PingResults {
+    /// The final kind of the path.
+    path: PathKind,
+    /// The reason why the path is not direct, in the words of `meetpoint explain`.
+    why: Option<String>,
+    /// The round trip of each ping.
+    times: Vec<Option<Duration>>,
+}
+
+/// Connects and pings.
+async fn meet(args: &PingArgs, node: &Node) -> Result<PingResults, Failure> {
+    let pinging = async {
+        let connecting = tokio::time::timeout(args.timeout, node.connect(args.peer.as_str())).await;
+        let late = |_| Failure::failed(join::late(node, &args.peer, args.timeout));
+        let failed = |error| Failure::failed(join::no_path(node, &args.peer, &error));
+        let connection = connecting.map_err(late)?.map_err(failed)?;
+        let mut times = Vec::new();
+        for number in 0..args.count {
+            if number > 0 {
+                tokio::time::sleep(args.interval).await;
+            }
+            let answered = tokio::time::timeout(args.timeout, once(&connection)).await;
+            let took = answered.ok().and_then(Result::ok);
+            show(args, number, took, &connection)?;
+            times.push(took);
+        }
+        let path = connection.path().borrow().kind;
+        let why = (path == PathKind::Relayed).then(|| node.explain(args.peer.as_str()));
+        Ok(PingResults { path, why, times })
+    };
+    tokio::select! {
+        outcome = pinging => outcome,
+        failure = join::ended(node.events(), |_| ()) => Err(failure),
+    }
+}
+
+/// Time from the first byte to the acknowledgement of the last one. The peer's QUIC answers, not its application.
+async fn once(connection: &Connection) -> Result<Duration, String> {
+    let mut stream = connection.open_uni().await.map_err(|error| error.to_string())?;
+    let start = Instant::now();
+    stream.write_all(&[0; PING_BYTES]).await.map_err(|error| error.to_string())?;
+    stream.finish().map_err(|error| error.to_string())?;
+    // A peer that refuses the stream has answered too.
+    stream.stopped().await.map_err(|error| error.to_string())?;
+    Ok(start.elapsed())
+}
+
+fn show(
+    args: &PingArgs,
+    number: u32,
+    took: Option<Duration>,
+    connection: &Connection,
+) -> Result<(), Failure> {
+    if args.json {
+        return Ok(());
+    }
+    let path = *connection.path().borrow();
+    output::print(match took {
+        Some(took) => format!(
+            "{} from {} ({}): {:.2} ms",
+            number + 1,
+            path.remote,
+            path.kind.as_str(),
+            took.as_secs_f64() * 1e3
+        ),
+        None => format!("{} no answer", number + 1),
+    })
+}
+
+fn conclude(args: &PingArgs, PingResults { path, why, times }: &PingResults) -> Result<(), Failure> {
+    let path = path.as_str();
+    let answered: Vec<f64> = times.iter().flatten().map(|took| took.as_secs_f64() * 1e3).collect();
+    let (sent, received) = (times.len(), answered.len());
+    let lost = 100 * (sent - received) / sent.max(1);
+    let min = answered.iter().copied().reduce(f64::min);
+    let max = answered.iter().copied().reduce(f64::max);
+    let mean = (received > 0).then(|| answered.iter().sum::<f64>() / received as f64);
+    let printed = if args.json {
+        output::print(json!({
+            "peer": args.peer, "path": path, "sent": sent, "received": received, "loss_percent": lost,
+            "min_ms": min, "avg_ms": mean, "max_ms": max,
+        }))
+    } else if let (Some(min), Some(mean), Some(max)) = (min, mean, max) {
+        let why = why.as_ref().map(|why| format!("\n{why}")).unwrap_or_default();
+        output::print(format_args!(
+            "{path}; {sent} sent, {received} answered, {lost}% lost; min/avg/max {min:.2}/{mean:.2}/{max:.2} ms{why}"
+        ))
+    } else {
+        Ok(())
+    };
+    if received == 0 { Err(Failure::failed(format!("{} did not answer", args.peer))) } else { printed }
+}

@@ -1,0 +1,145 @@
+//! `meetpoint upgrade`: replaces this program by the one that its server hands out.
+//!
+//! The server only passes the program on. The signature of the release decides whether it is taken, so a server that was taken over can't
+//! run code on its machines, nor set them back to an earlier version.
+
+mod download;
+
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use ed25519_dalek::{Signature, VerifyingKey};
+use flate2::read::GzDecoder;
+use meetpoint_server::programs::{Program, ProgramList, RELEASE_FILE, SIGNATURE_FILE, own_system};
+use semver::Version;
+use serde::Deserialize;
+
+use crate::args::UpgradeArgs;
+use crate::exit::Failure;
+use crate::join;
+use crate::os::program::Replacement;
+use crate::output;
+use crate::reach::{self, service};
+use download::Source;
+
+/// Parts of the paths at which package managers install, with the command that upgrades there.
+const MANAGED_PATHS: [(&str, &str); 4] = [
+    ("/usr/bin/", "the system's package manager"),
+    ("/Cellar/", "`brew upgrade meetpoint`"),
+    (r"\WinGet\", "`winget upgrade meetpoint`, and repeat `meetpoint up --install` if there is a service"),
+    ("/nix/store/", "Nix"),
+];
+const UNSIGNED_REMEDY: &str = "--unsigned takes the server's program without a signature";
+
+/// The signed list of a release.
+#[derive(Debug, Deserialize)]
+struct Release {
+    product: String,
+    version: String,
+    #[serde(flatten)]
+    list: ProgramList,
+}
+
+/// Replaces the program, and restarts the service.
+pub(crate) async fn upgrade(args: UpgradeArgs) -> Result<(), Failure> {
+    let (target, login) = (target()?, join::known(&args.join)?);
+    let own = Version::parse(env!("CARGO_PKG_VERSION")).map_err(Failure::failed)?;
+    let is_wanted = |version: &Version| args.force || *version > own;
+    let stays = |version| {
+        output::print(format_args!("meetpoint {own} stays: the server has {version}, which is not newer"))
+    };
+    let source = Source::find(&login).await?;
+    let (list, signed_version) = if args.unsigned {
+        (source.list().await?, None)
+    } else {
+        let (list, version) = signed(&source, args.release_key.as_deref()).await?;
+        if !is_wanted(&version) {
+            return stays(version);
+        }
+        (list, Some(version))
+    };
+    let program = of_own_system(&list)?;
+    let content = source.program(program).await?;
+    let replacement = Replacement::write(&target, unpacked(program, &content))?;
+    let version = replacement.version()?;
+    if let Some(signed) = signed_version.filter(|signed| *signed != version) {
+        return Err(Failure::failed(format!(
+            "the release is {signed}, but its program says {version}: nothing is changed"
+        )));
+    }
+    if !is_wanted(&version) {
+        return stays(version);
+    }
+    // First, because this may need an administrator: a second attempt would find nothing newer.
+    if let Some(copy) =
+        service::own_copy().filter(|copy| !same_file::is_same_file(copy, &target).unwrap_or(false))
+    {
+        Replacement::write(&copy, File::open(replacement.path()).map_err(Failure::failed)?)?.commit()?;
+    }
+    replacement.commit()?;
+    // Printed before the restart, which may cut the session that shows it.
+    let printed =
+        output::print(format_args!("{} is meetpoint {version} now; it was {own}", target.display()));
+    let restarts = reach::restart(&login).await;
+    printed.and(output::print(if restarts {
+        "the service restarts"
+    } else {
+        "whatever runs goes on with the former program until it is started again"
+    }))
+}
+
+/// The file to replace. A link stays a link. A package manager would undo the upgrade, or report a damaged package.
+fn target() -> Result<PathBuf, Failure> {
+    let own = std::env::current_exe().map_err(Failure::failed)?;
+    let own = if own.is_symlink() { own.canonicalize().map_err(Failure::failed)? } else { own };
+    match manager_of(&own) {
+        Some(manager) => {
+            Err(Failure::usage(format!("{} belongs to a package: upgrade it by {manager}", own.display())))
+        }
+        None => Ok(own),
+    }
+}
+
+fn manager_of(program: &Path) -> Option<&'static str> {
+    let path = program.to_string_lossy();
+    MANAGED_PATHS.iter().find(|(part, _)| path.contains(part)).map(|(_, manager)| *manager)
+}
+
+/// The programs and the version of the server's release, if `key` has signed it.
+async fn signed(source: &Source, key: Option<&VerifyingKey>) -> Result<(ProgramList, Version), Failure> {
+    let key = key.ok_or_else(|| {
+        Failure::usage(format!("this program was built without the key of a release: give one by --release-key; {UNSIGNED_REMEDY}"))
+    })?;
+    let (Some(text), Some(signature)) =
+        (source.small_file(RELEASE_FILE).await?, source.small_file(SIGNATURE_FILE).await?)
+    else {
+        return Err(Failure::failed(format!(
+            "the server has no signed release: its operator gives it one by `meetpoint serve --programs`; {UNSIGNED_REMEDY}"
+        )));
+    };
+    if Signature::from_slice(&signature).and_then(|signature| key.verify_strict(&text, &signature)).is_err() {
+        return Err(Failure::failed(
+            "the server's release is not signed with this program's key, or was changed afterwards: nothing is changed",
+        ));
+    }
+    let release =
+        serde_json::from_slice::<Release>(&text).ok().filter(|release| release.product == "meetpoint");
+    let release = release.and_then(|release| Some((release.list, release.version.parse().ok()?)));
+    release.ok_or_else(|| {
+        Failure::failed(format!("the server's {RELEASE_FILE} is not the list of a release of Meetpoint"))
+    })
+}
+
+fn of_own_system(list: &ProgramList) -> Result<&Program, Failure> {
+    let system = own_system();
+    list.programs.get(&system).ok_or_else(|| {
+        Failure::failed(format!(
+            "the server has no program for {system}: its operator gives it those of a release by --programs"
+        ))
+    })
+}
+
+fn unpacked<'a>(program: &Program, content: &'a [u8]) -> Box<dyn Read + 'a> {
+    if program.file.ends_with(".gz") { Box::new(GzDecoder::new(content)) } else { Box::new(content) }
+}

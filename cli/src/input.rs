@@ -1,0 +1,5 @@
+//! Readers of payloads, secrets and streamed records.
+
+pub(crate) mod delimited;
+pub(crate) mod payload;
+pub(crate) mod secret_file;

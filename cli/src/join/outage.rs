@@ -1,0 +1,110 @@
+//! Logs outages of the server for long-running commands: a line when it is lost, and one when it is back.
+//!
+//! Connections to other nodes continue meanwhile; only new ones need the server. The cause is probed here because `Node::server_error` is
+//! only a text, and a changed server key needs advice of its own.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::{Duration, Instant};
+
+use meetpoint::{Event, Events, OpenError, Refusal, ServerUrl, open_stream};
+use tokio::time::sleep_until;
+
+use super::stored_login::Login;
+use crate::log::target;
+
+/// Shorter outages, such as a restart of the server, are not logged.
+const REPORT_AFTER: Duration = Duration::from_secs(5);
+/// Time between two probes for a new cause. Each opens a connection to the server.
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The cause of an outage.
+#[derive(Debug, PartialEq, Eq)]
+enum Cause {
+    /// The server can't be reached.
+    Away(String),
+    /// The server has another key than this machine knows.
+    OtherKey,
+    /// The server refuses this node for now.
+    Refuses(String),
+}
+
+/// Logs when the node loses its server, and when it has one again.
+pub(crate) async fn report(mut events: Events, login: &Login) -> Infallible {
+    while let Some(event) = events.next().await {
+        let Event::Disconnected { refusal, .. } = event else { continue };
+        let since = Instant::now();
+        let Some((server, is_reported)) = outage(&mut events, login, refusal).await else { break };
+        if is_reported {
+            tracing::info!(target: target::OUTAGE, server, after_s = since.elapsed().as_secs(), "connected to the server again");
+        }
+    }
+    // The node has ended.
+    pending().await
+}
+
+/// Waits for the end of an outage. Returns the server that has admitted the node, and whether the outage was logged.
+async fn outage(events: &mut Events, login: &Login, mut refusal: Option<Refusal>) -> Option<(String, bool)> {
+    let mut reported: Option<Cause> = None;
+    let mut next_probe = Instant::now() + REPORT_AFTER;
+    loop {
+        tokio::select! {
+            event = events.next() => match event? {
+                Event::Joined { server, .. } => return Some((server, reported.is_some())),
+                Event::Disconnected { refusal: newest, .. } => refusal = newest,
+                _ => {}
+            },
+            () = sleep_until(next_probe.into()) => {
+                let cause = cause(login, refusal.as_ref()).await.filter(|cause| is_news(reported.as_ref(), cause));
+                if let Some(cause) = cause {
+                    log_cause(&login.rendezvous.join(", "), &cause);
+                    reported = Some(cause);
+                }
+                next_probe = Instant::now() + PROBE_INTERVAL;
+            }
+        }
+    }
+}
+
+/// Whether a cause is worth logging. After the first report, an unreachable server is not.
+fn is_news(reported: Option<&Cause>, cause: &Cause) -> bool {
+    reported.is_none() || (!matches!(cause, Cause::Away(_)) && reported != Some(cause))
+}
+
+fn log_cause(server: &str, cause: &Cause) {
+    match cause {
+        Cause::Away(error) => tracing::warn!(
+            target: target::OUTAGE,
+            server,
+            error,
+            "the server is lost: nobody can connect anew until it is back, which this machine goes on trying"
+        ),
+        Cause::OtherKey => tracing::warn!(
+            target: target::OUTAGE,
+            server,
+            "the server has another key than this machine knows. If it was set up anew, run `meetpoint invite` there, type its line here, and \
+             start this command again. If not, somebody else answers in its place, and is told nothing"
+        ),
+        Cause::Refuses(why) => {
+            tracing::warn!(target: target::OUTAGE, server, why, "the server does not admit this machine now")
+        }
+    }
+}
+
+/// Connects to the servers to find the cause. `None` if there is none, and the node is about to join.
+async fn cause(login: &Login, refusal: Option<&Refusal>) -> Option<Cause> {
+    let pins = login.pins();
+    let mut away = None;
+    for url in &login.rendezvous {
+        let Ok(server) = url.parse::<ServerUrl>() else { continue };
+        match open_stream(&server, pins.first().copied(), login.insecure_http).await {
+            Err(OpenError::PinMismatch { found, .. }) if !pins.contains(&found) => {
+                return Some(Cause::OtherKey);
+            }
+            Ok(_) | Err(OpenError::PinMismatch { .. }) => {}
+            Err(error) => away = Some(error.to_string()),
+        }
+    }
+    let refused = |refusal: &Refusal| Cause::Refuses(format!("{}: {}", refusal.code, refusal.hint));
+    away.map(Cause::Away).or_else(|| refusal.map(refused))
+}

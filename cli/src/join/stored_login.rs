@@ -1,0 +1,93 @@
+//! The settings for joining a cluster that `meetpoint login` stores in `login.json`, and other commands read.
+
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use meetpoint_io::file::{AtomicFile, Mode};
+use meetpoint_proto::id::Fingerprint;
+use meetpoint_proto::token::JoinToken;
+use serde::{Deserialize, Serialize};
+
+use crate::exit::Failure;
+use crate::os::home;
+
+/// The stored settings for joining a cluster.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Login {
+    pub(crate) rendezvous: Vec<String>,
+    pub(crate) cluster: Option<String>,
+    pub(crate) join_token: Option<String>,
+    pub(crate) fingerprints: Vec<Fingerprint>,
+    pub(crate) insecure_http: bool,
+    /// The name of this machine in the cluster.
+    #[serde(default)]
+    pub(crate) name: Option<String>,
+    /// The cluster's servers, as one of them has last named them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) known_servers: Vec<String>,
+    /// The id of the invitation or token that was exchanged for `join_token`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) exchanged_token: Option<String>,
+}
+
+impl Login {
+    /// The fingerprints of the cluster's servers.
+    pub(crate) fn pins(&self) -> Vec<Fingerprint> {
+        let token = self.join_token.as_deref().and_then(|token| token.parse::<JoinToken>().ok());
+        let of_token = token.and_then(|token| token.fingerprint());
+        of_token.into_iter().chain(self.fingerprints.iter().copied()).collect()
+    }
+}
+
+pub(crate) fn file() -> Option<PathBuf> {
+    home::folder().map(|folder| folder.join("login.json"))
+}
+
+/// The login that was remembered, if there is one.
+pub(crate) fn remembered() -> Result<Option<Login>, Failure> {
+    let Some(file) = file() else { return Ok(None) };
+    match std::fs::read(&file) {
+        // The parser's message may have the token.
+        Ok(text) => serde_json::from_slice(&text).map(Some).map_err(|error| {
+            Failure::usage(format!(
+                "{}: line {} is not as this command has written it; run `meetpoint login` again",
+                file.display(),
+                error.line()
+            ))
+        }),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Failure::usage(home::unusable(&file, &error))),
+    }
+}
+
+/// Writes a private file of the user, as JSON.
+pub(crate) fn keep(file: &Path, content: &impl Serialize) -> io::Result<()> {
+    if let Some(folder) = file.parent() {
+        home::create(folder)?;
+    }
+    let mut part = AtomicFile::create(file, "part", Mode::Private)?;
+    part.write_all(&serde_json::to_vec_pretty(content)?)?;
+    home::give(part.path())?;
+    part.commit()
+}
+
+/// Remembers another name for this machine, if it is logged in.
+pub(crate) fn rename(name: &str) -> Result<(), Failure> {
+    let (Some(file), Some(login)) = (file(), remembered()?) else { return Ok(()) };
+    if login.name.as_deref() == Some(name) {
+        return Ok(());
+    }
+    let login = Login { name: Some(name.to_owned()), ..login };
+    keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))
+}
+
+/// Remembers the servers of the cluster that was joined with `joined`, if that is the stored login.
+pub(crate) fn keep_servers(joined: &Login, known_servers: Vec<String>) -> Result<(), Failure> {
+    let (Some(file), Some(login)) = (file(), remembered()?) else { return Ok(()) };
+    let is_same = login.rendezvous == joined.rendezvous && login.cluster == joined.cluster;
+    if !is_same || known_servers.is_empty() || login.known_servers == known_servers {
+        return Ok(());
+    }
+    let login = Login { known_servers, ..login };
+    keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))
+}

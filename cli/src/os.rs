@@ -1,0 +1,7 @@
+//! Access to the operating system: folders, the host name, limits, the program file and signals.
+
+pub(crate) mod home;
+pub(crate) mod hostname;
+pub(crate) mod limits;
+pub(crate) mod program;
+pub(crate) mod signals;
