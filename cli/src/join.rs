@@ -17,7 +17,7 @@ use meetpoint_server::read_secret;
 use crate::args::JoinArgs;
 use crate::exit::Failure;
 use crate::input::secret_file;
-use crate::os::home;
+use crate::os::config_dir;
 use stored_login::Login;
 
 /// Random characters in the name of a temporary node.
@@ -61,7 +61,7 @@ pub(crate) fn builder(args: &JoinArgs) -> Result<Builder, Failure> {
 pub(crate) fn known(args: &JoinArgs) -> Result<Login, Failure> {
     let is_known = !args.rendezvous.is_empty() || stored_login::remembered()?.is_some();
     if !is_known && TcpStream::connect_timeout(&SocketAddr::from(LOCAL_ADDR), LOCAL_TIMEOUT).is_err() {
-        if let Some(remedy) = home::sudo_remedy() {
+        if let Some(remedy) = config_dir::sudo_remedy() {
             return Err(Failure::no_server(remedy));
         }
         return Err(Failure::no_server(format!(

@@ -11,7 +11,7 @@ use meetpoint_ingress::{Address, AddressPattern};
 
 use super::operator::ClusterArgs;
 use super::reach::JoinArgs;
-use crate::os::home::home;
+use crate::os::config_dir::home;
 
 /// `meetpoint link`.
 #[derive(Debug, Args)]

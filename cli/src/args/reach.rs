@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::typed_invitation::TypedInvitation;
 use super::{Published, PublishedWith};
-use crate::os::home::home;
+use crate::os::config_dir::home;
 
 /// The server that a command joins at, with the credentials.
 #[derive(Debug, Clone, Args)]

@@ -13,7 +13,7 @@ use crate::invitation;
 use crate::join;
 use crate::join::own_token;
 use crate::join::stored_login::{self, Login};
-use crate::os::home;
+use crate::os::config_dir;
 use crate::os::hostname::machine_name;
 use crate::os::signals::Stop;
 use crate::output;
@@ -33,7 +33,7 @@ pub(crate) async fn login(args: LoginArgs) -> Result<(), Failure> {
 }
 
 async fn run(args: LoginArgs) -> Result<(), Failure> {
-    let file = stored_login::file().ok_or_else(home::missing)?;
+    let file = stored_login::file().ok_or_else(config_dir::missing)?;
     let LoginArgs { right, server, invitation, flag, name } = args;
     let mut args = JoinArgs { rendezvous: vec![server], right };
     let former = former_login(&args, name.as_deref());
@@ -85,7 +85,8 @@ async fn run(args: LoginArgs) -> Result<(), Failure> {
         known_servers,
         exchanged_token,
     };
-    stored_login::keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))?;
+    stored_login::keep(&file, &login)
+        .map_err(|error| Failure::failed(config_dir::unusable(&file, &error)))?;
     output::print(format_args!(
         "commands join the cluster {cluster} from now on, as {} says; this machine is called {name}",
         file.display()

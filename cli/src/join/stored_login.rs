@@ -9,7 +9,7 @@ use meetpoint_proto::token::JoinToken;
 use serde::{Deserialize, Serialize};
 
 use crate::exit::Failure;
-use crate::os::home;
+use crate::os::config_dir;
 
 /// The stored settings for joining a cluster.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ impl Login {
 }
 
 pub(crate) fn file() -> Option<PathBuf> {
-    home::folder().map(|folder| folder.join("login.json"))
+    config_dir::folder().map(|folder| folder.join("login.json"))
 }
 
 /// The login that was remembered, if there is one.
@@ -56,18 +56,18 @@ pub(crate) fn remembered() -> Result<Option<Login>, Failure> {
             ))
         }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Failure::usage(home::unusable(&file, &error))),
+        Err(error) => Err(Failure::usage(config_dir::unusable(&file, &error))),
     }
 }
 
 /// Writes a private file of the user, as JSON.
 pub(crate) fn keep(file: &Path, content: &impl Serialize) -> io::Result<()> {
     if let Some(folder) = file.parent() {
-        home::create(folder)?;
+        config_dir::create(folder)?;
     }
     let mut part = AtomicFile::create(file, "part", Mode::Private)?;
     part.write_all(&serde_json::to_vec_pretty(content)?)?;
-    home::give(part.path())?;
+    config_dir::give(part.path())?;
     part.commit()
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn rename(name: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let login = Login { name: Some(name.to_owned()), ..login };
-    keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))
+    keep(&file, &login).map_err(|error| Failure::failed(config_dir::unusable(&file, &error)))
 }
 
 /// Remembers the servers of the cluster that was joined with `joined`, if that is the stored login.
@@ -89,5 +89,5 @@ pub(crate) fn keep_servers(joined: &Login, known_servers: Vec<String>) -> Result
         return Ok(());
     }
     let login = Login { known_servers, ..login };
-    keep(&file, &login).map_err(|error| Failure::failed(home::unusable(&file, &error)))
+    keep(&file, &login).map_err(|error| Failure::failed(config_dir::unusable(&file, &error)))
 }

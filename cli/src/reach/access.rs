@@ -19,7 +19,7 @@ use super::up::own_key;
 use crate::args::GuestArgs;
 use crate::exit::Failure;
 use crate::join;
-use crate::os::home;
+use crate::os::config_dir;
 use crate::output;
 
 /// Timeout for a server to admit the temporary node.
@@ -128,7 +128,7 @@ async fn machine(args: &GuestArgs, command: &str) -> Result<Option<(Arc<Node>, O
     match builder.metadata(COMMAND_METADATA, command).start().await {
         Ok(node) => {
             // The node works even if this fails; the folder's owner needs the key only next time.
-            let _ = home::give(&key);
+            let _ = config_dir::give(&key);
             Ok(Some((Arc::new(node), lock)))
         }
         Err(StartError::Rejected(_)) => Ok(None),
@@ -140,7 +140,7 @@ async fn machine(args: &GuestArgs, command: &str) -> Result<Option<(Arc<Node>, O
 async fn turn(key: &Path) -> Option<File> {
     let path = key.with_added_extension("lock");
     let file = File::create(&path).ok()?;
-    let _ = home::give(&path);
+    let _ = config_dir::give(&path);
     let mut is_told = false;
     while let Err(error) = file.try_lock() {
         if let TryLockError::Error(_) = error {

@@ -17,7 +17,7 @@ use meetpoint_proto::name::{NodeName, is_same_name};
 use super::list::{Machine, machines};
 use crate::args::SshConfigArgs;
 use crate::exit::Failure;
-use crate::os::home;
+use crate::os::config_dir;
 use crate::os::program;
 use crate::output;
 use own_entries::{Claim, OwnEntries};
@@ -33,18 +33,18 @@ pub(crate) async fn ssh_config(args: SshConfigArgs) -> Result<(), Failure> {
     let file = args
         .file
         .clone()
-        .or_else(|| Some(home::of_openssh()?.join(".ssh").join("config")))
-        .ok_or_else(home::missing)?;
+        .or_else(|| Some(config_dir::of_openssh()?.join(".ssh").join("config")))
+        .ok_or_else(config_dir::missing)?;
     // A link is followed, so that it is not replaced by a file.
     let file = if file.is_symlink() { file.canonicalize().unwrap_or(file) } else { file };
-    let unusable = |error| Failure::failed(home::unusable(&file, &error));
+    let unusable = |error| Failure::failed(config_dir::unusable(&file, &error));
     let text = match fs::read_to_string(&file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         read => read.map_err(unusable)?,
     };
     let (known, rest) = split(&text);
     let named: BTreeSet<String> = args.nodes.iter().cloned().collect();
-    let own = OwnEntries::read(&rest, &home::of_openssh().unwrap_or_default());
+    let own = OwnEntries::read(&rest, &config_dir::of_openssh().unwrap_or_default());
     let mut hosts = match (args.remove, named.is_empty()) {
         (true, true) => BTreeSet::new(),
         (true, false) => {
@@ -152,14 +152,14 @@ fn quoted(path: &str) -> String {
 /// Replaces the file, and keeps its mode. A new file gets mode 0600.
 fn write(file: &Path, text: &str) -> io::Result<()> {
     if let Some(folder) = file.parent().filter(|folder| !folder.as_os_str().is_empty() && !folder.exists()) {
-        home::create(folder)?;
+        config_dir::create(folder)?;
     }
     let mut part = AtomicFile::create(file, "part", Mode::Private)?;
     part.write_all(text.as_bytes())?;
     if let Ok(former) = fs::metadata(file) {
         fs::set_permissions(part.path(), former.permissions())?;
     }
-    home::give(part.path())?;
+    config_dir::give(part.path())?;
     part.commit()
 }
 

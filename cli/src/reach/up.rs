@@ -27,7 +27,7 @@ use crate::exit::Failure;
 use crate::join;
 use crate::join::outage;
 use crate::join::stored_login::{self, Login};
-use crate::os::home;
+use crate::os::config_dir;
 use crate::os::hostname::machine_name;
 use crate::os::limits::allow_many_connections;
 use crate::os::signals::Stop;
@@ -195,7 +195,7 @@ fn remember(name: &str, key: Option<&Path>) {
     if let Err(failure) = stored_login::rename(name) {
         tracing::warn!(error = failure.message(), "the machine's name can't be remembered");
     }
-    if let Some(Err(error)) = key.map(home::give) {
+    if let Some(Err(error)) = key.map(config_dir::give) {
         tracing::warn!(%error, "the key belongs to root, and not to whom its folder belongs");
     }
 }
@@ -203,9 +203,9 @@ fn remember(name: &str, key: Option<&Path>) {
 /// The default path of the machine's key, which keeps its id stable and its name reserved. `None` if the user has no writable home, as in
 /// many containers.
 pub(super) fn own_key(name: &str) -> Option<PathBuf> {
-    let folder = home::folder()?;
+    let folder = config_dir::folder()?;
     // A failure shows in the check whether the folder is writable.
-    let _ = home::create(&folder);
+    let _ = config_dir::create(&folder);
     let own = folder.join(format!("{name}.key"));
     // Names ignore case, so the key must not depend on it.
     let is_same = |path: &PathBuf| {
@@ -214,7 +214,7 @@ pub(super) fn own_key(name: &str) -> Option<PathBuf> {
     };
     let files = std::fs::read_dir(&folder).into_iter().flatten().flatten().map(|file| file.path());
     let known = files.filter(is_same).max_by_key(|known| *known == own);
-    known.or_else(|| home::takes_files(&folder).then_some(own))
+    known.or_else(|| config_dir::takes_files(&folder).then_some(own))
 }
 
 /// The failure for a refused node. A renamed machine has a new key that the cluster does not know; the message names the former key.

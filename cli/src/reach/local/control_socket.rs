@@ -19,7 +19,7 @@ use super::super::splice::{Ended, Side, splice};
 use super::super::{ACCEPT_RETRY_DELAY, wire};
 use super::{Greeting, Reply, Request, handover, socket};
 use crate::join::stored_login::Login;
-use crate::os::home;
+use crate::os::config_dir;
 
 /// Most warnings that are queued for a command. Further ones are dropped.
 const MAX_WARNINGS: usize = 16;
@@ -34,13 +34,13 @@ impl ControlSocket {
     pub(in crate::reach) async fn open(login: &Login) -> io::Result<Option<Self>> {
         let Some(path) = socket(login) else { return Ok(None) };
         if let Some(folder) = path.parent() {
-            home::create(folder)?;
+            config_dir::create(folder)?;
         }
         let listener = match local::Listener::bind(path).await {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Ok(None),
             listener => listener?,
         };
-        home::give_socket(listener.path())?;
+        config_dir::give_socket(listener.path())?;
         Ok(Some(Self { listener }))
     }
 

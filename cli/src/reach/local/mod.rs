@@ -21,7 +21,7 @@ use sha2::{Digest as _, Sha256};
 use super::listen::Destination;
 use super::manage::Question;
 use crate::join::stored_login::Login;
-use crate::os::home;
+use crate::os::config_dir;
 
 pub(super) use client::{Client, StreamOutcome};
 pub(super) use control_socket::ControlSocket;
@@ -71,5 +71,5 @@ fn socket(login: &Login) -> Option<PathBuf> {
         hasher.update([0]);
     }
     let cluster = HEXLOWER.encode(&hasher.finalize()[..4]);
-    Some(home::folder()?.join(format!("up-{cluster}.sock")))
+    Some(config_dir::folder()?.join(format!("up-{cluster}.sock")))
 }

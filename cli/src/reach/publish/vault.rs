@@ -11,7 +11,7 @@ use meetpoint_ingress::Vault;
 use meetpoint_io::file::{self, Mode};
 use parking_lot::Mutex;
 
-use crate::os::home;
+use crate::os::config_dir;
 
 /// No host name has a space.
 const SECRET_ENTRY: &str = "link secret";
@@ -31,7 +31,7 @@ impl FileVault {
         let entries = path.as_ref().and_then(|path| match read(path) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 tracing::warn!(
-                    error = home::unusable(path, &error),
+                    error = config_dir::unusable(path, &error),
                     "earlier links to this machine's offers have ended"
                 );
                 None
@@ -67,8 +67,8 @@ impl FileVault {
         if let Some(path) = &self.path {
             let written = file::write(path, "part", Mode::Private, &serde_json::to_vec(&changed)?);
             written
-                .and_then(|()| home::give(path))
-                .map_err(|error| io::Error::other(home::unusable(path, &error)))?;
+                .and_then(|()| config_dir::give(path))
+                .map_err(|error| io::Error::other(config_dir::unusable(path, &error)))?;
         }
         *entries = changed;
         Ok(())

@@ -11,7 +11,7 @@ use super::settings::{self, Settings};
 use super::unix::{remove, run, write};
 use super::{FLAG, Manager, NAME, POLL_INTERVAL};
 use crate::exit::Failure;
-use crate::os::home;
+use crate::os::config_dir;
 use crate::output;
 
 /// Timeout for launchd to forget a job. Until then it refuses another one of the same label.
@@ -26,7 +26,7 @@ pub(super) struct Launchd {
 
 impl Launchd {
     pub(super) fn new(folder: PathBuf, is_root: bool) -> Result<Self, Failure> {
-        let top = if is_root { "/".into() } else { home::home().ok_or_else(home::missing)? };
+        let top = if is_root { "/".into() } else { config_dir::home().ok_or_else(config_dir::missing)? };
         Ok(Self { folder, library: top.join("Library"), is_root })
     }
 

@@ -31,7 +31,7 @@ use crate::args::UpArgs;
 use crate::exit::Failure;
 use crate::join;
 use crate::log::{self, LogFormat};
-use crate::os::home;
+use crate::os::config_dir;
 use crate::os::program;
 use crate::output;
 use settings::Settings;
@@ -68,7 +68,7 @@ trait Manager {
 }
 
 fn manager() -> Result<Box<dyn Manager + Send>, Failure> {
-    system::manager(home::folder().ok_or_else(home::missing)?)
+    system::manager(config_dir::folder().ok_or_else(config_dir::missing)?)
 }
 
 /// Installs and starts the service.
@@ -142,9 +142,9 @@ pub(super) fn update(former: &UpArgs, args: &UpArgs) -> Result<bool, Failure> {
 pub(crate) fn host(file: &Path, run: fn(Vec<OsString>) -> ExitCode) -> ExitCode {
     let Settings { folder, log, words } = match Settings::read(file) {
         Ok(settings) => settings,
-        Err(error) => return Failure::usage(home::unusable(file, &error)).report(LogFormat::Text),
+        Err(error) => return Failure::usage(config_dir::unusable(file, &error)).report(LogFormat::Text),
     };
-    home::set_folder(folder);
+    config_dir::set_folder(folder);
     log::file::set(log);
     let args = ["meetpoint".to_owned()].into_iter().chain(words).map(OsString::from).collect();
     system::host(Box::new(move || run(args)))

@@ -8,10 +8,10 @@ use meetpoint_io::proxy::Variables;
 
 use crate::exit::Failure;
 use crate::join::stored_login;
-use crate::os::home;
+use crate::os::config_dir;
 
 fn file() -> Option<PathBuf> {
-    home::folder().map(|folder| folder.join("proxy.json"))
+    config_dir::folder().map(|folder| folder.join("proxy.json"))
 }
 
 /// Stores these variables in place of the former ones.
@@ -21,7 +21,7 @@ pub(super) fn store(Variables(variables): &Variables) -> Result<(), Failure> {
         if variables.is_empty() { std::fs::remove_file(&file) } else { stored_login::keep(&file, variables) };
     match stored {
         Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(Failure::failed(home::unusable(&file, &error)))
+            Err(Failure::failed(config_dir::unusable(&file, &error)))
         }
         _ => Ok(()),
     }

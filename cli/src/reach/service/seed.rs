@@ -6,12 +6,12 @@ use meetpoint_server::{Origin, Seed, SeedArgs, Setting};
 
 use super::{Manager, remove, system};
 use crate::exit::Failure;
-use crate::os::home;
+use crate::os::config_dir;
 use crate::os::program;
 use crate::output;
 
 fn manager() -> Result<Box<dyn Manager + Send>, Failure> {
-    system::seed_manager(home::folder().ok_or_else(home::missing)?).ok_or_else(|| {
+    system::seed_manager(config_dir::folder().ok_or_else(config_dir::missing)?).ok_or_else(|| {
         Failure::failed(
             "this machine has no systemd: let it run `meetpoint seed INVITATION` at its start, or use Docker",
         )
@@ -23,7 +23,7 @@ pub(crate) fn install(mut args: SeedArgs, settings: &[Setting]) -> Result<(), Fa
     let manager = manager()?;
     let given = || settings.iter().filter(|setting| setting.origin != Origin::Default);
     if given().all(|setting| setting.name != "data") {
-        args.data = home::folder().ok_or_else(home::missing)?.join("seed");
+        args.data = config_dir::folder().ok_or_else(config_dir::missing)?.join("seed");
     }
     let data = absolute(&args.data).map_err(Failure::failed)?;
     let mut words = vec!["seed".to_owned(), format!("--data={}", data.display())];

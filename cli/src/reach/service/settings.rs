@@ -9,7 +9,7 @@ use meetpoint_io::file::{self, Mode, folder_of};
 use serde::{Deserialize, Serialize};
 
 use crate::exit::Failure;
-use crate::os::home;
+use crate::os::config_dir;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Settings {
@@ -32,7 +32,7 @@ impl Settings {
             fs::create_dir_all(folder_of(&self.log))?;
             file::write(file, "part", Mode::Default, &serde_json::to_vec_pretty(self)?)
         };
-        write().map_err(|error| Failure::failed(home::unusable(file, &error)))
+        write().map_err(|error| Failure::failed(config_dir::unusable(file, &error)))
     }
 }
 
@@ -41,6 +41,6 @@ pub(super) fn has_words(file: &Path, words: &[String]) -> bool {
 }
 
 pub(super) fn replace_words(file: &Path, words: Vec<String>) -> Result<(), Failure> {
-    let former = Settings::read(file).map_err(|error| Failure::failed(home::unusable(file, &error)))?;
+    let former = Settings::read(file).map_err(|error| Failure::failed(config_dir::unusable(file, &error)))?;
     Settings { words, ..former }.write(file)
 }

@@ -13,7 +13,7 @@ use super::launchd::Launchd;
 use super::openrc::OpenRc;
 use super::systemd::{Systemd, UP, Unit};
 use crate::exit::Failure;
-use crate::os::home;
+use crate::os::config_dir;
 use crate::os::program;
 use crate::output;
 
@@ -91,10 +91,10 @@ pub(super) fn run(command: &mut Command) -> Result<(), Failure> {
 
 /// Writes the file that defines a service.
 pub(super) fn write(file: &Path, text: &str) -> Result<(), Failure> {
-    let written = home::create(folder_of(file)).and_then(|()| std::fs::write(file, text));
-    written.map_err(|error| Failure::failed(home::unusable(file, &error)))
+    let written = config_dir::create(folder_of(file)).and_then(|()| std::fs::write(file, text));
+    written.map_err(|error| Failure::failed(config_dir::unusable(file, &error)))
 }
 
 pub(super) fn remove(file: &Path) -> Result<(), Failure> {
-    remove_if_exists(file).map_err(|error| Failure::failed(home::unusable(file, &error)))
+    remove_if_exists(file).map_err(|error| Failure::failed(config_dir::unusable(file, &error)))
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use meetpoint_io::file::{Mode, create_private_folder};
 
 use super::names::{for_windows, spell};
-use crate::os::home;
+use crate::os::config_dir;
 
 /// The bits of a mode that let others than the owner read.
 const READABLE_BY_OTHERS: u32 = 0o044;
@@ -44,7 +44,7 @@ pub(super) fn link_target(_bytes: &[u8]) -> io::Result<PathBuf> {
 
 /// A service's private files could be the system's alone, so they take the access list of the inbox.
 fn is_private(mode: u32) -> bool {
-    mode & READABLE_BY_OTHERS == 0 && !home::is_of_service()
+    mode & READABLE_BY_OTHERS == 0 && !config_dir::is_of_service()
 }
 
 /// The files that a word of the command line stands for. No name has `*` or `?`, and the shells leave them to the program.

@@ -1,7 +1,7 @@
 //! The user's configuration folder.
 
-#[cfg_attr(unix, path = "home/unix.rs")]
-#[cfg_attr(windows, path = "home/windows.rs")]
+#[cfg_attr(unix, path = "config_dir/unix.rs")]
+#[cfg_attr(windows, path = "config_dir/windows.rs")]
 mod system;
 
 use std::io;
