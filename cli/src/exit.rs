@@ -122,7 +122,7 @@ impl Failure {
         match log {
             _ if message.is_empty() => {}
             LogFormat::Json if enabled!(Level::ERROR) => error!("{message}"),
-            LogFormat::Json | LogFormat::Text => stderr::complain_at(Level::ERROR, message),
+            LogFormat::Json | LogFormat::Text => stderr::print_at(Level::ERROR, message),
         }
         ExitCode::from(self.code)
     }

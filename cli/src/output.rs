@@ -50,6 +50,6 @@ pub(crate) fn print_bytes(payload: &[u8], end: &[u8]) -> Result<(), Failure> {
 }
 
 /// Prints a message to stderr. Errors are ignored.
-pub(crate) fn complain(message: impl Display) {
-    stderr::complain_at(Level::WARN, message);
+pub(crate) fn warn(message: impl Display) {
+    stderr::print_at(Level::WARN, message);
 }

@@ -105,7 +105,7 @@ fn is_valid(cert_file: &Path, trusted: &Path, names: &[String]) -> bool {
 }
 
 fn report_kept(file: &Path) {
-    output::complain(format_args!("{} exists already, and stays; --force replaces it", file.display()));
+    output::warn(format_args!("{} exists already, and stays; --force replaces it", file.display()));
 }
 
 fn rotate(dir: &Path, force: bool) -> Result<(), Failure> {

@@ -117,7 +117,7 @@ pub(crate) fn man(args: &ManArgs) -> Result<(), Failure> {
 }
 
 /// Reports an error of flags, environment or file; prints the page if help or the version was asked for.
-pub(crate) fn complain(error: LayerError) -> ExitCode {
+pub(crate) fn report(error: LayerError) -> ExitCode {
     match error {
         LayerError::Usage(error)
             if matches!(

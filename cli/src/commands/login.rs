@@ -127,13 +127,13 @@ async fn is_logged_in(args: &JoinArgs) -> Result<bool, Failure> {
 /// Reads the token from standard input, so that it is on no command line.
 async fn ask_for_token() -> Result<String, Failure> {
     // The prompt is also printed without a terminal: an open pipe would otherwise make the command wait silently.
-    output::complain("Join token:");
+    output::warn("Join token:");
     let hidden = NoEchoGuard::new();
     let is_hidden = hidden.is_some();
     let reading = tokio::task::spawn_blocking(move || {
         read_token(io::stdin().lock(), || {
             if is_hidden {
-                output::complain("this is the beginning of a token: paste the rest, or press Enter to end");
+                output::warn("this is the beginning of a token: paste the rest, or press Enter to end");
             }
         })
     });

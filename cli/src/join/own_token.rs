@@ -56,7 +56,7 @@ pub(crate) async fn obtain(login: &Login, machine: &str) -> Result<Option<String
             Answer::NoExchange => return Ok(None),
             Answer::Refused(failure) => return Err(failure),
             Answer::Pending(text) if !is_waiting => {
-                output::complain(text);
+                output::warn(text);
                 is_waiting = true;
             }
             Answer::Unavailable(why) if !is_waiting && Instant::now() >= give_up => {

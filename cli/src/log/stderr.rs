@@ -22,7 +22,7 @@ static LOST: AtomicU64 = AtomicU64::new(0);
 static IS_STUCK: AtomicBool = AtomicBool::new(false);
 
 /// Prints a message to stderr, with this priority in the journal. Errors are ignored.
-pub(crate) fn complain_at(level: Level, message: impl Display) {
+pub(crate) fn print_at(level: Level, message: impl Display) {
     let line = format!("meetpoint: {message}\n");
     let _ = file::write(line.as_bytes())
         .unwrap_or_else(|| io::stderr().lock().write_all(&journal::prioritized(level, line.as_bytes())));

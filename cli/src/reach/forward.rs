@@ -34,7 +34,7 @@ async fn bind_ipv6_loopback(port: u16, is_udp: bool) -> Option<Listener> {
     let addr = SocketAddr::from((Ipv6Addr::LOCALHOST, port));
     let bound = Listener::bind(addr, is_udp).await;
     if bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse) {
-        output::complain(format_args!(
+        output::warn(format_args!(
             "another program listens at {addr}, so `localhost` may lead there: use 127.0.0.1:{port}, or choose another port"
         ));
     }

@@ -48,7 +48,7 @@ pub(crate) async fn proxy(args: ProxyArgs) -> Result<(), Failure> {
     if let Some(exit) = &args.via {
         told = format!("{told}, and to the internet by way of {exit}");
         if !addr.ip().to_canonical().is_loopback() {
-            output::complain(format_args!(
+            output::warn(format_args!(
                 "the proxy takes no password, so whoever reaches {addr} can use the address of {exit}"
             ));
         }

@@ -97,7 +97,7 @@ fn check_unnamed(host: &str, own: &OwnEntries) -> Result<(), String> {
 
 /// Whether a check has passed. A failure is reported.
 fn passes(checked: Result<(), String>) -> bool {
-    checked.map_err(output::complain).is_ok()
+    checked.map_err(output::warn).is_ok()
 }
 
 /// The machines that offer SSH now.

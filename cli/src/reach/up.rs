@@ -70,7 +70,7 @@ pub(crate) async fn up(mut args: UpArgs) -> Result<(), Failure> {
             outcome => return outcome,
         };
         let wait = next_wait(last_wait, begun.elapsed());
-        output::complain(format_args!(
+        output::warn(format_args!(
             "{}; the next attempt is in {} min",
             failure.message(),
             wait.as_secs() / 60
@@ -176,7 +176,7 @@ fn follow_name(node: &Node, table: &OfferTable, connections: &Connections) {
     let name = node.current_name();
     if table.set_name(&name) {
         connections.forget_all();
-        output::complain(format_args!("the operator has named this machine {name}"));
+        output::warn(format_args!("the operator has named this machine {name}"));
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) async fn broadcast(BroadcastArgs { message, keep, json }: BroadcastAr
     };
     for failed in list("failed") {
         let [member, error] = ["member", "error"].map(|field| failed[field].as_str().unwrap_or_default());
-        output::complain(format_args!("{member}: {error}"));
+        output::warn(format_args!("{member}: {error}"));
     }
     match (list("failed").count(), list("reached").count()) {
         (0, _) => printed,
@@ -92,14 +92,14 @@ pub(super) async fn listen(
     let socket = Socket::new(&args.at.member)?;
     let mut lines: Lines = socket.lines(path).await?;
     // Messages from now on are not lost.
-    output::complain("listening; Ctrl-C ends it");
+    output::warn("listening; Ctrl-C ends it");
     for _ in 0..args.count.unwrap_or(u64::MAX) {
         let message = tokio::select! {
             message = lines.next() => message.ok_or_else(|| Failure::no_server("the member has ended"))?,
             _ = stop.wait() => return Ok(()),
         };
         if let Some(missed) = message["missed"].as_u64().filter(|_| !args.at.json) {
-            output::complain(format_args!(
+            output::warn(format_args!(
                 "{missed} were missed here: they came more quickly than they were read"
             ));
         }

@@ -93,13 +93,13 @@ async fn answer(
         drains.spawn(async move { tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await });
     }
     if !status.success() {
-        output::complain(format_args!("{name}: {status}"));
+        output::warn(format_args!("{name}: {status}"));
     }
     if is_request {
         let path = format!("/answer?request={}", message["request"]);
         let method = if status.success() { Method::POST } else { Method::DELETE };
         if let Err(failure) = socket.call(method, &path, printed).await {
-            output::complain(failure.message());
+            output::warn(failure.message());
         }
     }
     Ok(())

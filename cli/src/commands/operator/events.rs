@@ -99,7 +99,7 @@ async fn follow(args: &EventsArgs, client: &Client) -> Result<(), Failure> {
                 print_event(args.server.json, client, &mut names, &event).await?;
             }
         };
-        output::complain(format_args!("the connection was lost ({broken}); reconnecting"));
+        output::warn(format_args!("the connection was lost ({broken}); reconnecting"));
         stream = reconnect(&query, client, last_id.as_deref()).await?;
     }
 }

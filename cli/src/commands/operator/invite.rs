@@ -63,7 +63,7 @@ pub(crate) async fn invite(args: InviteArgs) -> Result<(), Failure> {
         _ = stop.wait() => Err(Failure::failed("interrupted")),
     };
     if let Err(error) = withdrawn {
-        output::complain(format_args!(
+        output::warn(format_args!(
             "the invitation could not be revoked, and stays valid until it expires: {}",
             error.message()
         ));
@@ -180,7 +180,7 @@ impl Inviter {
         if let Some(code) = qr::draw(&line.text()).filter(|code| self.args.qr || fits(code, &below_code)) {
             output::print(code.trim_end())?;
         }
-        output::complain(explanation);
+        output::warn(explanation);
         output::print(shown)
     }
 
@@ -198,7 +198,7 @@ impl Inviter {
         let joined = format!("{machine} has joined the cluster {cluster}, with the token {id}");
         if self.args.install.is_some() && !self.args.at.server.json {
             // A shell may read standard output.
-            output::complain(joined);
+            output::warn(joined);
             return Ok(());
         }
         show(&self.args.at.server, &json!({ "machine": machine.as_str(), "token": id }), || joined)

@@ -127,7 +127,7 @@ async fn configure(args: &ConfigureArgs) -> Result<(), Failure> {
 /// Says on stderr if a response comes from a copy that no majority has confirmed.
 fn warn_if_old(response: &Value) {
     if let Some(age_ms) = response["age_ms"].as_i64() {
-        output::complain(format_args!(
+        output::warn(format_args!(
             "no majority of the servers confirms this state: this server has heard of no change for {}",
             date::span(age_ms / 1000)
         ));

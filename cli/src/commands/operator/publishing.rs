@@ -22,7 +22,7 @@ pub(crate) async fn publish(args: PublishingArgs) -> Result<(), Failure> {
             let body = json!({ "addresses": addresses, "max_addresses": max_addresses, "max_connections": max_connections });
             let grant = client.put(&item("publishers", &publisher), &body).await?;
             if is_off(&client.get(&path("publications")).await?) {
-                output::complain(OFF);
+                output::warn(OFF);
             }
             show(&server, &grant, || format!("{publisher} may publish {}", allowed(&grant)))
         }
@@ -40,7 +40,7 @@ pub(crate) async fn publish(args: PublishingArgs) -> Result<(), Failure> {
             let (published, publishers) =
                 (client.get(&path("publications")).await?, client.get(&path("publishers")).await?);
             if is_off(&published) {
-                output::complain(OFF);
+                output::warn(OFF);
             }
             let both = json!({ "publications": published["items"], "publishers": publishers["items"] });
             show(&server, &both, || format!("{}\n{}", publications(&published), grants(&publishers)))

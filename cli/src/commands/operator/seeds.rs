@@ -80,12 +80,12 @@ async fn invite(ClusterArgs { server, cluster }: &ClusterArgs, seed: InvitedSeed
     if server.json {
         return Ok(());
     }
-    output::complain("run this line on the public machine; without Docker, run its last three words");
+    output::warn("run this line on the public machine; without Docker, run its last three words");
     if let Some(install) = made["install"].as_str() {
-        output::complain(format_args!("or install the program there, as a service: {install}"));
+        output::warn(format_args!("or install the program there, as a service: {install}"));
     }
     if made["needs_address"] == true {
-        output::complain(format_args!(
+        output::warn(format_args!(
             "this server is not public and has to dial the seed, so then give it the machine's address: \
              meetpoint seeds put --cluster {cluster} {}@HOST:8080",
             text(&body, "name")

@@ -99,7 +99,7 @@ async fn recover(data: &Path, yes: bool) -> Result<(), Failure> {
     let survivor = Survivor::open(data).await.map_err(refused)?;
     let newest = survivor.newest_ms().map_or_else(|| "at an unknown time".to_owned(), ago);
     let others = survivor.others().join(", ");
-    output::complain(format_args!(
+    output::warn(format_args!(
         "the newest change that this server has was made {newest}.\n\
          LATER CHANGES ARE LOST, also those that the other servers have: {others}.\n\
          Never start them on their data directories again; they can join with empty ones."
@@ -109,7 +109,7 @@ async fn recover(data: &Path, yes: bool) -> Result<(), Failure> {
     }
     let left_out = survivor.go_on_alone().await.map_err(refused)?;
     if !left_out.is_empty() {
-        output::complain(format_args!(
+        output::warn(format_args!(
             "left out, because it does not fit the rest:\n  {}",
             left_out.join("\n  ")
         ));
@@ -121,7 +121,7 @@ fn confirm() -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::usage("nothing was changed; use --yes to go on"));
     }
-    output::complain("type `yes` to go on");
+    output::warn("type `yes` to go on");
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).map_err(Failure::failed)?;
     if answer.trim() == "yes" { Ok(()) } else { Err(Failure::failed("nothing was changed")) }

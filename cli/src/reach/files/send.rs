@@ -97,7 +97,7 @@ impl From<io::Error> for Stopped {
 
 fn leave_out(count: &mut usize, name: impl Display, why: impl Display) {
     *count += 1;
-    output::complain(format_args!("{name} is not sent: {why}"));
+    output::warn(format_args!("{name} is not sent: {why}"));
 }
 
 /// Sends the files in as many lists as necessary.

@@ -69,7 +69,7 @@ impl Report {
         match self {
             // Publishing goes on if the output has no reader.
             Self::Published(line) | Self::Waiting(line) => drop(output::print(line)),
-            Self::Failed(line) => output::complain(line),
+            Self::Failed(line) => output::warn(line),
         }
     }
 }

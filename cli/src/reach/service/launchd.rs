@@ -81,7 +81,7 @@ impl Manager for Launchd {
             ));
         }
         if !self.is_root {
-            output::complain(
+            output::warn(
                 "from macOS 15 on, the service reaches the local network only if you allow that: System Settings, Privacy & Security, Local Network",
             );
         }
@@ -96,7 +96,7 @@ impl Manager for Launchd {
         launchctl(&["enable", &self.job()])?;
         launchctl(&["bootstrap", &self.domain(), &file.to_string_lossy()])?;
         if !self.is_root {
-            output::complain(
+            output::warn(
                 "the service runs only while you are logged in: with sudo, it runs from the start of the machine",
             );
         }

@@ -99,9 +99,7 @@ pub(super) async fn install(args: &UpArgs, summary: &str) -> Result<(), Failure>
     };
     let log = manager.log();
     if timeout(JOIN_TIMEOUT, joined).await.is_err() {
-        output::complain(format_args!(
-            "the service runs, but has not joined the cluster yet: `{log}` says why"
-        ));
+        output::warn(format_args!("the service runs, but has not joined the cluster yet: `{log}` says why"));
     }
     output::print(format_args!("{summary}, also after a restart of this machine: see {log}"))?;
     if !args.published.is_empty() {

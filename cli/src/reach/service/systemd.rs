@@ -56,7 +56,7 @@ impl Manager for Systemd {
         if !self.is_root
             && let Err(failure) = run(in_session("loginctl").arg("enable-linger"))
         {
-            output::complain(format_args!(
+            output::warn(format_args!(
                 "the service runs only while you are logged in: {}",
                 failure.message()
             ));

@@ -53,7 +53,7 @@ fn is_installed(name: &str) -> bool {
 pub(super) fn warn_of_owner(program: &Path) {
     let is_foreign = |path: &&Path| path.metadata().is_ok_and(|found| found.uid() != 0);
     if let Some(path) = program.ancestors().find(is_foreign).filter(|_| Uid::effective().is_root()) {
-        output::complain(format_args!(
+        output::warn(format_args!(
             "the service runs as root, and the owner of {} can replace its program: install the program as root, in /usr/local/bin",
             path.display()
         ));

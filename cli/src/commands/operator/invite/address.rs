@@ -43,7 +43,7 @@ pub(super) async fn best(client: &Client, cluster: &str) -> Result<String, Failu
         )
     })?;
     if CONTAINER_MARKS.iter().any(|file| Path::new(file).exists()) {
-        output::complain(format_args!(
+        output::warn(format_args!(
             "the server runs in a container: if other machines can't reach {url}, give the address of the container's host by \
              --url https://HOST:PORT"
         ));

@@ -39,7 +39,7 @@ pub(super) async fn append(args: &AppendArgs) -> Result<(), Failure> {
     let entry = entry(args, &payload, args.id.as_deref(), 0);
     let appended = client.post(&format!("{}/entries", log_path(&args.to)), &entry).await?;
     if appended["repeated"] == true && !args.to.at.server.json {
-        output::complain("an earlier append with this id has stored the entry");
+        output::warn("an earlier append with this id has stored the entry");
     }
     show(&args.to.at.server, &appended, || text(&appended, "number"))
 }
@@ -71,8 +71,8 @@ async fn append_lines(args: &AppendArgs, client: &Client) -> Result<(), Failure>
     };
     match open.len() {
         0 if tally.entries == 0 => {}
-        0 => output::complain(tally.sentence()),
-        open => output::complain(format_args!("{}; {open} more may have been appended", tally.sentence())),
+        0 => output::warn(tally.sentence()),
+        open => output::warn(format_args!("{}; {open} more may have been appended", tally.sentence())),
     }
     Err(failure)
 }

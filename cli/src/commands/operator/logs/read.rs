@@ -134,7 +134,7 @@ impl Reader<'_> {
     fn skip_to(&mut self, number: u64) {
         if (1..number).contains(&self.next) {
             let (first, last) = (std::mem::replace(&mut self.next, number), number - 1);
-            output::complain(meetpoint::logs::LogError::Missed { first, last });
+            output::warn(meetpoint::logs::LogError::Missed { first, last });
         }
     }
 
