@@ -54,8 +54,8 @@ pub(crate) use publish::{
     LinkArgs, PublishOption, Published, PublishedWith, PublishingArgs, PublishingCommand,
 };
 pub(crate) use reach::{
-    Address, Allowed, CredentialArgs, ForwardArgs, GuestArgs, JoinArgs, LoginArgs, Network, Offer, OfferArgs,
-    OffersArgs, PipeArgs, ProxyArgs, SendFilesArgs, SshConfigArgs, TAG, Target, UpArgs,
+    Address, Allowed, CredentialArgs, ForwardArgs, JoinArgs, LoginArgs, Network, Offer, OfferArgs,
+    OffersArgs, PipeArgs, ProxyArgs, SendFilesArgs, SshConfigArgs, TAG, Target, TemporaryNodeArgs, UpArgs,
 };
 pub(crate) use relay::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand};
 pub(crate) use seeds::{InvitedSeed, SeedChangeArgs, SeedCommand, SeedsArgs, SeedsCommand};

@@ -73,24 +73,24 @@ struct Answer {
 /// The side that a proof belongs to.
 #[derive(Debug, Clone, Copy)]
 enum Side {
-    Guest,
+    Invitee,
     Host,
 }
 
 /// The two nodes of a connection, as QUIC has proven them.
 #[derive(Debug, Clone, Copy)]
 struct Pair {
-    guest: NodeId,
+    invitee: NodeId,
     host: NodeId,
 }
 
 impl Pair {
     fn message(self, side: Side) -> Vec<u8> {
         let tag: &[u8] = match side {
-            Side::Guest => b"meetpoint/v1/invitation/guest",
+            Side::Invitee => b"meetpoint/v1/invitation/guest",
             Side::Host => b"meetpoint/v1/invitation/host",
         };
-        [tag, self.guest.as_bytes(), self.host.as_bytes()].concat()
+        [tag, self.invitee.as_bytes(), self.host.as_bytes()].concat()
     }
 
     fn prove(self, side: Side, key: &SigningKey) -> Signature {
@@ -109,7 +109,7 @@ pub(crate) fn host_name(invitation: &JoinToken) -> String {
 }
 
 /// The invited machine, which waits for its token.
-pub(crate) struct Guest {
+pub(crate) struct Invitee {
     pub(crate) machine: NodeName,
     pair: Pair,
     send: SendStream,
@@ -117,30 +117,34 @@ pub(crate) struct Guest {
 }
 
 /// Waits for the machine that has the invitation; `None` if the node has ended.
-pub(crate) async fn next_guest(node: &Node, protocol: &Protocol, invitation: &JoinToken) -> Option<Guest> {
+pub(crate) async fn next_invitee(
+    node: &Node,
+    protocol: &Protocol,
+    invitation: &JoinToken,
+) -> Option<Invitee> {
     loop {
         let connection = protocol.accept().await?;
-        let (name, pair) =
-            (connection.peer_name().to_owned(), Pair { guest: connection.peer(), host: node.id() });
+        let name = connection.peer_name().to_owned();
+        let pair = Pair { invitee: connection.peer(), host: node.id() };
         match timeout(STEP_TIMEOUT, greet(connection, pair, invitation)).await {
-            Ok(Ok(guest)) => return Some(guest),
+            Ok(Ok(invitee)) => return Some(invitee),
             Ok(Err(error)) => tracing::warn!(node = name, %error, "a node without the invitation"),
             Err(_) => tracing::warn!(node = name, "a node has connected and said nothing"),
         }
     }
 }
 
-async fn greet(connection: Connection, pair: Pair, invitation: &JoinToken) -> io::Result<Guest> {
+async fn greet(connection: Connection, pair: Pair, invitation: &JoinToken) -> io::Result<Invitee> {
     let (send, mut recv) = connection.accept_bi().await?;
     let ask: Ask = wire::read(&mut recv).await?;
-    if !pair.is_proven(Side::Guest, &invitation.public_key(), &ask.proof) {
+    if !pair.is_proven(Side::Invitee, &invitation.public_key(), &ask.proof) {
         return Err(io::Error::other("its proof is wrong"));
     }
     let machine = ask.machine.parse().map_err(io::Error::other)?;
-    Ok(Guest { machine, pair, send, recv })
+    Ok(Invitee { machine, pair, send, recv })
 }
 
-impl Guest {
+impl Invitee {
     /// Sends the machine its token, and waits for the confirmation: the end of its stream.
     pub(crate) async fn give(mut self, invitation: &JoinToken, join_token: &str) -> io::Result<()> {
         let proof = self.pair.prove(Side::Host, &invitation.signing_key());
@@ -185,10 +189,10 @@ async fn ask(node: &Node, invitation: &JoinToken, name: &str) -> Result<String, 
         }
         error => format!("no path to who invites: {error}"),
     })?;
-    let pair = Pair { guest: node.id(), host: connection.peer() };
+    let pair = Pair { invitee: node.id(), host: connection.peer() };
     let asking = async {
         let (mut send, mut recv) = connection.open_bi().await?;
-        let proof = pair.prove(Side::Guest, &invitation.signing_key());
+        let proof = pair.prove(Side::Invitee, &invitation.signing_key());
         wire::write(&mut send, &Ask { machine: name.to_owned(), proof }).await?;
         let answer: Answer = wire::read(&mut recv).await?;
         wire::finish(&mut send).await;
@@ -212,14 +216,14 @@ mod tests {
     fn proof_is_bound_to_side_connection_and_invitation() {
         let [one, other] = [1, 2].map(|byte| SigningKey::from_bytes(&[byte; 32]));
         let [a, b, c] = [3, 4, 5].map(|byte| NodeId::from_bytes([byte; 32]));
-        let pair = Pair { guest: a, host: b };
-        let proof = pair.prove(Side::Guest, &one);
+        let pair = Pair { invitee: a, host: b };
+        let proof = pair.prove(Side::Invitee, &one);
         for (pair, side, key, expect) in [
-            (pair, Side::Guest, &one, true),
+            (pair, Side::Invitee, &one, true),
             (pair, Side::Host, &one, false),
-            (pair, Side::Guest, &other, false),
-            (Pair { guest: c, host: b }, Side::Guest, &one, false),
-            (Pair { guest: a, host: c }, Side::Guest, &one, false),
+            (pair, Side::Invitee, &other, false),
+            (Pair { invitee: c, host: b }, Side::Invitee, &one, false),
+            (Pair { invitee: a, host: c }, Side::Invitee, &one, false),
         ] {
             assert_eq!(pair.is_proven(side, &PublicKey::from(key), &proof), expect, "{pair:?} {side:?}");
         }

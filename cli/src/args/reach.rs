@@ -95,7 +95,7 @@ fn typed_url(text: &str) -> Result<String, String> {
 
 /// Flags with which commands such as `pipe` and `forward` join.
 #[derive(Debug, Args)]
-pub(crate) struct GuestArgs {
+pub(crate) struct TemporaryNodeArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
     /// Name to join under, for offers that are restricted to certain nodes. Default: that of `meetpoint up`, if it runs on this machine, or
@@ -206,7 +206,7 @@ impl UpArgs {
 #[derive(Debug, Args)]
 pub(crate) struct PipeArgs {
     #[command(flatten)]
-    pub(crate) guest: GuestArgs,
+    pub(crate) temporary: TemporaryNodeArgs,
     /// The offer of a node.
     #[arg(value_name = "NODE:OFFER")]
     pub(crate) target: Target,
@@ -216,7 +216,7 @@ pub(crate) struct PipeArgs {
 #[derive(Debug, Args)]
 pub(crate) struct ForwardArgs {
     #[command(flatten)]
-    pub(crate) guest: GuestArgs,
+    pub(crate) temporary: TemporaryNodeArgs,
     /// The offer of a node, and the local address for it: a port of this machine, or IP:PORT; with udp: before it for a UDP port. May be
     /// repeated.
     #[arg(value_names = ["NODE:OFFER", "LISTEN"], num_args = 2.., required = true)]
@@ -227,7 +227,7 @@ pub(crate) struct ForwardArgs {
 #[derive(Debug, Args)]
 pub(crate) struct ProxyArgs {
     #[command(flatten)]
-    pub(crate) guest: GuestArgs,
+    pub(crate) temporary: TemporaryNodeArgs,
     /// Address to listen on.
     #[arg(long, env = "MEETPOINT_PROXY_LISTEN", value_name = "IP:PORT", default_value = "127.0.0.1:1080")]
     pub(crate) listen: SocketAddr,
@@ -240,7 +240,7 @@ pub(crate) struct ProxyArgs {
 #[derive(Debug, Args)]
 pub(crate) struct SendFilesArgs {
     #[command(flatten)]
-    pub(crate) guest: GuestArgs,
+    pub(crate) temporary: TemporaryNodeArgs,
     /// Files and folders.
     #[arg(value_name = "PATH", required = true, num_args = 1..)]
     pub(crate) paths: Vec<PathBuf>,
@@ -289,7 +289,7 @@ pub(crate) struct OfferArgs {
 #[derive(Debug, Args)]
 pub(crate) struct SshConfigArgs {
     #[command(flatten)]
-    pub(crate) guest: GuestArgs,
+    pub(crate) temporary: TemporaryNodeArgs,
     /// Machines to write entries for. Default: all that are present and offer `ssh`.
     #[arg(value_name = "NODE")]
     pub(crate) nodes: Vec<String>,
@@ -305,7 +305,7 @@ pub(crate) struct SshConfigArgs {
 #[derive(Debug, Args)]
 pub(crate) struct OffersArgs {
     #[command(flatten)]
-    pub(crate) guest: GuestArgs,
+    pub(crate) temporary: TemporaryNodeArgs,
     /// Machine whose offers are listed: its name or its id. Default: all that are present.
     #[arg(value_name = "NODE")]
     pub(crate) node: Option<String>,

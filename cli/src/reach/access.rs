@@ -16,7 +16,7 @@ use super::local::{Client, StreamOutcome};
 use super::manage::{Machines, Question};
 use super::stream::Stream;
 use super::up::own_key;
-use crate::args::GuestArgs;
+use crate::args::TemporaryNodeArgs;
 use crate::exit::Failure;
 use crate::join;
 use crate::os::config_dir;
@@ -42,21 +42,25 @@ pub(super) enum Access {
 }
 
 impl Access {
-    pub(super) async fn new(args: &GuestArgs, command: &str, node: &str) -> Result<Self, Failure> {
+    pub(super) async fn new(args: &TemporaryNodeArgs, command: &str, node: &str) -> Result<Self, Failure> {
         if let Some(client) = Client::find(args, &[node]).await? {
             return Ok(Self::Shared(client));
         }
-        Self::own(guest(args, command).await?, None)
+        Self::own(temporary_node(args, command).await?, None)
     }
 
     /// Access under this machine's own name, for peers that accept only that name.
-    pub(super) async fn as_machine(args: &GuestArgs, command: &str, node: &str) -> Result<Self, Failure> {
+    pub(super) async fn as_machine(
+        args: &TemporaryNodeArgs,
+        command: &str,
+        node: &str,
+    ) -> Result<Self, Failure> {
         if let Some(client) = Client::find(args, &[node]).await? {
             return Ok(Self::Shared(client));
         }
         match machine(args, command).await? {
             Some((node, lock)) => Self::own(node, lock),
-            None => Self::own(guest(args, command).await?, None),
+            None => Self::own(temporary_node(args, command).await?, None),
         }
     }
 
@@ -102,7 +106,7 @@ impl Access {
 }
 
 /// Joins the cluster to use the offers of others.
-pub(super) async fn guest(args: &GuestArgs, command: &str) -> Result<Arc<Node>, Failure> {
+pub(super) async fn temporary_node(args: &TemporaryNodeArgs, command: &str) -> Result<Arc<Node>, Failure> {
     let mut builder = join::temporary(&args.join, command, JOIN_TIMEOUT)?.path_loss_timeout(SESSION_TIMEOUT);
     if let Some(name) = &args.name {
         builder = builder.name(name);
@@ -115,7 +119,10 @@ pub(super) async fn guest(args: &GuestArgs, command: &str) -> Result<Arc<Node>, 
 
 /// Joins under the name that `meetpoint login` has stored. `None` if there is none, or the cluster refuses it now: another command of this
 /// machine may be using it.
-async fn machine(args: &GuestArgs, command: &str) -> Result<Option<(Arc<Node>, Option<File>)>, Failure> {
+async fn machine(
+    args: &TemporaryNodeArgs,
+    command: &str,
+) -> Result<Option<(Arc<Node>, Option<File>)>, Failure> {
     let login = join::resolve(&args.join)?;
     let is_given = args.name.is_some() || args.key.is_some();
     let name = login.name.filter(|_| !is_given);

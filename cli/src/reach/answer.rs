@@ -15,7 +15,7 @@ use tokio_util::io::SyncIoBridge;
 use super::files::TransferMode;
 use super::in_order::InOrder;
 use super::internet::exit;
-use super::offer_table::{Guest, OfferTable, UseGuard};
+use super::offer_table::{OfferTable, OfferUser, UseGuard};
 use super::splice::{Side, splice};
 use super::stream::{Framing, Stream};
 use super::wire::{self, Answer, Ask, EXIT_PREFIX};
@@ -25,16 +25,16 @@ use crate::args::Address;
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves all streams of a connection.
-pub(super) async fn serve_guest(
+pub(super) async fn serve_user(
     table: Arc<OfferTable>,
     node: Arc<Node>,
     connection: Connection,
     framing: Framing,
 ) {
-    let guest = Guest::from(&connection);
+    let user = OfferUser::from(&connection);
     let serve = async |stream| {
-        if let Err(error) = answer(&table, &node, &guest, Stream::new(framing, stream)).await {
-            tracing::debug!(peer = guest.name, %error, "a use of an offer broke off");
+        if let Err(error) = answer(&table, &node, &user, Stream::new(framing, stream)).await {
+            tracing::debug!(peer = user.name, %error, "a use of an offer broke off");
         }
     };
     let mut uses = InOrder::new();
@@ -43,21 +43,26 @@ pub(super) async fn serve_guest(
     }
 }
 
-async fn answer(table: &Arc<OfferTable>, node: &Node, guest: &Guest, mut stream: Stream) -> io::Result<()> {
+async fn answer(
+    table: &Arc<OfferTable>,
+    node: &Node,
+    user: &OfferUser,
+    mut stream: Stream,
+) -> io::Result<()> {
     match timeout(ANSWER_TIMEOUT, wire::read(&mut stream.recv)).await?? {
-        Ask::List => wire::write(&mut stream.send, &Answer::Offers(table.offers_for(guest))).await?,
+        Ask::List => wire::write(&mut stream.send, &Answer::Offers(table.offers_for(user))).await?,
         Ask::Open(asked) if asked.starts_with(EXIT_PREFIX) => {
-            return exit::serve(table, node, guest, &asked[EXIT_PREFIX.len()..], stream).await;
+            return exit::serve(table, node, user, &asked[EXIT_PREFIX.len()..], stream).await;
         }
-        Ask::Open(offer) => match open(table, guest, &offer).await {
+        Ask::Open(offer) => match open(table, user, &offer).await {
             Ok((_in_use, local)) => {
                 wire::write(&mut stream.send, &Answer::Opened).await?;
                 return splice_local(local, stream).await;
             }
             Err(reason) => refuse(&mut stream.send, reason).await?,
         },
-        Ask::Files => return take_files(table, guest, stream, TransferMode::Together).await,
-        Ask::EachFile | Ask::Tree => return take_files(table, guest, stream, TransferMode::Each).await,
+        Ask::Files => return take_files(table, user, stream, TransferMode::Together).await,
+        Ask::EachFile | Ask::Tree => return take_files(table, user, stream, TransferMode::Each).await,
     }
     wire::finish(&mut stream.send).await;
     Ok(())
@@ -66,11 +71,11 @@ async fn answer(table: &Arc<OfferTable>, node: &Node, guest: &Guest, mut stream:
 /// Receives files, if their sender is accepted or the user agrees.
 async fn take_files(
     table: &OfferTable,
-    guest: &Guest,
+    user: &OfferUser,
     mut stream: Stream,
     transfer_mode: TransferMode,
 ) -> io::Result<()> {
-    let (inbox, sender) = match table.inbox_for(guest) {
+    let (inbox, sender) = match table.inbox_for(user) {
         Ok(found) => found,
         Err(reason) => return refuse(&mut stream.send, reason).await,
     };
@@ -83,17 +88,17 @@ async fn take_files(
     });
     let (received, mut send) = receiving.await?;
     wire::finish(&mut send).await;
-    tracing::info!(node = guest.name, files = ?received?, "received");
+    tracing::info!(node = user.name, files = ?received?, "received");
     Ok(())
 }
 
 /// Connects to an offer.
 pub(super) async fn open(
     table: &Arc<OfferTable>,
-    guest: &Guest,
+    user: &OfferUser,
     offer: &str,
 ) -> Result<(UseGuard, Local), String> {
-    let (in_use, address) = table.take(guest, offer)?;
+    let (in_use, address) = table.take(user, offer)?;
     let name = table.name();
     let connecting = timeout(ANSWER_TIMEOUT, connect(&address)).await;
     let local = connecting.map_err(|_| format!("{offer} at {name} does not answer"))?;

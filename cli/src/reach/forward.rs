@@ -26,7 +26,7 @@ pub(crate) async fn forward(args: ForwardArgs) -> Result<(), Failure> {
         }
         leads.push((Destination::Offer(route.target), listener));
     }
-    listen(&args.guest, "forward", &told.join("\n"), leads).await
+    listen(&args.temporary, "forward", &told.join("\n"), leads).await
 }
 
 /// Opens a port at the second address of `localhost`, which a machine without IPv6 lacks.

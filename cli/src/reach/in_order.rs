@@ -2,7 +2,7 @@
 //!
 //! Some programs rely on that, because it holds without a node in between. `iperf3`, for example, opens several connections whose order it
 //! knows, and refuses a client that comes before the end of the previous one. Separate tasks would overtake each other. So all connections
-//! of a listener, or of a guest, belong to one task, which polls them in the order in which they become ready.
+//! of a listener, or of another node, belong to one task, which polls them in the order in which they become ready.
 
 use std::pin::pin;
 

@@ -12,7 +12,7 @@ use super::access::Access;
 use super::connections::OFFERS_NOTHING;
 use super::manage::Machines;
 use super::wire::{self, Answer, Ask};
-use crate::args::{GuestArgs, OffersArgs};
+use crate::args::{OffersArgs, TemporaryNodeArgs};
 use crate::exit::Failure;
 use crate::output;
 use crate::output::table::Table;
@@ -37,7 +37,7 @@ pub(crate) async fn offers(args: OffersArgs) -> Result<(), Failure> {
 }
 
 async fn of_one(args: &OffersArgs, node: &str) -> Result<(), Failure> {
-    let access = Access::new(&args.guest, "offers", node).await?;
+    let access = Access::new(&args.temporary, "offers", node).await?;
     let offers = ask(&access, node).await;
     access.leave().await;
     let offers = offers?;
@@ -52,7 +52,7 @@ async fn of_one(args: &OffersArgs, node: &str) -> Result<(), Failure> {
 }
 
 async fn of_all(args: &OffersArgs) -> Result<(), Failure> {
-    let machines = machines(&args.guest, "offers").await?;
+    let machines = machines(&args.temporary, "offers").await?;
     if args.json {
         let of = |machine: &Machine| json!({ "node": machine.name, "offers": machine.offers.as_deref().map(view) });
         return output::print(Value::from_iter(machines.iter().map(of)));
@@ -68,8 +68,8 @@ async fn of_all(args: &OffersArgs) -> Result<(), Failure> {
 }
 
 /// All machines on which `meetpoint up` runs, by name.
-pub(super) async fn machines(guest: &GuestArgs, command: &str) -> Result<Vec<Machine>, Failure> {
-    let access = Access::new(guest, command, "").await?;
+pub(super) async fn machines(args: &TemporaryNodeArgs, command: &str) -> Result<Vec<Machine>, Failure> {
+    let access = Access::new(args, command, "").await?;
     let Machines { own, offers, others } = access.machines().await?;
     let others = others.into_iter().filter(|name| !meetpoint_server::is_temporary_name(name));
     let asked = others.map(|name| {

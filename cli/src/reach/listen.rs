@@ -11,14 +11,14 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::sleep;
 
-use super::access::guest;
+use super::access::temporary_node;
 use super::connections::Connections;
 use super::in_order::InOrder;
 use super::internet::via;
 use super::local::{Client, LentListener};
 use super::proxy::Routes;
 use super::{ACCEPT_RETRY_DELAY, forward, proxy, udp};
-use crate::args::{GuestArgs, Target};
+use crate::args::{Target, TemporaryNodeArgs};
 use crate::exit::Failure;
 use crate::join;
 use crate::join::outage;
@@ -152,7 +152,7 @@ fn datagrams_to((lead, listener): &(Destination, Listener)) -> Option<&str> {
 
 /// Serves listeners until the command is stopped. `told` is printed once they are served.
 pub(super) async fn listen(
-    args: &GuestArgs,
+    args: &TemporaryNodeArgs,
     command: &str,
     told: &str,
     mut leads: Vec<(Destination, Listener)>,
@@ -168,7 +168,7 @@ pub(super) async fn listen(
         };
     }
     let node = tokio::select! {
-        joined = guest(args, command) => joined?,
+        joined = temporary_node(args, command) => joined?,
         _ = stop.wait() => return Ok(()),
     };
     if let Some(told) = told {

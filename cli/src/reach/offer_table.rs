@@ -31,8 +31,8 @@ type Offers = BTreeMap<String, Offered>;
 
 impl Offered {
     /// Whether a node may use this offer.
-    fn is_for(&self, guest: &Guest) -> bool {
-        self.allowed.is_empty() || guest.is_in(&self.allowed)
+    fn is_for(&self, user: &OfferUser) -> bool {
+        self.allowed.is_empty() || user.is_in(&self.allowed)
     }
 
     /// Whether this offer is at this port.
@@ -86,20 +86,20 @@ fn network(offers: &Offers, network: Network) -> Option<&Offered> {
 }
 
 /// The node that uses an offer.
-pub(super) struct Guest {
+pub(super) struct OfferUser {
     pub(super) name: String,
     pub(super) id: String,
     pub(super) tags: Vec<String>,
 }
 
-impl From<&Connection> for Guest {
+impl From<&Connection> for OfferUser {
     fn from(connection: &Connection) -> Self {
         let (name, id) = (connection.peer_name().to_owned(), connection.peer().to_string());
         Self { name, id, tags: connection.peer_capabilities().to_vec() }
     }
 }
 
-impl Guest {
+impl OfferUser {
     /// Whether the word is the node's name or its id.
     pub(super) fn is_called(&self, word: &str) -> bool {
         self.id.parse().is_ok_and(|id| means_node(word, &id, &self.name))
@@ -222,8 +222,8 @@ impl OfferTable {
     }
 
     /// The offers that a node may use.
-    pub(super) fn offers_for(&self, guest: &Guest) -> Vec<Offer> {
-        self.view(|offered| offered.is_for(guest))
+    pub(super) fn offers_for(&self, user: &OfferUser) -> Vec<Offer> {
+        self.view(|offered| offered.is_for(user))
     }
 
     fn view(&self, is_shown: impl Fn(&Offered) -> bool) -> Vec<Offer> {
@@ -237,9 +237,10 @@ impl OfferTable {
     }
 
     /// The inbox for a node's files, if they are accepted or the user can be asked.
-    pub(super) fn inbox_for(&self, guest: &Guest) -> Result<(Inbox, Sender), String> {
-        let (name, sender) = (self.name(), &guest.name);
-        let is_accepted = guest.is_in(&self.accepted);
+    pub(super) fn inbox_for(&self, user: &OfferUser) -> Result<(Inbox, Sender), String> {
+        let name = self.name();
+        let sender = &user.name;
+        let is_accepted = user.is_in(&self.accepted);
         let inbox = self.inbox.clone().filter(|_| is_accepted || terminal::can_ask());
         let inbox = inbox.ok_or_else(|| {
             format!("{name} takes no files from {sender}: start `meetpoint up` there with --inbox and --accept-from")
@@ -248,18 +249,23 @@ impl OfferTable {
     }
 
     /// Finds an offer for a node that wants to use it now.
-    pub(super) fn take(self: &Arc<Self>, guest: &Guest, offer: &str) -> Result<(UseGuard, Address), String> {
-        let (name, user) = (self.name(), &guest.name);
+    pub(super) fn take(
+        self: &Arc<Self>,
+        user: &OfferUser,
+        offer: &str,
+    ) -> Result<(UseGuard, Address), String> {
+        let name = self.name();
+        let user_name = &user.name;
         let offers = self.offers.lock();
-        let allowed = || offers.iter().filter(|(_, offered)| offered.is_for(guest));
+        let allowed = || offers.iter().filter(|(_, offered)| offered.is_for(user));
         let named = allowed().find(|(known, _)| is_same_name(known, offer));
         let found = named.or_else(|| allowed().find(|(_, offered)| offered.is_at(offer)));
         let Some((offer, offered)) = found else {
             let known: Vec<&str> = allowed().map(|(known, _)| known.as_str()).collect();
             let known = if known.is_empty() { "nothing".to_owned() } else { known.join(", ") };
-            return Err(format!("{name} offers {user} no {offer}, but {known}"));
+            return Err(format!("{name} offers {user_name} no {offer}, but {known}"));
         };
-        let of = (offer.clone(), user.clone());
+        let of = (offer.clone(), user_name.clone());
         let in_use = {
             let mut uses = self.uses.lock();
             if uses.len() >= MAX_USES {
@@ -269,27 +275,28 @@ impl OfferTable {
             self.changed.notify_one();
             UseGuard { table: self.clone(), of }
         };
-        tracing::info!(node = user, offer, "in use");
+        tracing::info!(node = user_name, offer, "in use");
         Ok((in_use, offered.address.clone()))
     }
 
     /// The widest network that a node may reach through this machine.
-    pub(super) fn may_exit(&self, guest: &Guest) -> Result<Network, ExitError> {
+    pub(super) fn may_exit(&self, user: &OfferUser) -> Result<Network, ExitError> {
         let offers = self.offers.lock();
-        let has = |kind| network(&offers, kind).is_some_and(|offered| offered.is_for(guest));
+        let has = |kind| network(&offers, kind).is_some_and(|offered| offered.is_for(user));
         if !has(Network::Internet) {
-            let (name, user) = (self.name(), &guest.name);
+            let name = self.name();
+            let user_name = &user.name;
             return Err(Cause::NotAllowed.because(format!(
-                "{name} does not offer {user} the internet: its owner can run `meetpoint offer internet --allow internet=NODE` there"
+                "{name} does not offer {user_name} the internet: its owner can run `meetpoint offer internet --allow internet=NODE` there"
             )));
         }
         Ok(if has(Network::Lan) { Network::Lan } else { Network::Internet })
     }
 
     /// [`Self::may_exit`], for a node that wants a connection now.
-    pub(super) fn take_exit(self: &Arc<Self>, guest: &Guest) -> Result<(UseGuard, Network), ExitError> {
-        let widest = self.may_exit(guest)?;
-        let of = (Network::Internet.name().to_owned(), guest.name.clone());
+    pub(super) fn take_exit(self: &Arc<Self>, user: &OfferUser) -> Result<(UseGuard, Network), ExitError> {
+        let widest = self.may_exit(user)?;
+        let of = (Network::Internet.name().to_owned(), user.name.clone());
         let mut uses = self.uses.lock();
         if uses.len() >= MAX_USES || uses.iter().filter(|(offer, _)| *offer == of.0).count() >= MAX_EXIT_USES
         {

@@ -10,10 +10,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf, split};
 
 use super::answer::{Local, open};
 use super::internet::exit;
-use super::offer_table::{Guest, OfferTable, UseGuard};
+use super::offer_table::{OfferTable, OfferUser, UseGuard};
 use super::stream::Stream;
 
-/// The machine, as a guest of its own.
+/// The machine, as a user of its own offers.
 pub(super) struct OwnOffers {
     table: Arc<OfferTable>,
     id: String,
@@ -25,25 +25,25 @@ impl OwnOffers {
         Self { table, id, tags }
     }
 
-    fn guest(&self) -> Guest {
-        Guest { name: self.table.name(), id: self.id.clone(), tags: self.tags.clone() }
+    fn user(&self) -> OfferUser {
+        OfferUser { name: self.table.name(), id: self.id.clone(), tags: self.tags.clone() }
     }
 
     /// Whether this is the machine's name or its id.
     pub(super) fn is(&self, node: &str) -> bool {
-        self.guest().is_called(node)
+        self.user().is_called(node)
     }
 
     /// Connects to an offer.
     pub(super) async fn open(&self, offer: &str) -> io::Result<Stream> {
         let refused = |reason| io::Error::new(io::ErrorKind::ConnectionRefused, reason);
-        let (in_use, local) = open(&self.table, &self.guest(), offer).await.map_err(refused)?;
+        let (in_use, local) = open(&self.table, &self.user(), offer).await.map_err(refused)?;
         Ok(stream(in_use, local))
     }
 
     /// Connects to HOST:PORT, under the rules for other users of this exit.
     pub(super) async fn open_exit(&self, node: &Node, asked: &str) -> io::Result<Stream> {
-        let (in_use, tcp) = exit::open(&self.table, node, &self.guest(), asked).await?;
+        let (in_use, tcp) = exit::open(&self.table, node, &self.user(), asked).await?;
         Ok(stream(in_use, Local::Left(tcp)))
     }
 }

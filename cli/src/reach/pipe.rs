@@ -21,7 +21,7 @@ pub(crate) async fn pipe(args: PipeArgs) -> Result<(), Failure> {
     let mut stop = Stop::with_terminal()?;
     let stopped = |signal| Failure::stopped(signal, "interrupted");
     let access = tokio::select! {
-        access = Access::new(&args.guest, "pipe", &args.target.node) => access?,
+        access = Access::new(&args.temporary, "pipe", &args.target.node) => access?,
         signal = stop.wait() => return Err(stopped(signal)),
     };
     let outcome = tokio::select! {

@@ -55,7 +55,7 @@ pub(crate) async fn proxy(args: ProxyArgs) -> Result<(), Failure> {
     }
     allow_many_connections();
     let destination = args.via.map_or(Destination::Proxy, Destination::ProxyVia);
-    listen(&args.guest, "proxy", &told, vec![(destination, Listener::Tcp(listener))]).await
+    listen(&args.temporary, "proxy", &told, vec![(destination, Listener::Tcp(listener))]).await
 }
 
 /// Where the proxy leads.

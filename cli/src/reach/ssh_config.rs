@@ -103,7 +103,7 @@ fn passes(checked: Result<(), String>) -> bool {
 /// The machines that offer SSH now.
 async fn offered(args: &SshConfigArgs) -> Result<BTreeSet<String>, Failure> {
     let is_offered = |machine: &Machine| machine.offers.iter().flatten().any(|offer| offer.name == OFFER);
-    let machines = machines(&args.guest, "offers").await?;
+    let machines = machines(&args.temporary, "offers").await?;
     let found: BTreeSet<String> =
         machines.into_iter().filter(is_offered).map(|machine| machine.name).collect();
     if found.is_empty() {

@@ -148,9 +148,9 @@ async fn stay(
     let mut publishing = AbortOnDropHandle::new(tokio::spawn(publisher.clone().run(node.clone())));
     let outcome = tokio::select! {
         _ = &mut publishing => Err(Failure::failed("the task that publishes offers has failed")),
-        outcome = serve(&connections.streams, |guest| answer::serve_guest(table.clone(), node.clone(), guest, Framing::Chunks)) => outcome,
-        outcome = serve(&connections.first_streams, |guest| answer::serve_guest(table.clone(), node.clone(), guest, Framing::Plain)) => outcome,
-        outcome = serve(&connections.datagrams, |guest| udp::serve_guest(table.clone(), guest)) => outcome,
+        outcome = serve(&connections.streams, |user| answer::serve_user(table.clone(), node.clone(), user, Framing::Chunks)) => outcome,
+        outcome = serve(&connections.first_streams, |user| answer::serve_user(table.clone(), node.clone(), user, Framing::Plain)) => outcome,
+        outcome = serve(&connections.datagrams, |user| udp::serve_user(table.clone(), user)) => outcome,
         () = serve_commands(control_socket.as_ref(), &manager, &connections) => Ok(()),
         never = outage::report(node.events(), &login) => match never {},
         never = tell(&node, table) => match never {},
@@ -268,15 +268,15 @@ async fn tell(node: &Node, table: &OfferTable) -> Infallible {
 }
 
 /// Never returns: the events of a node that ends tell the reason.
-async fn serve<F>(protocol: &Protocol, serve_guest: impl Fn(Connection) -> F) -> Result<(), Failure>
+async fn serve<F>(protocol: &Protocol, serve_user: impl Fn(Connection) -> F) -> Result<(), Failure>
 where
     F: Future<Output = ()> + Send + 'static,
 {
     // Owned here, so that the tasks end with the node.
-    let mut guests = JoinSet::new();
+    let mut users = JoinSet::new();
     while let Some(connection) = protocol.accept().await {
-        guests.spawn(serve_guest(connection));
-        while guests.try_join_next().is_some() {}
+        users.spawn(serve_user(connection));
+        while users.try_join_next().is_some() {}
     }
     std::future::pending().await
 }

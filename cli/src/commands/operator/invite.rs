@@ -15,7 +15,7 @@ use super::client::{Access, Client};
 use super::{show, text, tokens_path};
 use crate::args::InviteArgs;
 use crate::exit::{Failure, StopSignal};
-use crate::invitation::{self, Guest};
+use crate::invitation::{self, Invitee};
 use crate::join;
 use crate::log::target;
 use crate::os::signals::{Hangups, Stop};
@@ -104,7 +104,7 @@ impl Inviter {
         invitation: &JoinToken,
         stopped: impl Future<Output = StopSignal>,
     ) -> Result<(), Failure> {
-        let (node, guest) = tokio::select! {
+        let (node, invitee) = tokio::select! {
             arrived = self.show_and_wait(invitation) => arrived?,
             () = sleep(self.args.expires_in) => {
                 return Err(Failure::failed("nobody has used the invitation, and it has expired: run `meetpoint invite` again"));
@@ -114,19 +114,19 @@ impl Inviter {
             }
         };
         // Admitting takes seconds at most, and is not interrupted: the machine would not know whether it can join.
-        let admitted = self.admit(guest, invitation).await;
+        let admitted = self.admit(invitee, invitation).await;
         node.leave().await;
         admitted
     }
 
-    async fn show_and_wait(&self, invitation: &JoinToken) -> Result<(Node, Guest), Failure> {
+    async fn show_and_wait(&self, invitation: &JoinToken) -> Result<(Node, Invitee), Failure> {
         let node = self.join(invitation).await?;
         let protocol = node.protocol(invitation::PROTOCOL).map_err(Failure::failed)?;
         let server = address::with_pin(&self.url, invitation).await?;
         let offers = self.args.offers.iter().map(ToString::to_string).collect();
         self.print(&Lines::new(server, invitation, &self.args.at.cluster, offers))?;
         tokio::select! {
-            Some(guest) = invitation::next_guest(&node, &protocol, invitation) => Ok((node, guest)),
+            Some(invitee) = invitation::next_invitee(&node, &protocol, invitation) => Ok((node, invitee)),
             failure = join::ended(node.events(), |_| ()) => Err(failure),
         }
     }
@@ -185,10 +185,10 @@ impl Inviter {
     }
 
     /// Makes the machine's own token, and gives it to the machine.
-    async fn admit(&self, guest: Guest, invitation: &JoinToken) -> Result<(), Failure> {
-        let machine = guest.machine.clone();
+    async fn admit(&self, invitee: Invitee, invitation: &JoinToken) -> Result<(), Failure> {
+        let machine = invitee.machine.clone();
         let (id, token) = self.make_token(Some(invitation), json!({ "label": machine.as_str() })).await?;
-        if let Err(error) = guest.give(invitation, token.reveal()).await {
+        if let Err(error) = invitee.give(invitation, token.reveal()).await {
             self.revoke(&id).await?;
             return Err(Failure::failed(format!(
                 "{machine} has broken off: {error}; run `meetpoint invite` again"

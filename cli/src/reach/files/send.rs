@@ -41,7 +41,7 @@ pub(crate) async fn send(args: SendFilesArgs) -> Result<(), Failure> {
         return Err(Failure::usage("there are no files to send"));
     }
     let access = tokio::select! {
-        access = Access::as_machine(&args.guest, "send", &args.node) => access?,
+        access = Access::as_machine(&args.temporary, "send", &args.node) => access?,
         signal = stop.wait() => return Err(stopped(signal)),
     };
     let begun = Instant::now();

@@ -21,7 +21,7 @@ use super::host_port::HostPort;
 use super::zone::{Prefix, Zone, zone};
 use crate::args::Network;
 use crate::reach::answer::splice_tcp;
-use crate::reach::offer_table::{Guest, OfferTable, UseGuard};
+use crate::reach::offer_table::{OfferTable, OfferUser, UseGuard};
 use crate::reach::stream::Stream;
 use crate::reach::wire::{self, Answer, Cause, ExitError};
 
@@ -36,17 +36,17 @@ const MAX_LOOKUPS: usize = 64;
 
 static LOOKUPS: Semaphore = Semaphore::const_new(MAX_LOOKUPS);
 
-/// Answers a request for a destination. An empty one asks only whether the guest may use this exit.
+/// Answers a request for a destination. An empty one asks only whether the user may use this exit.
 pub(in crate::reach) async fn serve(
     table: &Arc<OfferTable>,
     node: &Node,
-    guest: &Guest,
+    user: &OfferUser,
     asked: &str,
     mut stream: Stream,
 ) -> io::Result<()> {
     let opened = match asked {
-        "" => table.may_exit(guest).map(|_| None),
-        _ => open(table, node, guest, asked).await.map(Some),
+        "" => table.may_exit(user).map(|_| None),
+        _ => open(table, node, user, asked).await.map(Some),
     };
     let answer = opened.as_ref().map_or_else(|error| Answer::Failed(error.clone()), |_| Answer::Opened);
     wire::write(&mut stream.send, &answer).await?;
@@ -57,14 +57,14 @@ pub(in crate::reach) async fn serve(
     Ok(())
 }
 
-/// Connects to HOST:PORT for a guest.
+/// Connects to HOST:PORT for a user.
 pub(in crate::reach) async fn open(
     table: &Arc<OfferTable>,
     node: &Node,
-    guest: &Guest,
+    user: &OfferUser,
     asked: &str,
 ) -> Result<(UseGuard, TcpStream), ExitError> {
-    let (in_use, widest) = table.take_exit(guest)?;
+    let (in_use, widest) = table.take_exit(user)?;
     let to: HostPort = asked.parse().map_err(|reason| Cause::Other.because(reason))?;
     let (name, host) = (table.name(), &to.host);
     let dial = async {
@@ -73,7 +73,7 @@ pub(in crate::reach) async fn open(
         })?;
         let addresses = allowed(&found, widest);
         if addresses.is_empty() {
-            return Err(Cause::NotAllowed.because(refusal(&name, guest, host, &found)));
+            return Err(Cause::NotAllowed.because(refusal(&name, user, host, &found)));
         }
         connect(addresses)
             .await
@@ -107,11 +107,11 @@ fn allowed(found: &[(SocketAddr, Zone)], widest: Network) -> Vec<SocketAddr> {
     dial::interleave(addresses).into_iter().take(MAX_ATTEMPTS).collect()
 }
 
-/// Why no address of a host is allowed. The text names none of them: they are not for this guest.
-fn refusal(name: &str, guest: &Guest, host: &str, found: &[(SocketAddr, Zone)]) -> String {
+/// Why no address of a host is allowed. The text names none of them: they are not for this user.
+fn refusal(name: &str, user: &OfferUser, host: &str, found: &[(SocketAddr, Zone)]) -> String {
     if found.iter().any(|(_, zone)| *zone == Zone::Lan) {
-        let user = &guest.name;
-        format!("{host} is in a private network of {name}, which does not offer {user} `lan`")
+        let user_name = &user.name;
+        format!("{host} is in a private network of {name}, which does not offer {user_name} `lan`")
     } else {
         format!("at {name}, {host} is a loopback, link-local or reserved address, to which no exit leads")
     }

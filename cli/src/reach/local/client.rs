@@ -15,7 +15,7 @@ use super::super::manage::Question;
 use super::super::stream::Stream;
 use super::super::wire;
 use super::{Greeting, LentListener, Reply, Request, handover, socket};
-use crate::args::GuestArgs;
+use crate::args::TemporaryNodeArgs;
 use crate::exit::Failure;
 use crate::join;
 use crate::join::stored_login::Login;
@@ -52,7 +52,10 @@ impl AsyncWrite for Input {
 impl Client {
     /// Finds the node to share. `None` if none runs in the command's cluster, if it is itself one of `nodes` and so can't reach them, or if
     /// the command wants a name or a key of its own.
-    pub(in crate::reach) async fn find(args: &GuestArgs, nodes: &[&str]) -> Result<Option<Self>, Failure> {
+    pub(in crate::reach) async fn find(
+        args: &TemporaryNodeArgs,
+        nodes: &[&str],
+    ) -> Result<Option<Self>, Failure> {
         if args.name.is_some() || args.key.is_some() {
             return Ok(None);
         }

@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use tokio::net::UdpSocket;
 
 pub(super) use listen::listen;
-pub(super) use offer::serve_guest;
+pub(super) use offer::serve_user;
 
 /// The protocol (ALPN) of these connections.
 pub(super) const PROTOCOL: &str = "udp-offers/1";

@@ -19,18 +19,18 @@ use crate::reach::offer_table::OfferTable;
 use crate::reach::wire::{self, Answer, Ask};
 
 /// Serves a connection, which uses one offer.
-pub(in crate::reach) async fn serve_guest(table: Arc<OfferTable>, connection: Connection) {
+pub(in crate::reach) async fn serve_user(table: Arc<OfferTable>, connection: Connection) {
     if let Err(error) = serve(&table, &connection).await {
         tracing::debug!(peer = connection.peer_name(), %error, "a use of a UDP port has ended");
     }
 }
 
-async fn serve(table: &Arc<OfferTable>, guest: &Connection) -> io::Result<()> {
-    let (mut send, mut recv) = timeout(ANSWER_TIMEOUT, guest.accept_bi()).await??;
+async fn serve(table: &Arc<OfferTable>, connection: &Connection) -> io::Result<()> {
+    let (mut send, mut recv) = timeout(ANSWER_TIMEOUT, connection.accept_bi()).await??;
     let Ask::Open(offer) = timeout(ANSWER_TIMEOUT, wire::read(&mut recv)).await?? else {
         return refuse(&mut send, "only an offer can be asked for here".to_owned()).await;
     };
-    let opened = match table.take(&guest.into(), &offer) {
+    let opened = match table.take(&connection.into(), &offer) {
         Ok((in_use, Address::Udp(address))) => match Addresses::resolve(&address).await {
             Some(found) => Ok((in_use, found)),
             None => Err(format!("{offer} can't be reached: no address is known of {address}")),
@@ -41,13 +41,13 @@ async fn serve(table: &Arc<OfferTable>, guest: &Connection) -> io::Result<()> {
     match opened {
         Ok((_in_use, address)) => {
             wire::write(&mut send, &Answer::Opened).await?;
-            carry(guest, address).await
+            carry(connection, address).await
         }
         Err(reason) => refuse(&mut send, reason).await,
     }
 }
 
-/// The flows of a guest, each with a socket of its own.
+/// The flows of a user, each with a socket of its own.
 type Sockets = Flows<Socket>;
 
 /// The socket of a flow. Dropping this aborts the task that forwards its answers.
@@ -63,13 +63,14 @@ impl Drop for Socket {
 }
 
 /// Passes datagrams on until the connection ends.
-async fn carry(guest: &Connection, addresses: Addresses) -> io::Result<()> {
-    let (out, flows) = (Arc::new(FlowSender::new(guest)), Arc::new(Mutex::new(Sockets::default())));
+async fn carry(connection: &Connection, addresses: Addresses) -> io::Result<()> {
+    let out = Arc::new(FlowSender::new(connection));
+    let flows = Arc::new(Mutex::new(Sockets::default()));
     let (mut answers, mut reassembler) = (JoinSet::new(), Reassembler::default());
     let mut idle_check = interval(IDLE_CHECK_INTERVAL);
     loop {
         tokio::select! {
-            part = guest.read_datagram() => {
+            part = connection.read_datagram() => {
                 let part = part?;
                 let Some((flow, payload)) = reassembler.take(&part) else { continue };
                 if !flows.lock().has(flow) {
