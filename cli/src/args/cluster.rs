@@ -99,7 +99,7 @@ pub(crate) struct RestartArgs {
     #[arg(long, value_name = "TAG")]
     pub(crate) only: Option<String>,
     /// Stop if a member is not back after this time.
-    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
+    #[arg(long, alias = "timeout", value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
     pub(crate) patience: Duration,
     #[command(flatten)]
     pub(crate) at: AtMemberArgs,
@@ -173,7 +173,7 @@ pub(crate) struct RequestArgs {
     #[command(flatten)]
     pub(crate) message: MessageArgs,
     /// Timeout for the answer.
-    #[arg(long, default_value = "10s", value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(long, alias = "timeout", default_value = "10s", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) within: Duration,
 }
 

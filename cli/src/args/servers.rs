@@ -32,7 +32,7 @@ pub(crate) enum ServersCommand {
         #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
         delay: Option<Duration>,
         /// Stop if a server is not back after this time.
-        #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
+        #[arg(long, alias = "timeout", value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
         patience: Duration,
     },
     /// Make one server continue alone, after a majority of the servers was lost permanently. It must not be running.
