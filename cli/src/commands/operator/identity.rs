@@ -5,7 +5,8 @@ use meetpoint_proto::url::segment;
 use serde_json::{Value, json};
 
 use super::client::{Access, Client};
-use super::{PAGE_SIZE, named, show, text};
+use super::nodes::named;
+use super::{PAGE_SIZE, show, text};
 use crate::args::{
     ClusterArgs, ClusterSecretsArgs, ClusterSecretsCommand, RevocationsArgs, RevocationsCommand, ServerArgs,
 };

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::client::{Access, Client};
-use super::{show, text, tokens_path};
+use super::tokens::tokens_path;
+use super::{show, text};
 use crate::args::InviteArgs;
 use crate::exit::{Failure, StopSignal};
 use crate::invitation::{self, Invitee};

@@ -7,7 +7,8 @@ use meetpoint_server::date;
 use serde_json::Value;
 
 use super::super::client::Client;
-use super::super::{reachability, text};
+use super::super::nodes::reachability;
+use super::super::text;
 
 /// Most names in the cache. Beyond that, it is cleared.
 const MAX_NAMES: usize = 10_000;
