@@ -1,12 +1,15 @@
 //! The operator's commands: they call the REST interface, and print the response as a table or as JSON.
 
-use meetpoint_server::date;
+use std::fmt::Display;
+
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::args::ServerArgs;
 use crate::exit::Failure;
 use crate::output;
 
+mod answer;
 mod api_tokens;
 mod audit;
 pub(crate) mod backup;
@@ -19,8 +22,10 @@ pub(crate) mod invite;
 pub(crate) mod leases;
 pub(crate) mod logs;
 mod machines;
+mod node;
 mod nodes;
 pub(crate) mod notifications;
+mod problem;
 pub(crate) mod publishing;
 mod relay;
 pub(crate) mod seeds;
@@ -37,7 +42,16 @@ pub(crate) use tokens::tokens;
 /// Largest page the server gives.
 const PAGE_SIZE: usize = 200;
 
-/// Prints a response as JSON, or as text.
+/// Prints the server's whole answer as JSON, or the text that is made of its typed fields.
+fn show_answer<T: DeserializeOwned>(
+    server: &ServerArgs,
+    answer: &Value,
+    text: impl FnOnce(T) -> String,
+) -> Result<(), Failure> {
+    if server.json { output::print(answer) } else { output::print(text(answer::parse(answer)?).trim_end()) }
+}
+
+/// Prints a command's result as JSON, or as text.
 fn show(server: &ServerArgs, value: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
     print(server.json, value, text)
 }
@@ -47,16 +61,9 @@ fn print(as_json: bool, value: &Value, text: impl FnOnce() -> String) -> Result<
     if as_json { output::print(value) } else { output::print(text().trim_end()) }
 }
 
-/// A field for people, with times as dates.
-fn text(value: &Value, field: &str) -> String {
-    match &value[field] {
-        Value::Number(at) if field.ends_with("_unix_ms") => {
-            at.as_i64().map_or_else(|| at.to_string(), date::utc)
-        }
-        Value::Null => "-".to_owned(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    }
+/// An optional field for people.
+fn or_dash(field: Option<impl Display>) -> String {
+    field.map_or_else(|| "-".to_owned(), |field| field.to_string())
 }
 
 /// A number of bytes for people.

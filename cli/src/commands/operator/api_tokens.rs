@@ -5,12 +5,21 @@ use std::path::Path;
 
 use meetpoint_io::file::{AtomicFile, Mode, folder_of};
 use meetpoint_server::{date, give_to_owner_of, read_secret};
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 
+use super::answer::parse;
 use super::client::{Access, Client};
-use super::{show, text};
+use super::{show, show_answer};
 use crate::args::{ApiRole, OverlapArgs, ServerArgs};
 use crate::exit::Failure;
+
+#[derive(Deserialize)]
+struct CreatedApiToken {
+    value: String,
+    /// The time until which the replaced token is accepted.
+    before_until_unix_ms: Option<i64>,
+}
 
 impl ApiRole {
     const fn as_str(self) -> &'static str {
@@ -32,9 +41,9 @@ pub(super) async fn rotate(
     let client = Client::new(server, Access::Change)?;
     let made = client.post(&path, &json!({ "overlap_s": overlap.overlap })).await?;
     let Some(file) = file else {
-        return show(server, &made, || text(&made, "value"));
+        return show_answer(server, &made, |made: CreatedApiToken| made.value);
     };
-    let token = text(&made, "value");
+    let CreatedApiToken { value: token, before_until_unix_ms: until } = parse(&made)?;
     if let Err(error) = put(file, &token) {
         // The server shows the token only once, so it is printed here.
         let fate = match show(server, &made, || token) {
@@ -43,14 +52,14 @@ pub(super) async fn rotate(
         };
         return Err(Failure::failed(format!("{}: {error}; {fate}", file.display())));
     }
-    let (role, until) = (role.as_str(), made["before_until_unix_ms"].clone());
+    let role = role.as_str();
     let result = json!({ "role": role, "file": file.display().to_string(), "before_until_unix_ms": until });
-    show(server, &result, || match &until {
-        Value::Null => format!("wrote the new {role} token to {}", file.display()),
-        until => format!(
+    show(server, &result, || match until {
+        None => format!("wrote the new {role} token to {}", file.display()),
+        Some(until) => format!(
             "wrote the new {role} token to {}; the old one is accepted until {}",
             file.display(),
-            date::utc(until.as_i64().unwrap_or_default())
+            date::utc(until)
         ),
     })
 }

@@ -6,8 +6,10 @@ use meetpoint_server::{
     AuditBroken, AuditChain, AuditEntry, AuditError, AuditExtent, AuditHash, AuditHead, canonical_json,
     verify_audit,
 };
+use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::answer::parse;
 use super::client::{Access, Client};
 use super::show;
 use crate::args::{AuditArgs, AuditCommand, ServerArgs};
@@ -17,6 +19,26 @@ use crate::output::progress::Progress;
 /// Largest page the server gives.
 const PAGE_SIZE: usize = 500;
 
+#[derive(Deserialize)]
+struct AuditPage {
+    /// The entries are parsed one by one, so that an error names the malformed one.
+    items: Vec<Value>,
+    /// A server that can't drop entries omits it.
+    dropped: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct ServedEntry {
+    seq: u64,
+    at_unix_ms: i64,
+    actor: String,
+    source: Option<String>,
+    action: String,
+    target: String,
+    detail: Value,
+    hash: String,
+}
+
 /// `meetpoint audit`.
 pub(crate) async fn audit(args: AuditArgs) -> Result<(), Failure> {
     let AuditCommand::Verify { server, data, head: noted } = args.command;
@@ -24,7 +46,8 @@ pub(crate) async fn audit(args: AuditArgs) -> Result<(), Failure> {
         Some(data) => verify_file(&data, noted).await?,
         None => verify_served(&server, noted).await?,
     };
-    let (entries, head) = (whole.entries(), whole.head);
+    let entries = whole.entries();
+    let head = whole.head;
     let answer =
         json!({ "intact": true, "entries": entries, "dropped": whole.dropped, "head": head.to_string() });
     show(&server, &answer, || match whole.dropped {
@@ -47,24 +70,22 @@ pub(super) async fn verify_served(
 ) -> Result<AuditExtent, Failure> {
     let progress = Progress::new();
     let client = Client::new(server, Access::Read)?;
-    let mut page = client.get(&format!("/v1/audit?limit={PAGE_SIZE}")).await?;
-    // A server that can't drop entries omits the field.
-    let dropped = page["dropped"].as_str().map_or(Ok(AuditHead::EMPTY), str::parse);
+    let mut page: AuditPage = parse(&client.get(&format!("/v1/audit?limit={PAGE_SIZE}")).await?)?;
+    let dropped = page.dropped.as_deref().map_or(Ok(AuditHead::EMPTY), str::parse);
     let dropped = dropped.map_err(|error| Failure::failed(format!("what was dropped: {error}")))?;
     let mut chain = AuditChain::new(dropped, noted);
     loop {
-        let items = page["items"].as_array().map_or(&[][..], Vec::as_slice);
         progress.tell("checking entry", chain.head().seq, 0);
-        if items.is_empty() {
+        if page.items.is_empty() {
             return chain.finish().map_err(not_intact);
         }
-        for item in items {
+        for item in &page.items {
             let (entry, hash) = entry(item).ok_or_else(|| {
                 Failure::failed(format!("the entry after {} is malformed", chain.head().seq))
             })?;
             chain.check(&entry, hash).map_err(not_intact)?;
         }
-        page = client.get(&format!("/v1/audit?limit={PAGE_SIZE}&after={}", chain.head().seq)).await?;
+        page = parse(&client.get(&format!("/v1/audit?limit={PAGE_SIZE}&after={}", chain.head().seq)).await?)?;
     }
 }
 
@@ -73,15 +94,15 @@ fn not_intact(broken: AuditBroken) -> Failure {
 }
 
 fn entry(item: &Value) -> Option<(AuditEntry, AuditHash)> {
-    let text = |field: &str| item[field].as_str().map(str::to_owned);
+    let served: ServedEntry = parse(item).ok()?;
     let entry = AuditEntry {
-        seq: item["seq"].as_u64()?,
-        at_ms: item["at_unix_ms"].as_i64()?,
-        actor: text("actor")?,
-        source: text("source"),
-        action: text("action")?,
-        target: text("target")?,
-        detail: canonical_json(&item["detail"]),
+        seq: served.seq,
+        at_ms: served.at_unix_ms,
+        actor: served.actor,
+        source: served.source,
+        action: served.action,
+        target: served.target,
+        detail: canonical_json(&served.detail),
     };
-    Some((entry, item["hash"].as_str()?.parse().ok()?))
+    Some((entry, served.hash.parse().ok()?))
 }

@@ -17,7 +17,9 @@ use meetpoint_proto::url::segment;
 use serde_json::{Value, json};
 
 use self::redact::Redactor;
+use super::answer::parse;
 use super::client::{Access, Client};
+use super::status::{Cluster, Status};
 use super::{PAGE_SIZE, audit, events, show};
 use crate::args::{BundleArgs, ServerArgs};
 use crate::commands::config;
@@ -107,25 +109,23 @@ fn pretty(value: &Value) -> String {
 /// A list of nodes or seeds for each cluster.
 async fn of_clusters(server: &ServerArgs, what: &str) -> Result<String, Failure> {
     let client = Client::new(server, Access::Read)?;
-    let status = client.get("/v1/status").await?;
+    let status: Status = parse(&client.get("/v1/status").await?)?;
     let mut lists = serde_json::Map::new();
-    for name in
-        status["clusters"].as_array().into_iter().flatten().filter_map(|cluster| cluster["name"].as_str())
-    {
-        let path = format!("/v1/clusters/{}/{what}", segment(name));
+    for Cluster { name, .. } in status.clusters {
+        let path = format!("/v1/clusters/{}/{what}", segment(&name));
         let list = match what {
-            "seeds" => client.get(&path).await.map(|list| list["items"].clone()),
-            _ => client.list(&path, PAGE_SIZE).await.map(Value::Array),
+            "seeds" => client.items(&path).await,
+            _ => client.list(&path, PAGE_SIZE).await,
         };
         // The server refuses this for clusters whose home is another server.
-        lists.insert(name.to_owned(), list.unwrap_or_else(|failure| json!({ "error": failure.message() })));
+        lists.insert(name, list.unwrap_or_else(|failure| json!({ "error": failure.message() })));
     }
     Ok(pretty(&Value::Object(lists)))
 }
 
 async fn recent(server: &ServerArgs) -> Result<String, Failure> {
     let events = events::stored(&Client::new(server, Access::Read)?).await?;
-    Ok(events.iter().map(|event| format!("{event}\n")).collect())
+    Ok(events.iter().map(|event| format!("{}\n", event.json)).collect())
 }
 
 /// The server's metrics as text.

@@ -1,6 +1,6 @@
 //! A REST client. It connects like the SDK does, so both trust the same certificates and refuse plain HTTP alike.
 
-use std::fmt::{Display, Write};
+use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,11 +11,14 @@ use meetpoint_proto::id::Fingerprint;
 use meetpoint_proto::shown::{secret_file, without_passwords};
 use meetpoint_proto::url::segment;
 use meetpoint_server::read_secret;
+use serde::Deserialize;
 use serde_json::Value;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::http::header::AUTHORIZATION;
 use tokio_tungstenite::{WebSocketStream, client_async, tungstenite};
 
+use super::answer::parse;
+use super::problem::Problem;
 use crate::args::ServerArgs;
 use crate::exit::Failure;
 
@@ -47,6 +50,13 @@ pub(crate) struct Client {
 struct Token {
     text: String,
     file: PathBuf,
+}
+
+/// A list, or one page of it. The items stay JSON, because `--json` prints them whole.
+#[derive(Deserialize)]
+struct Page {
+    items: Vec<Value>,
+    next: Option<String>,
 }
 
 impl Client {
@@ -82,18 +92,21 @@ impl Client {
         self.call(Method::DELETE, path, None).await.map(drop)
     }
 
-    /// All pages of a list.
-    pub(crate) async fn list(&self, path: &str, page: usize) -> Result<Vec<Value>, Failure> {
+    /// The items of a list that has no pages, as an array.
+    pub(crate) async fn items(&self, path: &str) -> Result<Value, Failure> {
+        items_of(&self.get(path).await?)
+    }
+
+    /// The items of all pages of a list, as an array.
+    pub(crate) async fn list(&self, path: &str, limit: usize) -> Result<Value, Failure> {
         let mut items = Vec::new();
         let mut after = String::new();
         loop {
-            let mut answer = self.get(&format!("{path}?limit={page}{after}")).await?;
-            if let Value::Array(more) = answer["items"].take() {
-                items.extend(more);
-            }
-            match answer["next"].as_str() {
-                Some(cursor) => after = format!("&after={}", segment(cursor)),
-                None => return Ok(items),
+            let page: Page = parse(&self.get(&format!("{path}?limit={limit}{after}")).await?)?;
+            items.extend(page.items);
+            match page.next {
+                Some(cursor) => after = format!("&after={}", segment(&cursor)),
+                None => return Ok(items.into()),
             }
         }
     }
@@ -227,9 +240,14 @@ impl Client {
                 self.server,
                 file.display()
             )),
-            _ => problem(status, value),
+            _ => Problem::deserialize(value).unwrap_or_default().into_failure(status),
         }
     }
+}
+
+/// The items of an answer that is a list, as an array.
+pub(super) fn items_of(answer: &Value) -> Result<Value, Failure> {
+    Ok(parse::<Page>(answer)?.items.into())
 }
 
 /// The certificate fingerprint of a server on this machine, from the join token beside the admin token in its data
@@ -264,22 +282,4 @@ fn read_token(flag: &str, file: &Path) -> Result<Token, Failure> {
         ))
     })?;
     Ok(Token { text, file: file.to_owned() })
-}
-
-/// Problem details (RFC 9457) as a message.
-pub(super) fn problem(status: StatusCode, value: &Value) -> Failure {
-    let field = |name: &str| value[name].as_str().unwrap_or_default().to_owned();
-    let mut message = match field("detail") {
-        detail if detail.is_empty() => format!("{status} {}", field("title")),
-        detail => detail,
-    };
-    for (name, mark) in [("code", " ["), ("hint", " ")] {
-        if let Some(text) = value[name].as_str() {
-            // Writing to a string does not fail.
-            let _ = write!(message, "{mark}{text}{}", if name == "code" { "]" } else { "" });
-        }
-    }
-    let failure = Failure::failed(message);
-    let is_temporary = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
-    if is_temporary { failure.temporary() } else { failure }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use meetpoint::ServerStream;
 use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::client::{Access, Client};
@@ -33,6 +34,31 @@ const TERMINAL_BACKLOG_EVENTS: usize = 10;
 /// Longest accepted event. The server's have some hundred bytes.
 const MAX_EVENT_BYTES: usize = 1 << 20;
 
+/// An event of the server (`asyncapi.yaml`).
+#[derive(Deserialize)]
+pub(super) struct Event {
+    id: Option<String>,
+    #[serde(rename = "type")]
+    kind: String,
+    cluster: Option<String>,
+    timestamp: Option<i64>,
+    /// The fields that depend on `kind`.
+    data: Value,
+    /// The whole event as the server has sent it.
+    #[serde(skip)]
+    pub(super) json: Value,
+}
+
+impl Event {
+    fn from_json(json: Value) -> serde_json::Result<Self> {
+        Self::deserialize(&json).map(|event| Self { json, ..event })
+    }
+
+    fn is_ping(&self) -> bool {
+        self.kind == "system:ping"
+    }
+}
+
 /// `meetpoint events`.
 pub(crate) async fn events(args: EventsArgs) -> Result<(), Failure> {
     let mut stop = Stop::new()?;
@@ -55,15 +81,15 @@ async fn past(args: &EventsArgs, client: &Client) -> Result<(), Failure> {
 }
 
 /// All events that the server has stored.
-pub(super) async fn stored(client: &Client) -> Result<Vec<Value>, Failure> {
+pub(super) async fn stored(client: &Client) -> Result<Vec<Event>, Failure> {
     read_stored(open("", client, Some("0")).await?).await
 }
 
-async fn read_stored(mut stream: Stream) -> Result<Vec<Value>, Failure> {
+async fn read_stored(mut stream: Stream) -> Result<Vec<Event>, Failure> {
     let mut events = Vec::new();
     while let Ok(event) = tokio::time::timeout(BACKLOG_TIMEOUT, stream.next()).await {
         let event = event.map_err(Failure::failed)?;
-        if event["type"] != "system:ping" {
+        if !event.is_ping() {
             events.push(event);
         }
     }
@@ -72,7 +98,8 @@ async fn read_stored(mut stream: Stream) -> Result<Vec<Value>, Failure> {
 
 /// Prints new events without end. Fails if the first connection fails; reconnects after later failures.
 async fn follow(args: &EventsArgs, client: &Client) -> Result<(), Failure> {
-    let (mut last_id, mut names) = (args.after.clone(), Names::default());
+    let mut last_id = args.after.clone();
+    let mut names = Names::default();
     let query = query(args);
     let mut stream = match &last_id {
         // A program that acts on each event it reads must not act on old ones.
@@ -92,10 +119,10 @@ async fn follow(args: &EventsArgs, client: &Client) -> Result<(), Failure> {
                 Ok(Err(error)) => break error,
                 Err(_) => break "the server is silent".to_owned(),
             };
-            if let Some(id) = event["id"].as_str() {
-                last_id = Some(id.to_owned());
+            if let Some(id) = &event.id {
+                last_id = Some(id.clone());
             }
-            if event["type"] != "system:ping" {
+            if !event.is_ping() {
                 print_event(args.server.json, client, &mut names, &event).await?;
             }
         };
@@ -141,12 +168,14 @@ struct Stream(Records<ServerStream>);
 
 impl Stream {
     /// Waits for the next event, and skips comments. Cancel safe: no event is lost if the future is dropped.
-    async fn next(&mut self) -> Result<Value, String> {
+    async fn next(&mut self) -> Result<Event, String> {
         loop {
             let event = self.0.next().await?.ok_or("the server closed it")?;
             let event = String::from_utf8_lossy(&event);
             if let Some(data) = event.lines().find_map(|line| line.strip_prefix("data: ")) {
-                return serde_json::from_str(data).map_err(|error| format!("not an event: {error}"));
+                return serde_json::from_str(data)
+                    .and_then(Event::from_json)
+                    .map_err(|error| format!("not an event: {error}"));
             }
         }
     }
@@ -156,10 +185,10 @@ async fn print_event(
     as_json: bool,
     client: &Client,
     names: &mut Names,
-    event: &Value,
+    event: &Event,
 ) -> Result<(), Failure> {
     if as_json {
-        return output::print(event);
+        return output::print(&event.json);
     }
     names.learn(client, event).await;
     output::print(sentence::line(event, names))

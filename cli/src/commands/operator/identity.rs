@@ -2,17 +2,41 @@
 
 use meetpoint_proto::NodeId;
 use meetpoint_proto::url::segment;
+use meetpoint_server::date;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::answer::parse;
 use super::client::{Access, Client};
-use super::nodes::named;
-use super::{PAGE_SIZE, show, text};
+use super::node::{Node, is_id_or_name, named};
+use super::tokens::Token;
+use super::{PAGE_SIZE, show, show_answer};
 use crate::args::{
     ClusterArgs, ClusterSecretsArgs, ClusterSecretsCommand, RevocationsArgs, RevocationsCommand, ServerArgs,
 };
 use crate::exit::Failure;
 use crate::input::secret_file;
 use crate::output::table::Table;
+
+#[derive(Deserialize)]
+struct Secret {
+    id: String,
+    created_unix_ms: i64,
+}
+
+#[derive(Deserialize)]
+struct CreatedSecret {
+    secret: Secret,
+    /// The secret itself, if the server has generated it.
+    value: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Revocation {
+    id: String,
+    name: String,
+    revoked_unix_ms: i64,
+}
 
 /// `meetpoint secrets`.
 pub(crate) async fn secrets(args: ClusterSecretsArgs) -> Result<(), Failure> {
@@ -22,15 +46,13 @@ pub(crate) async fn secrets(args: ClusterSecretsArgs) -> Result<(), Failure> {
             let path = path(&cluster, "secrets");
             let added =
                 Client::new(&server, Access::Change)?.post(&path, &json!({ "secret": secret })).await?;
-            show(&server, &added, || match added["value"].as_str() {
-                Some(made) => made.to_owned(),
-                None => format!("added secret {}", text(&added["secret"], "id")),
+            show_answer(&server, &added, |added: CreatedSecret| {
+                added.value.unwrap_or_else(|| format!("added secret {}", added.secret.id))
             })?;
         }
         ClusterSecretsCommand::List { at: ClusterArgs { server, cluster } } => {
-            let list = Client::new(&server, Access::Read)?.get(&path(&cluster, "secrets")).await?;
-            let list = list["items"].clone();
-            show(&server, &list, || table(&list, &["ID", "CREATED"], ["id", "created_unix_ms"]))?;
+            let list = Client::new(&server, Access::Read)?.items(&path(&cluster, "secrets")).await?;
+            show_answer(&server, &list, secret_table)?;
         }
         ClusterSecretsCommand::Remove { at: ClusterArgs { server, cluster }, id } => {
             let path = format!("{}/{}", path(&cluster, "secrets"), segment(&id));
@@ -47,8 +69,7 @@ pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
         RevocationsCommand::List { at: ClusterArgs { server, cluster } } => {
             let list =
                 Client::new(&server, Access::Read)?.list(&path(&cluster, "revocations"), PAGE_SIZE).await?;
-            let list = Value::Array(list);
-            show(&server, &list, || table(&list, &["NAME", "REMOVED"], ["name", "revoked_unix_ms"]))?;
+            show_answer(&server, &list, revocation_table)?;
         }
         RevocationsCommand::Add { at: ClusterArgs { server, cluster }, id } => {
             if id.parse::<NodeId>().is_ok() {
@@ -61,10 +82,12 @@ pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
         }
         RevocationsCommand::Lift { at: ClusterArgs { server, cluster }, id } => {
             let client = Client::new(&server, Access::Change)?;
-            let list = client.list(&path(&cluster, "revocations"), PAGE_SIZE).await?;
+            let list: Vec<Revocation> =
+                parse(&client.list(&path(&cluster, "revocations"), PAGE_SIZE).await?)?;
+            let entry = list.iter().find(|entry| is_id_or_name(&id, &entry.id, &entry.name));
             // The server's error explains a malformed id.
-            let found = named(&list, &id).map_or_else(|_| id.clone(), |entry| text(entry, "id"));
-            client.delete(&format!("{}/{}", path(&cluster, "revocations"), segment(&found))).await?;
+            let found = entry.map_or(&id, |entry| &entry.id);
+            client.delete(&format!("{}/{}", path(&cluster, "revocations"), segment(found))).await?;
             show(&server, &json!({ "id": found, "lifted": true }), || format!("{id} can join again"))?;
         }
     }
@@ -76,8 +99,8 @@ pub(crate) async fn revocations(args: RevocationsArgs) -> Result<(), Failure> {
 struct LockOut {
     client: Client,
     cluster: String,
-    nodes: Vec<Value>,
-    tokens: Vec<Value>,
+    nodes: Vec<Node>,
+    tokens: Vec<Token>,
 }
 
 /// The nodes and tokens that were locked out, and the machines that were not.
@@ -96,26 +119,25 @@ struct LockedOut {
 impl LockOut {
     async fn new(server: &ServerArgs, cluster: &str) -> Result<Self, Failure> {
         let client = Client::new(server, Access::Change)?;
-        let nodes = client.list(&path(cluster, "nodes"), PAGE_SIZE).await?;
-        let tokens = client.list(&path(cluster, "join-tokens"), PAGE_SIZE).await?;
+        let nodes = parse(&client.list(&path(cluster, "nodes"), PAGE_SIZE).await?)?;
+        let tokens = parse(&client.list(&path(cluster, "join-tokens"), PAGE_SIZE).await?)?;
         Ok(Self { client, cluster: cluster.to_owned(), nodes, tokens })
     }
 
     async fn run(&self, word: &str) -> Result<LockedOut, Failure> {
         let node = named(&self.nodes, word).ok();
-        let came_by = node.and_then(|node| node["join_token"].as_str());
+        let came_by = node.and_then(|node| node.join_token.as_ref());
         // An invited machine's token has the machine's name.
-        let is_its = |token: &&Value| {
-            (token["state"] != "revoked" || token["machine"] == true)
-                && (token["id"].as_str() == came_by
-                    || token["label"].as_str().is_some_and(|label| label.eq_ignore_ascii_case(word)))
+        let is_its = |token: &&Token| {
+            (token.state != "revoked" || token.machine)
+                && (Some(&token.id) == came_by || token.label.eq_ignore_ascii_case(word))
         };
         let mut locked = LockedOut::default();
         let mut own = Vec::new();
         // The tokens are revoked first, so that no node joins with them meanwhile.
         for token in self.tokens.iter().filter(is_its) {
-            let id = text(token, "id");
-            if token["machine"] == true {
+            let id = token.id.clone();
+            if token.machine {
                 // The server also finds the keys that have joined since the list was read.
                 self.client
                     .delete(&format!("{}/{}/nodes", path(&self.cluster, "join-tokens"), segment(&id)))
@@ -126,20 +148,21 @@ impl LockOut {
             }
             locked.tokens.push(id);
         }
-        let is_own = |node: &Value| own.contains(&text(node, "join_token"));
-        let by_tokens = self.nodes.iter().filter(|other| locked.tokens.contains(&text(other, "join_token")));
-        let (further, others): (Vec<&Value>, Vec<&Value>) = by_tokens
-            .filter(|other| Some(*other) != node)
-            .partition(|other| is_own(other) || other["ephemeral"] == true);
-        locked.aliases =
-            further.iter().filter(|key| key["ephemeral"] != true).map(|key| text(key, "name")).collect();
-        locked.others = others.into_iter().map(|other| text(other, "name")).collect();
+        let joined_with =
+            |node: &Node, ids: &[String]| node.join_token.as_ref().is_some_and(|id| ids.contains(id));
+        let is_own = |node: &Node| joined_with(node, &own);
+        let by_tokens = self.nodes.iter().filter(|other| joined_with(other, &locked.tokens));
+        let (further, others): (Vec<&Node>, Vec<&Node>) = by_tokens
+            .filter(|other| node.is_none_or(|node| node.id != other.id))
+            .partition(|other| is_own(other) || other.ephemeral);
+        locked.aliases = further.iter().filter(|key| !key.ephemeral).map(|key| key.name.clone()).collect();
+        locked.others = others.into_iter().map(|other| other.name.clone()).collect();
         if locked.tokens.is_empty() {
             // No token has this name, so it is an error unless a node has it.
             named(&self.nodes, word)?;
         }
         for node in node.into_iter().chain(further) {
-            let id = text(node, "id");
+            let id = node.id.clone();
             if !is_own(node) {
                 self.delete("nodes", &id).await?;
             }
@@ -186,10 +209,18 @@ fn path(cluster: &str, what: &str) -> String {
     format!("/v1/clusters/{}/{what}", segment(cluster))
 }
 
-fn table<const N: usize>(list: &Value, head: &[&str], fields: [&str; N]) -> String {
-    let mut table = Table::new(head);
-    for row in list.as_array().into_iter().flatten() {
-        table.row(fields.map(|field| text(row, field)));
+fn secret_table(secrets: Vec<Secret>) -> String {
+    let mut table = Table::new(&["ID", "CREATED"]);
+    for secret in secrets {
+        table.row([secret.id, date::utc(secret.created_unix_ms)]);
+    }
+    table.to_string()
+}
+
+fn revocation_table(revocations: Vec<Revocation>) -> String {
+    let mut table = Table::new(&["NAME", "REMOVED"]);
+    for revocation in revocations {
+        table.row([revocation.name, date::utc(revocation.revoked_unix_ms)]);
     }
     table.to_string()
 }

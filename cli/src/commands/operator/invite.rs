@@ -11,9 +11,10 @@ use meetpoint_server::invitation::{Lines, Shell};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use super::answer::parse;
 use super::client::{Access, Client};
-use super::tokens::tokens_path;
-use super::{show, text};
+use super::show;
+use super::tokens::{CreatedToken, tokens_path};
 use crate::args::InviteArgs;
 use crate::exit::{Failure, StopSignal};
 use crate::invitation::{self, Invitee};
@@ -91,8 +92,9 @@ impl Inviter {
         let query =
             invitation.map(|invitation| format!("?invitation={}", invitation.id())).unwrap_or_default();
         let made = self.client.post(&(tokens_path(&self.args.at.cluster) + &query), &body).await?;
-        let token = text(&made, "secret").parse().map_err(Failure::failed)?;
-        Ok((text(&made["token"], "id"), token))
+        let made: CreatedToken = parse(&made)?;
+        let token = made.secret.parse().map_err(Failure::failed)?;
+        Ok((made.token.id, token))
     }
 
     async fn revoke(&self, id: &str) -> Result<(), Failure> {

@@ -1,13 +1,28 @@
 //! `meetpoint leases`: which node holds which lease.
 
 use meetpoint_proto::url::segment;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 
 use super::client::{Access, Client};
-use super::{PAGE_SIZE, show, text};
+use super::{PAGE_SIZE, or_dash, show, show_answer};
 use crate::args::{ClusterArgs, LeasesArgs, LeasesCommand};
 use crate::exit::Failure;
 use crate::output::table::Table;
+
+#[derive(Deserialize)]
+struct Lease {
+    name: String,
+    holder: Option<Holder>,
+    token: u64,
+    state_bytes: i64,
+}
+
+#[derive(Deserialize)]
+struct Holder {
+    name: String,
+    ttl_ms: u64,
+}
 
 /// `meetpoint leases`.
 pub(crate) async fn leases(args: LeasesArgs) -> Result<(), Failure> {
@@ -21,17 +36,17 @@ pub(crate) async fn leases(args: LeasesArgs) -> Result<(), Failure> {
         }
         None => {
             let list = Client::new(&server, Access::Read)?.list(&path, PAGE_SIZE).await?;
-            show(&server, &Value::Array(list.clone()), || table(&list))
+            show_answer(&server, &list, table)
         }
     }
 }
 
-fn table(list: &[Value]) -> String {
+fn table(leases: Vec<Lease>) -> String {
     let mut table = Table::new(&["NAME", "HOLDER", "TOKEN", "TTL_MS", "STATE_BYTES"]);
-    for lease in list {
-        let [name, token, state] = ["name", "token", "state_bytes"].map(|field| text(lease, field));
-        let [holder, ttl] = ["name", "ttl_ms"].map(|field| text(&lease["holder"], field));
-        table.row([name, holder, token, ttl, state]);
+    for lease in leases {
+        let ttl = or_dash(lease.holder.as_ref().map(|holder| holder.ttl_ms));
+        let holder = or_dash(lease.holder.map(|holder| holder.name));
+        table.row([lease.name, holder, lease.token.to_string(), ttl, lease.state_bytes.to_string()]);
     }
     table.to_string()
 }

@@ -2,7 +2,9 @@
 //!
 //! * `append`, `read`: the entries. `socket`: the WebSocket of both, which does not count against the limit of REST requests.
 //! * `retries`: their pauses while the server is away. `tables`: the text of the other commands.
+//! * `answers`: the types of the server's answers.
 
+mod answers;
 mod append;
 mod read;
 mod retries;
@@ -13,10 +15,13 @@ use meetpoint::clock::millis;
 use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
 use meetpoint_server::date;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use self::answers::{Log, RawSettings};
+use super::answer::parse;
 use super::client::{Access, Client};
-use super::{PAGE_SIZE, show};
+use super::{PAGE_SIZE, show, show_answer};
 use crate::args::{
     AsideArgs, ClusterArgs, ConfigureArgs, GroupArgs, LogArgs, LogCommand, MailboxesArgs, MailboxesCommand,
     OneLogArgs,
@@ -29,11 +34,18 @@ pub(crate) async fn log(args: LogArgs) -> Result<(), Failure> {
     match args.command {
         LogCommand::Append(args) => append::append(&args).await,
         LogCommand::Read(args) => read::read(&args).await,
-        LogCommand::List(at) => list(&at, Access::Read, &cluster_path(&at, "logs"), tables::logs).await,
+        LogCommand::List(at) => {
+            let list =
+                Client::new(&at.server, Access::Read)?.list(&cluster_path(&at, "logs"), PAGE_SIZE).await?;
+            let logs: Vec<Log> = parse(&list)?;
+            logs.first().into_iter().for_each(warn_if_old);
+            show(&at.server, &list, || tables::logs(logs))
+        }
         LogCommand::Show(of) => {
-            let log = Client::new(&of.at.server, Access::Read)?.get(&log_path(&of)).await?;
+            let answer = Client::new(&of.at.server, Access::Read)?.get(&log_path(&of)).await?;
+            let log: Log = parse(&answer)?;
             warn_if_old(&log);
-            show(&of.at.server, &log, || tables::log(&log))
+            show(&of.at.server, &answer, || tables::log(log))
         }
         LogCommand::Configure(args) => configure(&args).await,
         LogCommand::Trim { of, before } => {
@@ -70,15 +82,14 @@ pub(crate) async fn log(args: LogArgs) -> Result<(), Failure> {
     }
 }
 
-async fn list(
+async fn list<T: DeserializeOwned>(
     at: &ClusterArgs,
     access: Access,
     path: &str,
-    table: fn(&[Value]) -> String,
+    table: fn(Vec<T>) -> String,
 ) -> Result<(), Failure> {
     let items = Client::new(&at.server, access)?.list(path, PAGE_SIZE).await?;
-    items.first().into_iter().for_each(warn_if_old);
-    show(&at.server, &Value::Array(items.clone()), || table(&items))
+    show_answer(&at.server, &items, table)
 }
 
 /// Makes a change whose response has no body, and prints `result` or `done`.
@@ -107,8 +118,12 @@ async fn settle(args: &AsideArgs, method: Method, route: &str, done: &str) -> Re
 
 /// The server replaces all settings, so the present ones are read first.
 async fn configure(args: &ConfigureArgs) -> Result<(), Failure> {
-    let (client, path) = (Client::new(&args.of.at.server, Access::Change)?, log_path(&args.of));
-    let mut settings = client.find(&path).await?.map_or_else(|| json!({}), |mut log| log["settings"].take());
+    let client = Client::new(&args.of.at.server, Access::Change)?;
+    let path = log_path(&args.of);
+    let RawSettings { mut settings } = match client.find(&path).await? {
+        Some(log) => parse(&log)?,
+        None => RawSettings::default(),
+    };
     let given = [
         ("max_age_ms", args.max_age.map(|age| json!(age.0))),
         ("max_bytes", args.max_bytes.map(|size| json!(size.0))),
@@ -117,16 +132,14 @@ async fn configure(args: &ConfigureArgs) -> Result<(), Failure> {
         ("compacted", args.compacted.then_some(Value::Bool(true))),
         ("id_window_ms", args.id_window.map(|window| millis(window).into())),
     ];
-    if let Some(settings) = settings.as_object_mut() {
-        settings.extend(given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
-    }
-    let log = client.put(&path, &settings).await?;
-    show(&args.of.at.server, &log, || tables::log(&log))
+    settings.extend(given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
+    let log = client.put(&path, &settings.into()).await?;
+    show_answer(&args.of.at.server, &log, tables::log)
 }
 
-/// Says on stderr if a response comes from a copy that no majority has confirmed.
-fn warn_if_old(response: &Value) {
-    if let Some(age_ms) = response["age_ms"].as_i64() {
+/// Says on stderr if a log's state comes from a copy that no majority has confirmed.
+fn warn_if_old(log: &Log) {
+    if let Some(age_ms) = log.age_ms.and_then(|age| i64::try_from(age).ok()) {
         output::warn(format_args!(
             "no majority of the servers confirms this state: this server has heard of no change for {}",
             date::span(age_ms / 1000)

@@ -3,11 +3,14 @@
 use meetpoint_io::http::Method;
 use meetpoint_proto::name::is_same_name;
 use meetpoint_proto::url::segment;
-use serde_json::{Value, json};
+use meetpoint_server::date;
+use serde::Deserialize;
+use serde_json::json;
 
+use super::answer::parse;
 use super::client::{Access, Client};
-use super::nodes::named;
-use super::{PAGE_SIZE, show, text};
+use super::node::{Node, named};
+use super::{PAGE_SIZE, show, show_answer};
 use crate::args::{ClusterArgs, NodesCommand};
 use crate::exit::Failure;
 use crate::output::table::Table;
@@ -15,11 +18,23 @@ use crate::output::table::Table;
 /// The characters of its id that a waiting machine prints.
 const SHORT_ID_LEN: usize = 8;
 
+/// A machine that waits for approval.
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(Default))]
+pub(super) struct PendingMachine {
+    id: String,
+    name: String,
+    source: String,
+    join_token: String,
+    token_label: String,
+    since_unix_ms: i64,
+}
+
 pub(super) async fn run(command: NodesCommand) -> Result<(), Failure> {
     match command {
         NodesCommand::Pending { at } => {
             let list = Client::new(&at.server, Access::Read)?.list(&path(&at, "pending"), PAGE_SIZE).await?;
-            show(&at.server, &Value::Array(list.clone()), || pending_table(&list))
+            show_answer(&at.server, &list, pending_table)
         }
         NodesCommand::Approve { at, machine } => decide(&at, &machine, "approve", "approved").await,
         NodesCommand::Deny { at, machine } => decide(&at, &machine, "deny", "denied").await,
@@ -29,26 +44,27 @@ pub(super) async fn run(command: NodesCommand) -> Result<(), Failure> {
 }
 
 /// A line about a waiting machine, for the list of nodes.
-pub(super) fn pending_sentence(machine: &Value) -> String {
+pub(super) fn pending_sentence(machine: &PendingMachine) -> String {
     format!("{} waits for approval: `meetpoint nodes approve {}`", described(machine), short_id(machine))
 }
 
 async fn decide(at: &ClusterArgs, word: &str, action: &str, done: &str) -> Result<(), Failure> {
-    let (client, pending) = (Client::new(&at.server, Access::Change)?, path(at, "pending"));
-    let list = client.list(&pending, PAGE_SIZE).await?;
+    let client = Client::new(&at.server, Access::Change)?;
+    let pending = path(at, "pending");
+    let list: Vec<PendingMachine> = parse(&client.list(&pending, PAGE_SIZE).await?)?;
     let machine = waiting(&list, word)?;
-    let id = text(machine, "id");
-    client.call(Method::POST, &format!("{pending}/{}/{action}", segment(&id)), None).await?;
-    let answer = json!({ "id": id, "name": machine["name"], "status": done });
+    let id = &machine.id;
+    client.call(Method::POST, &format!("{pending}/{}/{action}", segment(id)), None).await?;
+    let answer = json!({ "id": id, "name": machine.name, "status": done });
     show(&at.server, &answer, || format!("{} is {done}", described(machine)))
 }
 
 /// The one waiting machine that has this name, or an id that begins so. Machines choose their names, so none of several is preferred.
-fn waiting<'a>(list: &'a [Value], word: &str) -> Result<&'a Value, Failure> {
+fn waiting<'a>(list: &'a [PendingMachine], word: &str) -> Result<&'a PendingMachine, Failure> {
     let word = word.trim();
-    let is_meant = |machine: &&Value| {
-        is_same_name(&text(machine, "name"), word)
-            || (word.len() >= SHORT_ID_LEN && text(machine, "id").starts_with(&word.to_ascii_lowercase()))
+    let is_meant = |machine: &&PendingMachine| {
+        is_same_name(&machine.name, word)
+            || (word.len() >= SHORT_ID_LEN && machine.id.starts_with(&word.to_ascii_lowercase()))
     };
     match list.iter().filter(is_meant).collect::<Vec<_>>()[..] {
         [machine] => Ok(machine),
@@ -66,20 +82,21 @@ fn waiting<'a>(list: &'a [Value], word: &str) -> Result<&'a Value, Failure> {
 async fn replace(at: &ClusterArgs, word: &str) -> Result<(), Failure> {
     let client = Client::new(&at.server, Access::Change)?;
     let nodes = path(at, "nodes");
-    let list = client.list(&nodes, PAGE_SIZE).await?;
-    let node = named(&list, word)?;
-    let [id, name] = ["id", "name"].map(|field| text(node, field));
-    client.call(Method::POST, &format!("{nodes}/{}/replace", segment(&id)), None).await?;
+    let list: Vec<Node> = parse(&client.list(&nodes, PAGE_SIZE).await?)?;
+    let Node { id, name, .. } = named(&list, word)?;
+    client.call(Method::POST, &format!("{nodes}/{}/replace", segment(id)), None).await?;
     show(&at.server, &json!({ "id": id, "name": name, "replaced": true }), || {
         format!("{name} is replaced: start `meetpoint up` on the new machine")
     })
 }
 
 async fn rename(at: &ClusterArgs, word: &str, name: &str) -> Result<(), Failure> {
-    let (client, nodes) = (Client::new(&at.server, Access::Change)?, path(at, "nodes"));
-    let list = client.list(&nodes, PAGE_SIZE).await?;
+    let client = Client::new(&at.server, Access::Change)?;
+    let nodes = path(at, "nodes");
+    let list: Vec<Node> = parse(&client.list(&nodes, PAGE_SIZE).await?)?;
     let node = named(&list, word)?;
-    let (former, path) = (text(node, "name"), format!("{nodes}/{}", segment(&text(node, "id"))));
+    let former = &node.name;
+    let path = format!("{nodes}/{}", segment(&node.id));
     let renamed = client.call(Method::PATCH, &path, Some(&json!({ "name": name }))).await?;
     show(&at.server, &renamed, || {
         format!(
@@ -88,23 +105,22 @@ async fn rename(at: &ClusterArgs, word: &str, name: &str) -> Result<(), Failure>
     })
 }
 
-fn pending_table(list: &[Value]) -> String {
+fn pending_table(machines: Vec<PendingMachine>) -> String {
     let mut table = Table::new(&["NAME", "ID", "ADDRESS", "TOKEN", "SINCE"]);
-    for machine in list {
-        let [name, source, label, since] =
-            ["name", "source", "token_label", "since_unix_ms"].map(|field| text(machine, field));
-        let token = if label.is_empty() { text(machine, "join_token") } else { label };
-        table.row([name, short_id(machine), source, token, since]);
+    for machine in machines {
+        let id = short_id(&machine);
+        let token = if machine.token_label.is_empty() { machine.join_token } else { machine.token_label };
+        table.row([machine.name, id, machine.source, token, date::utc(machine.since_unix_ms)]);
     }
     table.to_string()
 }
 
-fn described(machine: &Value) -> String {
-    format!("{} ({}) from {}", text(machine, "name"), short_id(machine), text(machine, "source"))
+fn described(machine: &PendingMachine) -> String {
+    format!("{} ({}) from {}", machine.name, short_id(machine), machine.source)
 }
 
-fn short_id(machine: &Value) -> String {
-    text(machine, "id").chars().take(SHORT_ID_LEN).collect()
+fn short_id(machine: &PendingMachine) -> String {
+    machine.id.chars().take(SHORT_ID_LEN).collect()
 }
 
 fn path(at: &ClusterArgs, what: &str) -> String {
@@ -123,7 +139,11 @@ mod tests {
             ("aaaaaaaa", "cccccccccc"),
             ("nas", "dddddddddd"),
         ];
-        let list = list.map(|(name, id)| json!({ "name": name, "id": id }));
+        let list = list.map(|(name, id)| PendingMachine {
+            name: name.to_owned(),
+            id: id.to_owned(),
+            ..PendingMachine::default()
+        });
         for (word, expect) in [
             ("NAS.", Some("dddddddddd")),
             ("BBBBBBBB", Some("bbbbbbbbbb")),
@@ -133,11 +153,7 @@ mod tests {
             ("aaaaaaaa", None),
             ("aaaaaaaaaa", Some("aaaaaaaaaa")),
         ] {
-            assert_eq!(
-                waiting(&list, word).ok().and_then(|machine| machine["id"].as_str()),
-                expect,
-                "{word}"
-            );
+            assert_eq!(waiting(&list, word).ok().map(|machine| machine.id.as_str()), expect, "{word}");
         }
     }
 }

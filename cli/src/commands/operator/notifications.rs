@@ -1,15 +1,46 @@
 //! `meetpoint notifications`: what the server has told its operator, and whether the channels work.
 
 use meetpoint_io::http::Method;
-use serde_json::Value;
+use meetpoint_server::date;
+use serde::Deserialize;
 
-use super::client::{Access, Client};
-use super::{show, text};
+use super::answer::parse;
+use super::client::{Access, Client, items_of};
+use super::{or_dash, show, show_answer};
 use crate::args::{NotificationsArgs, NotificationsCommand};
 use crate::exit::Failure;
 use crate::output::table::Table;
 
 const NO_CHANNEL: &str = "the server has no channel for notifications: `meetpoint serve --help` lists the flags that begin with --notify";
+
+#[derive(Deserialize)]
+struct Overview {
+    channels: Vec<Channel>,
+    deliveries: Vec<Delivery>,
+}
+
+#[derive(Deserialize)]
+struct Channel {
+    channel: String,
+    receiver: String,
+}
+
+#[derive(Deserialize)]
+struct Delivery {
+    created_unix_ms: i64,
+    channel: String,
+    title: String,
+    state: String,
+    attempts: u32,
+    error: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct ChannelTest {
+    channel: String,
+    receiver: String,
+    error: Option<String>,
+}
 
 /// `meetpoint notifications`.
 pub(crate) async fn notifications(
@@ -18,47 +49,52 @@ pub(crate) async fn notifications(
     let client = Client::new(&server, Access::Change)?;
     let Some(NotificationsCommand::Test) = command else {
         let view = client.get("/v1/notifications").await?;
-        return show(&server, &view, || overview(&view));
+        return show_answer(&server, &view, overview);
     };
     let answer = client.call(Method::POST, "/v1/notifications/test", None).await?;
-    let tests = list(&answer["items"]);
+    let items = items_of(&answer)?;
+    let tests: Vec<ChannelTest> = parse(&items)?;
     if tests.is_empty() {
         return Err(Failure::failed(NO_CHANNEL));
     }
-    show(&server, &answer["items"], || test_table(tests))?;
-    match tests.iter().filter(|test| !test["error"].is_null()).count() {
+    show(&server, &items, || test_table(&tests))?;
+    match tests.iter().filter(|test| test.error.is_some()).count() {
         0 => Ok(()),
         failed => Err(Failure::failed(format!("{failed} of {} channels failed", tests.len()))),
     }
 }
 
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn overview(view: &Value) -> String {
+fn overview(view: Overview) -> String {
+    if view.channels.is_empty() {
+        return NO_CHANNEL.to_owned();
+    }
     let mut channels = Table::new(&["CHANNEL", "RECEIVER"]);
-    for channel in list(&view["channels"]) {
-        channels.row(["channel", "receiver"].map(|field| text(channel, field)));
+    for Channel { channel, receiver } in view.channels {
+        channels.row([channel, receiver]);
+    }
+    if view.deliveries.is_empty() {
+        return format!("{channels}\nnothing has been sent yet");
     }
     let mut deliveries = Table::new(&["TIME", "CHANNEL", "TITLE", "STATE", "ATTEMPTS", "ERROR"]);
     // The newest is last, where a terminal shows it.
-    for delivery in list(&view["deliveries"]).iter().rev() {
-        let fields = ["created_unix_ms", "channel", "title", "state", "attempts", "error"];
-        deliveries.row(fields.map(|field| text(delivery, field)));
+    for delivery in view.deliveries.into_iter().rev() {
+        deliveries.row([
+            date::utc(delivery.created_unix_ms),
+            delivery.channel,
+            delivery.title,
+            delivery.state,
+            delivery.attempts.to_string(),
+            or_dash(delivery.error),
+        ]);
     }
-    match (list(&view["channels"]), list(&view["deliveries"])) {
-        ([], _) => NO_CHANNEL.to_owned(),
-        (_, []) => format!("{channels}\nnothing has been sent yet"),
-        _ => format!("{channels}\n{deliveries}"),
-    }
+    format!("{channels}\n{deliveries}")
 }
 
-fn test_table(tests: &[Value]) -> String {
+fn test_table(tests: &[ChannelTest]) -> String {
     let mut table = Table::new(&["CHANNEL", "RECEIVER", "RESULT"]);
     for test in tests {
-        let result = test["error"].as_str().unwrap_or("delivered").to_owned();
-        table.row([text(test, "channel"), text(test, "receiver"), result]);
+        let result = test.error.as_deref().unwrap_or("delivered").to_owned();
+        table.row([test.channel.clone(), test.receiver.clone(), result]);
     }
     table.to_string()
 }

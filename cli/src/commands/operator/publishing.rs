@@ -2,14 +2,49 @@
 
 use meetpoint_proto::url::segment;
 use meetpoint_server::date;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 
-use super::client::{Access, Client};
-use super::{show, text};
+use super::answer::parse;
+use super::client::{Access, Client, items_of};
+use super::{or_dash, show, show_answer};
 use crate::args::{ClusterArgs, PublishingArgs, PublishingCommand};
 use crate::exit::Failure;
 use crate::output;
 use crate::output::table::Table;
+
+/// The kinds of public addresses that the server has. The list of publications names them.
+#[derive(Deserialize)]
+struct Ingress {
+    https: bool,
+    ports: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Publication {
+    address: String,
+    name: String,
+    offer: String,
+    mode: String,
+    connections: u32,
+    away_since_unix_ms: Option<i64>,
+    certificate_error: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Grant {
+    publisher: String,
+    name: Option<String>,
+    addresses: Vec<String>,
+    max_addresses: u32,
+    max_connections: u32,
+}
+
+#[derive(Deserialize)]
+struct Overview {
+    publications: Vec<Publication>,
+    publishers: Vec<Grant>,
+}
 
 /// `meetpoint publish`.
 pub(crate) async fn publish(args: PublishingArgs) -> Result<(), Failure> {
@@ -21,10 +56,10 @@ pub(crate) async fn publish(args: PublishingArgs) -> Result<(), Failure> {
         Some(PublishingCommand::Allow { publisher, addresses, max_addresses, max_connections }) => {
             let body = json!({ "addresses": addresses, "max_addresses": max_addresses, "max_connections": max_connections });
             let grant = client.put(&item("publishers", &publisher), &body).await?;
-            if is_off(&client.get(&path("publications")).await?) {
-                output::warn(OFF);
-            }
-            show(&server, &grant, || format!("{publisher} may publish {}", allowed(&grant)))
+            warn_if_off(&parse(&client.get(&path("publications")).await?)?);
+            show_answer(&server, &grant, |grant: Grant| {
+                format!("{publisher} may publish {}", allowed(&grant))
+            })
         }
         Some(PublishingCommand::Deny { publisher }) => {
             client.delete(&item("publishers", &publisher)).await?;
@@ -37,58 +72,57 @@ pub(crate) async fn publish(args: PublishingArgs) -> Result<(), Failure> {
             show(&server, &json!({ "address": address, "released": true }), || format!("released {address}"))
         }
         None => {
-            let (published, publishers) =
-                (client.get(&path("publications")).await?, client.get(&path("publishers")).await?);
-            if is_off(&published) {
-                output::warn(OFF);
-            }
-            let both = json!({ "publications": published["items"], "publishers": publishers["items"] });
-            show(&server, &both, || format!("{}\n{}", publications(&published), grants(&publishers)))
+            let published = client.get(&path("publications")).await?;
+            let publishers = client.items(&path("publishers")).await?;
+            warn_if_off(&parse(&published)?);
+            let both = json!({ "publications": items_of(&published)?, "publishers": publishers });
+            show_answer(&server, &both, |both: Overview| {
+                format!("{}\n{}", publication_table(both.publications), grant_table(both.publishers))
+            })
         }
     }
 }
 
-const OFF: &str = "the server has no public addresses yet: start it with --public-domain or --public-ports";
-
-fn is_off(published: &Value) -> bool {
-    published["https"] != true && published["ports"].is_null()
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list["items"].as_array().into_iter().flatten()
-}
-
-fn allowed(grant: &Value) -> String {
-    let addresses: Vec<&str> =
-        grant["addresses"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-    match addresses.is_empty() {
-        true => "any free name below the domain, and any free public port".to_owned(),
-        false => format!("OFFER-MACHINE, {}", addresses.join(", ")),
+fn warn_if_off(ingress: &Ingress) {
+    if !ingress.https && ingress.ports.is_none() {
+        output::warn(
+            "the server has no public addresses yet: start it with --public-domain or --public-ports",
+        );
     }
 }
 
-fn publications(list: &Value) -> Table {
+fn allowed(grant: &Grant) -> String {
+    match grant.addresses.is_empty() {
+        true => "any free name below the domain, and any free public port".to_owned(),
+        false => format!("OFFER-MACHINE, {}", grant.addresses.join(", ")),
+    }
+}
+
+fn publication_table(publications: Vec<Publication>) -> String {
     let mut table = Table::new(&["ADDRESS", "MACHINE", "OFFER", "MODE", "CONNECTIONS", "STATE"]);
-    for item in items(list) {
-        let [address, name, offer, mode, connections] =
-            ["address", "name", "offer", "mode", "connections"].map(|field| text(item, field));
-        let state = match (item["away_since_unix_ms"].as_i64(), item["certificate_error"].as_str()) {
+    for item in publications {
+        let state = match (item.away_since_unix_ms, item.certificate_error) {
             (Some(since), _) => format!("away since {}", date::utc(since)),
             (None, Some(error)) => format!("online; its certificate can't be ordered: {error}"),
             (None, None) => "online".to_owned(),
         };
-        table.row([address, name, offer, mode, connections, state]);
+        table.row([item.address, item.name, item.offer, item.mode, item.connections.to_string(), state]);
     }
-    table
+    table.to_string()
 }
 
-fn grants(list: &Value) -> Table {
+fn grant_table(grants: Vec<Grant>) -> String {
     let mut table = Table::new(&["PUBLISHER", "MAX_ADDRESSES", "MAX_CONNECTIONS", "ALLOWED"]);
-    for item in items(list) {
-        let [id, name, addresses, connections] =
-            ["publisher", "name", "max_addresses", "max_connections"].map(|field| text(item, field));
+    for grant in grants {
+        let id = &grant.publisher;
+        let name = or_dash(grant.name.as_ref());
         let publisher = if id.starts_with("token:") { format!("{id} ({name})") } else { name };
-        table.row([publisher, addresses, connections, allowed(item)]);
+        table.row([
+            publisher,
+            grant.max_addresses.to_string(),
+            grant.max_connections.to_string(),
+            allowed(&grant),
+        ]);
     }
-    table
+    table.to_string()
 }

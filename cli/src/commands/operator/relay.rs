@@ -1,10 +1,12 @@
 //! `meetpoint relay`: static users, credential secrets and allocations.
 
 use meetpoint_proto::url::segment;
-use serde_json::{Value, json};
+use meetpoint_server::date;
+use serde::Deserialize;
+use serde_json::json;
 
 use super::client::{Access, Client};
-use super::{PAGE_SIZE, show, text};
+use super::{PAGE_SIZE, or_dash, show, show_answer};
 use crate::args::{RelayArgs, RelayCommand, SecretsCommand, SessionsCommand, UsersCommand};
 use crate::exit::Failure;
 use crate::input::secret_file;
@@ -13,6 +15,49 @@ use crate::output::table::Table;
 const USERS: &str = "/v1/relay/users";
 const SECRETS: &str = "/v1/relay/secrets";
 const SESSIONS: &str = "/v1/relay/sessions";
+
+#[derive(Deserialize)]
+struct User {
+    name: String,
+    created_unix_ms: i64,
+    changed_unix_ms: i64,
+}
+
+#[derive(Deserialize)]
+struct ChangedUser {
+    /// The password, if the server has generated it.
+    password: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Secret {
+    id: String,
+    state: String,
+    created_unix_ms: i64,
+    accepted_until_unix_ms: Option<i64>,
+}
+
+#[derive(Deserialize)]
+struct CreatedSecret {
+    value: String,
+}
+
+/// A TURN allocation.
+#[derive(Deserialize)]
+struct Session {
+    id: String,
+    user: String,
+    client: String,
+    relayed: Vec<String>,
+    lifetime_left_s: u64,
+    to_peer: Traffic,
+    to_client: Traffic,
+}
+
+#[derive(Deserialize)]
+struct Traffic {
+    bytes: u64,
+}
 
 /// `meetpoint relay`.
 pub(crate) async fn relay(args: RelayArgs) -> Result<(), Failure> {
@@ -30,16 +75,15 @@ async fn users(command: UsersCommand) -> Result<(), Failure> {
     match command {
         UsersCommand::List { server } => {
             let list = Client::new(&server, Access::Read)?.list(USERS, PAGE_SIZE).await?;
-            show(&server, &Value::Array(list.clone()), || user_table(&list))?;
+            show_answer(&server, &list, user_table)?;
         }
         UsersCommand::Set { server, password_file, name } => {
             let password = secret_file::read_given("--password-file", password_file.as_deref())?;
             let path = format!("{USERS}/{}", segment(&name));
             let body = json!({ "password": password });
             let set = Client::new(&server, Access::Change)?.put(&path, &body).await?;
-            show(&server, &set, || match set["password"].as_str() {
-                Some(made) => made.to_owned(),
-                None => format!("set the password of {name}"),
+            show_answer(&server, &set, |user: ChangedUser| {
+                user.password.unwrap_or_else(|| format!("set the password of {name}"))
             })?;
         }
         UsersCommand::Remove { server, name } => {
@@ -53,15 +97,14 @@ async fn users(command: UsersCommand) -> Result<(), Failure> {
 async fn secrets(command: SecretsCommand) -> Result<(), Failure> {
     match command {
         SecretsCommand::List { server } => {
-            let list = Client::new(&server, Access::Read)?.get(SECRETS).await?;
-            let list = list["items"].clone();
-            show(&server, &list, || secret_table(&list))?;
+            let list = Client::new(&server, Access::Read)?.items(SECRETS).await?;
+            show_answer(&server, &list, secret_table)?;
         }
         SecretsCommand::Add { server, secret_file, overlap } => {
             let secret = secret_file::read_given("--secret-file", secret_file.as_deref())?;
             let body = json!({ "secret": secret, "overlap_s": overlap });
             let added = Client::new(&server, Access::Change)?.post(SECRETS, &body).await?;
-            show(&server, &added, || text(&added, "value"))?;
+            show_answer(&server, &added, |added: CreatedSecret| added.value)?;
         }
         SecretsCommand::Drop { server, id } => {
             Client::new(&server, Access::Change)?.delete(&format!("{SECRETS}/{}", segment(&id))).await?;
@@ -75,7 +118,7 @@ async fn sessions(command: SessionsCommand) -> Result<(), Failure> {
     match command {
         SessionsCommand::List { server } => {
             let list = Client::new(&server, Access::Read)?.list(SESSIONS, PAGE_SIZE).await?;
-            show(&server, &Value::Array(list.clone()), || session_table(&list))?;
+            show_answer(&server, &list, session_table)?;
         }
         SessionsCommand::End { server, id } => {
             Client::new(&server, Access::Change)?.delete(&format!("{SESSIONS}/{}", segment(&id))).await?;
@@ -85,33 +128,36 @@ async fn sessions(command: SessionsCommand) -> Result<(), Failure> {
     Ok(())
 }
 
-fn user_table(list: &[Value]) -> String {
+fn user_table(users: Vec<User>) -> String {
     let mut table = Table::new(&["NAME", "CREATED", "CHANGED"]);
-    for user in list {
-        table.row(["name", "created_unix_ms", "changed_unix_ms"].map(|field| text(user, field)));
+    for user in users {
+        table.row([user.name, date::utc(user.created_unix_ms), date::utc(user.changed_unix_ms)]);
     }
     table.to_string()
 }
 
-fn secret_table(list: &Value) -> String {
+fn secret_table(secrets: Vec<Secret>) -> String {
     let mut table = Table::new(&["ID", "STATE", "CREATED", "ACCEPTED UNTIL"]);
-    for secret in list.as_array().into_iter().flatten() {
-        let fields = ["id", "state", "created_unix_ms", "accepted_until_unix_ms"];
-        table.row(fields.map(|field| text(secret, field)));
+    for secret in secrets {
+        let until = or_dash(secret.accepted_until_unix_ms.map(date::utc));
+        table.row([secret.id, secret.state, date::utc(secret.created_unix_ms), until]);
     }
     table.to_string()
 }
 
-fn session_table(list: &[Value]) -> String {
+fn session_table(sessions: Vec<Session>) -> String {
     let mut table =
         Table::new(&["ID", "USER", "CLIENT", "RELAYED", "LEFT_S", "BYTES_TO_PEER", "BYTES_TO_CLIENT"]);
-    for session in list {
-        let relayed = session["relayed"].as_array().into_iter().flatten().filter_map(Value::as_str);
-        let relayed = relayed.collect::<Vec<_>>().join(",");
-        let [id, user, client, left] =
-            ["id", "user", "client", "lifetime_left_s"].map(|field| text(session, field));
-        let [out, back] = ["to_peer", "to_client"].map(|way| text(&session[way], "bytes"));
-        table.row([id, user, client, relayed, left, out, back]);
+    for session in sessions {
+        table.row([
+            session.id,
+            session.user,
+            session.client,
+            session.relayed.join(","),
+            session.lifetime_left_s.to_string(),
+            session.to_peer.bytes.to_string(),
+            session.to_client.bytes.to_string(),
+        ]);
     }
     table.to_string()
 }

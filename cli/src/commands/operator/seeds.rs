@@ -3,23 +3,58 @@
 use meetpoint_io::http::Method;
 use meetpoint_proto::seed::Host;
 use meetpoint_proto::url::segment;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::answer::parse;
 use super::client::{Access, Client};
-use super::{show, text};
+use super::{or_dash, show_answer};
 use crate::args::{ClusterArgs, InvitedSeed, SeedChangeArgs, SeedsArgs, SeedsCommand};
 use crate::exit::Failure;
 use crate::output;
 use crate::output::table::Table;
+
+#[derive(Deserialize)]
+pub(super) struct Seed {
+    name: String,
+    pub(super) host: String,
+    pub(super) port: u16,
+    pub(super) public: bool,
+    approved: bool,
+    origin: String,
+    status: String,
+    reason: Option<String>,
+}
+
+/// The answer to a change. Earlier releases omit `dry_run` and `effect`.
+#[derive(Deserialize)]
+struct SeedChanged {
+    seed: Seed,
+    warning: Option<String>,
+    #[serde(default)]
+    dry_run: bool,
+    effect: Option<Effect>,
+}
+
+#[derive(Deserialize)]
+struct Effect {
+    summary: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Invitation {
+    docker: String,
+    install: Option<String>,
+    needs_address: bool,
+}
 
 /// `meetpoint seeds`.
 pub(crate) async fn seeds(args: SeedsArgs) -> Result<(), Failure> {
     match args.command {
         SeedsCommand::List { at: ClusterArgs { server, cluster } } => {
             let path = format!("/v1/clusters/{}/seeds", segment(&cluster));
-            let list = Client::new(&server, Access::Read)?.get(&path).await?;
-            let list = list["items"].clone();
-            show(&server, &list, || table(&list))?;
+            let list = Client::new(&server, Access::Read)?.items(&path).await?;
+            show_answer(&server, &list, table)?;
         }
         SeedsCommand::Put { change, network_type, public_key, seed } => {
             let host = match &seed.host {
@@ -59,7 +94,7 @@ async fn send(
     let query = if change.dry_run { "?dry_run=true" } else { "" };
     let path = path(cluster, name) + query;
     let answer = Client::new(server, Access::Change)?.call(method, &path, body).await?;
-    if change.dry_run && answer["dry_run"] != true {
+    if change.dry_run && !parse::<SeedChanged>(&answer)?.dry_run {
         return Err(Failure::failed(
             "the server is too old for --dry-run and has made the change: check `meetpoint seeds list`, and upgrade the server",
         ));
@@ -69,26 +104,28 @@ async fn send(
 
 /// Prints the line for the seed's machine, and the other ways beside it on stderr.
 async fn invite(ClusterArgs { server, cluster }: &ClusterArgs, seed: InvitedSeed) -> Result<(), Failure> {
-    let body = match seed {
-        InvitedSeed::Named(name) => json!({ "name": name.as_str() }),
-        InvitedSeed::At(seed) => {
-            json!({ "name": seed.name.as_str(), "host": seed.host.to_string(), "port": seed.port })
-        }
+    let name = match &seed {
+        InvitedSeed::Named(name) => name.as_str(),
+        InvitedSeed::At(seed) => seed.name.as_str(),
+    };
+    let body = match &seed {
+        InvitedSeed::Named(_) => json!({ "name": name }),
+        InvitedSeed::At(seed) => json!({ "name": name, "host": seed.host.to_string(), "port": seed.port }),
     };
     let made = Client::new(server, Access::Change)?.post(&path(cluster, "invitations"), &body).await?;
-    show(server, &made, || text(&made, "docker"))?;
     if server.json {
-        return Ok(());
+        return output::print(made);
     }
+    let made: Invitation = parse(&made)?;
+    output::print(made.docker.trim_end())?;
     output::warn("run this line on the public machine; without Docker, run its last three words");
-    if let Some(install) = made["install"].as_str() {
+    if let Some(install) = made.install {
         output::warn(format_args!("or install the program there, as a service: {install}"));
     }
-    if made["needs_address"] == true {
+    if made.needs_address {
         output::warn(format_args!(
             "this server is not public and has to dial the seed, so then give it the machine's address: \
-             meetpoint seeds put --cluster {cluster} {}@HOST:8080",
-            text(&body, "name")
+             meetpoint seeds put --cluster {cluster} {name}@HOST:8080"
         ));
     }
     Ok(())
@@ -100,22 +137,29 @@ fn path(cluster: &str, name: &str) -> String {
 
 /// Prints a changed seed, the server's warning if there is one, and the effect on the cluster.
 fn changed(change: &SeedChangeArgs, what: &str, answer: &Value) -> Result<(), Failure> {
-    show(&change.at.server, answer, || {
-        let [name, host, port] = ["name", "host", "port"].map(|field| text(&answer["seed"], field));
+    show_answer(&change.at.server, answer, |answer: SeedChanged| {
+        let Seed { name, host, port, .. } = answer.seed;
         let prefix = if change.dry_run { "dry run: would have " } else { "" };
-        let warning = answer["warning"].as_str().map(|warning| format!("; {warning}")).unwrap_or_default();
+        let warning = answer.warning.map(|warning| format!("; {warning}")).unwrap_or_default();
         let mut lines = vec![format!("{prefix}{what} {name}@{host}:{port}{warning}")];
-        let summary = answer["effect"]["summary"].as_array().into_iter().flatten();
-        lines.extend(summary.filter_map(Value::as_str).map(str::to_owned));
+        lines.extend(answer.effect.into_iter().flat_map(|effect| effect.summary));
         lines.join("\n")
     })
 }
 
-fn table(list: &Value) -> String {
+fn table(seeds: Vec<Seed>) -> String {
     let mut table = Table::new(&["NAME", "HOST", "PORT", "PUBLIC", "APPROVED", "ORIGIN", "STATUS", "REASON"]);
-    for seed in list.as_array().into_iter().flatten() {
-        let fields = ["name", "host", "port", "public", "approved", "origin", "status", "reason"];
-        table.row(fields.map(|field| text(seed, field)));
+    for seed in seeds {
+        table.row([
+            seed.name,
+            seed.host,
+            seed.port.to_string(),
+            seed.public.to_string(),
+            seed.approved.to_string(),
+            seed.origin,
+            seed.status,
+            or_dash(seed.reason),
+        ]);
     }
     table.to_string()
 }

@@ -6,11 +6,13 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use meetpoint_proto::url::segment;
 use meetpoint_server::{RecoverError, Survivor};
+use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::sleep;
 
+use super::answer::parse;
 use super::client::{Access, Client};
-use super::{show, text};
+use super::show_answer;
 use crate::args::{ServerArgs, ServersArgs, ServersCommand};
 use crate::exit::Failure;
 use crate::output;
@@ -20,6 +22,16 @@ use crate::output::table::Table;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A server that lags by fewer changes counts as caught up.
 const MAX_LAG_CHANGES: u64 = 100;
+
+#[derive(Deserialize)]
+struct Server {
+    name: String,
+    role: String,
+    raft_addr: String,
+    /// The number of changes by which the server lags. `None` if it does not answer.
+    behind: Option<u64>,
+    started_unix_ms: Option<i64>,
+}
 
 /// `meetpoint servers`.
 pub(crate) async fn servers(args: ServersArgs) -> Result<(), Failure> {
@@ -34,9 +46,8 @@ pub(crate) async fn servers(args: ServersArgs) -> Result<(), Failure> {
         }
         Some(ServersCommand::Recover { data, yes }) => recover(&data, yes).await,
         None => {
-            let list = Client::new(&args.server, Access::Read)?.get("/v1/servers").await?;
-            let list = list["items"].clone();
-            show(&args.server, &list, || table(&list))
+            let list = Client::new(&args.server, Access::Read)?.items("/v1/servers").await?;
+            show_answer(&args.server, &list, table)
         }
     }
 }
@@ -44,20 +55,19 @@ pub(crate) async fn servers(args: ServersArgs) -> Result<(), Failure> {
 /// Restarts the servers in turn, the leader last.
 async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Result<(), Failure> {
     let client = Client::new(server, Access::Change)?;
-    let list = client.get("/v1/servers").await?;
-    let mut servers = list["items"].as_array().cloned().unwrap_or_default();
+    let mut servers = list(&client).await?;
     if servers.is_empty() {
         return Err(Failure::usage("this server is the only one: restart it by whatever supervises it"));
     }
-    servers.sort_by_key(|server| server["role"] == "leader");
-    if let Some(away) = servers.iter().find(|server| server["behind"].is_null()) {
-        let name = text(away, "name");
+    servers.sort_by_key(|server| server.role == "leader");
+    if let Some(away) = servers.iter().find(|server| server.behind.is_none()) {
+        let name = &away.name;
         return Err(Failure::failed(format!("{name} does not answer, so no other server is restarted")));
     }
     for before in servers {
-        let name = text(&before, "name");
+        let name = &before.name;
         let begun = Instant::now();
-        match client.post(&format!("/v1/servers/{}/restart", segment(&name)), &Value::Null).await {
+        match client.post(&format!("/v1/servers/{}/restart", segment(name)), &Value::Null).await {
             // A server that forwarded the request may have exited before it passed the response on.
             Err(error) if !error.is_temporary() => return Err(error),
             _ => {}
@@ -80,15 +90,17 @@ async fn restart(server: &ServerArgs, delay: Duration, patience: Duration) -> Re
 }
 
 /// Whether the server has restarted and caught up. During an election there is no answer.
-async fn is_back(client: &Client, before: &Value) -> bool {
-    let Ok(list) = client.get("/v1/servers").await else { return false };
-    let mut now = list["items"].as_array().into_iter().flatten();
-    now.any(|now| {
-        let is_new = now["started_unix_ms"].as_i64() > before["started_unix_ms"].as_i64();
-        now["name"] == before["name"]
-            && is_new
-            && now["behind"].as_u64().is_some_and(|behind| behind < MAX_LAG_CHANGES)
+async fn is_back(client: &Client, before: &Server) -> bool {
+    let Ok(servers) = list(client).await else { return false };
+    servers.iter().any(|now| {
+        now.name == before.name
+            && now.started_unix_ms > before.started_unix_ms
+            && now.behind.is_some_and(|behind| behind < MAX_LAG_CHANGES)
     })
+}
+
+async fn list(client: &Client) -> Result<Vec<Server>, Failure> {
+    parse(&client.items("/v1/servers").await?)
 }
 
 async fn recover(data: &Path, yes: bool) -> Result<(), Failure> {
@@ -138,24 +150,20 @@ fn ago(at_ms: i64) -> String {
     }
 }
 
-fn table(list: &Value) -> String {
-    let servers = list.as_array().map(Vec::as_slice).unwrap_or_default();
+fn table(servers: Vec<Server>) -> String {
     if servers.is_empty() {
         return "this server is the only one".to_owned();
     }
+    let voters =
+        servers.iter().filter(|server| matches!(server.role.as_str(), "leader" | "follower")).count();
     let mut table = Table::new(&["NAME", "ROLE", "BEHIND", "RAFT ADDRESS"]);
     for server in servers {
-        let behind = match server["behind"].as_u64() {
+        let behind = match server.behind {
             Some(changes) => changes.to_string(),
             None => "does not answer".to_owned(),
         };
-        let [name, role, addr] = ["name", "role", "raft_addr"].map(|field| text(server, field));
-        table.row([name, role, behind, addr]);
+        table.row([server.name, server.role, behind, server.raft_addr]);
     }
-    let voters = servers
-        .iter()
-        .filter(|server| ["leader", "follower"].map(Value::from).contains(&server["role"]))
-        .count();
     let warning = match voters {
         2 | 4 => {
             format!("{voters} servers bear the loss of no more than {}: add one", voters - 1 - voters / 2)

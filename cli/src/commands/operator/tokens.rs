@@ -2,13 +2,39 @@
 
 use meetpoint_io::http::Method;
 use meetpoint_proto::url::segment;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 
+use super::answer::parse;
 use super::client::{Access, Client};
-use super::{PAGE_SIZE, api_tokens, show, text};
+use super::node::RemovedNodes;
+use super::{PAGE_SIZE, api_tokens, or_dash, show, show_answer};
 use crate::args::{ApiRole, ClusterArgs, TokensArgs, TokensCommand};
 use crate::exit::Failure;
 use crate::output::table::Table;
+
+/// A join token, without its secret.
+#[derive(Deserialize)]
+pub(super) struct Token {
+    pub(super) id: String,
+    pub(super) label: String,
+    scope: String,
+    name_pattern: Option<String>,
+    pub(super) state: String,
+    uses: i64,
+    max_uses: Option<i64>,
+    /// Earlier releases omit it.
+    kind: Option<String>,
+    /// Whether the token belongs to one machine. Earlier releases omit it.
+    #[serde(default)]
+    pub(super) machine: bool,
+}
+
+#[derive(Deserialize)]
+pub(super) struct CreatedToken {
+    pub(super) token: Token,
+    pub(super) secret: String,
+}
 
 /// `meetpoint tokens`.
 pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
@@ -34,11 +60,11 @@ pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
                 body["approval"] = true.into();
             }
             let made = Client::new(&server, Access::Change)?.post(&tokens_path(&cluster), &body).await?;
-            show(&server, &made, || text(&made, "secret"))?;
+            show_answer(&server, &made, |made: CreatedToken| made.secret)?;
         }
         TokensCommand::List { at: ClusterArgs { server, cluster } } => {
             let list = Client::new(&server, Access::Read)?.list(&tokens_path(&cluster), PAGE_SIZE).await?;
-            show(&server, &Value::Array(list.clone()), || token_table(&list))?;
+            show_answer(&server, &list, token_table)?;
         }
         TokensCommand::Revoke { at, with_nodes, id } => revoke(&at, with_nodes, &id).await?,
         TokensCommand::RotateAdmin { server, overlap } => {
@@ -57,25 +83,28 @@ pub(crate) async fn tokens(args: TokensArgs) -> Result<(), Failure> {
 /// `meetpoint tokens revoke`.
 async fn revoke(at: &ClusterArgs, with_nodes: bool, word: &str) -> Result<(), Failure> {
     let ClusterArgs { server, cluster } = at;
-    let (client, tokens) = (Client::new(server, Access::Change)?, tokens_path(cluster));
-    let id = token_id(&client.list(&tokens, PAGE_SIZE).await?, word)?;
+    let client = Client::new(server, Access::Change)?;
+    let tokens = tokens_path(cluster);
+    let list: Vec<Token> = parse(&client.list(&tokens, PAGE_SIZE).await?)?;
+    let id = token_id(&list, word)?;
     let path = format!("{tokens}/{}", segment(&id));
     if !with_nodes {
         client.delete(&path).await?;
         return show(server, &json!({ "id": id, "revoked": true }), || format!("revoked {id}"));
     }
-    let removed = client.call(Method::DELETE, &format!("{path}/nodes"), None).await?["removed"].take();
+    let RemovedNodes { removed } =
+        parse(&client.call(Method::DELETE, &format!("{path}/nodes"), None).await?)?;
     let answer = json!({ "id": id, "revoked": true, "removed": removed });
     show(server, &answer, || format!("revoked {id}; removed {removed} nodes that had joined with it"))
 }
 
 /// The id of the token that a user names by its id or by its label.
-fn token_id(tokens: &[Value], word: &str) -> Result<String, Failure> {
-    if tokens.iter().any(|token| token["id"] == word) {
+fn token_id(tokens: &[Token], word: &str) -> Result<String, Failure> {
+    if tokens.iter().any(|token| token.id == word) {
         return Ok(word.to_owned());
     }
     let labelled: Vec<String> =
-        tokens.iter().filter(|token| token["label"] == word).map(|token| text(token, "id")).collect();
+        tokens.iter().filter(|token| token.label == word).map(|token| token.id.clone()).collect();
     match &labelled[..] {
         [id] => Ok(id.clone()),
         // The server's error describes the format of an id.
@@ -92,11 +121,19 @@ pub(super) fn tokens_path(cluster: &str) -> String {
     format!("/v1/clusters/{}/join-tokens", segment(cluster))
 }
 
-fn token_table(list: &[Value]) -> String {
+fn token_table(tokens: Vec<Token>) -> String {
     let mut table = Table::new(&["ID", "LABEL", "SCOPE", "NAMES", "STATE", "USES", "MAX", "KIND"]);
-    for token in list {
-        let fields = ["id", "label", "scope", "name_pattern", "state", "uses", "max_uses", "kind"];
-        table.row(fields.map(|field| text(token, field)));
+    for token in tokens {
+        table.row([
+            token.id,
+            token.label,
+            token.scope,
+            or_dash(token.name_pattern),
+            token.state,
+            token.uses.to_string(),
+            or_dash(token.max_uses),
+            or_dash(token.kind),
+        ]);
     }
     table.to_string()
 }

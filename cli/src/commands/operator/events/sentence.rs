@@ -4,15 +4,55 @@ use std::collections::HashMap;
 
 use meetpoint_proto::url::segment;
 use meetpoint_server::date;
-use serde_json::Value;
+use serde::Deserialize;
 
+use super::super::answer::parse;
 use super::super::client::Client;
-use super::super::nodes::reachability;
-use super::super::text;
+use super::super::node::{Node, reachability_text};
+use super::super::or_dash;
+use super::Event;
 
 /// Most names in the cache. Beyond that, it is cleared.
 const MAX_NAMES: usize = 10_000;
 const DEFAULT_CLUSTER: &str = "default";
+
+/// The events that have a sentence.
+#[derive(Deserialize)]
+#[serde(tag = "type", content = "data")]
+enum Known {
+    #[serde(rename = "node:announce")]
+    NodeAnnounce { node: String },
+    #[serde(rename = "node:leave")]
+    NodeLeave { node: String, graceful: bool },
+    #[serde(rename = "node:class")]
+    NodeClass { node: String, class: String, observed: Option<String>, reachability: Option<String> },
+    #[serde(rename = "node:status")]
+    NodeStatus { node: String, status: String, peer: Option<String>, reason: Option<String> },
+    #[serde(rename = "node:approval")]
+    NodeApproval { node: String, status: String },
+    #[serde(rename = "node:rename")]
+    NodeRename { node: String, former: String },
+    #[serde(rename = "path:change")]
+    PathChange { nodes: [String; 2], path: String, rtt_ms: Option<f64> },
+    #[serde(rename = "path:end")]
+    PathEnd { nodes: [String; 2] },
+    #[serde(rename = "seed:status")]
+    SeedStatus { name: String, host: String, port: u16, status: String, reason: Option<String> },
+    #[serde(rename = "cluster:state")]
+    ClusterState { effective: String, reason: Option<String> },
+    #[serde(rename = "system:gap")]
+    SystemGap { from: u64, to: u64, reason: Option<String> },
+}
+
+/// The fields by which an event of any kind refers to nodes.
+#[derive(Deserialize)]
+struct Subjects {
+    node: Option<String>,
+    name: Option<String>,
+    peer: Option<String>,
+    #[serde(default)]
+    nodes: Vec<String>,
+}
 
 /// A cache of the nodes' names by their ids, because events have only ids.
 #[derive(Default)]
@@ -20,35 +60,39 @@ pub(super) struct Names(HashMap<String, String>);
 
 impl Names {
     /// Looks up the names of the nodes that an event is about: in the event, or else at the server.
-    pub(super) async fn learn(&mut self, client: &Client, event: &Value) {
+    pub(super) async fn learn(&mut self, client: &Client, event: &Event) {
         if self.0.len() >= MAX_NAMES {
             self.0.clear();
         }
-        let (cluster, data) = (text(event, "cluster"), &event["data"]);
-        if let (Some(id), Some(name)) = (data["node"].as_str(), data["name"].as_str()) {
-            self.0.insert(id.to_owned(), name.to_owned());
+        let Ok(subjects) = parse::<Subjects>(&event.data) else { return };
+        let cluster = or_dash(event.cluster.as_ref());
+        if let (Some(id), Some(name)) = (&subjects.node, subjects.name) {
+            self.0.insert(id.clone(), name);
         }
-        let several = data["nodes"].as_array().into_iter().flatten();
-        for id in several.chain([&data["node"], &data["peer"]]).filter_map(Value::as_str) {
+        for id in subjects.nodes.iter().chain(&subjects.node).chain(&subjects.peer) {
             if !self.0.contains_key(id) {
                 let path = format!("/v1/clusters/{}/nodes/{id}", segment(&cluster));
+                let found = client.get(&path).await.and_then(|node| parse::<Node>(&node));
                 // A node that the server has forgotten is called by the beginning of its id.
-                let found = client.get(&path).await.ok().map(|node| text(&node, "name"));
-                self.0.insert(id.to_owned(), found.unwrap_or_else(|| id.chars().take(8).collect()));
+                let name = found.map_or_else(|_| id.chars().take(8).collect(), |node| node.name);
+                self.0.insert(id.clone(), name);
             }
         }
     }
 
-    fn of(&self, id: &Value) -> String {
-        let id = id.as_str().unwrap_or("-");
-        self.0.get(id).map_or(id, String::as_str).to_owned()
+    fn of<'a>(&'a self, id: &'a str) -> &'a str {
+        self.0.get(id).map_or(id, String::as_str)
+    }
+
+    fn of_pair(&self, [a, b]: &[String; 2]) -> String {
+        format!("{} and {}", self.of(a), self.of(b))
     }
 }
 
 /// An event as one line, with its time.
-pub(super) fn line(event: &Value, names: &Names) -> String {
-    let at = event["timestamp"].as_i64().map(|at| format!("{}  ", date::utc(at))).unwrap_or_default();
-    let cluster = match event["cluster"].as_str() {
+pub(super) fn line(event: &Event, names: &Names) -> String {
+    let at = event.timestamp.map(|at| format!("{}  ", date::utc(at))).unwrap_or_default();
+    let cluster = match &event.cluster {
         Some(cluster) if cluster != DEFAULT_CLUSTER => format!(" (cluster {cluster})"),
         _ => String::new(),
     };
@@ -57,52 +101,49 @@ pub(super) fn line(event: &Value, names: &Names) -> String {
     line.chars().map(|c| if c.is_control() { '\u{FFFD}' } else { c }).collect()
 }
 
-fn sentence(event: &Value, names: &Names) -> String {
-    let data = &event["data"];
-    let (node, word) = (names.of(&data["node"]), |field: &str| text(data, field));
-    let because = data["reason"].as_str().map(|reason| format!(": {reason}")).unwrap_or_default();
-    match event["type"].as_str().unwrap_or_default() {
-        "node:announce" => format!("{node} has joined"),
-        "node:leave" if data["graceful"] == true => format!("{node} has left"),
-        "node:leave" => format!("{node} is gone without a word"),
-        "node:class" => {
-            let seen = data["observed"].as_str().map(|addr| format!(", seen as {addr}")).unwrap_or_default();
-            format!("{node} is classified {}{seen}; reachability: {}", word("class"), reachability(data))
+fn sentence(event: &Event, names: &Names) -> String {
+    let Ok(known) = parse(&event.json) else { return format!("{} {}", event.kind, event.data) };
+    let because = |reason: Option<String>| reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+    match known {
+        Known::NodeAnnounce { node } => format!("{} has joined", names.of(&node)),
+        Known::NodeLeave { node, graceful: true } => format!("{} has left", names.of(&node)),
+        Known::NodeLeave { node, graceful: false } => format!("{} is gone without a word", names.of(&node)),
+        Known::NodeClass { node, class, observed, reachability } => {
+            let seen = observed.map(|addr| format!(", seen as {addr}")).unwrap_or_default();
+            let reachability = reachability_text(reachability.as_deref());
+            format!("{} is classified {class}{seen}; reachability: {reachability}", names.of(&node))
         }
-        "node:status" if data["status"] == "introduced" => {
-            format!("{node} asks for a path to {}", names.of(&data["peer"]))
+        Known::NodeStatus { node, status, peer, .. } if status == "introduced" => {
+            format!("{} asks for a path to {}", names.of(&node), names.of(&or_dash(peer)))
         }
-        "node:status" => format!("{node} is {}{because}", word("status").replace('_', " ")),
-        "node:approval" if data["status"] == "pending" => format!("{node} waits for approval"),
-        "node:approval" => format!("{node} is {}", word("status")),
-        "node:rename" => format!("{} is called {node} from now on", word("former")),
-        "path:change" => {
-            let rtt = data["rtt_ms"].as_f64().map(|ms| format!(", {ms:.0} ms")).unwrap_or_default();
-            let how = match data["path"].as_str() {
-                Some("direct") => "are connected directly",
-                Some("relay") => "are connected by the relay",
+        Known::NodeStatus { node, status, reason, .. } => {
+            format!("{} is {}{}", names.of(&node), status.replace('_', " "), because(reason))
+        }
+        Known::NodeApproval { node, status } if status == "pending" => {
+            format!("{} waits for approval", names.of(&node))
+        }
+        Known::NodeApproval { node, status } => format!("{} is {status}", names.of(&node)),
+        Known::NodeRename { node, former } => format!("{former} is called {} from now on", names.of(&node)),
+        Known::PathChange { nodes, path, rtt_ms } => {
+            let rtt = rtt_ms.map(|ms| format!(", {ms:.0} ms")).unwrap_or_default();
+            let how = match path.as_str() {
+                "direct" => "are connected directly",
+                "relay" => "are connected by the relay",
                 _ => "found no path to each other",
             };
-            format!("{} {how}{rtt}", pair(data, names))
+            format!("{} {how}{rtt}", names.of_pair(&nodes))
         }
-        "path:end" => format!("{} have closed their connection", pair(data, names)),
-        "seed:status" => {
-            format!(
-                "the seed {} at {}:{} is {}{because}",
-                word("name"),
-                word("host"),
-                word("port"),
-                word("status")
-            )
+        Known::PathEnd { nodes } => format!("{} have closed their connection", names.of_pair(&nodes)),
+        Known::SeedStatus { name, host, port, status, reason } => {
+            format!("the seed {name} at {host}:{port} is {status}{}", because(reason))
         }
-        "cluster:state" => format!("the cluster is effectively {}{because}", word("effective")),
-        "system:gap" => format!("events {} to {} are missing{because}", word("from"), word("to")),
-        other => format!("{other} {data}"),
+        Known::ClusterState { effective, reason } => {
+            format!("the cluster is effectively {effective}{}", because(reason))
+        }
+        Known::SystemGap { from, to, reason } => {
+            format!("events {from} to {to} are missing{}", because(reason))
+        }
     }
-}
-
-fn pair(data: &Value, names: &Names) -> String {
-    format!("{} and {}", names.of(&data["nodes"][0]), names.of(&data["nodes"][1]))
 }
 
 #[cfg(test)]
@@ -141,9 +182,10 @@ mod tests {
             ("block:new", json!({ "x": "\u{1b}" }), "block:new {\"x\":\"\\u001b\"}"),
         ] {
             let event = json!({ "type": kind, "cluster": "default", "timestamp": 0, "data": data });
+            let event = Event::from_json(event).unwrap();
             assert_eq!(line(&event, &names), format!("1970-01-01 00:00:00 UTC  {expect}"));
         }
         let elsewhere = json!({ "type": "node:announce", "cluster": "lab", "data": { "node": "c3" } });
-        assert_eq!(line(&elsewhere, &names), "c3 has joined (cluster lab)");
+        assert_eq!(line(&Event::from_json(elsewhere).unwrap(), &names), "c3 has joined (cluster lab)");
     }
 }

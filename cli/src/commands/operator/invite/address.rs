@@ -10,10 +10,11 @@ use meetpoint_proto::id::Nonce;
 use meetpoint_proto::url::segment;
 use meetpoint_proto::vouch::PROOF_PATH;
 use meetpoint_server::invitation::ServerAddress;
-use serde_json::Value;
 use tokio::time::timeout;
 
+use super::super::answer::parse;
 use super::super::client::{Client, is_here};
+use super::super::seeds::Seed;
 use crate::exit::Failure;
 use crate::output;
 
@@ -24,16 +25,12 @@ const TRUST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The best known URL: that of a seed, of --server, or of an address of this machine. The server confirms which of them are its own.
 pub(super) async fn best(client: &Client, cluster: &str) -> Result<String, Failure> {
-    let seeds = client.get(&format!("/v1/clusters/{}/seeds", segment(cluster))).await?;
-    let mut seeds: Vec<&Value> = seeds["items"].as_array().into_iter().flatten().collect();
-    seeds.sort_by_key(|seed| seed["public"] != true);
-    for seed in seeds {
-        let (host, port) =
-            (seed["host"].as_str().unwrap_or_default(), seed["port"].as_u64().unwrap_or_default());
-        if let Some(port) = u16::try_from(port).ok().filter(|_| !host.is_empty())
-            && is_own(client, host, port).await
-        {
-            return Ok(url(host, port));
+    let mut seeds: Vec<Seed> =
+        parse(&client.items(&format!("/v1/clusters/{}/seeds", segment(cluster))).await?)?;
+    seeds.sort_by_key(|seed| !seed.public);
+    for Seed { host, port, .. } in seeds {
+        if !host.is_empty() && is_own(client, &host, port).await {
+            return Ok(url(&host, port));
         }
     }
     let url = near(client).await.ok_or_else(|| {

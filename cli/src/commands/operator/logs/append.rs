@@ -11,12 +11,14 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Stdin};
 use tokio_tungstenite::tungstenite::Utf8Bytes;
 
+use super::answers::Appended;
 use super::log_path;
 use super::retries::Retries;
-use super::socket::{Socket, failure_of};
+use super::socket::{Frame, Socket, failure_of};
 use crate::args::AppendArgs;
+use crate::commands::operator::answer::parse;
 use crate::commands::operator::client::{Access, Client};
-use crate::commands::operator::{show, text};
+use crate::commands::operator::show;
 use crate::exit::Failure;
 use crate::input::payload;
 use crate::os::signals::Stop;
@@ -37,11 +39,12 @@ pub(super) async fn append(args: &AppendArgs) -> Result<(), Failure> {
     }
     let payload = payload::read(argument, MAX_PAYLOAD_LEN)?;
     let entry = entry(args, &payload, args.id.as_deref(), 0);
-    let appended = client.post(&format!("{}/entries", log_path(&args.to)), &entry).await?;
-    if appended["repeated"] == true && !args.to.at.server.json {
+    let answer = client.post(&format!("{}/entries", log_path(&args.to)), &entry).await?;
+    let appended: Appended = parse(&answer)?;
+    if appended.repeated && !args.to.at.server.json {
         output::warn("an earlier append with this id has stored the entry");
     }
-    show(&args.to.at.server, &appended, || text(&appended, "number"))
+    show(&args.to.at.server, &answer, || appended.number.to_string())
 }
 
 /// The JSON of an entry that follows `before` others of this command. Text with control characters would be longer than base64.
@@ -156,7 +159,7 @@ impl Writer<'_> {
             tokio::select! {
                 biased;
                 answer = socket.next() => {
-                    if let Some(refused) = self.handle_answer(&answer?)? && !matches!(end, Some(Err(_))) {
+                    if let Some(refused) = self.handle_answer(parse(&answer?)?)? && !matches!(end, Some(Err(_))) {
                         *end = Some(Err(refused));
                     }
                     retries.reset();
@@ -182,17 +185,19 @@ impl Writer<'_> {
     }
 
     /// Takes the answer to the oldest open line, and returns why that was refused. Fails if the line has to go to another leader.
-    fn handle_answer(&mut self, answer: &Value) -> Result<Option<Failure>, Failure> {
-        let refused = match answer["type"].as_str() {
-            Some("appended") => None,
-            Some("refused") if answer["problem"]["code"] != "not_leading" => Some(failure_of(answer)),
-            Some("refused" | "ended") => return Err(failure_of(answer)),
+    fn handle_answer(&mut self, answer: Frame) -> Result<Option<Failure>, Failure> {
+        let refused = match answer {
+            Frame::Appended(appended) => {
+                self.tally.add(&appended);
+                None
+            }
+            Frame::Refused { problem } if problem.code.as_deref() != Some("not_leading") => {
+                Some(failure_of(problem))
+            }
+            Frame::Refused { problem } | Frame::Ended { problem } => return Err(failure_of(problem)),
             _ => return Ok(None),
         };
         self.open_bytes -= self.open.pop_front().map_or(0, |frame| frame.len());
-        if refused.is_none() {
-            self.tally.add(answer);
-        }
         let line = self.tally.entries + 1;
         Ok(refused.map(|refused| Failure::failed(format!("line {line} was refused: {}", refused.message()))))
     }
@@ -209,10 +214,10 @@ struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, appended: &Value) {
+    fn add(&mut self, appended: &Appended) {
         self.entries += 1;
-        self.repeated += u64::from(appended["repeated"] == true);
-        self.last = appended["number"].as_u64();
+        self.repeated += u64::from(appended.repeated);
+        self.last = Some(appended.number);
         self.first = self.first.or(self.last);
     }
 

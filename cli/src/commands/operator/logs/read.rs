@@ -7,10 +7,12 @@ use meetpoint_proto::logs::{MAX_PAGE_ENTRIES, Refusal};
 use serde_json::Value;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::answers::{Entry, EntryPage, Log};
 use super::retries::Retries;
-use super::socket::{Socket, failure_of};
+use super::socket::{Frame, Socket, failure_of};
 use super::{log_path, warn_if_old};
 use crate::args::ReadArgs;
+use crate::commands::operator::answer::parse;
 use crate::commands::operator::client::{Access, Client};
 use crate::exit::Failure;
 use crate::os::signals::Stop;
@@ -31,10 +33,11 @@ pub(super) async fn read(args: &ReadArgs) -> Result<(), Failure> {
 }
 
 async fn run(args: &ReadArgs) -> Result<(), Failure> {
-    let (client, path) = (Client::new(&args.of.at.server, Access::Change)?, log_path(&args.of));
-    let log = client.get(&path).await?;
+    let client = Client::new(&args.of.at.server, Access::Change)?;
+    let path = log_path(&args.of);
+    let log: Log = parse(&client.get(&path).await?)?;
     warn_if_old(&log);
-    let end = number(&log, "last") + 1;
+    let end = log.last + 1;
     let next = args.from.unwrap_or(if args.new { end } else { 0 });
     let mut reader = Reader { args, client, path, log, next, left: args.count.unwrap_or(u64::MAX) };
     reader.check(&reader.log)?;
@@ -61,7 +64,7 @@ struct Reader<'a> {
     client: Client,
     path: String,
     /// The log's state at the start.
-    log: Value,
+    log: Log,
     /// The number that should come next. 0 before the first entry if any will do.
     next: u64,
     /// The entries that `--count` still allows.
@@ -70,11 +73,11 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     /// Fails unless this is the same log as at the start, and has not been set back behind the reader.
-    fn check(&self, log: &Value) -> Result<(), Failure> {
-        let next = number(log, "last") + 1;
-        if log["created_unix_ms"] != self.log["created_unix_ms"] {
+    fn check(&self, log: &Log) -> Result<(), Failure> {
+        let next = log.last + 1;
+        if log.created_unix_ms != self.log.created_unix_ms {
             Err(Failure::failed(Refusal::Replaced))
-        } else if self.next > next && log["age_ms"].is_null() {
+        } else if self.next > next && log.age_ms.is_none() {
             Err(Failure::failed(Refusal::BeyondEnd { next }))
         } else {
             Ok(())
@@ -82,7 +85,7 @@ impl Reader<'_> {
     }
 
     async fn check_again(&self) -> Result<(), Failure> {
-        let log = self.client.get(&self.path).await?;
+        let log: Log = parse(&self.client.get(&self.path).await?)?;
         warn_if_old(&log);
         self.check(&log)
     }
@@ -97,18 +100,19 @@ impl Reader<'_> {
             let page =
                 self.client.get(&format!("{}/entries?from={}&limit={limit}", self.path, self.next)).await?;
             retries.reset();
-            let entries = page["items"].as_array().map_or(&[][..], Vec::as_slice);
-            let missed_below = number(&page, "missed_below").min(end);
-            if entries.is_empty() {
+            let page: EntryPage = parse(&page)?;
+            let missed_below = page.missed_below.min(end);
+            if page.items.is_empty() {
                 self.skip_to(missed_below);
                 break;
             }
-            for entry in entries {
-                self.skip_to(number(entry, "number").min(missed_below));
-                if number(entry, "number") >= end {
+            for json in &page.items {
+                let entry: Entry<'_> = parse(json)?;
+                self.skip_to(entry.number.min(missed_below));
+                if entry.number >= end {
                     return Ok(());
                 }
-                self.print(entry)?;
+                self.print(&entry, json)?;
             }
         }
         Ok(())
@@ -119,11 +123,16 @@ impl Reader<'_> {
         retries.reset();
         while self.left > 0 {
             let mut frame = socket.next().await?;
-            let kind = frame.as_object_mut().and_then(|frame| frame.remove("type"));
-            match kind.as_ref().and_then(Value::as_str) {
-                Some("entry") => self.print(&frame)?,
-                Some("missed") => self.skip_to(number(&frame, "last") + 1),
-                Some("ended") => return Err(failure_of(&frame)),
+            match parse(&frame)? {
+                Frame::Entry => {
+                    // `--json` prints an entry in the form that the REST interface has.
+                    if let Some(fields) = frame.as_object_mut() {
+                        fields.remove("type");
+                    }
+                    self.print(&parse(&frame)?, &frame)?;
+                }
+                Frame::Missed { last } => self.skip_to(last + 1),
+                Frame::Ended { problem } => return Err(failure_of(problem)),
                 _ => {}
             }
         }
@@ -138,21 +147,18 @@ impl Reader<'_> {
         }
     }
 
-    fn print(&mut self, entry: &Value) -> Result<(), Failure> {
-        (self.next, self.left) = (number(entry, "number") + 1, self.left.saturating_sub(1));
+    fn print(&mut self, entry: &Entry<'_>, json: &Value) -> Result<(), Failure> {
+        self.next = entry.number + 1;
+        self.left = self.left.saturating_sub(1);
         if self.args.of.at.server.json {
-            return output::print(entry);
+            return output::print(json);
         }
-        let payload = match entry["text"].as_str() {
+        let payload = match entry.text {
             Some(text) => text.as_bytes().to_vec(),
             None => BASE64
-                .decode(entry["base64"].as_str().unwrap_or_default().as_bytes())
-                .map_err(|error| Failure::failed(format!("entry {}: {error}", entry["number"])))?,
+                .decode(entry.base64.unwrap_or_default().as_bytes())
+                .map_err(|error| Failure::failed(format!("entry {}: {error}", entry.number)))?,
         };
         if self.args.raw { output::print_bytes(&payload, b"") } else { output::print_payload(&payload) }
     }
-}
-
-fn number(of: &Value, field: &str) -> u64 {
-    of[field].as_u64().unwrap_or_default()
 }

@@ -7,16 +7,39 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use meetpoint::ServerStream;
 use meetpoint_io::http::StatusCode;
 use meetpoint_proto::logs::IDLE_PING_INTERVAL;
+use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
-use crate::commands::operator::client::{Client, problem};
+use super::answers::Appended;
+use crate::commands::operator::client::Client;
+use crate::commands::operator::problem::Problem;
 use crate::exit::Failure;
 
 /// The time without a frame or a ping after which the connection counts as lost.
 const SILENCE_TIMEOUT: Duration = IDLE_PING_INTERVAL.saturating_mul(3);
+
+/// A frame from the server.
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(super) enum Frame {
+    /// The frame's other fields are those of an entry.
+    Entry,
+    Missed {
+        last: u64,
+    },
+    Appended(Appended),
+    Refused {
+        problem: Problem,
+    },
+    Ended {
+        problem: Problem,
+    },
+    #[serde(other)]
+    Other,
+}
 
 /// A failure of the connection is temporary.
 pub(super) struct Socket(WebSocketStream<ServerStream>);
@@ -49,10 +72,9 @@ impl Socket {
 }
 
 /// The failure that a frame `refused` or `ended` reports.
-pub(super) fn failure_of(frame: &Value) -> Failure {
-    let status = frame["problem"]["status"].as_u64().and_then(|status| u16::try_from(status).ok());
-    let status = status.and_then(|status| StatusCode::from_u16(status).ok());
-    problem(status.unwrap_or(StatusCode::BAD_REQUEST), &frame["problem"])
+pub(super) fn failure_of(problem: Problem) -> Failure {
+    let status = problem.status.and_then(|status| StatusCode::from_u16(status).ok());
+    problem.into_failure(status.unwrap_or(StatusCode::BAD_REQUEST))
 }
 
 fn lost(why: impl Display) -> Failure {

@@ -1,0 +1,33 @@
+//! Typed answers of the server.
+//!
+//! Each command declares the fields that it reads (`openapi.yaml`), and ignores all others. A field that an earlier release omits is
+//! optional. States and kinds are strings, because a later release may add values.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::exit::Failure;
+
+/// Reads an answer. A missing field or a wrong type is an error.
+pub(super) fn parse<'a, T: Deserialize<'a>>(answer: &'a Value) -> Result<T, Failure> {
+    T::deserialize(answer)
+        .map_err(|error| Failure::failed(format!("the server's response is malformed: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_unknown_field_is_ignored_and_a_missing_one_is_named() {
+        #[derive(Debug, Deserialize)]
+        struct Seed {
+            port: u16,
+        }
+        assert_eq!(parse::<Seed>(&json!({ "port": 1, "new": true })).unwrap().port, 1);
+        let failure = parse::<Seed>(&json!({})).unwrap_err();
+        assert_eq!(failure.message(), "the server's response is malformed: missing field `port`");
+    }
+}
