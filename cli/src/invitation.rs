@@ -4,7 +4,7 @@
 //! lasting token over their encrypted connection. Other members see that name too, so each side proves with the invitation's key that it
 //! has the invitation: no other node can obtain a token or hand out a false one.
 //!
-//! An invitation that is made by REST has no such node: the module `own_token` exchanges it at the server.
+//! An invitation that is made by REST has no such node: the module `join::own_token` exchanges it at the server.
 
 use std::io;
 use std::time::Duration;

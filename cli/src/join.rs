@@ -1,4 +1,4 @@
-//! Joining a cluster: the temporary nodes of commands. The modules below have the login and the contact with its server.
+//! Joining a cluster: the temporary nodes of commands. Submodules store the login, call the home server and log its outages.
 
 pub(crate) mod home_server;
 pub(crate) mod outage;

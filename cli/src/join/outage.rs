@@ -86,7 +86,7 @@ fn log_cause(server: &str, cause: &Cause) {
              start this command again. If not, somebody else answers in its place, and is told nothing"
         ),
         Cause::Refuses(why) => {
-            tracing::warn!(target: target::OUTAGE, server, why, "the server does not admit this machine now")
+            tracing::warn!(target: target::OUTAGE, server, why, "the server does not admit this machine now");
         }
     }
 }
