@@ -1,15 +1,18 @@
-//! Makes a module of each Rust block of the SDK guide. The comment `<!-- program: NAME -->` above a block names it.
+//! Makes a module of each Rust block of the SDK guides. The comment `<!-- program: NAME -->` above a block names it.
 
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs};
 
-const GUIDE: &str = "../../docs/sdk.md";
+const PAGES: [&str; 3] = ["../../docs/sdk.md", "../../docs/leases.md", "../../docs/blocks.md"];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo::rerun-if-changed={GUIDE}");
-    let guide = fs::read_to_string(GUIDE)?.replace('\r', "");
+    let mut guide = String::new();
+    for page in PAGES {
+        println!("cargo::rerun-if-changed={page}");
+        guide.push_str(&fs::read_to_string(page)?.replace('\r', ""));
+    }
     let parts: Vec<&str> = guide.split("\n```rust\n").collect();
     let mut source = String::new();
     let mut table = String::new();
