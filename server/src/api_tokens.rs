@@ -22,10 +22,10 @@ use tracing::{info, warn};
 use crate::clock::UnixMs;
 use crate::config::{ConfigError, GivenToken, MIN_ADMIN_TOKEN_LEN, Secret, ServeConfig, read_api_token};
 use crate::data_dir::{DataDir, DataError, files};
-use crate::random;
 use crate::secrets::SecretsError;
 use crate::service::{Action, Actor, Service, ServiceError};
 use crate::store::StoreError;
+use crate::util::random;
 
 /// Random bytes of a token: 160 bits, in as few characters as a person can copy.
 const RANDOM_LEN: usize = 20;

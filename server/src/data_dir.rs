@@ -9,7 +9,7 @@ use meetpoint_io::file::{self, Mode, create_private_folder, open_private, remove
 use meetpoint_proto::text::trim;
 use thiserror::Error;
 
-use crate::text_file::read_text;
+use crate::util::text_file::read_text;
 
 pub(crate) mod files;
 #[cfg_attr(windows, path = "data_dir/owner_windows.rs")]

@@ -41,7 +41,6 @@ mod clock;
 mod config;
 mod config_reload;
 mod data_dir;
-pub mod date;
 mod drain;
 mod embedded;
 mod events;
@@ -52,13 +51,10 @@ mod limits;
 mod listen;
 mod metrics;
 mod mux;
-mod nearest;
 mod notify;
-mod page;
 mod problem_code;
 pub mod programs;
 mod publishing;
-mod random;
 mod relay;
 mod reload_handle;
 mod replication;
@@ -71,11 +67,11 @@ mod seeds;
 mod server;
 mod service;
 mod store;
-mod text_file;
 mod token_fault;
 mod trusted_proxies;
 mod unverified_tls;
 mod uplink;
+mod util;
 mod warning;
 
 pub use audit_chain::{
@@ -106,8 +102,9 @@ pub use seed::Seed;
 pub use server::{Info, RunError, Server, StartError};
 pub use service::{AuditError, is_temporary_name, verify_audit};
 pub use store::{OpenError, newest_schema};
-pub use text_file::{read_secret, read_text};
 pub use unverified_tls::unverified_connector;
+pub use util::date;
+pub use util::text_file::{read_secret, read_text};
 pub use warning::{CertificateWarning, Warning};
 
 /// The REST contract, as it is committed in `openapi.yaml`.

@@ -26,9 +26,9 @@ use tracing::{info, warn};
 
 use crate::clock::{self, UnixMs};
 use crate::config::{Channel, ChannelKind, NotifySettings};
-use crate::random;
 use crate::service::{Service, ServiceError};
 use crate::store::StoreError;
+use crate::util::random;
 use ledger::Ledger;
 use notification::{Content, Notification};
 pub(crate) use outbox::{Delivery, DeliveryState, Failure};

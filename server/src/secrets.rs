@@ -16,7 +16,7 @@ use thiserror::Error;
 use crate::config::{MIN_ADMIN_TOKEN_LEN, ServeConfig};
 use crate::data_dir::files::{CREDENTIAL_SECRET, JOIN_TOKEN, SEED_KEY};
 use crate::data_dir::{DataDir, DataError};
-use crate::random;
+use crate::util::random;
 
 /// A secret can't be generated, read or written.
 #[derive(Debug, Error)]

@@ -31,8 +31,8 @@ use crate::seed_link::homes::{Homes, credential_secret};
 use crate::seed_link::invitation::SeedInvitation;
 use crate::server::{RunError, StartError};
 use crate::shell;
-use crate::text_file::read_secret;
 use crate::uplink::uplink_ips;
+use crate::util::text_file::read_secret;
 use home::Home;
 use listener::Listener;
 

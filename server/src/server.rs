@@ -47,11 +47,11 @@ use crate::http::state::{Access, AppState, Diagnostics, Keys, Stun};
 use crate::identity::Identity;
 use crate::metrics::Metrics;
 use crate::programs::Programs;
-use crate::random;
 use crate::relay::{self, TurnEnds, TurnServer};
 use crate::reload_handle::ReloadHandle;
 use crate::service::{self, Action, Actor, DEFAULT_CLUSTER, Service};
 use crate::store::{self, Store, StoreError};
+use crate::util::random;
 
 use background::Background;
 pub use error::{RunError, StartError};

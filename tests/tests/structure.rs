@@ -15,8 +15,7 @@ const CRATES: [(&str, &[&str]); 9] = [
     (
         "server/src",
         &[
-            "audit_chain clock date limits mux nearest page problem_code random reload_handle seed_facts shell text_file token_fault \
-             unverified_tls uplink warning",
+            "audit_chain clock limits mux problem_code reload_handle seed_facts token_fault unverified_tls uplink util warning",
             "data_dir invitation metrics trusted_proxies",
             "config events store",
             "broker_channel listen programs secrets",

@@ -14,7 +14,7 @@ use meetpoint_proto::{ClusterName, NodeId, NodeName};
 use tokio::sync::Mutex;
 
 use super::{Blocks, BlocksError};
-use crate::page::MAX_LIMIT;
+use crate::util::page::MAX_LIMIT;
 
 /// The shortest time for which a result is cached.
 const MIN_RESULT_LIFETIME: Duration = Duration::from_secs(2);

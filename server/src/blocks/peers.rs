@@ -11,10 +11,10 @@ use meetpoint_proto::{ClusterName, NodeId, NodeName, PresenceId};
 
 use super::{Blocks, BlocksError};
 use crate::clock::UnixMs;
-use crate::page::Page;
-use crate::random;
 use crate::service::{Actor, Registrant, ServiceError};
 use crate::store::nodes::NodeRow;
+use crate::util::page::Page;
+use crate::util::random;
 
 /// The node that a message is about, and the sender of the message.
 #[derive(Debug, Clone, Copy)]

@@ -14,7 +14,7 @@ use tracing::debug;
 
 use super::{Blocks, BlocksError};
 use crate::clock::UnixMs;
-use crate::page::MAX_LIMIT;
+use crate::util::page::MAX_LIMIT;
 
 /// How often the rare blocks are polled. A cached result may be older.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::{ConfigError, GivenToken, Secret};
-use crate::text_file::read_secret;
+use crate::util::text_file::read_secret;
 
 /// The shortest admin or viewer token, in characters. A shorter one can be guessed.
 pub const MIN_ADMIN_TOKEN_LEN: usize = 16;

@@ -12,7 +12,7 @@ use thiserror::Error;
 
 use super::{MAX_ADMIN_TOKEN_LEN, MAX_SEEDS, MAX_STUN_PER_FAMILY, MIN_ADMIN_TOKEN_LEN, MIN_SECRET_CHARS};
 use crate::data_dir::details_of;
-use crate::text_file::is_wrong_path;
+use crate::util::text_file::is_wrong_path;
 
 /// The configuration is refused. Nothing has been stored.
 #[derive(Debug, Error)]

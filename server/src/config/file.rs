@@ -11,7 +11,7 @@ use toml::Value;
 use meetpoint_proto::text::{trim, truth};
 
 use super::LayerError;
-use crate::text_file::read_text;
+use crate::util::text_file::read_text;
 
 /// Reads the file.
 pub(super) fn read(path: &Path) -> Result<toml::Table, LayerError> {

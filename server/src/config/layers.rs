@@ -28,7 +28,7 @@ use meetpoint_proto::text::{is_service_link, trim, truth, unquote};
 use toml::Value;
 
 use super::{file, hide};
-use crate::nearest::nearest;
+use crate::util::nearest::nearest;
 
 pub use error::LayerError;
 

@@ -26,8 +26,8 @@ use meetpoint_proto::seed::Host;
 use meetpoint_proto::{AddressClass, ClusterNetwork, ClusterSecret, SeedAddr, addr};
 use meetpoint_turn::MAX_PEER_BLOCKS;
 
-use crate::text_file::read_secret;
 use crate::uplink::public_ip;
+use crate::util::text_file::read_secret;
 pub(crate) use api_tokens::read_api_token;
 pub use api_tokens::{MAX_ADMIN_TOKEN_LEN, MIN_ADMIN_TOKEN_LEN};
 use api_tokens::{admin_token, token_file};

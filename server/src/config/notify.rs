@@ -15,7 +15,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use super::{ConfigError, Secret};
-use crate::text_file::read_text;
+use crate::util::text_file::read_text;
 pub(crate) use channels::{Channel, ChannelKind, Email, HttpFormat, SmtpSecurity};
 
 /// Notifications to the operator.

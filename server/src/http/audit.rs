@@ -12,8 +12,8 @@ use self::query::AuditQuery;
 use super::App;
 use super::extract::{Query, Reader};
 use super::problem::Problem;
-use crate::page::Page;
 use crate::store::audit::AuditRow;
+use crate::util::page::Page;
 
 /// An entry of the audit log.
 #[derive(Serialize, ToSchema)]

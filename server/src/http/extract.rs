@@ -30,8 +30,8 @@ use super::App;
 use super::problem::{Problem, ProblemCode};
 use crate::api_tokens::Role;
 use crate::clock::UnixMs;
-use crate::page::MAX_LIMIT;
 use crate::service::Actor;
+use crate::util::page::MAX_LIMIT;
 
 /// The page size if the request has no `limit`.
 const DEFAULT_LIMIT: u32 = 100;

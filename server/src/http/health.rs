@@ -23,8 +23,8 @@ use super::problem::{Problem, ProblemCode};
 use super::readiness_check::Check;
 use crate::clock::{UnixMs, millis};
 use crate::metrics::process::free_bytes;
-use crate::random;
 use crate::store::StoreError;
+use crate::util::random;
 
 /// How long a result is kept.
 const RESULT_LIFETIME: Duration = Duration::from_secs(1);

@@ -10,8 +10,8 @@ use super::App;
 use super::extract::{Admin, PageQuery, Path, Query, Reader};
 use super::problem::Problem;
 use crate::clock::{UnixMs, millis};
-use crate::page::Page;
 use crate::store::leases::LeaseRow;
+use crate::util::page::Page;
 
 /// A name that at most one node holds at a time.
 #[derive(Serialize, ToSchema)]

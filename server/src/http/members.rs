@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 use super::App;
 use super::extract::{PageQuery, Path, Query, Reader};
 use super::problem::Problem;
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// A node that runs the cluster layer, as the other members see it.
 #[derive(Serialize, ToSchema)]

@@ -19,8 +19,8 @@ use super::extract::{Admin, Body, PageQuery, Path, Query, Reader};
 use super::problem::{Problem, ProblemCode};
 use super::refusals::Refusal;
 use crate::clock::UnixMs;
-use crate::page::Page;
 use crate::store::nodes::NodeRow;
+use crate::util::page::Page;
 
 use query::AwayQuery;
 

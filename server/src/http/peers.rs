@@ -22,7 +22,7 @@ use super::problem::{Problem, ProblemCode};
 use super::signed::Caller;
 use crate::blocks::{MessageOrigin, Peer};
 use crate::clock::UnixMs;
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// The result of an announcement.
 #[derive(Serialize, ToSchema)]

@@ -12,8 +12,8 @@ use super::extract::{Admin, PageQuery, Path, Query, Reader};
 use super::nodes::parse_id;
 use super::problem::Problem;
 use crate::clock::UnixMs;
-use crate::page::Page;
 use crate::store::pending::{PendingRow, Waiting};
+use crate::util::page::Page;
 
 /// A machine that waits for approval.
 #[derive(Serialize, ToSchema)]

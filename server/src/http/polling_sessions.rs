@@ -22,7 +22,7 @@ use tokio_util::sync::PollSender;
 use crate::http::App;
 use crate::http::control::polling::channel_token;
 use crate::http::problem::{Problem, ProblemCode};
-use crate::random;
+use crate::util::random;
 
 /// The most sessions. One whose node is gone ends after a minute.
 const MAX_SESSIONS: usize = 4_096;

@@ -11,7 +11,7 @@ use super::App;
 use super::extract::{PageQuery, Path, Query, Reader};
 use super::problem::Problem;
 use crate::clock::UnixMs;
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// Why a node was refused.
 #[derive(Serialize, ToSchema)]

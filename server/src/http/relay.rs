@@ -19,8 +19,8 @@ use super::extract::{Admin, Body, PageQuery, Path, Query, Reader, whole};
 
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
-use crate::page::Page;
 use crate::service::{Action, DEFAULT_LIFETIME_S, MAX_LIFETIME_S, MAX_MINTED_USER_LEN};
+use crate::util::page::Page;
 
 /// A request for credentials.
 #[derive(Deserialize, ToSchema)]

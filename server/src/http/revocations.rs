@@ -13,9 +13,9 @@ use super::extract::{Admin, Body, PageQuery, Path, Query, Reader};
 use super::nodes::parse_id;
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
-use crate::page::Page;
 use crate::service::MAX_REVOCATIONS_PER_REQUEST;
 use crate::store::revocations::RevocationRow;
+use crate::util::page::Page;
 
 /// A node that was removed and may not come back.
 #[derive(Serialize, ToSchema)]

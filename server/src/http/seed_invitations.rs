@@ -15,10 +15,10 @@ use super::seeds::{invalid, seed_addr};
 use crate::clock::UnixMs;
 use crate::config::DEFAULT_HTTP;
 use crate::invitation::Lines;
-use crate::random;
 use crate::seed_link::invitation::SeedInvitation;
 use crate::service::ServiceError;
 use crate::store::seeds::SeedRow;
+use crate::util::random;
 
 /// A seed to invite.
 #[derive(Deserialize, ToSchema)]

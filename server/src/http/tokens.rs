@@ -17,9 +17,9 @@ use super::extract::{Admin, Body, PageQuery, Path, Query, Reader, whole};
 use super::nodes::RemovedNodes;
 use super::problem::{Problem, ProblemCode};
 use crate::clock::UnixMs;
-use crate::page::Page;
 use crate::service::{MAX_LABEL_LEN, NewToken};
 use crate::store::tokens::{TokenKind, TokenRow};
+use crate::util::page::Page;
 
 /// Ten years: longer is as good as for ever.
 const MAX_EXPIRES_IN_S: u64 = 10 * 365 * 24 * 60 * 60;

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use super::survey::{Certificate, Node, Refusal};
 use super::watch::Report;
 use crate::clock::UnixMs;
-use crate::date::{rfc3339, span, utc};
 use crate::service::DEFAULT_CLUSTER;
 use crate::store::pending::Candidate;
+use crate::util::date::{rfc3339, span, utc};
 
 /// The subjects that `data` lists. Standard Webhooks recommends bodies below 20 KB.
 const MAX_LISTED: usize = 20;

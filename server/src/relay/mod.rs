@@ -20,7 +20,7 @@ use tracing::error;
 use crate::addresses::AddressWatch;
 use crate::config::ServeConfig;
 use crate::identity::{Identity, IdentityError};
-use crate::random;
+use crate::util::random;
 
 pub(crate) use sockets::{ListenAddrs, TurnSockets};
 

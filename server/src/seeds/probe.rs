@@ -13,7 +13,7 @@ use meetpoint_proto::vouch::{PROOF_PATH, SeedProof};
 use serde::Deserialize;
 
 use super::http_client::{Request, fetch};
-use crate::random;
+use crate::util::random;
 
 /// A server that has proven its key.
 pub(super) struct Proven {

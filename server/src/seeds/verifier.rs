@@ -23,9 +23,9 @@ use super::probe_cooldown::ProbeCooldown;
 use super::seed_identity::SeedIdentity;
 use crate::clock;
 use crate::config::SeedTiming;
-use crate::random;
 use crate::seed_facts::{Checked, class, lookup};
 use crate::store::seeds::SeedRow;
+use crate::util::random;
 
 /// How many attempts run at once. The others wait.
 const MAX_CONCURRENT_PROBES: usize = 16;

@@ -13,7 +13,7 @@ use crate::relay::RelayError;
 use crate::secrets::SecretsError;
 use crate::service::ServiceError;
 use crate::store::OpenError;
-use crate::text_file::is_wrong_path;
+use crate::util::text_file::is_wrong_path;
 
 /// Why the server does not start.
 #[derive(Debug, Error)]

@@ -21,7 +21,6 @@ use crate::data_dir::{DataDir, check_files, files};
 use crate::http::raft_group::RaftGroup;
 use crate::identity::Identity;
 use crate::notify::Notifier;
-use crate::random;
 use crate::restore;
 use crate::secrets;
 use crate::seeds::registrar::Registrar;
@@ -32,6 +31,7 @@ use crate::service::{
     TOKEN_OF_START,
 };
 use crate::store::{self, Store};
+use crate::util::random;
 
 /// The advice for a damaged registry.
 const DAMAGE_ADVICE: &str = "restore a backup, which `meetpoint backup` makes from a running server: `meetpoint restore --force FILE`";

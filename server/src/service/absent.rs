@@ -4,8 +4,8 @@ use meetpoint_proto::wire::Refusal;
 use meetpoint_proto::{ClusterName, Code, NodeId, NodeName};
 
 use super::{Service, ServiceError};
-use crate::nearest::nearest;
 use crate::store::nodes;
+use crate::util::nearest::nearest;
 
 /// Names that a mistyped one is compared with.
 const MAX_COMPARED_NAMES: u32 = 10_000;

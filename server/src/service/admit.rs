@@ -12,12 +12,12 @@ use super::admission_state::Right;
 use super::joins::{Applicant, Outcome};
 use super::{Service, ServiceError};
 use crate::clock::UnixMs;
-use crate::random;
 use crate::store::StoreError;
 use crate::store::clusters::ClusterId;
 use crate::store::nodes::Resume;
 use crate::store::{cluster_secrets, nodes};
 use crate::token_fault::TokenFault;
+use crate::util::random;
 
 /// How long a membership certificate is valid. Peers check it without asking the server, so a peer that missed a removal may accept the
 /// removed node for this long. The certificate of a present node is renewed.

@@ -20,9 +20,9 @@ use crate::audit_chain::{
 };
 use crate::clock::UnixMs;
 use crate::data_dir::files;
-use crate::page::Page;
 use crate::store::audit::{self, AuditFilter, AuditRow};
 use crate::store::{self, OpenError, Store, StoreError};
+use crate::util::page::Page;
 
 /// Longest target, in characters: two of the longest names and ids.
 const MAX_TARGET_LEN: usize = 256;

@@ -15,8 +15,8 @@ use serde_json::json;
 use super::audit::{Action, Actor, record};
 use super::{Cluster, Service, ServiceError};
 use crate::clock::UnixMs;
-use crate::random;
 use crate::store::cluster_secrets::{self, ClusterSecretRow};
+use crate::util::random;
 
 impl Service {
     /// Adds a secret, or makes one.

@@ -71,8 +71,8 @@ use crate::broker_channel::BrokerHandle;
 use crate::clock::UnixMs;
 use crate::data_dir::DataDir;
 use crate::events::Hub;
-use crate::random;
 use crate::store::{Change, Store};
+use crate::util::random;
 use publisher::Publisher;
 
 /// The cluster every server has.

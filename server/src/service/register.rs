@@ -13,9 +13,9 @@ use super::audit::{Action, Actor, record};
 use super::joins::{self, Applicant};
 use super::{Service, ServiceError};
 use crate::clock::UnixMs;
-use crate::random;
 use crate::store::nodes::Resume;
 use crate::token_fault::TokenFault;
+use crate::util::random;
 
 /// The initiator of a node's registration.
 #[derive(Debug)]

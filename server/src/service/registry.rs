@@ -7,9 +7,9 @@ use serde_json::json;
 use super::audit::{Action, Actor, record};
 use super::{Service, ServiceError};
 use crate::clock::UnixMs;
-use crate::page::Page;
 use crate::store::StoreError;
 use crate::store::nodes::{self, NodeRow};
+use crate::util::page::Page;
 
 /// Nodes in one query to the broker, and in one transaction: joins wait meanwhile.
 const NODES_PER_STEP: u32 = 1_000;

@@ -21,11 +21,11 @@ use super::cache::RelaySecrets;
 use super::{Service, ServiceError};
 use crate::clock::{UnixMs, signed_millis};
 use crate::data_dir::DataDir;
-use crate::page::Page;
-use crate::random;
 use crate::secrets;
 use crate::store::relay::{self, SecretRow, UserRow};
 use crate::store::{Store, StoreError, Tx};
+use crate::util::page::Page;
+use crate::util::random;
 
 /// The default lifetime of time-limited credentials: long enough for a meeting, and short enough to limit the harm of a leak.
 pub(crate) const DEFAULT_LIFETIME_S: u64 = 12 * 60 * 60;

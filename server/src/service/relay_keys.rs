@@ -7,8 +7,8 @@ use sqlx::SqliteConnection;
 use tracing::error;
 
 use super::ServiceError;
-use crate::random;
 use crate::store::relay::{self, SecretRow, UserRow};
+use crate::util::random;
 
 /// Keys that accept no credentials, for the time before the registry is read. `announces_hashes` lets clients send a hash instead of a
 /// static user's name.

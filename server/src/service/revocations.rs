@@ -14,9 +14,9 @@ use serde_json::json;
 use super::audit::{Action, Actor, record};
 use super::{CERTIFICATE_LIFETIME_S, Cluster, Service, ServiceError};
 use crate::clock::UnixMs;
-use crate::page::Page;
 use crate::store::revocations::{self, RevocationRow};
 use crate::store::{Tx, leases, nodes, pending};
+use crate::util::page::Page;
 
 /// Removed nodes of one cluster: as many as it may have nodes.
 pub(super) const MAX_REVOCATIONS: i64 = 100_000;

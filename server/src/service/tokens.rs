@@ -11,10 +11,10 @@ use sqlx::SqliteConnection;
 use super::audit::{Action, Actor, record};
 use super::{Cluster, Service, ServiceError};
 use crate::clock::UnixMs;
-use crate::page::Page;
-use crate::random;
 use crate::store::nodes;
 use crate::store::tokens::{self, TokenKind, TokenRow};
+use crate::util::page::Page;
+use crate::util::random;
 
 /// Longest label, in characters.
 pub(crate) const MAX_LABEL_LEN: usize = 100;

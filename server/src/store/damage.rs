@@ -10,7 +10,7 @@ use tracing::error;
 
 use super::StoreError;
 use crate::data_dir::files::REGISTRY;
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// A column, as `table.column`, whose value does not parse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use sqlx::{SqliteConnection, SqliteExecutor};
 use super::clusters::ClusterId;
 use super::{Change, StoreError, Tx, Unparsed, bytes, parse_page, parse_rows, parse_text, with_name};
 use crate::clock::signed_millis;
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// A lease, held or free.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
 use super::{Change, NodeChange, StoreError, Tx, Unparsed, bytes, parse_page, parse_text, with_id};
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// A registered node.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use sqlx::{SqliteConnection, SqliteExecutor};
 use super::clusters::ClusterId;
 use super::nodes::{lower_bound, page_by_node_id};
 use super::{StoreError, Unparsed, bytes, parse_text, with_id};
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// A node or a login that asks for approval.
 #[derive(Debug, Clone, PartialEq, Eq)]

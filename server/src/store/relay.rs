@@ -4,7 +4,7 @@ use meetpoint_turn::LongTermKeys;
 use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::{Change, StoreError, Tx, Unparsed, bytes, parse_page, parse_rows, with_name};
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// A static user, with the keys that are derived from the password; the password itself is not stored.
 #[derive(Debug, Clone)]

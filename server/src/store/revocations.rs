@@ -6,7 +6,7 @@ use sqlx::{SqliteConnection, SqliteExecutor};
 use super::clusters::ClusterId;
 use super::nodes::{lower_bound, node_id, page_by_node_id};
 use super::{Change, StoreError, Tx, Unparsed, bytes, parse_text};
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// A removed node.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use sqlx::{SqliteConnection, SqliteExecutor};
 
 use super::clusters::ClusterId;
 use super::{StoreError, Unparsed, bytes, parse_page, parse_text, with_id};
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// What a join token gives to a machine that shows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use thiserror::Error;
 
-use crate::text_file::is_wrong_path;
+use crate::util::text_file::is_wrong_path;
 
 /// Flags, environment and file together are refused. Nothing was changed.
 #[derive(Debug, Error)]

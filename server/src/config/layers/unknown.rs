@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 
 use meetpoint_proto::text::{is_service_link, unquote};
 
-use crate::nearest::nearest;
+use crate::util::nearest::nearest;
 
 const PREFIX: &str = "MEETPOINT_";
 /// The variables of message handlers, examples, install scripts and compose files.

@@ -14,7 +14,7 @@ use crate::http::App;
 use crate::http::extract::{PageQuery, Path, Query};
 use crate::http::peers::MetricsView;
 use crate::http::problem::Problem;
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// The distribution of a cluster's blocks, and a page of the rare ones, which have too few present holders.
 #[derive(Serialize, ToSchema)]

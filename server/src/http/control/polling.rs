@@ -34,7 +34,7 @@ use crate::broker_channel::{Gone, Via};
 use crate::http::App;
 use crate::http::extract::Body;
 use crate::http::problem::{Problem, ProblemCode};
-use crate::random;
+use crate::util::random;
 
 /// Concurrent requests of one channel: one for each direction, and a repetition of each.
 const MAX_REQUESTS_PER_CHANNEL: usize = 4;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
-use crate::random;
+use crate::util::random;
 
 /// How long a ticket is valid: enough for a page's round trip on a bad network.
 pub(super) const TICKET_LIFETIME: Duration = Duration::from_secs(30);

@@ -13,8 +13,8 @@ use tokio::net::UdpSocket;
 
 use super::socket_towards;
 use crate::clock::UnixMs;
-use crate::random;
 use crate::service::Service;
+use crate::util::random;
 
 /// The probe's user. It contains a space, which issued user names can't have.
 const USER: &str = "the server itself";

@@ -16,7 +16,7 @@ use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::extract::{Cursor, PageQuery, Path, Query, Reader};
 use crate::http::problem::Problem;
-use crate::page::Page;
+use crate::util::page::Page;
 
 /// The path between two connected nodes, as they last reported it.
 #[derive(Serialize, ToSchema)]

@@ -11,9 +11,9 @@ use crate::clock::UnixMs;
 use crate::http::App;
 use crate::http::extract::{Admin, Body, PageQuery, Path, Query, Reader, secret};
 use crate::http::problem::{Problem, ProblemCode};
-use crate::page::Page;
 use crate::service::{MAX_PASSWORD_LEN, MIN_PASSWORD_LEN};
 use crate::store::relay::UserRow;
+use crate::util::page::Page;
 
 /// A user's new password.
 #[derive(Deserialize, ToSchema)]
