@@ -6,8 +6,8 @@
 
 mod certificates;
 mod rules;
-mod sessions;
 mod sockets;
+mod tunnels;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -34,8 +34,8 @@ use crate::store::publishing::{PublicationRow, PublisherRow};
 use crate::trusted_proxies::TrustedProxies;
 pub(crate) use rules::AddressSpace;
 use rules::{Request, Settlement, Verdict, grant_of};
-use sessions::{Session, Sessions};
 pub(crate) use sockets::PublicSockets;
+use tunnels::{NodeTunnel, NodeTunnels};
 
 /// The longest time between two settlements, which also notice forgotten nodes, and a renewed `--public-cert`.
 const SETTLE_INTERVAL: Duration = Duration::from_secs(30);
@@ -68,7 +68,7 @@ pub(crate) struct Publishing {
     pub(crate) space: AddressSpace,
     pub(crate) ingress: Arc<Ingress>,
     certificates: Arc<Certificates>,
-    sessions: Sessions,
+    tunnels: NodeTunnels,
     /// The owners of all addresses, as of the last settlement.
     rows: RwLock<Vec<PublicationRow>>,
     /// Held during a settlement.
@@ -103,8 +103,15 @@ impl Publishing {
             ports: settings.ports,
             own_names: parts.own_names.clone(),
         };
-        let (sessions, rows, settling) = Default::default();
-        let publishing = Self { space, ingress, certificates, sessions, rows, settling, parts };
+        let publishing = Self {
+            space,
+            ingress,
+            certificates,
+            tunnels: NodeTunnels::default(),
+            rows: RwLock::default(),
+            settling: Mutex::default(),
+            parts,
+        };
         publishing.settle().await;
         Ok(Arc::new(publishing))
     }
@@ -124,7 +131,7 @@ impl Publishing {
         let mut orders = self.certificates.changes();
         loop {
             tokio::select! {
-                () = self.sessions.changed.notified() => {}
+                () = self.tunnels.changed.notified() => {}
                 () = self.parts.service.cache().node_changed.notified() => {}
                 _ = orders.changed() => {}
                 () = sleep(SETTLE_INTERVAL) => {}
@@ -157,7 +164,7 @@ impl Publishing {
         self.parts.tunnels.spawn(async move {
             let served = async {
                 tokio::select! {
-                    served = publishing.sessions.serve((cluster, id), upgrade.await?) => served,
+                    served = publishing.tunnels.serve((cluster, id), upgrade.await?) => served,
                     never = publishing.follow_registration(cluster, id) => match never {},
                 }
             };
@@ -233,23 +240,23 @@ impl Publishing {
     async fn try_settle(&self, now: UnixMs) -> Result<(), ServiceError> {
         let service = &self.parts.service;
         let (publishers, stored) = (service.publishers().await?, service.publications().await?);
-        let (sessions, requests) = self.requests(&publishers).await?;
+        let (tunnels, requests) = self.requests(&publishers).await?;
         let known: Vec<_> = stored.iter().map(|row| self.with_departure(row)).collect();
         let Settlement { rows, verdicts } = self.space.settle(now.0, &publishers, &known, &requests);
         let mut routes: Vec<_> = rows.values().filter_map(absent_route).collect();
-        for ((session, request), verdicts) in sessions.iter().zip(&requests).zip(&verdicts) {
+        for ((node_tunnel, request), verdicts) in tunnels.iter().zip(&requests).zip(&verdicts) {
             let granted = verdicts.iter().zip(&request.publications);
             let granted = granted
                 .filter_map(|(verdict, publication)| Some((verdict.clone().ok()?, publication.clone())));
             let max_connections =
                 grant_of(&request.machine, &publishers).map_or(0, |grant| grant.max_connections);
-            routes.extend(session.set_routes(max_connections, granted.collect()));
+            routes.extend(node_tunnel.set_routes(max_connections, granted.collect()));
         }
         self.set_certificate_names(now, rows.values());
         self.ingress.set_routes(routes);
         let former = std::mem::replace(&mut *self.rows.write(), rows.values().cloned().collect());
-        for ((session, request), verdicts) in sessions.iter().zip(&requests).zip(verdicts) {
-            session.report(
+        for ((node_tunnel, request), verdicts) in tunnels.iter().zip(&requests).zip(verdicts) {
+            node_tunnel.report(
                 request
                     .publications
                     .iter()
@@ -271,24 +278,25 @@ impl Publishing {
         }
     }
 
-    /// The sessions that have asked for publications, with their requests. Those of nodes that have lost their right are ended.
+    /// The tunnels that have asked for publications, with their requests. Those of nodes that have lost their right are ended.
     async fn requests(
         &self,
         publishers: &[PublisherRow],
-    ) -> Result<(Vec<Arc<Session>>, Vec<Request>), ServiceError> {
-        let (mut sessions, mut requests) = (Vec::new(), Vec::new());
-        for ((cluster, id), session) in self.sessions.all() {
+    ) -> Result<(Vec<Arc<NodeTunnel>>, Vec<Request>), ServiceError> {
+        let mut tunnels = Vec::new();
+        let mut requests = Vec::new();
+        for ((cluster, id), node_tunnel) in self.tunnels.all() {
             let machine = self.parts.service.machine(cluster, id).await?;
-            match (machine.filter(|machine| grant_of(machine, publishers).is_some()), session.asked()) {
-                (None, _) => session.tunnel.close(),
+            match (machine.filter(|machine| grant_of(machine, publishers).is_some()), node_tunnel.asked()) {
+                (None, _) => node_tunnel.tunnel.close(),
                 (Some(_), None) => {}
                 (Some(machine), Some(publications)) => {
                     requests.push(Request { machine, publications });
-                    sessions.push(session);
+                    tunnels.push(node_tunnel);
                 }
             }
         }
-        Ok((sessions, requests))
+        Ok((tunnels, requests))
     }
 
     /// A stored row, with the time at which its tunnel was lost.

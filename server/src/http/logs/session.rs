@@ -40,7 +40,7 @@ pub(super) const UNSENT_ANSWERS: usize = 4;
 
 pub(in crate::http) async fn upgrade(
     State(app): State<App>,
-    session: Session,
+    log_socket: LogSocket,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Response {
     let serve = |socket: WebSocket| {
@@ -52,7 +52,7 @@ pub(in crate::http) async fn upgrade(
                 Ok(Message::Text(_) | Message::Close(_)) | Err(_) => None,
             })
         });
-        session.serve(messages, sink.with(|message| ready(Ok::<_, axum::Error>(Message::Binary(message)))))
+        log_socket.serve(messages, sink.with(|message| ready(Ok::<_, axum::Error>(Message::Binary(message)))))
     };
     match upgrade {
         Ok(upgrade) => frames::upgrade(upgrade, &app, MAX_MESSAGE_LEN, serve),
@@ -85,8 +85,8 @@ impl NodeSessions {
     }
 }
 
-/// Extractor: a registered node has signed the request.
-pub(in crate::http) struct Session {
+/// The server's end of a node's session. As an extractor, it checks that a registered node has signed the request.
+pub(in crate::http) struct LogSocket {
     app: App,
     cluster: String,
     node: Machine,
@@ -95,7 +95,7 @@ pub(in crate::http) struct Session {
     decoder: Decoder,
 }
 
-impl FromRequestParts<App> for Session {
+impl FromRequestParts<App> for LogSocket {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
@@ -124,12 +124,12 @@ impl FromRequestParts<App> for Session {
 pub(in crate::http) async fn open_polled(
     State(app): State<App>,
     Extension(sessions): Extension<PollingSessions>,
-    session: Session,
+    log_socket: LogSocket,
 ) -> Result<String, Problem> {
-    sessions.open(&app, |received, sent| session.serve(received, sent))
+    sessions.open(&app, |received, sent| log_socket.serve(received, sent))
 }
 
-impl Session {
+impl LogSocket {
     /// Serves the session over messages of [`meetpoint_proto::logs::frames`].
     pub(super) async fn serve(self, messages: impl Stream<Item = Bytes> + Unpin, sink: impl Sink<Bytes>) {
         let app = self.app.clone();
@@ -141,12 +141,12 @@ impl Session {
     async fn carry(self, messages: impl Stream<Item = Bytes> + Unpin, sink: impl Sink<Bytes>) {
         let (app, caller, node, pong) = (self.app.clone(), self.caller.clone(), self.node.id, &Notify::new());
         let (responses, unsent) = mpsc::channel(UNSENT_ANSWERS);
-        let requests = stream::unfold((self, messages), |(mut session, mut messages)| async move {
-            let requests = session.requests(&messages.next().await?)?;
+        let requests = stream::unfold((self, messages), |(mut socket, mut messages)| async move {
+            let requests = socket.requests(&messages.next().await?)?;
             if requests.is_empty() {
                 pong.notify_one();
             }
-            Some((requests, (session, messages)))
+            Some((requests, (socket, messages)))
         });
         let sent = async {
             send(sink, unsent, pong).await;

@@ -1,4 +1,4 @@
-//! The tunnels of nodes: one session for each node, and the publications that it has asked for.
+//! The tunnels of nodes: one for each node, and the publications that it has asked for.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,12 +14,12 @@ use tokio::sync::Notify;
 use crate::store::clusters::ClusterId;
 
 /// The nodes that have a tunnel at a time.
-const MAX_SESSIONS: usize = 4_096;
+const MAX_TUNNELS: usize = 4_096;
 
 pub(super) type NodeKey = (ClusterId, NodeId);
 
-/// The session of one node.
-pub(super) struct Session {
+/// The tunnel of one node, with its publications and routes.
+pub(super) struct NodeTunnel {
     pub(super) tunnel: Tunnel,
     /// `None` until the node's first message.
     asked: Mutex<Option<Vec<Publication>>>,
@@ -29,61 +29,61 @@ pub(super) struct Session {
     reported: Mutex<Option<Vec<Outcome>>>,
 }
 
-/// The sessions of all nodes.
+/// The tunnels of all nodes.
 #[derive(Default)]
-pub(super) struct Sessions {
-    by_node: Mutex<BTreeMap<NodeKey, Arc<Session>>>,
-    /// Notified when a session has other publications, or has ended.
+pub(super) struct NodeTunnels {
+    by_node: Mutex<BTreeMap<NodeKey, Arc<NodeTunnel>>>,
+    /// Notified when a tunnel has other publications, or has ended.
     pub(super) changed: Notify,
 }
 
-impl Sessions {
-    pub(super) fn all(&self) -> Vec<(NodeKey, Arc<Session>)> {
-        self.by_node.lock().iter().map(|(node, session)| (*node, Arc::clone(session))).collect()
+impl NodeTunnels {
+    pub(super) fn all(&self) -> Vec<(NodeKey, Arc<NodeTunnel>)> {
+        self.by_node.lock().iter().map(|(node, node_tunnel)| (*node, Arc::clone(node_tunnel))).collect()
     }
 
-    /// Serves a node's connection. If that begins a session, this returns only when the session has ended. A new session replaces the
+    /// Serves a node's connection. If that begins a tunnel, this returns only when the tunnel has ended. A new tunnel replaces the
     /// node's former one at once, so a restarted node gets its addresses back without waiting for a timeout.
     pub(super) async fn serve(&self, node: NodeKey, stream: Box<dyn ByteStream>) -> io::Result<()> {
-        let former = self.by_node.lock().get(&node).map(|session| session.tunnel.clone());
+        let former = self.by_node.lock().get(&node).map(|node_tunnel| node_tunnel.tunnel.clone());
         let link = Tunnel::answer(stream, former.clone()).await?;
         if former.is_some_and(|former| former.id() == link.tunnel().id()) {
             return link.run().await;
         }
-        let session = self.begin(node, link.tunnel().clone())?;
-        tokio::join!(link.run(), self.follow(node, &session)).0
+        let node_tunnel = self.begin(node, link.tunnel().clone())?;
+        tokio::join!(link.run(), self.follow(node, &node_tunnel)).0
     }
 
-    fn begin(&self, node: NodeKey, tunnel: Tunnel) -> io::Result<Arc<Session>> {
-        let mut sessions = self.by_node.lock();
-        if sessions.len() >= MAX_SESSIONS && !sessions.contains_key(&node) {
+    fn begin(&self, node: NodeKey, tunnel: Tunnel) -> io::Result<Arc<NodeTunnel>> {
+        let mut tunnels = self.by_node.lock();
+        if tunnels.len() >= MAX_TUNNELS && !tunnels.contains_key(&node) {
             return Err(io::Error::other("the server has as many tunnels as it can"));
         }
         let (asked, limit, routes, reported) = Default::default();
-        let session = Arc::new(Session { tunnel, asked, limit, routes, reported });
-        if let Some(former) = sessions.insert(node, Arc::clone(&session)) {
+        let node_tunnel = Arc::new(NodeTunnel { tunnel, asked, limit, routes, reported });
+        if let Some(former) = tunnels.insert(node, Arc::clone(&node_tunnel)) {
             former.tunnel.close();
         }
-        Ok(session)
+        Ok(node_tunnel)
     }
 
-    /// Takes the node's messages until the session ends.
-    async fn follow(&self, node: NodeKey, session: &Arc<Session>) {
-        while let Some(mut asked) = session.tunnel.receive::<Vec<Publication>>().await {
+    /// Takes the node's messages until the tunnel ends.
+    async fn follow(&self, node: NodeKey, node_tunnel: &Arc<NodeTunnel>) {
+        while let Some(mut asked) = node_tunnel.tunnel.receive::<Vec<Publication>>().await {
             asked.truncate(MAX_PUBLICATIONS);
             asked.retain(|publication| publication.offer.parse::<NodeName>().is_ok());
-            (*session.asked.lock(), *session.reported.lock()) = (Some(asked), None);
+            (*node_tunnel.asked.lock(), *node_tunnel.reported.lock()) = (Some(asked), None);
             self.changed.notify_one();
         }
-        let mut sessions = self.by_node.lock();
-        if sessions.get(&node).is_some_and(|current| Arc::ptr_eq(current, session)) {
-            sessions.remove(&node);
+        let mut tunnels = self.by_node.lock();
+        if tunnels.get(&node).is_some_and(|current| Arc::ptr_eq(current, node_tunnel)) {
+            tunnels.remove(&node);
         }
         self.changed.notify_one();
     }
 }
 
-impl Session {
+impl NodeTunnel {
     pub(super) fn asked(&self) -> Option<Vec<Publication>> {
         self.asked.lock().clone()
     }
