@@ -34,7 +34,7 @@ const CRATES: [(&str, &[&str]); 9] = [
     (
         "server/raft/src",
         &[
-            "codec handover changeset release tasks",
+            "codec handover release tasks",
             "accept channel restart types",
             "registry rpc",
             "confirmations released",

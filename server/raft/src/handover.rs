@@ -5,14 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// A change that a majority has stored, so it can't be undone. The leader now has to commit its open transaction.
-#[derive(Debug)]
-pub struct Agreed {
-    /// The change's position, to be stored in that transaction.
-    pub position: Vec<u8>,
-    /// Receives whether the commit succeeded. `false` ends the consensus; if it is dropped, the state machine applies the changeset itself.
-    pub committed: oneshot::Sender<bool>,
-}
+use crate::Agreed;
 
 /// The number of a proposal, and the channel to its proposer.
 type Waiting = Option<(u64, oneshot::Sender<Agreed>)>;

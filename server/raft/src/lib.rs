@@ -21,7 +21,6 @@
 //! Deliberately absent: the registry's schema, HTTP, and the content of the connections that a [`Handler`] serves.
 
 mod accept;
-mod changeset;
 mod channel;
 mod codec;
 mod confirmations;
@@ -57,24 +56,22 @@ mod types;
 use std::time::Duration;
 
 pub use accept::{MAX_CONNECTIONS, accept_each};
-pub use changeset::{Changeset, TableChanges, Value};
 pub use channel::{Channel, Transport};
 pub use consensus::{Consensus, Ended, Settings, StartError};
-pub use handover::Agreed;
 pub use leadership::LEADER_LOST_TIMEOUT;
-pub use membership::{RemoveError, ServerState};
+pub use meetpoint_raft_types::{
+    Agreed, Changeset, FIRST_SCHEMA, LOG_FILE, ProcessResponse, RemoveError, ServerState, TableChanges, Value,
+};
 pub use proposer::{NotLeading, Proposer};
 pub use recover::Recovery;
 pub use registry::{Downgrade, Registry, RegistryLock, RegistryWriter};
-pub use release::{ALPN, FIRST_SCHEMA};
-pub use rpc::{ProcessResponse, SiteAddresses};
+pub use release::ALPN;
+pub use rpc::SiteAddresses;
 pub use rpc_server::Handler;
 pub use state_machine::Draft;
 pub use tasks::Tasks;
 pub use types::Address;
 
-/// The name of the log's file in [`Settings::folder`].
-pub const LOG_FILE: &str = "log.db";
 /// The pause between two attempts to join, to reach the leader, and to lead.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 

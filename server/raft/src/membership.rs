@@ -6,47 +6,18 @@ use std::time::Duration;
 
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ReadPolicy};
-use thiserror::Error;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::codec::failed;
 use crate::consensus::Consensus;
 use crate::handle::{Raft, state};
-use crate::rpc::{ProcessResponse, Request};
+use crate::rpc::Request;
 use crate::types::{Address, Metrics, Types};
+use crate::{ProcessResponse, RemoveError, ServerState};
 
 /// How long an operator's request waits for other servers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// One server, as the server that was asked sees it.
-#[derive(Debug)]
-pub struct ServerState {
-    /// The name that the operator uses.
-    pub name: String,
-    /// The address for other servers.
-    pub raft: String,
-    /// `leader`, `follower`, `edge` or `learner`.
-    pub role: &'static str,
-    /// The number of log entries that the server lacks; `None` if it does not answer.
-    pub behind: Option<u64>,
-    /// When the server's process was started, in milliseconds since 1970, as last reported.
-    pub started_ms: Option<i64>,
-}
-
-/// Why a server was not removed, or not restarted.
-#[derive(Debug, Error)]
-pub enum RemoveError {
-    /// No server has this name or address.
-    #[error("there is no such server")]
-    Unknown,
-    /// The leader can't be removed.
-    #[error("this server leads: stop it first, and another one takes over")]
-    Leads,
-    /// The consensus or the other server refused, for this reason.
-    #[error("{0}")]
-    Refused(String),
-}
 
 impl Consensus {
     /// The token that is cancelled when an operator has requested a restart of this server.

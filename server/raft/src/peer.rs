@@ -23,13 +23,14 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
+use crate::ProcessResponse;
 use crate::channel::{Channel, Credentials};
 use crate::codec::failed;
 use crate::confirmations::Confirmations;
 use crate::followers::Followers;
 use crate::handle::{Raft, state};
 use crate::registry::{Downgrade, Registry};
-use crate::rpc::{ProcessResponse, Request, Response};
+use crate::rpc::{Request, Response};
 use crate::types::{Address, Confirmed, Membership, Types};
 
 /// The time limit for an answer, for example that a batch of entries is on disk. Some disks need most of a second now and then.

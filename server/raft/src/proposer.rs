@@ -10,11 +10,11 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::changeset::Changeset;
 use crate::codec::failed;
 use crate::handle::Raft;
-use crate::handover::{Agreed, Handover};
+use crate::handover::Handover;
 use crate::types::Change;
+use crate::{Agreed, Changeset};
 
 /// How long a majority may take to store a change.
 const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(5);

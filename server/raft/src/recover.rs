@@ -12,13 +12,12 @@ use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _, RaftStateMachine as _};
 use openraft::type_config::alias::{EntryOf, VoteOf};
 
-use crate::changeset::Changeset;
 use crate::codec::failed;
 use crate::log::Log;
 use crate::registry::Registry;
 use crate::state_machine::StateMachine;
 use crate::types::{Address, LogId, Members, Types};
-use crate::{ID, LOG_FILE};
+use crate::{Changeset, ID, LOG_FILE};
 
 /// The log and the registry of a stopped server that is to continue alone.
 pub struct Recovery {
@@ -127,9 +126,9 @@ mod tests {
     use openraft::type_config::alias::LeaderIdOf;
 
     use super::*;
-    use crate::changeset::{TableChanges, Value};
     use crate::testing;
     use crate::types::Change;
+    use crate::{Changeset, TableChanges, Value};
 
     /// A change that stands for an entry of the audit log with this number.
     fn audited(seq: i64, action: &str) -> Change {

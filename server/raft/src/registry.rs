@@ -10,7 +10,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use tokio::sync::OwnedMutexGuard;
 
-use crate::changeset::Changeset;
+use crate::Changeset;
 use crate::codec::{from_bytes, to_bytes};
 use crate::types::LogId;
 

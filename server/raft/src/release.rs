@@ -7,10 +7,10 @@ use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
 
+use crate::FIRST_SCHEMA;
+
 /// The protocol's name in TLS (RFC 7301).
 pub const ALPN: &[u8] = b"meetpoint-servers";
-/// The newest migration of the first release that could be one of several servers.
-pub const FIRST_SCHEMA: i64 = 10;
 /// The version of the messages since which a server ends the TLS of the clients that it passes on, and holds control connections.
 pub(crate) const TERMINATES_CLIENTS: u32 = 4;
 

@@ -13,10 +13,10 @@ use openraft::{EntryPayload, Membership as Members};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::changeset::{Changeset, TableChanges, Value};
 use crate::codec::{from_bytes, to_bytes};
 use crate::rpc::{Request, Response};
 use crate::types::{Address, Change, Types};
+use crate::{Changeset, TableChanges, Value};
 
 const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released/servers.txt");
 

@@ -120,14 +120,3 @@ pub struct SiteAddresses {
     /// The relay's port for TURN over TLS.
     pub tls: Option<u16>,
 }
-
-/// An HTTP response about one server's own process, which another server passes on to its client.
-#[derive(Debug)]
-pub struct ProcessResponse {
-    /// The status code.
-    pub status: u16,
-    /// The value of `Content-Type`.
-    pub media_type: String,
-    /// The whole body.
-    pub body: Vec<u8>,
-}

@@ -13,13 +13,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tracing::{debug, info, warn};
 
+use crate::ProcessResponse;
 use crate::accept::accept_each;
 use crate::channel::Channel;
 use crate::codec::failed;
 use crate::confirmations::Confirmations;
 use crate::consensus::Consensus;
 use crate::handle::{state, until};
-use crate::rpc::{ProcessResponse, Request, Response, SiteAddresses};
+use crate::rpc::{Request, Response, SiteAddresses};
 use crate::types::{Address, LogId, Membership, Types, leader};
 use crate::{membership, takeover};
 

@@ -22,12 +22,12 @@ use tokio::fs::File;
 use tokio::sync::{Mutex, oneshot};
 use tracing::warn;
 
-use crate::HAD;
 use crate::codec::{failed, from_bytes, to_bytes};
-use crate::handover::{Agreed, Handover};
+use crate::handover::Handover;
 use crate::log::{Log, Note};
 use crate::registry::{Registry, Writer};
 use crate::types::{Change, Confirmed, LogId, Members, Membership, Types};
+use crate::{Agreed, HAD};
 
 const SNAPSHOT: &str = "snapshot";
 const UNRECORDED: &str = "outside";

@@ -15,13 +15,12 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use serde::{Deserialize, Serialize};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::FIRST_SCHEMA;
-use crate::changeset::{Changeset, Value};
 use crate::channel::Credentials;
 use crate::codec::{failed, from_bytes, to_bytes};
 use crate::confirmations::Confirmations;
 use crate::peer::Network;
 use crate::registry::{Downgrade, Registry, RegistryWriter};
+use crate::{Changeset, FIRST_SCHEMA, Value};
 
 static CERTIFICATE: LazyLock<CertifiedKey<KeyPair>> =
     LazyLock::new(|| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate"));

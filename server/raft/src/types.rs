@@ -7,7 +7,7 @@ use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::alias::{LeaderIdOf, LogIdOf, StoredMembershipOf};
 use serde::{Deserialize, Serialize};
 
-use crate::changeset::Changeset;
+use crate::Changeset;
 
 openraft::declare_raft_types!(
     /// The types of the consensus library.

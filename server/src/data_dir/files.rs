@@ -8,7 +8,7 @@ pub(crate) const REGISTRY_FILES: [&str; 4] =
 /// The folder of a replicated server's Raft log and snapshots.
 pub(crate) const RAFT_FOLDER: &str = "raft";
 /// The log in [`RAFT_FOLDER`].
-pub(crate) const RAFT_LOG: &str = meetpoint_raft::LOG_FILE;
+pub(crate) const RAFT_LOG: &str = meetpoint_raft_types::LOG_FILE;
 /// The folder of the directory of blocks.
 pub(crate) const BLOCKS_FOLDER: &str = "blocks";
 /// The folder of logs and kept messages.

@@ -20,7 +20,7 @@ use axum::{Json, Router};
 use http_body_util::BodyExt as _;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use meetpoint_raft::ProcessResponse;
+use meetpoint_raft_types::ProcessResponse;
 use meetpoint_relay::{RelayHandle, TLS_HANDSHAKE};
 use tokio::net::TcpStream;
 use tokio::time::timeout;

@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use futures_util::future::BoxFuture;
 use meetpoint_ingress::Ingress;
-use meetpoint_raft::ProcessResponse;
-pub(crate) use meetpoint_raft::{RemoveError, ServerState};
+use meetpoint_raft_types::ProcessResponse;
+pub(crate) use meetpoint_raft_types::{RemoveError, ServerState};
 use tokio::sync::watch;
 
 use super::arrival::Arrival;

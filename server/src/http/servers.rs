@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::future::BoxFuture;
-use meetpoint_raft::ProcessResponse;
+use meetpoint_raft_types::ProcessResponse;
 use serde::Serialize;
 use serde_json::json;
 use utoipa::ToSchema;

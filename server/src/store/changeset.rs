@@ -12,7 +12,7 @@ mod joined;
 use std::collections::BTreeMap;
 
 pub(crate) use joined::JoinedChangesets;
-pub(crate) use meetpoint_raft::{Changeset, TableChanges, Value};
+pub(crate) use meetpoint_raft_types::{Changeset, TableChanges, Value};
 use sqlx::sqlite::{SqliteArguments, SqliteRow};
 use sqlx::{AssertSqlSafe, Row, SqliteConnection, TypeInfo, ValueRef};
 

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use meetpoint_raft::FIRST_SCHEMA;
+use meetpoint_raft_types::FIRST_SCHEMA;
 use sqlx::sqlite::{SqliteConnectOptions, SqlitePoolOptions};
 use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, SqliteConnection};
 
@@ -169,7 +169,7 @@ mod tests {
     use std::sync::Arc;
 
     use futures_util::future::BoxFuture;
-    use meetpoint_raft::Agreed;
+    use meetpoint_raft_types::Agreed;
     use tokio::sync::{Mutex, oneshot};
     use tokio_util::task::TaskTracker;
 

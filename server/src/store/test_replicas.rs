@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use meetpoint_raft::{Agreed, FIRST_SCHEMA};
+use meetpoint_raft_types::{Agreed, FIRST_SCHEMA};
 use sqlx::SqliteConnection;
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection};
